@@ -79,7 +79,7 @@ export type {
 export type { WorkflowsOptions } from './workflow/base/workflows-options.js';
 export { WorkflowError } from './workflow/define/workflow-errors.js';
 export { workflowTimeline } from './workflow/client/timeline.js';
-export type { ProgressEvent, ProgressOptions } from './workflow/base/progress-feed.js';
+export type { ProgressEvent, ProgressOptions } from './workflow/reporting/progress-feed.js';
 export type { ProgressCommand, WorkflowCount, WorkflowProgress } from './ports/workflow-progress.js';
 export type {
   ActivationEnd,

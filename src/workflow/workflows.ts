@@ -8,7 +8,7 @@ import { WorkflowClient } from './client/workflow-client.js';
 import { ensureSeedSecret } from './intake/seed-secret.js';
 import { hasTriggerRecord, registerTriggers } from './intake/trigger-forwarding.js';
 import { runQuery, MissingReleaseError } from './worker/query.js';
-import type { ProgressEvent, ProgressOptions } from './base/progress-feed.js';
+import type { ProgressEvent, ProgressOptions } from './reporting/progress-feed.js';
 import { WorkflowEngine } from './workflow-engine.js';
 import { guardConstruction } from './define/determinism.js';
 import { instantiateWorkflows, type InstantiatedWorkflows } from './define/workflow-plans.js';

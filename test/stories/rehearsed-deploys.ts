@@ -5,7 +5,7 @@ import { testFleet, type FleetRelease, type TestFleet } from 'pulsework/testing'
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, onTestFinished } from 'vitest';
 import type { WorkflowSnapshot, WorkflowStore } from '../../src/ports/workflow-store.js';
-import { PRESENCE_RECORD_PREFIX } from '../../src/workflow/base/presence-entries.js';
+import { PRESENCE_RECORD_PREFIX } from '../../src/workflow/releases/presence-entries.js';
 
 interface Deploy {
   readonly release: FleetRelease;

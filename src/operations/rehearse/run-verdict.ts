@@ -6,7 +6,7 @@ import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { SystemPromiseScope } from '../../system/promise-scope.js';
 import type { ActivationDependencies } from '../../workflow/base/activation-dependencies.js';
-import { findMissingRelease } from '../../workflow/base/handover.js';
+import { findMissingRelease } from '../../workflow/releases/handover.js';
 import { historyLimitsFor } from '../../workflow/base/history-limits.js';
 import { createDeterminismGuardFactory } from '../../workflow/define/determinism.js';
 import type { RunnableWorkflow } from '../../workflow/define/runnable-workflow.js';

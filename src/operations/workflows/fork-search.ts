@@ -5,7 +5,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { readRunOrigin } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
-import { shortHash } from '../../workflow/replay/run-values.js';
+import { shortHash } from '../../workflow/values/run-values.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
 const PAGE_SIZE = 100;

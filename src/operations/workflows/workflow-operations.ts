@@ -12,7 +12,7 @@ import {
   type RuntimeClientRegistration,
   type WorkflowClient,
 } from '../../workflow/client/workflow-client.js';
-import { TYPE_PAUSE_RECORD_NAME } from '../../workflow/base/pauses.js';
+import { TYPE_PAUSE_RECORD_NAME } from '../../workflow/pauses/pauses.js';
 import { OPERATOR_SIGNAL_NAMES } from '../../workflow/events/inbox-item.js';
 import { withoutCodec } from '../../workflow/events/stored-records.js';
 

@@ -11,7 +11,7 @@ import type { Transport } from '../../ports/transport.js';
 import { memoryAttemptStore, type AttemptMemory } from '../../stores/memory/memory-attempt-store.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { DETERMINISM_GUARD_TEST_HOOK, EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js';
-import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
+import { SeededRandomValues } from '../../workflow/values/seeded-values.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
 import { planTestRuntime, type TestConfig } from '../runtime/test-runtime-options.js';
 import { mistakesOnlyLogger } from '../runtime/visible-mistakes.js';

@@ -9,7 +9,7 @@ import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
-import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
+import { SeededRandomValues } from '../../workflow/values/seeded-values.js';
 import { RANDOM_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import { replaceOrRejectRealStores } from './real-stores.js';
 

@@ -6,7 +6,7 @@ import { normalizeResolver, type HandlerResolver } from '../../runtime/plan/hand
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { systemClock } from '../../system/system-clock.js';
-import { findMissingRelease } from '../../workflow/base/handover.js';
+import { findMissingRelease } from '../../workflow/releases/handover.js';
 import { createDeterminismGuardFactory } from '../../workflow/define/determinism.js';
 import type { Execution } from '../../workflow/replay/execution.js';
 import { IGNORED_PATCH_WARNING } from '../../workflow/replay/patches.js';

@@ -40,7 +40,7 @@ import {
 import type { ExtendedStep } from '../../workflow/define/flow-of.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { DeterminismGuard } from '../../workflow/define/determinism.js';
-import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
+import { SeededRandomValues } from '../../workflow/values/seeded-values.js';
 import type { SignalSendOptions, ClientHandle, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { readDefinitions, type DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/client/rerun.js';

@@ -18,7 +18,7 @@ import { workflowNameOf, type RunningStep, type WorkflowReference } from '../../
 import type { ExtendedStep } from '../../workflow/define/flow-of.js';
 import { toStoredValue } from '../../workflow/define/plain-value.js';
 import { isInternalRecord } from '../../workflow/client/record-names.js';
-import { SeededRandomValues } from '../../workflow/replay/seeded-values.js';
+import { SeededRandomValues } from '../../workflow/values/seeded-values.js';
 import type { DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import { bindRuntimeAndWorkflowsRefs } from '../../operations/references.js';
 import { WorkflowsRef } from '../../workflow/workflows-ref.js';

@@ -12,19 +12,19 @@ import type {
 import type { StepCommand } from '../replay/commands/step.js';
 import type { ExecutionDependencies } from '../replay/execution.js';
 import type { ExecutionCache } from './execution-cache.js';
-import type { SkippedRecords } from './handover.js';
+import type { SkippedRecords } from '../releases/handover.js';
 import type { HistoryLimits } from './history-limits.js';
-import type { StepEffectStores } from './step-effect-stores.js';
-import type { StepSlots } from './step-slots.js';
+import type { StepEffectStores } from '../steps/step-effect-stores.js';
+import type { StepSlots } from '../steps/step-slots.js';
 import type { OutboxRowBuilderOptions } from './outbox-row-builder.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
-import type { ProgressFeed } from './progress-feed.js';
-import type { ReleasePresence } from './release-presence.js';
-import type { AroundStep, StepStub } from './step-plugins.js';
-import type { WorkflowTelemetry } from './workflow-telemetry.js';
+import type { ProgressFeed } from '../reporting/progress-feed.js';
+import type { ReleasePresence } from '../releases/release-presence.js';
+import type { AroundStep, StepStub } from '../steps/step-plugins.js';
+import type { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
 import type { TimerTimes } from '../events/marker-event.js';
-import type { PausedTypes } from './pauses.js';
-import type { TroubleMonitor } from './trouble-monitor.js';
+import type { PausedTypes } from '../pauses/pauses.js';
+import type { TroubleMonitor } from '../reporting/trouble-monitor.js';
 
 export interface PublishOutage {
   readonly fromMs: number;

@@ -16,7 +16,7 @@ import { encodeRow } from '../events/encoded-rows.js';
 import { withNotedStarts } from '../events/noted-starts.js';
 import { withoutFence } from '../events/start-options.js';
 import { storeBehindCodec } from '../events/stored-records.js';
-import { inputAcceptanceOf, withoutInputAcceptance } from '../replay/accepted-values.js';
+import { inputAcceptanceOf, withoutInputAcceptance } from '../values/accepted-values.js';
 import { historyTooLargeError } from './history-limits.js';
 import type { PlainDataWarning } from './plain-data-warning.js';
 

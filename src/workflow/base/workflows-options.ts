@@ -19,7 +19,7 @@ import { internalsOf, type Runtime } from '../../runtime/runtime.js';
 import type { StepCommand } from '../replay/commands/step.js';
 import { DETERMINISM_GUARD_MODES, type DeterminismGuard } from '../define/determinism.js';
 import type { EffectStore } from '../../ports/effect-store.js';
-import type { StepStub } from './step-plugins.js';
+import type { StepStub } from '../steps/step-plugins.js';
 import { readDefinitions, type DefinitionOrClass, type UninstantiatedWorkflow } from '../define/workflow-plans.js';
 import type { ScheduleDefinition } from '../define/schedule-definition.js';
 

@@ -13,9 +13,9 @@ import { openStore } from '../base/open-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { DirectEventWriter } from '../intake/direct-event-writer.js';
 import type { IntakeDependencies } from '../intake/event-intake.js';
-import { BarrierMarkerPublisher } from '../base/barrier-marker-publisher.js';
-import { ProgressFeed } from '../base/progress-feed.js';
-import { WorkflowTelemetry } from '../base/workflow-telemetry.js';
+import { BarrierMarkerPublisher } from './barrier-marker-publisher.js';
+import { ProgressFeed } from '../reporting/progress-feed.js';
+import { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
 import { DEFAULT_WORKFLOWS_OPTIONS } from '../base/workflows-options.js';
 
 export interface ClientHost extends IntakeDependencies, Pick<ActivationDependencies, 'names' | 'changes'> {

@@ -4,7 +4,7 @@ import { hasEnded, readRunOrigin } from '../../core/records/workflow-journal.js'
 import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { startIdOf } from '../events/run-identity.js';
-import { JournalProgressMapper } from '../base/progress.js';
+import { JournalProgressMapper } from '../reporting/progress.js';
 import type { ClientHost } from './client-host.js';
 import { watchForNextChange } from './next-change.js';
 import { rethrowIfPermanent } from './workflow-handle.js';

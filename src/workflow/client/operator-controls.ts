@@ -1,7 +1,7 @@
 // Pauses workflows and workflow types, and ends the backoff of steps.
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { TYPE_PAUSE_RECORD_NAME } from '../base/pauses.js';
+import { TYPE_PAUSE_RECORD_NAME } from '../pauses/pauses.js';
 import { unsupportedByStoreError, workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
 import { createRecordIfAbsent } from '../events/controller-record.js';
 import { OPERATOR_SIGNAL_NAMES } from '../events/inbox-item.js';

@@ -1,6 +1,6 @@
 // The names under which a workflow type keeps records in the store. The workers that register the type own them.
 import type { WorkflowKey, WorkflowVersion } from '../../ports/workflow-store.js';
-import { PRESENCE_RECORD_PREFIX } from '../base/presence-entries.js';
+import { PRESENCE_RECORD_PREFIX } from '../releases/presence-entries.js';
 import { CONTROLLER_FORMAT_VERSION } from '../events/controller-record.js';
 import { CALLBACK_KEY_RECORD_PREFIX } from '../intake/callback-keys.js';
 import { TRIGGER_RECORD_PREFIX } from '../intake/trigger-forwarding.js';

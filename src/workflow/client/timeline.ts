@@ -17,7 +17,7 @@ import { describeWait, waitFlagsOf, type WaitFlags } from '../replay/command.js'
 import { truncateToBytes } from '../../core/base/text.js';
 import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE } from '../define/triggers.js';
 import { SCHEDULE_ID_SEARCH_ATTRIBUTE } from '../schedules/schedule-state.js';
-import { JournalProgressMapper } from '../base/progress.js';
+import { JournalProgressMapper } from '../reporting/progress.js';
 import type { WorkflowHistory } from './workflow-handle.js';
 import { isDelayedRun } from '../events/start-options.js';
 

@@ -38,7 +38,7 @@ import {
 import { getRecordOrOutline, withoutCodec } from '../events/stored-records.js';
 import { takesSignal } from '../intake/event-validation.js';
 import { anyVersionPermitsIdReuse, allowsReuse, beginRunForUnreadSignals, idReuseOf } from '../intake/id-reuse.js';
-import { withoutInputAcceptance } from '../replay/accepted-values.js';
+import { withoutInputAcceptance } from '../values/accepted-values.js';
 import { purgeWorkflows } from './purge.js';
 import { createQueryCall, type QueryCall } from './query-call.js';
 import { isInternalRecord } from './record-names.js';
@@ -48,7 +48,7 @@ import { EventSender, type SendResult } from './event-sender.js';
 import { followProgress } from './follow.js';
 import { copyArgument } from '../define/plain-value.js';
 import { toValidatedStoredValue } from '../define/runnable-workflow.js';
-import { generateUuid } from '../replay/seeded-values.js';
+import { generateUuid } from '../values/seeded-values.js';
 import { workflowTimeline } from './timeline.js';
 import {
   awaitWorkflowResult,

@@ -12,7 +12,7 @@ import type { Controller } from '../events/controller-record.js';
 import { decodeEvent } from '../events/inbox-item.js';
 import { createCallbackMarker } from '../events/marker-event.js';
 import { withoutCodec } from '../events/stored-records.js';
-import { shortHash } from '../replay/run-values.js';
+import { shortHash } from '../values/run-values.js';
 
 /** Followed by the workflow name. The id is a hash of the callback's name and key. */
 export const CALLBACK_KEY_RECORD_PREFIX = 'pulsework/callbacks/';

@@ -5,7 +5,7 @@ import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.
 import { signalOfStartEvent, type EventMessage, type StartEvent, type InboxMessage } from '../events/event-message.js';
 import { updateNameOf } from '../events/update-events.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { acceptValue, type AcceptResult } from '../replay/accepted-values.js';
+import { acceptValue, type AcceptResult } from '../values/accepted-values.js';
 
 export interface ValidationDependencies extends Pick<ActivationDependencies, 'store'> {
   versions(name: string): readonly DeclaredWorkflow[];

@@ -1,9 +1,9 @@
 // The schema of a trigger's topic drops the fields that it does not know. A start keeps those that a later release has
 // added to the input, so that a worker of that release takes the run.
 import type { EncodedPayload } from '../../core/message/codec.js';
-import { fieldsOfLaterReleases, withDroppedFields } from '../base/input-fields.js';
-import type { ReleasePresence } from '../base/release-presence.js';
-import { fieldsOfSchema } from '../base/schema-shape.js';
+import { fieldsOfLaterReleases, withDroppedFields } from '../releases/input-fields.js';
+import type { ReleasePresence } from '../releases/release-presence.js';
+import { fieldsOfSchema } from '../values/schema-shape.js';
 import { fromStoredValue, toStoredValue } from '../define/plain-value.js';
 import type { WorkflowTrigger } from '../define/triggers.js';
 import type { EventMessage } from '../events/event-message.js';

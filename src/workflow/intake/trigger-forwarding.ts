@@ -13,7 +13,7 @@ import { findVersion, isRunnable, type DeclaredWorkflow } from '../define/runnab
 import { sendCommand } from '../events/controller-commands.js';
 import type { Controller } from '../events/controller-record.js';
 import type { EventMessage } from '../events/event-message.js';
-import { shortHash } from '../replay/run-values.js';
+import { shortHash } from '../values/run-values.js';
 import type { IntakeDependencies } from './event-intake.js';
 import type { CopySummary, ForwardingBacklogs } from './forwarding-backlog.js';
 import { messageIdentityOf, applyCreationHooks, storeTriggerEvents } from './trigger-events.js';

@@ -9,7 +9,7 @@ import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { triggerSignalsByHandler } from '../../runtime/status/handler-identity.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { shareReads } from '../base/share-reads.js';
+import { shareReads } from '../../core/base/share-reads.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { eventTopicName } from '../events/event-message.js';
 import { withoutCodec } from '../events/stored-records.js';

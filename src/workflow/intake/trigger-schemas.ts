@@ -5,11 +5,11 @@ import { minutes, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defer, type Outcome } from '../../core/outcome/outcome.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import type { ReleaseTrait } from '../base/presence-entries.js';
-import { shapeOf } from '../base/schema-shape.js';
+import type { ReleaseTrait } from '../releases/presence-entries.js';
+import { shapeOf } from '../values/schema-shape.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { WorkflowTrigger } from '../define/triggers.js';
-import { shortHash } from '../replay/run-values.js';
+import { shortHash } from '../values/run-values.js';
 import { callbackSubscriptionsOf } from './callback-triggers.js';
 import { triggerSubscriptionsOf } from './trigger-versions.js';
 

@@ -1,13 +1,13 @@
 // A workflow parses its stored input and signals. If a trigger's topic has the same schema, and a second run of that
 // schema would change its output, the event therefore holds the payload as it was before the first run.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { withKnownFields } from '../base/input-fields.js';
-import { fieldsOfSchema } from '../base/schema-shape.js';
+import { withKnownFields } from '../releases/input-fields.js';
+import { fieldsOfSchema } from '../values/schema-shape.js';
 import { toStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { WorkflowTrigger } from '../define/triggers.js';
 import type { EventMessage } from '../events/event-message.js';
-import { isChangedBySecondParse, parseOnce, withMissingFields } from '../replay/parsed-values.js';
+import { isChangedBySecondParse, parseOnce, withMissingFields } from '../values/parsed-values.js';
 
 interface TriggerPayload {
   /** The output of the topic's schema. */

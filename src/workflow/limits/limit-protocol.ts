@@ -4,15 +4,15 @@
 import { describeValue, toError } from '../../core/base/errors.js';
 import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import type { LiveTrait } from '../base/release-presence.js';
+import type { LiveTrait } from '../releases/release-presence.js';
 import { isLimited } from '../define/limit-options.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { replayDivergedError } from '../define/workflow-errors.js';
 import { MAX_COMMANDS_PER_TURN } from '../events/controller-record.js';
 import { sendCommand } from '../events/controller-commands.js';
 import { LIMITER_PERMIT_SIGNAL_NAME, type PermitGrant } from '../events/inbox-item.js';
-import { readAcceptedInput } from '../replay/accepted-values.js';
-import { SeededRandomValues } from '../replay/seeded-values.js';
+import { readAcceptedInput } from '../values/accepted-values.js';
+import { SeededRandomValues } from '../values/seeded-values.js';
 import {
   newLimiterState,
   type LimiterCommand,

@@ -9,12 +9,12 @@ import {
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
-import { findAddedFields, watchAbsentFields, type AddedField } from './added-fields.js';
+import { findAddedFields, watchAbsentFields, type AddedField } from '../values/added-fields.js';
 import { Execution, type ExecutionDependencies } from './execution.js';
-import { warnOnce } from './field-warnings.js';
-import { findInputEntry, parseOnce } from './parsed-values.js';
+import { warnOnce } from '../values/field-warnings.js';
+import { findInputEntry, parseOnce } from '../values/parsed-values.js';
 import { lastFinishedTurn } from './turns.js';
-import { isContainer, withValueAt } from './value-paths.js';
+import { isContainer, withValueAt } from '../values/value-paths.js';
 
 /** Bounds the replays of a run that stays blocked. */
 const MAX_PATCH_TRIALS = 32;

@@ -29,7 +29,7 @@ import {
 import { checkGracePeriod } from '../define/grace-period.js';
 import { toStoredValue, deepCopyData } from '../define/plain-value.js';
 import { checkMapArguments, mapSteps, type MapArguments } from './map-steps.js';
-import { HashedValues, type RandomValues } from './run-values.js';
+import { HashedValues, type RandomValues } from '../values/run-values.js';
 import { createStepSpec, type StepArgument } from './step-command.js';
 import type { StreamWrites } from './stream-writes.js';
 import { WorkflowError } from '../define/workflow-errors.js';

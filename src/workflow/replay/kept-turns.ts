@@ -19,7 +19,7 @@ import { ChildCommand } from './commands/child.js';
 import { StepCommand } from './commands/step.js';
 import { SignalCommand } from './commands/waits.js';
 import type { EarlierChild, EarlierRun, EarlierRunHost } from './earlier-run.js';
-import { shortHash } from './run-values.js';
+import { shortHash } from '../values/run-values.js';
 import { startsTurn } from './turns.js';
 
 type Request = Pick<EarlierCommand, 'command' | 'name'> & { readonly awaits: CommandAwaits };

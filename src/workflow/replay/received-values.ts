@@ -15,12 +15,12 @@ import type { Logger } from '../../ports/logger.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type ValidationResult } from '../define/runnable-workflow.js';
-import { orAccepted, inputAcceptanceOf } from './accepted-values.js';
+import { orAccepted, inputAcceptanceOf } from '../values/accepted-values.js';
 import type { Command } from './command.js';
-import { warnOnce } from './field-warnings.js';
+import { warnOnce } from '../values/field-warnings.js';
 import type { JournalFormat } from './journal-format.js';
-import { findInputEntry, parseKept, parseOnce, readParsed, type ParseResult } from './parsed-values.js';
-import { findRecordedSecrets } from './recorded-secrets.js';
+import { findInputEntry, parseKept, parseOnce, readParsed, type ParseResult } from '../values/parsed-values.js';
+import { findRecordedSecrets } from '../values/recorded-secrets.js';
 
 const RECORDED_SECRET_WARNING =
   'workflow history records a field that a schema adds and that may hold a secret; if it does, rotate the secret, pass a name through the schema and look the service up inside a step';

@@ -7,7 +7,7 @@ import { RecordedPatches, type PatchHost, type Patches } from './patches.js';
 import { CommandPatches, type CommandPatchHost } from './released/command-patches.js';
 import { CountedValues } from './released/counted-values.js';
 import { ReusedResults } from './released/reused-results.js';
-import { HashedValues, type RandomValues } from './run-values.js';
+import { HashedValues, type RandomValues } from '../values/run-values.js';
 
 export interface RunRules {
   readonly patches: Patches;

@@ -18,7 +18,7 @@ import { createSignalWithStartEvent } from '../events/start-requests.js';
 import { findEarlierChunks } from './earlier-chunks.js';
 import { withEffectsOfFork } from './earlier-effects.js';
 import { JournalFormat, flowRunNumber } from '../replay/journal-format.js';
-import { findInputEntry } from '../replay/parsed-values.js';
+import { findInputEntry } from '../values/parsed-values.js';
 import { recordedPatches } from '../replay/patches.js';
 import { EMPTY_RELEASED_PLAN, countedSeedsOf } from './released-turns.js';
 import { planRetry, type RetryPlan } from './retry-plan.js';

@@ -12,7 +12,7 @@ import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { JournalFormat } from '../replay/journal-format.js';
 import { isRerun, repeatsTurn } from '../replay/kept-turns.js';
 import { adaptReleasedTurns, undeliveredTurnsOfReleasedOrigin } from './released-turns.js';
-import { turnSeedPrefix } from '../replay/run-values.js';
+import { turnSeedPrefix } from '../values/run-values.js';
 import { inheritedCancellation, splitIntoTurns, type RecordedTurn } from '../replay/turns.js';
 
 type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;

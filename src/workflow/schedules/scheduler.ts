@@ -23,7 +23,7 @@ import {
   type ScheduleCommand,
   type ScheduleState,
 } from './schedule-state.js';
-import type { TroubleMonitor } from '../base/trouble-monitor.js';
+import type { TroubleMonitor } from '../reporting/trouble-monitor.js';
 import { isPresent } from './config-presence.js';
 import {
   CLAIM_GRACE_MS,

@@ -2,7 +2,7 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { findMissingForReplay, type HandoverDependencies } from '../base/handover.js';
+import { findMissingForReplay, type HandoverDependencies } from '../releases/handover.js';
 import { parseQueryResult, queryError, type QueryCall } from '../client/query-call.js';
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';

@@ -4,7 +4,7 @@ import { dependencyDown, poison, retryAfter, seconds } from '../../../src/index.
 import type { Clock } from '../../../src/ports/clock.js';
 import type { StepCommand } from '../../../src/workflow/replay/commands/step.js';
 import type { RunningStep } from '../../../src/workflow/define/definition.js';
-import { SeededRandomValues } from '../../../src/workflow/replay/seeded-values.js';
+import { SeededRandomValues } from '../../../src/workflow/values/seeded-values.js';
 import type { Ledger } from './ledger.js';
 import type { Setting } from './program.js';
 

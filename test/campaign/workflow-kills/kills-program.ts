@@ -11,7 +11,7 @@ import { sqliteStore, sqliteWorkflowStore } from '../../../src/sqlite.js';
 import { wire } from '../../../src/wire.js';
 import { Workflows, type RunningStep, type WorkflowStore } from '../../../src/workflow.js';
 import type { StepCommand } from '../../../src/workflow/replay/commands/step.js';
-import { SeededRandomValues } from '../../../src/workflow/replay/seeded-values.js';
+import { SeededRandomValues } from '../../../src/workflow/values/seeded-values.js';
 import {
   STEP_STUBS_TEST_HOOK,
   type StepStubs,

@@ -1,6 +1,6 @@
 // `workflow-uuids`: the first `flow.uuid()` of many runs, which differ only in their seeds, must not repeat.
 import { randomSeed } from '../../../src/workflow/events/workflow-ids.js';
-import { HashedValues } from '../../../src/workflow/replay/run-values.js';
+import { HashedValues } from '../../../src/workflow/values/run-values.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign } from '../campaign.js';
 

@@ -5,7 +5,7 @@ import { FakeClock } from 'pulsework/testing';
 import * as workflow from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { SeededRandomValues } from '../../../src/workflow/replay/seeded-values.js';
+import { SeededRandomValues } from '../../../src/workflow/values/seeded-values.js';
 import { hasCommit, releasedPackage, type Package } from '../../support/workflow/released-package.js';
 
 const current = { ...core, ...workflow };

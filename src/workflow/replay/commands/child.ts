@@ -10,7 +10,7 @@ import {
   type ScopeStopAction,
 } from '../command.js';
 import type { ChildWorkflowSpec, ResolvedCompensation } from '../command-specs.js';
-import { shortHash } from '../run-values.js';
+import { shortHash } from '../../values/run-values.js';
 
 export class ChildCommand extends Command {
   readonly kind = 'child';

@@ -17,7 +17,7 @@ import {
   type ScopeStopAction,
 } from '../command.js';
 import type { ResolvedCompensation, StepSpec, StepWork } from '../command-specs.js';
-import { SeededRandomValues } from '../seeded-values.js';
+import { SeededRandomValues } from '../../values/seeded-values.js';
 
 /** Cap on the exponential backoff after interrupted attempts, which keeps a step from crashing all workers at once. */
 const MAX_CRASH_BACKOFF_MS = minutes(10);

@@ -1,7 +1,7 @@
 // Random values in journal formats 1 to 3 depend on the number of commands so far, patches included.
 import type { KeptTurn, RunOrigin } from '../../../core/records/workflow-journal.js';
-import type { RandomValues } from '../run-values.js';
-import { SeededRandomValues, generateUuid } from '../seeded-values.js';
+import type { RandomValues } from '../../values/run-values.js';
+import { SeededRandomValues, generateUuid } from '../../values/seeded-values.js';
 
 export class CountedValues implements RandomValues {
   readonly #values: SeededRandomValues;

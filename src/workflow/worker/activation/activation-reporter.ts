@@ -9,7 +9,7 @@ import type { ActivationDependencies } from '../../base/activation-dependencies.
 import type { Command } from '../../replay/command.js';
 import type { RunningStep } from '../../define/definition.js';
 import { fromJournalError } from '../../define/recorded-error.js';
-import { progressOf } from '../../base/progress.js';
+import { progressOf } from '../../reporting/progress.js';
 
 type Dependencies = Pick<ActivationDependencies, 'clock' | 'feed' | 'telemetry' | 'reportStatus'>;
 

@@ -9,7 +9,7 @@ import {
 } from '../../../core/records/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Lease } from '../../base/lease.js';
-import type { StepFunction } from '../../base/step-plugins.js';
+import type { StepFunction } from '../../steps/step-plugins.js';
 import { jsonBytesOf } from '../../events/event-limits.js';
 import { sourceOf, toStoredChunk, type StoredChunk, type StreamItem } from '../../events/stream-items.js';
 import type { StepCommand } from '../../replay/commands/step.js';

@@ -4,7 +4,7 @@ import { minutes } from '../../../core/base/options.js';
 import type { JournalEntry, UpdateAnswer, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import { isCacheCurrent } from '../../../ports/workflow-state.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowKey } from '../../../ports/workflow-store.js';
-import { announcePatches, findMissingRelease, buildHandover } from '../../base/handover.js';
+import { announcePatches, findMissingRelease, buildHandover } from '../../releases/handover.js';
 import { toJournalError } from '../../define/recorded-error.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { WorkflowError, describeKey } from '../../define/workflow-errors.js';
@@ -61,7 +61,7 @@ import {
 import { planEndOfBlockedRun } from './blocked-run.js';
 import { withBranchVerdict } from './branch-verdict.js';
 import { inputBeforeStart, takeNextInput } from './next-input.js';
-import { isParkedByPause, pausedStatus } from '../../base/pauses.js';
+import { isParkedByPause, pausedStatus } from '../../pauses/pauses.js';
 import { awaitsDelayedStart } from '../../events/start-options.js';
 import { delayEndMs, delayedStatus, returnEarlyPermits } from './start-delay.js';
 

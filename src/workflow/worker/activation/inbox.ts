@@ -16,14 +16,14 @@ import { decodeEventFor, itemsOfKind, outlivesRun, type InboxItem } from '../../
 import { isAnswerFor } from '../../events/run-identity.js';
 import type { CarriedUpdateAnswers } from '../../events/update-events.js';
 import { messageIdPrefix } from '../../events/workflow-ids.js';
-import { orAccepted } from '../../replay/accepted-values.js';
+import { orAccepted } from '../../values/accepted-values.js';
 import type { Command } from '../../replay/command.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
 import { isCollect, type CollectCommand } from '../../replay/commands/collect.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import { isOpenCallback } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
-import type { ParseResult } from '../../replay/parsed-values.js';
+import type { ParseResult } from '../../values/parsed-values.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
 import { batchDueMs, batchEntry, collectorOf } from './batches.js';
 import { RejectedUpdates } from './rejected-updates.js';

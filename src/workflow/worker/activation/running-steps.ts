@@ -12,7 +12,7 @@ import type { ActivationDependencies } from '../../base/activation-dependencies.
 import type { ActivationReporter } from './activation-reporter.js';
 import { describeWaits } from '../commands/new-commands.js';
 import { StepHeartbeats } from '../commands/step-heartbeats.js';
-import { withPlugins, type StepFunction } from '../../base/step-plugins.js';
+import { withPlugins, type StepFunction } from '../../steps/step-plugins.js';
 import { StepRun } from '../commands/step-run.js';
 import { TransactionalStepRun } from '../commands/transactional-step-run.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';

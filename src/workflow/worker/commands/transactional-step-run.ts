@@ -11,7 +11,7 @@ import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js'
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../../ports/effect-store.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import type { StoredResult } from '../../base/step-effect-stores.js';
+import type { StoredResult } from '../../steps/step-effect-stores.js';
 import type { RunningStep } from '../../define/definition.js';
 import { fromStoredValue } from '../../define/plain-value.js';
 import type { StoredChunk } from '../../events/stream-items.js';

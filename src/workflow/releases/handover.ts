@@ -10,7 +10,7 @@ import { Execution, type ExecutionDependencies } from '../replay/execution.js';
 import { unlistedPatches } from '../replay/patches.js';
 import { fieldsOfLaterReleases, findUnknownField } from './input-fields.js';
 import type { ReleasePresence } from './release-presence.js';
-import { fieldsOfSchema } from './schema-shape.js';
+import { fieldsOfSchema } from '../values/schema-shape.js';
 
 /** Long enough for every other worker to have its try. */
 const MIN_SKIP_MS = seconds(30);

@@ -1,10 +1,10 @@
 // A release may add an optional input field without a new workflow version. An older worker would drop the field's
 // value, so workers tell each other which fields they know.
 import { isRunnable, type DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { isContainer } from '../replay/value-paths.js';
+import { isContainer } from '../values/value-paths.js';
 import type { ReleaseTrait } from './presence-entries.js';
 import type { LiveTrait } from './release-presence.js';
-import { fieldsOfSchema, type FieldTree } from './schema-shape.js';
+import { fieldsOfSchema, type FieldTree } from '../values/schema-shape.js';
 
 /** A schema without optional fields cannot have gained one, so its workers need not announce it. */
 export function inputFieldTraitsOf(workflow: DeclaredWorkflow): readonly ReleaseTrait[] {

@@ -14,7 +14,7 @@ import {
   type PresenceReader,
   type ReleaseTrait,
 } from './presence-entries.js';
-import { shareReads } from './share-reads.js';
+import { shareReads } from '../../core/base/share-reads.js';
 
 /** How long a busy worker relies on what it has read. */
 const MAX_VIEW_AGE_MS = seconds(5);

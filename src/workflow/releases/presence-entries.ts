@@ -2,7 +2,7 @@
 // it, and a worker that has it answers in its next scan. Unanswered questions are counted instead of time, so an outage
 // of the store removes nothing, and a fleet that agrees writes nothing.
 import type { WorkflowLimit } from '../define/limit-options.js';
-import type { FieldTree } from './schema-shape.js';
+import type { FieldTree } from '../values/schema-shape.js';
 
 export const PRESENCE_RECORD_PREFIX = 'pulsework/presence/';
 const MAX_UNANSWERED_QUESTIONS = 4;
