@@ -32,7 +32,7 @@ export class ClientOnlyWorkflows extends WorkflowClient implements Pick<Workflow
         capabilities,
         redact,
         promiseScope: systemGlobalGuard.createPromiseScope,
-        turn: () => new Promise((resolve) => clock.nextTurn(resolve)),
+        yieldToEventLoop: () => new Promise((resolve) => clock.nextTurn(resolve)),
         storeOnce: (what, call) => host.storeOnce(what, call),
         workflowFor: ({ version }) => workflows.find((workflow) => workflow.options.version === version),
       };

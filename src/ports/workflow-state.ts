@@ -18,11 +18,11 @@ export type WorkflowState = Omit<WorkflowRecord, 'wakeMs'>;
 export const MAX_CONSUMED_EVENT_IDS = 1_000;
 
 /** A worker may send such an event for each timer, and a repeat is harmless. These ids are forgotten first. */
-export const MARKER_EVENT_ID_PREFIX = '/marker/';
+export const BARRIER_EVENT_ID_PREFIX = '/marker/';
 
 /** The ids that no later run needs: markers, and the results of children and remote steps. `*` matches any text. */
 export const SINGLE_RUN_EVENT_ID_PATTERNS: readonly string[] = [
-  `${MARKER_EVENT_ID_PREFIX}*`,
+  `${BARRIER_EVENT_ID_PREFIX}*`,
   '/reply/*',
   '/step-done/*',
   'workflow/*/done',

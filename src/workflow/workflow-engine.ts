@@ -20,7 +20,7 @@ import { createEventHandler } from './intake/event-handler.js';
 import { createDeterminismGuardFactory, type RunWithDeterminismGuard } from './define/determinism.js';
 import { StepEffectStores } from './steps/step-effect-stores.js';
 import type { StepStub } from './steps/step-plugins.js';
-import { historyLimitsFor, type HistoryLimits } from './base/history-limits.js';
+import { historyLimitsFor, type HistoryLimits } from './records/history-limits.js';
 import { StepSlots } from './steps/step-slots.js';
 import { ExecutionCache } from './base/execution-cache.js';
 import type { OutboxRowBuilderOptions } from './base/outbox-row-builder.js';
@@ -31,16 +31,16 @@ import { controllerRecordVersions, recordNamesOf } from './client/record-names.j
 import { createQueryTask } from './worker/query-task.js';
 import { createTriggerHandlers } from './intake/trigger-handlers.js';
 import { triggerSchemaTraitsOf } from './intake/trigger-schemas.js';
-import { HeldTimeouts } from './intake/held-timeouts.js';
+import { DelayedTimeouts } from './intake/delayed-timeouts.js';
 import { ProgressFeed } from './reporting/progress-feed.js';
-import { withPayloadCodec } from './base/encoded-store.js';
+import { withPayloadCodec } from './records/encoded-store.js';
 import { WorkflowEndNotifier } from './client/workflow-end-notifier.js';
-import { WAKE_ONLY_MARKER_TIME, type TimerTimes } from './events/marker-event.js';
+import { WAKE_UP_TIME, type TimerTimes } from './records/barrier-event.js';
 import { randomSeed } from './events/workflow-ids.js';
 import { DirectEventWriter } from './intake/direct-event-writer.js';
 import type { IntakeDependencies } from './intake/event-intake.js';
-import { BarrierMarkerPublisher } from './client/barrier-marker-publisher.js';
-import { PlainDataWarning } from './base/plain-data-warning.js';
+import { BarrierPublisher } from './client/barrier-publisher.js';
+import { PlainDataWarning } from './records/plain-data-warning.js';
 import { StrandedWorkflowMonitor } from './worker/stranded-workflow-monitor.js';
 import { WorkflowOutboxRelay } from './worker/publish/relay.js';
 import { BrokerProbe } from '../runtime/publish/broker-probe.js';
@@ -96,7 +96,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly directEventWriter: DirectEventWriter;
   readonly plainDataWarning: PlainDataWarning | undefined;
   readonly configSchedules: ConfigSchedules;
-  readonly #barrierMarkerPublisher: BarrierMarkerPublisher;
+  readonly #barrierPublisher: BarrierPublisher;
   readonly #options: ResolvedWorkflowsOptions;
   readonly #context: ExtensionContext;
   readonly #store: WorkflowStore;
@@ -114,7 +114,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   /** Unregistered child workflow names that were already logged. */
   readonly #unregisteredChildren = new Set<string>();
   /** For the workflow types that topics signal. */
-  readonly #heldTimeoutsByWorkflow = new Map<string, HeldTimeouts>();
+  readonly #delayedTimeoutsByWorkflow = new Map<string, DelayedTimeouts>();
   readonly #presenceByWorkflow = new Map<string, ReleasePresence>();
   #hasStoreFailed = false;
   #uninstallDeterminismGuard: (() => void) | undefined;
@@ -159,7 +159,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.changes = options.store.changes;
     this.endNotifier = new WorkflowEndNotifier(this.changes);
     this.directEventWriter = new DirectEventWriter(this, context.publishers);
-    this.#barrierMarkerPublisher = new BarrierMarkerPublisher(context, this.owner);
+    this.#barrierPublisher = new BarrierPublisher(context, this.owner);
     this.#options = options;
     this.#context = context;
     this.configSchedules = new ConfigSchedules(this);
@@ -245,12 +245,12 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   #createHandlers(name: string): RuntimeExtension['handlers'] {
     const triggers = this.versions(name).flatMap(({ options }) => options.triggers ?? []);
     if (!this.runsElsewhere(name) && triggers.some(({ kind }) => kind !== 'start'))
-      this.#heldTimeoutsByWorkflow.set(
+      this.#delayedTimeoutsByWorkflow.set(
         name,
-        new HeldTimeouts(
+        new DelayedTimeouts(
           name,
           this,
-          (id, { waitsMs, deadlinesMs }) => void this.#barrierMarkerPublisher.send({ name, id }, waitsMs, deadlinesMs),
+          (id, { waitsMs, deadlinesMs }) => void this.#barrierPublisher.send({ name, id }, waitsMs, deadlinesMs),
         ),
       );
     return [
@@ -260,7 +260,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
         this.versions(name),
         () => this,
         this.redact,
-        this.#heldTimeoutsByWorkflow.get(name)?.lag,
+        this.#delayedTimeoutsByWorkflow.get(name)?.lag,
       ),
     ];
   }
@@ -305,7 +305,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       store: this.#options.store.name,
       leaseMs: this.leaseMs,
     });
-    for (const { lag } of this.#heldTimeoutsByWorkflow.values()) lag.start();
+    for (const { lag } of this.#delayedTimeoutsByWorkflow.values()) lag.start();
     this.#activationScheduler.start();
   }
 
@@ -347,8 +347,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.configSchedules.close();
     this.#strandedMonitor.close();
     this.#uninstallDeterminismGuard?.();
-    for (const held of this.#heldTimeoutsByWorkflow.values()) held.close();
-    this.#barrierMarkerPublisher.close();
+    for (const held of this.#delayedTimeoutsByWorkflow.values()) held.close();
+    this.#barrierPublisher.close();
     this.endNotifier.close();
   }
 
@@ -369,7 +369,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
 
   #onStoreAnswered(what: string): void {
     this.#storeStalls.clear(what);
-    if (this.#hasStoreFailed) for (const { lag } of this.#heldTimeoutsByWorkflow.values()) lag.onStoreRecovered();
+    if (this.#hasStoreFailed) for (const { lag } of this.#delayedTimeoutsByWorkflow.values()) lag.onStoreRecovered();
     this.#hasStoreFailed = false;
   }
 
@@ -377,7 +377,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     return this.#timedStoreCalls.run(what, () => call(this.#store), `the workflow store ${this.#options.store.name}`);
   }
 
-  turn(): Promise<void> {
+  yieldToEventLoop(): Promise<void> {
     return new Promise((resolve) => this.clock.nextTurn(resolve));
   }
 
@@ -445,12 +445,12 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
 
   dispatch(key: WorkflowKey, terminates: boolean): void {
     if (!this.ownNames.includes(key.name) || !this.#activationScheduler.wakeUnlessBusy(key, terminates))
-      void this.#barrierMarkerPublisher.send(key, WAKE_ONLY_MARKER_TIME);
+      void this.#barrierPublisher.send(key, WAKE_UP_TIME);
   }
 
-  requestMarker(key: WorkflowKey, due: TimerTimes): void {
-    const held = this.#heldTimeoutsByWorkflow.get(key.name);
-    if (held === undefined) void this.#barrierMarkerPublisher.send(key, this.clock.now());
+  requestBarrier(key: WorkflowKey, due: TimerTimes): void {
+    const held = this.#delayedTimeoutsByWorkflow.get(key.name);
+    if (held === undefined) void this.#barrierPublisher.send(key, this.clock.now());
     else held.request(key.id, due);
   }
 
@@ -459,7 +459,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   }
 
   onPauseChanged(handler: string, isPaused: boolean): void {
-    for (const { lag } of this.#heldTimeoutsByWorkflow.values()) lag.onPauseChanged(handler, isPaused);
+    for (const { lag } of this.#delayedTimeoutsByWorkflow.values()) lag.onPauseChanged(handler, isPaused);
   }
 }
 

@@ -49,6 +49,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'reporting',
     'rerun',
     'replay',
+    'records',
     'values',
     'events',
     'define',

@@ -3,7 +3,7 @@ import { days, poison, retryAfter } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { createRecordIfAbsent } from '../../src/workflow/events/controller-record.js';
+import { createRecordIfAbsent } from '../../src/workflow/records/controller-record.js';
 import { EMPTY_SCHEDULE_STATE, SCHEDULE_RECORD_PREFIX } from '../../src/workflow/schedules/schedule-state.js';
 import { longHistory, storedRecord } from '../support/workflow/stored-workflows.js';
 import { MARKUP, expectAccessible, screenshots, useBrowser } from '../support/browser.js';

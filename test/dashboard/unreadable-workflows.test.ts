@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { addSchedulesCommand } from '../../src/cli/commands/schedules.js';
 import { addWorkflowsCommand } from '../../src/cli/commands/workflows.js';
-import { withPayloadCodec } from '../../src/workflow/base/encoded-store.js';
+import { withPayloadCodec } from '../../src/workflow/records/encoded-store.js';
 import { callApi } from '../support/dashboard-api.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { openShop } from '../support/workflow/dashboard-shop.js';

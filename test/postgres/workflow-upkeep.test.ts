@@ -11,9 +11,9 @@ import {
 import { expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { workflowKeyFindings } from '../../src/operations/doctor/workflow-key-findings.js';
-import { withPayloadCodec } from '../../src/workflow/base/encoded-store.js';
-import { sendCommand } from '../../src/workflow/events/controller-commands.js';
-import { removeRecord } from '../../src/workflow/events/stored-records.js';
+import { withPayloadCodec } from '../../src/workflow/records/encoded-store.js';
+import { sendCommand } from '../../src/workflow/records/controller-commands.js';
+import { removeRecord } from '../../src/workflow/records/stored-records.js';
 import { storeWith } from '../support/workflow/store-with.js';
 import { storedRecord } from '../support/workflow/stored-workflows.js';
 import { isPostgresRun } from '../support/workflow/every-store.js';

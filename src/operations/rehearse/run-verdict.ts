@@ -7,7 +7,7 @@ import { systemGlobalGuard } from '../../system/global-guard.js';
 import { SystemPromiseScope } from '../../system/promise-scope.js';
 import type { ActivationDependencies } from '../../workflow/base/activation-dependencies.js';
 import { findMissingRelease } from '../../workflow/releases/handover.js';
-import { historyLimitsFor } from '../../workflow/base/history-limits.js';
+import { historyLimitsFor } from '../../workflow/records/history-limits.js';
 import { createDeterminismGuardFactory } from '../../workflow/define/determinism.js';
 import type { RunnableWorkflow } from '../../workflow/define/runnable-workflow.js';
 import { instantiateWorkflows, readDefinitions } from '../../workflow/define/workflow-plans.js';
@@ -73,7 +73,7 @@ export function createRunJudge(
     historyLimits: historyLimitsFor(environment.heapLimitBytes()),
     names: definitions.map(({ name }) => name),
     // Concurrent replays share each turn, so the promise hooks are installed once for all of them.
-    turn: () =>
+    yieldToEventLoop: () =>
       (nextTurn ??= new Promise((resolve) =>
         clock.nextTurn(() => {
           nextTurn = undefined;

@@ -3,7 +3,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { endsWithin, releaseOnArrival } from '../../core/base/waits.js';
 import type { WorkflowReader, WorkflowStore } from '../../ports/workflow-store.js';
 import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import { withPayloadCodec } from '../../workflow/base/encoded-store.js';
+import { withPayloadCodec } from '../../workflow/records/encoded-store.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { ValidationDependencies } from '../../workflow/intake/event-validation.js';
 import type { PulseworkConfig } from '../config.js';

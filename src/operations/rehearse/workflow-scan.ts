@@ -5,7 +5,7 @@ import { endsWithin } from '../../core/base/waits.js';
 import { isUnreadableData } from '../../core/records/workflow-codec.js';
 import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import { historyLimitsFor, isHistoryTooLarge } from '../../workflow/base/history-limits.js';
+import { historyLimitsFor, isHistoryTooLarge } from '../../workflow/records/history-limits.js';
 import { isInternalRecord } from '../../workflow/client/record-names.js';
 import { findVersion } from '../../workflow/define/runnable-workflow.js';
 import { waitsForSignal } from '../../workflow/replay/command.js';

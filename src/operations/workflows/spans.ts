@@ -13,7 +13,7 @@ import {
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/new-commands.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
-import { isDelayedRun } from '../../workflow/events/start-options.js';
+import { isDelayedRun } from '../../workflow/records/start-options.js';
 
 /** `kept` is a result from an earlier run. `abandoned` is a command that the workflow stopped waiting for. */
 export type SpanState =

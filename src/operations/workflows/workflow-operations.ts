@@ -13,8 +13,8 @@ import {
   type WorkflowClient,
 } from '../../workflow/client/workflow-client.js';
 import { TYPE_PAUSE_RECORD_NAME } from '../../workflow/pauses/pauses.js';
-import { OPERATOR_SIGNAL_NAMES } from '../../workflow/events/inbox-item.js';
-import { withoutCodec } from '../../workflow/events/stored-records.js';
+import { OPERATOR_SIGNAL_NAMES } from '../../workflow/records/inbox-item.js';
+import { withoutCodec } from '../../workflow/records/stored-records.js';
 
 export interface WorkflowSearch extends Pick<
   WorkflowFilter,

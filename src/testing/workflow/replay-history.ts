@@ -50,7 +50,7 @@ export async function replayHistory(
     if (workflow === undefined) return;
     const watch = createDeterminismGuardFactory('block', systemGlobalGuard, { warn: () => undefined })?.(record.name);
     const deps = {
-      turn: nextTick,
+      yieldToEventLoop: nextTick,
       promiseScope: systemGlobalGuard.createPromiseScope,
       logger: consoleLogger({ level: 'warn' }),
     };

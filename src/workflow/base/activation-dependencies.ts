@@ -13,7 +13,7 @@ import type { StepCommand } from '../replay/commands/step.js';
 import type { ExecutionDependencies } from '../replay/execution.js';
 import type { ExecutionCache } from './execution-cache.js';
 import type { SkippedRecords } from '../releases/handover.js';
-import type { HistoryLimits } from './history-limits.js';
+import type { HistoryLimits } from '../records/history-limits.js';
 import type { StepEffectStores } from '../steps/step-effect-stores.js';
 import type { StepSlots } from '../steps/step-slots.js';
 import type { OutboxRowBuilderOptions } from './outbox-row-builder.js';
@@ -22,7 +22,7 @@ import type { ProgressFeed } from '../reporting/progress-feed.js';
 import type { ReleasePresence } from '../releases/release-presence.js';
 import type { AroundStep, StepStub } from '../steps/step-plugins.js';
 import type { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
-import type { TimerTimes } from '../events/marker-event.js';
+import type { TimerTimes } from '../records/barrier-event.js';
 import type { PausedTypes } from '../pauses/pauses.js';
 import type { TroubleMonitor } from '../reporting/trouble-monitor.js';
 
@@ -76,7 +76,7 @@ export interface ActivationDependencies extends ExecutionDependencies {
   /** Called when a child workflow is started. */
   onChild(name: string): void;
   /** Sends a marker once no trigger holds one of the timers that expired at these times. */
-  requestMarker(key: WorkflowKey, due: TimerTimes): void;
+  requestBarrier(key: WorkflowKey, due: TimerTimes): void;
   /** The latest period in which this worker could not publish workflow messages to a topic. */
   lastPublishOutage(topic: string): PublishOutage | undefined;
   /** Queues a workflow or controller on this worker. */

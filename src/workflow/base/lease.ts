@@ -14,7 +14,7 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from './activation-dependencies.js';
-import { historyTooLargeError, isHistoryTooLarge } from './history-limits.js';
+import { historyTooLargeError, isHistoryTooLarge } from '../records/history-limits.js';
 import { toJournalError } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 

@@ -12,7 +12,7 @@ import { checkRedact, type Redact } from '../../core/outcome/redaction.js';
 import type { NondeterminismDetector } from '../../ports/nondeterminism-detector.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowStore } from '../../ports/workflow-store.js';
 import { unsupportedByStoreError } from '../define/workflow-errors.js';
-import { permitsIdReuse } from '../events/start-requests.js';
+import { permitsIdReuse } from '../records/waiting-starts.js';
 import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
 import { resolverOptionSpec } from '../../runtime/plan/runtime-options.js';
 import { internalsOf, type Runtime } from '../../runtime/runtime.js';

@@ -4,16 +4,16 @@ import { TimedCalls } from '../../runtime/base/timed-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../../runtime/extension.js';
 import { internalsOf, type Runtime } from '../../runtime/runtime.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { withPayloadCodec } from '../base/encoded-store.js';
+import { withPayloadCodec } from '../records/encoded-store.js';
 import { WorkflowEndNotifier } from './workflow-end-notifier.js';
-import { WAKE_ONLY_MARKER_TIME } from '../events/marker-event.js';
+import { WAKE_UP_TIME } from '../records/barrier-event.js';
 import { randomSeed } from '../events/workflow-ids.js';
-import { historyLimitsFor } from '../base/history-limits.js';
+import { historyLimitsFor } from '../records/history-limits.js';
 import { openStore } from '../base/open-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { DirectEventWriter } from '../intake/direct-event-writer.js';
 import type { IntakeDependencies } from '../intake/event-intake.js';
-import { BarrierMarkerPublisher } from './barrier-marker-publisher.js';
+import { BarrierPublisher } from './barrier-publisher.js';
 import { ProgressFeed } from '../reporting/progress-feed.js';
 import { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
 import { DEFAULT_WORKFLOWS_OPTIONS } from '../base/workflows-options.js';
@@ -64,7 +64,7 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   readonly #store: WorkflowStore;
   readonly #declaredWorkflows: readonly DeclaredWorkflow[];
   readonly #timedStoreCalls: TimedCalls;
-  readonly #barrierMarkerPublisher: BarrierMarkerPublisher;
+  readonly #barrierPublisher: BarrierPublisher;
   readonly #pendingSends: Set<Promise<unknown>> = new Set();
 
   constructor(store: WorkflowStore, declaredWorkflows: readonly DeclaredWorkflow[], context: ExtensionContext) {
@@ -86,7 +86,7 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
     this.#store = withPayloadCodec(store, context.options.workflowCodec, undefined, maxLoadedBytes);
     this.#declaredWorkflows = declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);
     this.#timedStoreCalls = new TimedCalls(clock, callTimeoutMs, context.stalls);
-    this.#barrierMarkerPublisher = new BarrierMarkerPublisher(context, `client-${this.newSeed()}`);
+    this.#barrierPublisher = new BarrierPublisher(context, `client-${this.newSeed()}`);
   }
 
   readonly start = (): void => undefined;
@@ -100,7 +100,7 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   async close(): Promise<void> {
     this.feed.close();
     this.endNotifier.close();
-    this.#barrierMarkerPublisher.close();
+    this.#barrierPublisher.close();
     await this.storeOnce('closing the workflow store', (store) => store.close()).finally(() => this.destroy());
   }
 
@@ -126,8 +126,8 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   }
 
   wake(key: WorkflowKey): void {
-    const sending: Promise<unknown> = this.#barrierMarkerPublisher
-      .send(key, WAKE_ONLY_MARKER_TIME)
+    const sending: Promise<unknown> = this.#barrierPublisher
+      .send(key, WAKE_UP_TIME)
       .finally(() => this.#pendingSends.delete(sending));
     this.#pendingSends.add(sending);
   }

@@ -12,7 +12,7 @@ import { workflowKeyString } from '../events/workflow-ids.js';
 import { storePublishedEvent } from '../intake/call-receipts.js';
 import { storeEvent } from '../intake/event-intake.js';
 import type { IntakeResult, StoredResult } from '../intake/intake-result.js';
-import { traceOperationNameOf } from '../events/update-events.js';
+import { traceOperationNameOf } from '../records/update-events.js';
 import type { ClientHost } from './client-host.js';
 import { UnmatchedTerminations } from './unmatched-terminations.js';
 

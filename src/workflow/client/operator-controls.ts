@@ -3,10 +3,10 @@ import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { TYPE_PAUSE_RECORD_NAME } from '../pauses/pauses.js';
 import { unsupportedByStoreError, workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
-import { createRecordIfAbsent } from '../events/controller-record.js';
-import { OPERATOR_SIGNAL_NAMES } from '../events/inbox-item.js';
-import { createSeenIdEvent } from '../events/start-requests.js';
-import { listStoredRecords, removeRecord, withoutCodec } from '../events/stored-records.js';
+import { createRecordIfAbsent } from '../records/controller-record.js';
+import { OPERATOR_SIGNAL_NAMES } from '../records/inbox-item.js';
+import { createSeenIdEvent } from '../records/waiting-starts.js';
+import { listStoredRecords, removeRecord, withoutCodec } from '../records/stored-records.js';
 import type { ClientHost } from './client-host.js';
 
 /** @throws WorkflowError WORKFLOW_NOT_FOUND or ILLEGAL_STATE */

@@ -5,7 +5,7 @@ import { heldPermits, limiterKey, permitRunIdOf, sendToLimiter } from '../limits
 import { readPermitEvents } from '../limits/limited-runs.js';
 import type { ClientHost } from './client-host.js';
 import { waiterPagesOf } from '../limits/limiter-pages.js';
-import { listStoredRecords, removeRecord, withoutCodec, type CallStore } from '../events/stored-records.js';
+import { listStoredRecords, removeRecord, withoutCodec, type CallStore } from '../records/stored-records.js';
 import { recordNamesOf } from './record-names.js';
 
 /** @returns the number of workflows deleted. @throws ConfigurationError; PulseworkError NOT_SUPPORTED */

@@ -1,14 +1,14 @@
 // The names under which a workflow type keeps records in the store. The workers that register the type own them.
 import type { WorkflowKey, WorkflowVersion } from '../../ports/workflow-store.js';
 import { PRESENCE_RECORD_PREFIX } from '../releases/presence-entries.js';
-import { CONTROLLER_FORMAT_VERSION } from '../events/controller-record.js';
+import { CONTROLLER_FORMAT_VERSION } from '../records/controller-record.js';
 import { CALLBACK_KEY_RECORD_PREFIX } from '../intake/callback-keys.js';
 import { TRIGGER_RECORD_PREFIX } from '../intake/trigger-forwarding.js';
 import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
 import { SCHEDULE_RECORD_PREFIX } from '../schedules/schedule-state.js';
 import { queryRecordVersionOf } from './remote-query.js';
 import { SEED_SECRET_RECORD_PREFIX } from '../intake/seed-secret.js';
-import { HOLDS_RECORD_PREFIX } from '../intake/shared-holds.js';
+import { HOLDS_RECORD_PREFIX } from '../intake/shared-lags.js';
 import { NEXT_RUN_RECORD_PREFIX } from '../intake/next-run-commands.js';
 
 /** Whether a record belongs to a schedule, a limit or a query instead of a workflow. */

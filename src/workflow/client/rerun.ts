@@ -13,13 +13,13 @@ import {
   unsupportedByStoreError,
   wrongStateError,
 } from '../define/workflow-errors.js';
-import { withEventIdsOf } from '../events/event-ids.js';
-import { permitsIdReuse } from '../events/start-requests.js';
-import { getRecordOrOutline } from '../events/stored-records.js';
+import { withEventIdsOf } from '../records/event-ids.js';
+import { permitsIdReuse } from '../records/waiting-starts.js';
+import { getRecordOrOutline } from '../records/stored-records.js';
 import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../rerun/run-origin.js';
 import { awaitChildren, describeLeftChildren } from './unfinished-children.js';
 import { findCleanupOfKeptWork, findRepeatedWork } from '../rerun/repeated-work.js';
-import { withStartOptions } from '../events/start-options.js';
+import { withStartOptions } from '../records/start-options.js';
 
 export interface RetryWorkflowOptions {
   /**

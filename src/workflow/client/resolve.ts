@@ -8,9 +8,9 @@ import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.j
 import { toStoredValue } from '../define/plain-value.js';
 import { WorkflowError, invalidValueError, notRegisteredError, wrongStateError } from '../define/workflow-errors.js';
 import { answerNameOf, workflowOfToken } from '../events/callback-tokens.js';
-import { storedEventId } from '../events/event-ids.js';
+import { storedEventId } from '../records/event-ids.js';
 import { startIdOf } from '../events/run-identity.js';
-import { signalNameForUpdate } from '../events/update-events.js';
+import { signalNameForUpdate } from '../records/update-events.js';
 import type { ClientHost } from './client-host.js';
 import { pollWorkflow, storedAnswersIn, type RunSender } from './update.js';
 

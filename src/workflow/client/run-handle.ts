@@ -7,7 +7,7 @@ import { copyArgument } from '../define/plain-value.js';
 import { runReplacedError, workflowNotFoundError } from '../define/workflow-errors.js';
 import type { EventSender } from './event-sender.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { withoutCodec } from '../records/stored-records.js';
 import { followProgress } from './follow.js';
 import { findAddressedRun, findStartsAfterStop } from '../intake/addressed-run.js';
 import { hasReceipt } from '../intake/call-receipts.js';

@@ -19,7 +19,7 @@ import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE } from '../define/triggers.js';
 import { SCHEDULE_ID_SEARCH_ATTRIBUTE } from '../schedules/schedule-state.js';
 import { JournalProgressMapper } from '../reporting/progress.js';
 import type { WorkflowHistory } from './workflow-handle.js';
-import { isDelayedRun } from '../events/start-options.js';
+import { isDelayedRun } from '../records/start-options.js';
 
 /** A step that starts within this delay is shown as starting immediately. */
 const MAX_HIDDEN_START_DELAY_MS = 100;

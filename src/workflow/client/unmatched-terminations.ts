@@ -1,7 +1,7 @@
 // A termination that finds no workflow is published, because the workflow's start may still be on the topic. If the
 // caller then starts the workflow itself, the termination must not arrive afterwards and end that run.
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { withoutCodec } from '../records/stored-records.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 import { writeReceipt } from '../intake/call-receipts.js';
 import type { IntakeDependencies } from '../intake/event-intake.js';

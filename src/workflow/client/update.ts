@@ -18,10 +18,10 @@ import {
   wrongStateError,
 } from '../define/workflow-errors.js';
 import type { EventSender } from './event-sender.js';
-import { releasedEventId, storedEventId } from '../events/event-ids.js';
-import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
+import { releasedEventId, storedEventId } from '../records/event-ids.js';
+import { decodeEvent, itemsOfKind } from '../records/inbox-item.js';
 import { namesRun, startIdOf, type RunAddress } from '../events/run-identity.js';
-import { updateAnswersIn, signalNameForUpdate } from '../events/update-events.js';
+import { updateAnswersIn, signalNameForUpdate } from '../records/update-events.js';
 import { idReuseOf, requestsForNextRun, restartIfSignalsUnread } from '../intake/id-reuse.js';
 import { watchForNextChange } from './next-change.js';
 import { readWorkflow } from './rerun.js';

@@ -35,7 +35,7 @@ import {
   type WorkflowReference,
   type WorkflowResult,
 } from '../define/definition.js';
-import { getRecordOrOutline, withoutCodec } from '../events/stored-records.js';
+import { getRecordOrOutline, withoutCodec } from '../records/stored-records.js';
 import { takesSignal } from '../intake/event-validation.js';
 import { anyVersionPermitsIdReuse, allowsReuse, beginRunForUnreadSignals, idReuseOf } from '../intake/id-reuse.js';
 import { withoutInputAcceptance } from '../values/accepted-values.js';
@@ -63,9 +63,9 @@ import { internalsOf, type Runtime } from '../../runtime/runtime.js';
 import { StandaloneClientHost, connectClientHost, type ClientHost } from './client-host.js';
 import { readContracts } from '../define/workflow-plans.js';
 import { forkWorkflow, readWorkflow, retryWorkflow, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
-import { storedEventId } from '../events/event-ids.js';
+import { storedEventId } from '../records/event-ids.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
-import { startRequestId } from '../events/start-requests.js';
+import { startRequestId } from '../records/waiting-starts.js';
 import { resolveCallback, type ResolveOptions, type ResolveOutcome } from './resolve.js';
 import { readStream } from './stream-reader.js';
 import { RunTracker } from './run-handle.js';

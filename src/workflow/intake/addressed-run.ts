@@ -2,9 +2,9 @@
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { recordsEventIds, takenStartIds } from '../events/event-ids.js';
+import { recordsEventIds, takenStartIds } from '../records/event-ids.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
-import { createSeenIdEvent, isStartRequestId } from '../events/start-requests.js';
+import { createSeenIdEvent, isStartRequestId } from '../records/waiting-starts.js';
 import {
   allowsReuse,
   anyVersionPermitsIdReuse,

@@ -4,12 +4,12 @@ import type { StepDonePayload } from '../../core/records/step-address.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { EARLY_CANCEL_SIGNAL_NAME } from '../../ports/workflow-state.js';
 import type { WorkflowEvent, WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
-import { mayHoldReleasedId, releasedEventId, storedEventId } from '../events/event-ids.js';
+import { mayHoldReleasedId, releasedEventId, storedEventId } from '../records/event-ids.js';
 import type { InboxMessage } from '../events/event-message.js';
-import { decodeEvent } from '../events/inbox-item.js';
+import { decodeEvent } from '../records/inbox-item.js';
 import { isAnswerFor, namesRun, startIdOf } from '../events/run-identity.js';
-import { createSeenIdEvent } from '../events/start-requests.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { createSeenIdEvent } from '../records/waiting-starts.js';
+import { withoutCodec } from '../records/stored-records.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { findAddressedRun, type AddressingDependencies } from './addressed-run.js';
 import { anyVersionPermitsIdReuse, awaitsNextRun, beginRunForUnreadSignals } from './id-reuse.js';
@@ -71,7 +71,7 @@ async function logIgnoredEvent(
     deps.logger.warn(`workflow signal not delivered: ${why}`, { ...about, eventId: event.eventId });
   else if (item.kind === 'step-done' && (await isUnrecordedSuccess(key, item.reply, deps)))
     deps.logger.warn(LATE_REPLY_WARNING, { workflow: key.name, id: key.id, at: item.reply.at });
-  else if (item.kind !== 'marker') deps.logger.info('workflow event ignored', about);
+  else if (item.kind !== 'barrier') deps.logger.info('workflow event ignored', about);
 }
 
 /** Tells a late result from the duplicate of a recorded one. */

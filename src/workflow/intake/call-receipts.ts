@@ -4,7 +4,7 @@
 import { hours, seconds } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { EventMessage } from '../events/event-message.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { withoutCodec } from '../records/stored-records.js';
 import { storeEvent, type IntakeDependencies } from './event-intake.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';

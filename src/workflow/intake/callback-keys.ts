@@ -7,17 +7,17 @@ import { days, hours } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { sendCommand } from '../events/controller-commands.js';
-import type { Controller } from '../events/controller-record.js';
-import { decodeEvent } from '../events/inbox-item.js';
-import { createCallbackMarker } from '../events/marker-event.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { sendCommand } from '../records/controller-commands.js';
+import type { Controller } from '../records/controller-record.js';
+import { decodeEvent } from '../records/inbox-item.js';
+import { createCallbackWakeUp } from '../records/barrier-event.js';
+import { withoutCodec } from '../records/stored-records.js';
 import { shortHash } from '../values/run-values.js';
 
 /** Followed by the workflow name. The id is a hash of the callback's name and key. */
 export const CALLBACK_KEY_RECORD_PREFIX = 'pulsework/callbacks/';
 /** For each key. */
-export const MAX_HELD_EVENTS = 100;
+export const MAX_BUFFERED_EVENTS = 100;
 /** A workflow may be paused or blocked over a weekend before it opens its callback. */
 const LOG_RETENTION_MS = days(7);
 const MIN_CLEANUP_INTERVAL_MS = hours(1);
@@ -94,10 +94,10 @@ export class KeyLog {
   async #hold(event: KeyEvent): Promise<boolean> {
     const log = await this.#read();
     if (log.some((entry) => entry.kind === 'event' && entry.eventId === event.eventId)) return true;
-    if (untakenEvents(log).length >= MAX_HELD_EVENTS) return false;
+    if (untakenEvents(log).length >= MAX_BUFFERED_EVENTS) return false;
     const signal = { kind: 'signal', name: 'event', payload: { ...event, atMs: this.#nowMs } } as const;
     const times = { nowMs: this.#nowMs, keepMs: LOG_RETENTION_MS };
-    for (let place = 0; place < MAX_HELD_EVENTS; place++) {
+    for (let place = 0; place < MAX_BUFFERED_EVENTS; place++) {
       const eventId = log.length > 0 ? event.eventId : `early/${place}`;
       const answer = await this.#store.append(this.#record, { ...signal, eventId }, times);
       if (answer === 'ended') await this.#store.delete?.(this.#record);
@@ -116,7 +116,7 @@ export class KeyLog {
   }
 
   async #notify(id: string, cause: unknown): Promise<void> {
-    const marker = createCallbackMarker(this.#record.id, shortHash([this.#record.id, cause]));
+    const marker = createCallbackWakeUp(this.#record.id, shortHash([this.#record.id, cause]));
     await this.#store.append({ name: this.#workflow, id }, marker, { nowMs: this.#nowMs, keepMs: 0 });
   }
 }
@@ -138,7 +138,7 @@ export function createKeyLogController(
   };
   const hasUnreadEvent = async ({ id }: KeyWaiter): Promise<boolean> => {
     const inbox = await deps.store('reading workflow events', (store) => store.inbox({ name, id }, 0));
-    return inbox.map(decodeEvent).some((item) => item.kind === 'marker' && item.callbackKey === keyId);
+    return inbox.map(decodeEvent).some((item) => item.kind === 'barrier' && item.callbackKey === keyId);
   };
   return async (state, log) => {
     const nowMs = deps.clock.now();

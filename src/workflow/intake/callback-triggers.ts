@@ -12,7 +12,7 @@ import { asCallbackTrigger, type CallbackTrigger } from '../define/triggers.js';
 import { describeLimitViolation } from '../events/event-limits.js';
 import { isChangedBySecondParse } from '../values/parsed-values.js';
 import { shortHash } from '../values/run-values.js';
-import { KeyLog, MAX_HELD_EVENTS, keyIdOf, type KeyEvent } from './callback-keys.js';
+import { KeyLog, MAX_BUFFERED_EVENTS, keyIdOf, type KeyEvent } from './callback-keys.js';
 import { outcomeOfStoreError, type IntakeDependencies } from './event-intake.js';
 import { messageIdentityOf, requireString } from './trigger-events.js';
 import type { TriggerLagTracker } from './trigger-lag-tracker.js';
@@ -96,7 +96,7 @@ async function handle(
       );
       if (ids === 'full')
         return poison(
-          `${MAX_HELD_EVENTS} events with this key are already waiting for a callback; return undefined from "key" for events that no workflow needs`,
+          `${MAX_BUFFERED_EVENTS} events with this key are already waiting for a callback; return undefined from "key" for events that no workflow needs`,
         );
       for (const id of ids) deps.wake({ name, id }, false);
     }

@@ -2,7 +2,7 @@
 import { createInitialState } from '../../ports/workflow-state.js';
 import type { NewWorkflow, WorkflowEvent, WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { hasStartOptions, withStartOptions } from '../events/start-options.js';
+import { hasStartOptions, withStartOptions } from '../records/start-options.js';
 
 type Dependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'feed'>;
 

@@ -9,7 +9,7 @@ import type { PublishFailure } from '../../runtime/base/publish-failure.js';
 import type { Publishers } from '../../runtime/publish/publishers.js';
 import { toPublishError } from '../../runtime/publish/topic-publisher.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
-import { decodeRow, isEncodedRow } from '../events/encoded-rows.js';
+import { decodeRow, isEncodedRow } from '../records/encoded-rows.js';
 import {
   EVENT_SUBSCRIPTION,
   eventTopicName,
@@ -18,7 +18,7 @@ import {
   type ChildResult,
   type EventMessage,
 } from '../events/event-message.js';
-import { traceOperationNameOf } from '../events/update-events.js';
+import { traceOperationNameOf } from '../records/update-events.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { isStoreDown, storeEvent, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
 

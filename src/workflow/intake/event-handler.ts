@@ -13,7 +13,7 @@ import {
   isNewerFormat,
   type EventMessage,
 } from '../events/event-message.js';
-import { WAKE_ONLY_MARKER_TIME, barrierMarkerSentMs } from '../events/marker-event.js';
+import { WAKE_UP_TIME, barrierSentMs } from '../records/barrier-event.js';
 import { storePublishedEvent } from './call-receipts.js';
 import { deadLetterReason, outcomeOfStoreError, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
 import { messageIdentityOf } from './trigger-events.js';
@@ -76,7 +76,7 @@ async function handle(
   const { payload, properties } = delivery;
   const { id, kind } = payload;
   try {
-    if (barrierMarkerSentMs(payload) !== WAKE_ONLY_MARKER_TIME) {
+    if (barrierSentMs(payload) !== WAKE_UP_TIME) {
       const result = await storePublishedEvent(
         name,
         ensureEventId(delivery),

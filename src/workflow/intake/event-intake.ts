@@ -16,7 +16,7 @@ import { validateEvent } from './event-validation.js';
 import { beginRunForUnreadSignals } from './id-reuse.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
 import { parentCommandOf, replyToParent } from './parent-replies.js';
-import type { PlainDataWarning } from '../base/plain-data-warning.js';
+import type { PlainDataWarning } from '../records/plain-data-warning.js';
 import { rejectChildStart, storeStart, type StartDependencies } from './start-intake.js';
 
 /** Errors that no single event can cause. */

@@ -3,7 +3,7 @@ import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { signalOfStartEvent, type EventMessage, type StartEvent, type InboxMessage } from '../events/event-message.js';
-import { updateNameOf } from '../events/update-events.js';
+import { updateNameOf } from '../records/update-events.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { acceptValue, type AcceptResult } from '../values/accepted-values.js';
 

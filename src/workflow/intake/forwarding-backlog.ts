@@ -3,7 +3,7 @@
 import { minutes } from '../../core/base/options.js';
 import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { withoutCodec } from '../records/stored-records.js';
 import type { IntakeDependencies } from './event-intake.js';
 
 /** The version's first turn after its return loads all copies. */

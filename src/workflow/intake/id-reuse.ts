@@ -15,16 +15,16 @@ import type {
 import type { IdReusePolicy } from '../define/definition.js';
 import { findVersion, isRunnable, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { unsupportedByStoreError } from '../define/workflow-errors.js';
-import { createStartCarryOverEvent } from '../events/event-ids.js';
-import { decodeEvent } from '../events/inbox-item.js';
-import { withStartOptions } from '../events/start-options.js';
+import { createStartCarryOverEvent } from '../records/event-ids.js';
+import { decodeEvent } from '../records/inbox-item.js';
+import { withStartOptions } from '../records/start-options.js';
 import {
   createSignalWithStartEvent,
   permitsIdReuse,
   createSeenIdEvent,
   startRequestId,
   type StartItem,
-} from '../events/start-requests.js';
+} from '../records/waiting-starts.js';
 import { withStartsForCollected } from '../replay/collect.js';
 import { latestStopSeq, unreadSignals } from '../rerun/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';

@@ -2,7 +2,7 @@
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { sendCommand } from '../events/controller-commands.js';
+import { sendCommand } from '../records/controller-commands.js';
 import type { StartEvent } from '../events/event-message.js';
 
 /** Followed by the workflow name. The record has the id of the workflow. */

@@ -3,7 +3,7 @@
 import { seconds } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { nextPollAtMs, type Controller } from '../events/controller-record.js';
+import { nextPollAtMs, type Controller } from '../records/controller-record.js';
 import { storeEvent, type IntakeDependencies } from './event-intake.js';
 import { idReuseOf, requestsAwaitingStop, restartIfSignalsUnread } from './id-reuse.js';
 import { NEXT_RUN_RECORD_PREFIX, type NextRunCommand, type NextRunState } from './next-run-commands.js';

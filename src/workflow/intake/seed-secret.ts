@@ -2,8 +2,8 @@
 // therefore include a random value. It is kept in the store, so that a backup contains it.
 import { PulseworkError } from '../../core/base/errors.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { CONTROLLER_FORMAT_VERSION } from '../events/controller-record.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { CONTROLLER_FORMAT_VERSION } from '../records/controller-record.js';
+import { withoutCodec } from '../records/stored-records.js';
 
 /** Followed by the workflow name. The secret is the record's seed. */
 export const SEED_SECRET_RECORD_PREFIX = 'pulsework/seeds/';

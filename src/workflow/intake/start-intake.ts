@@ -10,18 +10,18 @@ import type {
 } from '../../ports/workflow-store.js';
 import { findVersion, isRunnable } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, unsupportedByStoreError } from '../define/workflow-errors.js';
-import { withEventIdsOf } from '../events/event-ids.js';
+import { withEventIdsOf } from '../records/event-ids.js';
 import { signalOfStartEvent, eventTopicName, optionsOfStartEvent, type StartEvent } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
-import { hasStartOptions, remainingStartOptions } from '../events/start-options.js';
+import { hasStartOptions, remainingStartOptions } from '../records/start-options.js';
 import {
   createSeenIdEvent,
   createSignalWithStartEvent,
   createTakenStartsEvent,
   permitsIdReuse,
   startRequestId,
-} from '../events/start-requests.js';
-import { withoutCodec } from '../events/stored-records.js';
+} from '../records/waiting-starts.js';
+import { withoutCodec } from '../records/stored-records.js';
 import { messageIdOf, derivedSeed } from '../events/workflow-ids.js';
 import { buildRetriedWorkflow } from '../rerun/run-origin.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';

@@ -10,8 +10,8 @@ import type { DeadLetterPublisher } from '../../runtime/settle/dead-letter-publi
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
 import { findVersion, isRunnable, type DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { sendCommand } from '../events/controller-commands.js';
-import type { Controller } from '../events/controller-record.js';
+import { sendCommand } from '../records/controller-commands.js';
+import type { Controller } from '../records/controller-record.js';
 import type { EventMessage } from '../events/event-message.js';
 import { shortHash } from '../values/run-values.js';
 import type { IntakeDependencies } from './event-intake.js';
@@ -31,7 +31,7 @@ import {
 /** Followed by the workflow name. The id is the version. */
 export const TRIGGER_RECORD_PREFIX = 'pulsework/triggers/';
 /** The turns of an idle controller show that its version still has a worker. */
-export const TRIGGER_IDLE_TURN_MS: number = hours(1);
+export const TRIGGER_IDLE_PASS_MS: number = hours(1);
 const MAX_LISTED_VERSIONS = 1_000;
 const DEAD_LETTER_RETRY_MS = seconds(10);
 
@@ -221,7 +221,7 @@ export function createTriggerController(
     }
     if (keptCommands.length > 0)
       return { state: stateOf(workflow), keptCommands, nextRunAt: deps.clock.now() + DEAD_LETTER_RETRY_MS };
-    const idleUntilMs = deps.clock.now() + TRIGGER_IDLE_TURN_MS;
+    const idleUntilMs = deps.clock.now() + TRIGGER_IDLE_PASS_MS;
     return { state: { ...stateOf(workflow), idleUntilMs }, nextRunAt: idleUntilMs };
   };
 }

@@ -12,7 +12,7 @@ import type { ActivationDependencies } from '../base/activation-dependencies.js'
 import { shareReads } from '../../core/base/share-reads.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { eventTopicName } from '../events/event-message.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { withoutCodec } from '../records/stored-records.js';
 import { createCallbackHandlers } from './callback-triggers.js';
 import { outcomeOfStoreError, type IntakeDependencies } from './event-intake.js';
 import { ForwardingBacklogs } from './forwarding-backlog.js';

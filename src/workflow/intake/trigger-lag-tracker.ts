@@ -7,9 +7,9 @@ import type { Outcome } from '../../core/outcome/outcome.js';
 import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { SHARED_RECORD_RETRY_MS } from '../events/shared-record.js';
-import { withoutCodec } from '../events/stored-records.js';
-import { readOthersHolds, writeHolds, type HoldOwner, type TimeoutHold } from './shared-holds.js';
+import { SHARED_RECORD_RETRY_MS } from '../records/shared-record.js';
+import { withoutCodec } from '../records/stored-records.js';
+import { readOthersHolds, writeHolds, type HoldOwner, type TriggerLag } from './shared-lags.js';
 import { oldestForwardedMs } from './trigger-forwarding.js';
 
 /** A backlog counts as read once no late message has arrived for this long. */
@@ -39,7 +39,7 @@ export class TriggerLagTracker {
   readonly #workflow: string;
   readonly #deps: TriggerLagDependencies;
   /** By paused handler, by partition with late messages, and by message that waits for a retry. */
-  readonly #holds: Map<string, TimeoutHold> = new Map();
+  readonly #holds: Map<string, TriggerLag> = new Map();
   readonly #nextShare: Alarm;
   #isSharing = false;
   #startedMs = Infinity;
@@ -86,7 +86,7 @@ export class TriggerLagTracker {
   }
 
   /** Returns the holds of all workers. @throws store errors */
-  async readHolds(): Promise<readonly TimeoutHold[]> {
+  async readHolds(): Promise<readonly TriggerLag[]> {
     const [sinceMs, expiresAtMs] = [this.#startedMs, this.#startedMs + QUIET_TIME_UNTIL_CAUGHT_UP_MS];
     if (this.#deps.clock.now() < expiresAtMs) return [{ reason: 'starting', publishedMs: 0, sinceMs, expiresAtMs }];
     const others = await this.#deps.storeOnce('reading timeout holds', (store) =>
@@ -108,7 +108,7 @@ export class TriggerLagTracker {
     return { workflow: this.#workflow, owner: this.#deps.owner, nowMs: this.#deps.clock.now() };
   }
 
-  #hold(key: string, hold: Omit<TimeoutHold, 'sinceMs' | 'expiresAtMs'>, forMs: number): void {
+  #hold(key: string, hold: Omit<TriggerLag, 'sinceMs' | 'expiresAtMs'>, forMs: number): void {
     const nowMs = this.#deps.clock.now();
     const earlier = this.#holds.get(key);
     if (earlier === undefined && hold.ids !== undefined && this.#holds.size >= MAX_HOLDS) return;
@@ -117,7 +117,7 @@ export class TriggerLagTracker {
     this.#isSharing = true;
   }
 
-  #ownHolds(): readonly TimeoutHold[] {
+  #ownHolds(): readonly TriggerLag[] {
     const nowMs = this.#deps.clock.now();
     for (const [key, { expiresAtMs }] of this.#holds) if (expiresAtMs <= nowMs) this.#holds.delete(key);
     return [...this.#holds.values()];

@@ -8,7 +8,7 @@ import { PayloadWithRoundedIntegers } from '../../runtime/base/rounded-integers.
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { asCallbackTrigger, type WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, type EventMessage, type InboxMessage } from '../events/event-message.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { withoutCodec } from '../records/stored-records.js';
 import { takesSignal, type ValidationDependencies } from './event-validation.js';
 import { allowsReuse, idReuseOf } from './id-reuse.js';
 import { eventOf } from './trigger-events.js';

@@ -8,9 +8,9 @@ import type { LiveTrait } from '../releases/release-presence.js';
 import { isLimited } from '../define/limit-options.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { replayDivergedError } from '../define/workflow-errors.js';
-import { MAX_COMMANDS_PER_TURN } from '../events/controller-record.js';
-import { sendCommand } from '../events/controller-commands.js';
-import { LIMITER_PERMIT_SIGNAL_NAME, type PermitGrant } from '../events/inbox-item.js';
+import { MAX_COMMANDS_PER_PASS } from '../records/controller-record.js';
+import { sendCommand } from '../records/controller-commands.js';
+import { LIMITER_PERMIT_SIGNAL_NAME, type PermitGrant } from '../records/inbox-item.js';
 import { readAcceptedInput } from '../values/accepted-values.js';
 import { SeededRandomValues } from '../values/seeded-values.js';
 import {
@@ -197,8 +197,8 @@ export async function sendInOrder<T>(
   // The first command may have to create the limiter.
   const oneByOne = capabilities?.ordersCommands === true ? 1 : Infinity;
   for (const command of commands.slice(0, oneByOne)) await send(command);
-  for (let from = oneByOne; from < commands.length; from += MAX_COMMANDS_PER_TURN)
-    await Promise.all(commands.slice(from, from + MAX_COMMANDS_PER_TURN).map(send));
+  for (let from = oneByOne; from < commands.length; from += MAX_COMMANDS_PER_PASS)
+    await Promise.all(commands.slice(from, from + MAX_COMMANDS_PER_PASS).map(send));
 }
 
 async function computeLimitKey(workflow: RunnableWorkflow, record: WorkflowRecord): Promise<string | Error> {

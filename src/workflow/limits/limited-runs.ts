@@ -4,8 +4,8 @@ import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { decodeEvent, itemsOfKind, type PermitGrant } from '../events/inbox-item.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { decodeEvent, itemsOfKind, type PermitGrant } from '../records/inbox-item.js';
+import { withoutCodec } from '../records/stored-records.js';
 import { WORKFLOW_TYPE_LIMITER_ID, createPermitGrantEvent, permitRunIdOf, roundOf } from './limit-protocol.js';
 
 /** A workflow that no worker has taken for this long probably has none that can run it. */

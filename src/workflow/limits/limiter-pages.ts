@@ -1,7 +1,7 @@
 // Immutable records that list waiters or holders, so that a limiter's turn neither reads nor writes all of them.
 import type { WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
-import { createRecordIfAbsent } from '../events/controller-record.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { createRecordIfAbsent } from '../records/controller-record.js';
+import { withoutCodec } from '../records/stored-records.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import type { Permit, PermitWaiter } from './limiter-state.js';
 

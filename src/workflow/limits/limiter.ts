@@ -2,11 +2,11 @@
 import { hours, minutes } from '../../core/base/options.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import {
-  MAX_COMMANDS_PER_TURN,
+  MAX_COMMANDS_PER_PASS,
   nextPollAtMs,
   type Controller,
   type ControllerResult,
-} from '../events/controller-record.js';
+} from '../records/controller-record.js';
 import type { WorkflowLimit } from '../define/limit-options.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import type { IntakeDependencies } from '../intake/event-intake.js';
@@ -68,14 +68,14 @@ export function createLimiterController(
   key: WorkflowKey,
   deps: Dependencies,
 ): Controller<LimiterState, LimiterCommand> {
-  return (state, commands) => new LimiterTurn(key, state, deps).run(commands);
+  return (state, commands) => new LimiterPass(key, state, deps).run(commands);
 }
 
 export function isLimiterUnused({ permits, starts = [], queues, ending, usedPages }: LimiterState): boolean {
   return [permits, starts, queues, ending, usedPages].every(({ length }) => length === 0);
 }
 
-class LimiterTurn {
+class LimiterPass {
   readonly #key: WorkflowKey;
   readonly #state: LimiterState;
   readonly #deps: Dependencies;
@@ -99,7 +99,7 @@ class LimiterTurn {
   async run(inbox: readonly LimiterCommand[]): Promise<ControllerResult<LimiterState>> {
     const state = this.#state;
     const commands = inbox.filter((command) => !isParked(command));
-    const postponed = commands.splice(MAX_COMMANDS_PER_TURN);
+    const postponed = commands.splice(MAX_COMMANDS_PER_PASS);
     const granted = this.#permitsWithStatus('granted');
     this.#parked = inbox.filter(isParked);
     const mustAudit = mayHaveUndeliveredPermits(state);

@@ -3,8 +3,8 @@
 // After a deploy has added `concurrency`, the running workflows go first. A turn without requests counts those that a
 // worker without the limit has begun since the latest request.
 import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { MAX_COMMANDS_PER_TURN, type Controller } from '../events/controller-record.js';
-import type { PermitGrant } from '../events/inbox-item.js';
+import { MAX_COMMANDS_PER_PASS, type Controller } from '../records/controller-record.js';
+import type { PermitGrant } from '../records/inbox-item.js';
 import {
   START_ORDER_RECORD_PREFIX,
   WORKFLOW_TYPE_LIMITER_ID,
@@ -39,7 +39,7 @@ export function createStartOrderController(
   const workflow = name.slice(START_ORDER_RECORD_PREFIX.length);
   return async (state, inbox) => {
     const requests = inbox.toSorted(compareByStartOrder);
-    const keptCommands = requests.splice(MAX_COMMANDS_PER_TURN);
+    const keptCommands = requests.splice(MAX_COMMANDS_PER_PASS);
     await refreshLiveLimits(workflow, state.counted, requests, deps);
     const counted = limitsToCount(workflow, state.counted, requests, deps);
     // An older release has run this controller if it is not new and lacks the field.

@@ -1,6 +1,6 @@
 // The pause of one workflow is an event that stays in its inbox. The pause of a whole type is a store record.
 import type { WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
-import { listStoredRecords, type CallStore } from '../events/stored-records.js';
+import { listStoredRecords, type CallStore } from '../records/stored-records.js';
 
 /** The id of such a record is the name of the paused type. */
 export const TYPE_PAUSE_RECORD_NAME = 'pulsework/paused';

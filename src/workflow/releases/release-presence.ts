@@ -4,8 +4,8 @@ import { minutes, seconds } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
 import type { Clock } from '../../ports/clock.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { SHARED_RECORD_RETRY_MS, readSharedRecord, updateSharedRecord } from '../events/shared-record.js';
-import { withoutCodec, type CallStore } from '../events/stored-records.js';
+import { SHARED_RECORD_RETRY_MS, readSharedRecord, updateSharedRecord } from '../records/shared-record.js';
+import { withoutCodec, type CallStore } from '../records/stored-records.js';
 import {
   PRESENCE_RECORD_PREFIX,
   nextQuestionMs,

@@ -51,7 +51,7 @@ import { WorkflowLog } from './workflow-log.js';
 import { JournalFormat, flowRunNumber, type ReplayRule } from './journal-format.js';
 import { rememberUnstorableResult, findUnstorableResult } from './unstorable-results.js';
 import type { WorkflowMethod } from '../define/definition.js';
-import { updateAnswersIn } from '../events/update-events.js';
+import { updateAnswersIn } from '../records/update-events.js';
 import { deepCopyData } from '../define/plain-value.js';
 import {
   replayDivergedError,
@@ -72,7 +72,7 @@ const HANDLER_ASYNC_CONTEXT: WorkflowAsyncContext = { isInSignalOrUpdateHandler:
 /** The services that an execution needs. */
 export interface ExecutionDependencies {
   /** Resolves once the microtask queue is empty. */
-  turn(): Promise<void>;
+  yieldToEventLoop(): Promise<void>;
   readonly promiseScope: () => PromiseScope;
   readonly logger?: Logger | undefined;
   /** Applied to errors before they are recorded. */
@@ -138,7 +138,7 @@ export class Execution {
       redact: deps.redact,
       block: (problem) => (this.problem ??= problem),
       fail: (error) => this.#onWorkflowCodeThrew(error),
-      turn: () => deps.turn(),
+      yieldToEventLoop: () => deps.yieldToEventLoop(),
       isBlocked: () => this.problem !== undefined,
     });
     this.attributes = new SearchAttributes(record.attributes);
@@ -770,7 +770,7 @@ export class Execution {
   async #runCodeUntilItWaits(act: () => void = () => undefined): Promise<void> {
     this.#isInWorkflowCode = true;
     this.promises.run(act);
-    await this.#deps.turn();
+    await this.#deps.yieldToEventLoop();
     this.#isInWorkflowCode = false;
     this.log.flush();
     const intercepted = this.#cancellation.takeCommandsToReject();

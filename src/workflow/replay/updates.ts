@@ -34,7 +34,7 @@ interface UpdateHost {
   readonly block: (problem: Error) => void;
   /** Fails the workflow. */
   readonly fail: (error: unknown) => void;
-  readonly turn: () => Promise<void>;
+  readonly yieldToEventLoop: () => Promise<void>;
   /** True once a validator has called `flow` between turns. */
   readonly isBlocked: () => boolean;
 }
@@ -85,7 +85,7 @@ export class Updates {
       const returned = this.handlers.get(name)?.validate?.(input);
       const pending = Symbol();
       const verdict: unknown = isPromise(returned)
-        ? await Promise.race([returned, this.#host.turn().then(() => pending)])
+        ? await Promise.race([returned, this.#host.yieldToEventLoop().then(() => pending)])
         : returned;
       if (verdict === pending && !this.#host.isBlocked()) this.#waitingValidators.set(id, returned);
       if (verdict === false) throw validatorError();

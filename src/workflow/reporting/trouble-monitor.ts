@@ -5,7 +5,7 @@ import type { Clock } from '../../ports/clock.js';
 import { OperationStalls, type OperationStallsOptions } from '../../ports/operation-stalls.js';
 import type { WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
-import { withoutCodec, type CallStore } from '../events/stored-records.js';
+import { withoutCodec, type CallStore } from '../records/stored-records.js';
 import { describeCommand } from '../replay/command.js';
 import type { StepCommand } from '../replay/commands/step.js';
 import { Alarm } from '../../core/base/timers.js';

@@ -35,7 +35,10 @@ export async function judgeBranches(
 ): Promise<BranchVerdict | undefined> {
   const turns = readRunTurns(run).received.map(({ turn }) => turn);
   const startCopy: StartCopy = async (given) => {
-    const copy = new Execution(workflow, run.record, { turn: () => deps.turn(), promiseScope: deps.promiseScope });
+    const copy = new Execution(workflow, run.record, {
+      yieldToEventLoop: () => deps.yieldToEventLoop(),
+      promiseScope: deps.promiseScope,
+    });
     await copy.replay(buildTrialJournal(run, given));
     return copy;
   };

@@ -13,8 +13,8 @@ import {
   type UnreadSignal,
 } from '../../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { decodeEvent, itemsOfKind } from '../events/inbox-item.js';
-import { createSignalWithStartEvent } from '../events/start-requests.js';
+import { decodeEvent, itemsOfKind } from '../records/inbox-item.js';
+import { createSignalWithStartEvent } from '../records/waiting-starts.js';
 import { findEarlierChunks } from './earlier-chunks.js';
 import { withEffectsOfFork } from './earlier-effects.js';
 import { JournalFormat, flowRunNumber } from '../replay/journal-format.js';

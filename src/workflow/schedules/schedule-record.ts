@@ -1,6 +1,6 @@
 // Reads and changes the store record of a schedule.
 import type { WorkflowKey, WorkflowSnapshot, WorkflowStore } from '../../ports/workflow-store.js';
-import { sendCommand } from '../events/controller-commands.js';
+import { sendCommand } from '../records/controller-commands.js';
 import { EMPTY_SCHEDULE_STATE, applyCommand, type ScheduleCommand, type ScheduleState } from './schedule-state.js';
 
 export const SCHEDULE_RECORD_ATTRIBUTES: Readonly<Record<string, string>> = { 'pulsework.controller': 'schedule' };

@@ -3,10 +3,10 @@ import { minutes, seconds } from '../../core/base/options.js';
 import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { nextPollAtMs, type Controller, type ControllerResult } from '../events/controller-record.js';
+import { nextPollAtMs, type Controller, type ControllerResult } from '../records/controller-record.js';
 import type { EventMessage } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
-import { withoutCodec } from '../events/stored-records.js';
+import { withoutCodec } from '../records/stored-records.js';
 import { storeEvent, type IntakeDependencies } from '../intake/event-intake.js';
 import { ensureSeedSecret } from '../intake/seed-secret.js';
 import {

@@ -4,7 +4,7 @@ import { OptionChecker } from '../../core/base/options.js';
 import { ignoreUnreadableData, isUnreadableData } from '../../core/records/workflow-codec.js';
 import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowSnapshot, WorkflowStore } from '../../ports/workflow-store.js';
-import { listStoredRecords, removeRecord } from '../events/stored-records.js';
+import { listStoredRecords, removeRecord } from '../records/stored-records.js';
 import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';

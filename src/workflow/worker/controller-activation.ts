@@ -8,7 +8,7 @@ import type {
 } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { Lease } from '../base/lease.js';
-import type { Controller } from '../events/controller-record.js';
+import type { Controller } from '../records/controller-record.js';
 
 /**
  * Marks a record that a release with deletion has written. Release 1.0.0 loses a command that it sends during a deletion,
@@ -104,7 +104,7 @@ export class ControllerActivation<State, Command> {
         ...(release !== undefined && { release }),
       });
       if (released) return release?.wakeMs;
-      await this.#deps.turn();
+      await this.#deps.yieldToEventLoop();
     }
   }
 

@@ -1,7 +1,7 @@
 // Deletes finished workflows after their retention, except for children whose parent can still ask for their result.
 import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { withoutCodec, listStoredRecords, type CallStore } from '../events/stored-records.js';
+import { withoutCodec, listStoredRecords, type CallStore } from '../records/stored-records.js';
 
 const PURGE_BATCH_SIZE = 1_000;
 const END_STATUSES = WORKFLOW_STATUSES.filter(hasEnded);
@@ -10,13 +10,13 @@ export interface RetentionPass {
   readonly callStore: CallStore;
   readonly nowMs: number;
   readonly endedBeforeMs: number;
-  turn(): Promise<void>;
+  yieldToEventLoop(): Promise<void>;
 }
 
 export async function purgeRecords(names: readonly string[], pass: RetentionPass): Promise<void> {
   const request = { names, nowMs: pass.nowMs, endedBeforeMs: pass.endedBeforeMs, limit: PURGE_BATCH_SIZE };
   while ((await pass.callStore('purging finished workflows', (store) => store.purge(request))) >= PURGE_BATCH_SIZE)
-    await pass.turn();
+    await pass.yieldToEventLoop();
 }
 
 /** A store purges by age alone, so the workflows that ended after a kept child are deleted one by one. */

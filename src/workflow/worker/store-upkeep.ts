@@ -10,14 +10,14 @@ import {
   hasTriggerRecord,
   registerTriggers,
   TRIGGER_RECORD_PREFIX,
-  TRIGGER_IDLE_TURN_MS,
+  TRIGGER_IDLE_PASS_MS,
   type DeadLetterDependencies,
 } from '../intake/trigger-forwarding.js';
 import { controllerIdleLimitMs } from './controller-activation.js';
 import { WORKFLOW_TYPE_LIMITER_ID, limiterKey, startOrderKey, type StartOrderState } from '../limits/limit-protocol.js';
 import { mayHaveUndeliveredPermits, type LimiterState } from '../limits/limiter-state.js';
 import { WAITER_PAGE_RECORD_NAME, waiterPagesOf } from '../limits/limiter-pages.js';
-import { listStoredRecords, removeRecord, withoutCodec, type CallStore } from '../events/stored-records.js';
+import { listStoredRecords, removeRecord, withoutCodec, type CallStore } from '../records/stored-records.js';
 import { controllerNamesOf, queryNameOf, recordNamesOf } from '../client/record-names.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { purgeRecords, purgeExpiredWorkflows } from './retention.js';
@@ -29,7 +29,7 @@ const ABANDONED_RECORD_AGE_MS = days(1);
 
 type Dependencies = Pick<
   ActivationDependencies,
-  'storeOnce' | 'clock' | 'logger' | 'ownNames' | 'wake' | 'turn' | 'versions'
+  'storeOnce' | 'clock' | 'logger' | 'ownNames' | 'wake' | 'yieldToEventLoop' | 'versions'
 > &
   DeadLetterDependencies & {
     readonly retentionMs: number;
@@ -81,7 +81,7 @@ export class StoreUpkeep {
       callStore: this.#callStore,
       nowMs,
       endedBeforeMs: nowMs - retentionMs,
-      turn: () => this.#deps.turn(),
+      yieldToEventLoop: () => this.#deps.yieldToEventLoop(),
     };
     await purgeRecords(
       names.filter((name) => !own.includes(name)),
@@ -97,7 +97,7 @@ export class StoreUpkeep {
         const isOwn = findVersion(this.#deps.versions(workflow).filter(hasTriggerRecord), version) !== undefined;
         if (
           isOwn ||
-          runStartedMs > nowMs - 2 * TRIGGER_IDLE_TURN_MS ||
+          runStartedMs > nowMs - 2 * TRIGGER_IDLE_PASS_MS ||
           (await this.#hasUnfinishedRun(workflow, version)) ||
           !(await deadLetterUnreadCopies({ name, id }, this.#deps))
         )

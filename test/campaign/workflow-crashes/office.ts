@@ -18,7 +18,7 @@ import {
   type WorkflowsOptions,
 } from '../../../src/workflow/base/workflows-options.js';
 import { Workflows } from '../../../src/workflow/workflows.js';
-import { withPayloadCodec } from '../../../src/workflow/base/encoded-store.js';
+import { withPayloadCodec } from '../../../src/workflow/records/encoded-store.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 import { scattered } from '../../support/seeded.js';
 import { Ledger, type Effect } from './ledger.js';

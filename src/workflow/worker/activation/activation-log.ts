@@ -3,7 +3,7 @@ import { MISTAKE_WARNINGS } from '../../../core/handler/mistake-warnings.js';
 import { noteOf, type JournalEntry, type KeptTurn, type UnreadSignal } from '../../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../../ports/logger.js';
 import type { WorkflowKey } from '../../../ports/workflow-store.js';
-import { isHistoryTooLarge } from '../../base/history-limits.js';
+import { isHistoryTooLarge } from '../../records/history-limits.js';
 import { isOperationFailure } from '../../define/workflow-errors.js';
 import { describeCommand, type Command } from '../../replay/command.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';

@@ -1,6 +1,6 @@
 // Writes an activation's pending changes under its lease, and tells the relay and the listeners of each write.
 import { toStreamBatches } from '../../events/stream-items.js';
-import { updateAnswersIn } from '../../events/update-events.js';
+import { updateAnswersIn } from '../../records/update-events.js';
 import type { WorkflowChange, WorkflowEvent, WorkflowWrite, WriteAnswer } from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { ActivationReporter } from './activation-reporter.js';

@@ -8,7 +8,7 @@ import { announcePatches, findMissingRelease, buildHandover } from '../../releas
 import { toJournalError } from '../../define/recorded-error.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { WorkflowError, describeKey } from '../../define/workflow-errors.js';
-import type { InboxItem } from '../../events/inbox-item.js';
+import type { InboxItem } from '../../records/inbox-item.js';
 import { adaptToChangedCode } from '../../replay/changed-code.js';
 import type { Command } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
@@ -29,7 +29,7 @@ import { WriteReplaced } from './failing-write.js';
 import { LimiterClient, type MissingPermit } from './limiter-client.js';
 import { Inbox, type AppliedItem } from './inbox.js';
 import { InboxReadTracker } from './inbox-read-tracker.js';
-import { historyTooLargeError } from '../../base/history-limits.js';
+import { historyTooLargeError } from '../../records/history-limits.js';
 import { Lease } from '../../base/lease.js';
 import {
   buildChildStart,
@@ -62,7 +62,7 @@ import { planEndOfBlockedRun } from './blocked-run.js';
 import { withBranchVerdict } from './branch-verdict.js';
 import { inputBeforeStart, takeNextInput } from './next-input.js';
 import { isParkedByPause, pausedStatus } from '../../pauses/pauses.js';
-import { awaitsDelayedStart } from '../../events/start-options.js';
+import { awaitsDelayedStart } from '../../records/start-options.js';
 import { delayEndMs, delayedStatus, returnEarlyPermits } from './start-delay.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
@@ -122,7 +122,7 @@ export class Activation {
     this.#deps = deps;
     this.#lease = new Lease(key, deps, () => this.wake());
     this.#inboxReadTracker = new InboxReadTracker(deps.clock);
-    this.#timeoutBarrier = new TimeoutBarrier((due) => deps.requestMarker(key, due));
+    this.#timeoutBarrier = new TimeoutBarrier((due) => deps.requestBarrier(key, due));
     const attributes = (): Readonly<Record<string, string>> =>
       (this.#execution as Execution | undefined)?.attributes.current ?? this.#lease.record.attributes;
     this.#reporter = new ActivationReporter(deps, attributes);
@@ -361,7 +361,7 @@ export class Activation {
     await returnEarlyPermits(this.#writer, this.#inbox.items);
     const untilMs = delayEndMs(this.#writer.context, this.#inbox.items);
     if (untilMs > record.runStartedMs)
-      this.#deps.requestMarker(this.key, { waitsMs: Infinity, deadlinesMs: record.runStartedMs });
+      this.#deps.requestBarrier(this.key, { waitsMs: Infinity, deadlinesMs: record.runStartedMs });
     return this.#releaseLease(delayedStatus(record, untilMs), untilMs, phase);
   }
 
@@ -590,11 +590,11 @@ export class Activation {
   async #applyEvent(applied: AppliedItem): Promise<void> {
     const { item, seq, entry, commandsToResend = [], isKeptForNextRun } = applied;
     if (applied.rejection !== undefined) await this.#storeRejection(applied.rejection);
-    if (item.kind === 'marker' && item.callbackKey !== undefined) await this.#answerCallbacks(item.callbackKey);
+    if (item.kind === 'barrier' && item.callbackKey !== undefined) await this.#answerCallbacks(item.callbackKey);
     this.#logEventProblems(applied);
     if (isKeptForNextRun !== true) this.#writer.pending.consumedInboxSeqs.push(seq);
     for (const later of applied.laterSeqs ?? []) this.#writer.pending.consumedInboxSeqs.push(later);
-    if (item.kind === 'marker') this.#timeoutBarrier.onBarrierMarkerReceived(item.sentMs, item.deadlinesMs);
+    if (item.kind === 'barrier') this.#timeoutBarrier.onBarrierReceived(item.sentMs, item.deadlinesMs);
     if (item.kind === 'retry-now') for (const step of this.#execution.open.filter(isStep)) step.endBackoff(this.#nowMs);
     if (applied.expiredStep?.step.remote !== undefined)
       await this.#sendRemoteStep(applied.expiredStep, applied.expiredStep.step.remote);

@@ -1,7 +1,7 @@
 // Gives callbacks their tokens, and the events that a topic has for their keys.
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import { createToken, workflowOfToken } from '../../events/callback-tokens.js';
-import { signalNameForUpdate } from '../../events/update-events.js';
+import { signalNameForUpdate } from '../../records/update-events.js';
 import { KeyLog, keyIdOf, type KeyWaiter } from '../../intake/callback-keys.js';
 import { callbackSubscriptionsOf } from '../../intake/callback-triggers.js';
 import { isOpenCallback, type CallbackCommand } from '../../replay/commands/waits.js';

@@ -12,9 +12,9 @@ import {
 import type { InboxEvent, WorkflowRecord } from '../../../ports/workflow-store.js';
 import { isAnswerName } from '../../events/callback-tokens.js';
 import type { ChildResult } from '../../events/event-message.js';
-import { decodeEventFor, itemsOfKind, outlivesRun, type InboxItem } from '../../events/inbox-item.js';
+import { decodeEventFor, itemsOfKind, outlivesRun, type InboxItem } from '../../records/inbox-item.js';
 import { isAnswerFor } from '../../events/run-identity.js';
-import type { CarriedUpdateAnswers } from '../../events/update-events.js';
+import type { CarriedUpdateAnswers } from '../../records/update-events.js';
 import { messageIdPrefix } from '../../events/workflow-ids.js';
 import { orAccepted } from '../../values/accepted-values.js';
 import type { Command } from '../../replay/command.js';
@@ -273,8 +273,8 @@ function effectOf(
       return effectOfReply(item.reply, execution, environment);
     case 'start':
       return effectOfStarts(item.startIds, execution, atMs);
-    case 'marker':
-      return effectOfMarker(item.callbackKey, execution);
+    case 'barrier':
+      return effectOfBarrier(item.callbackKey, execution);
     case 'pause':
     case 'retry-now':
     case 'misaddressed':
@@ -286,7 +286,7 @@ function effectOf(
 }
 
 /** The events for a callback wait until a retry has received its kept results. */
-function effectOfMarker(callbackKey: string | undefined, execution: Execution): InboxEffect | undefined {
+function effectOfBarrier(callbackKey: string | undefined, execution: Execution): InboxEffect | undefined {
   return callbackKey !== undefined && execution.resultsFromEarlierRun?.isActive === true ? undefined : {};
 }
 

@@ -3,8 +3,8 @@ import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-
 import type { WorkflowRecord, WorkflowStore } from '../../../ports/workflow-store.js';
 import { isLimited } from '../../define/limit-options.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
-import { sendCommand } from '../../events/controller-commands.js';
-import { itemsOfKind, type InboxItem, type PermitGrant } from '../../events/inbox-item.js';
+import { sendCommand } from '../../records/controller-commands.js';
+import { itemsOfKind, type InboxItem, type PermitGrant } from '../../records/inbox-item.js';
 import {
   WORKFLOW_TYPE_LIMITER_ID,
   awaitsAdmission,

@@ -3,8 +3,8 @@
 import { minutes } from '../../../core/base/options.js';
 import type { UpdateAnswer } from '../../../core/records/workflow-journal.js';
 import type { WorkflowEvent } from '../../../ports/workflow-store.js';
-import type { InboxItem } from '../../events/inbox-item.js';
-import { CARRIED_ANSWERS_SIGNAL_NAME } from '../../events/update-events.js';
+import type { InboxItem } from '../../records/inbox-item.js';
+import { CARRIED_ANSWERS_SIGNAL_NAME } from '../../records/update-events.js';
 
 const MIN_KEPT_REJECTIONS = 100;
 /** Up to this many are kept while their callers may still be waiting. */

@@ -3,8 +3,8 @@ import { toError } from '../../../core/base/errors.js';
 import { createNoteEntry, type UnreadSignal } from '../../../core/records/workflow-journal.js';
 import type { WorkflowChange } from '../../../ports/workflow-store.js';
 import type { IdReusePolicy } from '../../define/definition.js';
-import { decodeEvent, itemsOfKind, type InboxItem } from '../../events/inbox-item.js';
-import { createAnswerCarryOverEvent } from '../../events/update-events.js';
+import { decodeEvent, itemsOfKind, type InboxItem } from '../../records/inbox-item.js';
+import { createAnswerCarryOverEvent } from '../../records/update-events.js';
 import { mayCollectAgain } from '../../replay/collect.js';
 import { isCollect } from '../../replay/commands/collect.js';
 import type { Execution } from '../../replay/execution.js';
@@ -14,8 +14,8 @@ import { allowsReuse, carryOverStarts, passesOnAllSignals, startsNextRun, idReus
 import { KEPT_SIGNAL_ID_PREFIX, type Inbox } from './inbox.js';
 import type { PendingWrite } from './pending-write.js';
 import type { WorkflowEndWrite } from './workflow-end.js';
-import { toNotedSignal } from '../../events/noted-starts.js';
-import { createFence, hasStartOptions } from '../../events/start-options.js';
+import { toNotedSignal } from '../../records/noted-starts.js';
+import { createFence, hasStartOptions } from '../../records/start-options.js';
 import { workflowTimeoutMs } from '../commands/workflow-timeout.js';
 
 /** How often new events may reject the last write. Signals that nothing reads must not keep a workflow alive. */

@@ -1,8 +1,8 @@
 // What an activation does with a delayed run whose code has not begun.
 import { seconds } from '../../../core/base/options.js';
 import type { WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
-import { itemsOfKind, type InboxItem } from '../../events/inbox-item.js';
-import { createStartDelayWait } from '../../events/start-options.js';
+import { itemsOfKind, type InboxItem } from '../../records/inbox-item.js';
+import { createStartDelayWait } from '../../records/start-options.js';
 import { anyVersionPermitsIdReuse } from '../../intake/id-reuse.js';
 import {
   createPermitGrantEvent,
@@ -29,7 +29,7 @@ export function delayEndMs(
   const { isStartDelay, untilMs = runStartedMs } = waits[0] ?? {};
   const nowMs = deps.clock.now();
   if (nowMs < runStartedMs || !isStartDelay || !anyVersionPermitsIdReuse(deps.versions(name))) return runStartedMs;
-  if (itemsOfKind(inbox, 'marker').some(({ sentMs, deadlinesMs = sentMs }) => deadlinesMs >= runStartedMs))
+  if (itemsOfKind(inbox, 'barrier').some(({ sentMs, deadlinesMs = sentMs }) => deadlinesMs >= runStartedMs))
     return runStartedMs;
   return untilMs > runStartedMs ? untilMs : nowMs + MAX_MARKER_WAIT_MS;
 }

@@ -3,7 +3,7 @@
 import { minutes, seconds } from '../../../core/base/options.js';
 import type { Command } from '../../replay/command.js';
 import { isStep } from '../../replay/commands/step.js';
-import type { TimerTimes } from '../../events/marker-event.js';
+import type { TimerTimes } from '../../records/barrier-event.js';
 
 /** A marker may be lost, so it is repeated. The interval grows with the delay of the timer. */
 const MIN_BARRIER_RESEND_DELAY_MS = seconds(5);
@@ -29,12 +29,12 @@ function earliestOf(commands: readonly Command[]): Command | undefined {
 }
 
 export class TimeoutBarrier {
-  readonly #requestMarker: (due: TimerTimes) => void;
+  readonly #requestBarrier: (due: TimerTimes) => void;
   #readUpTo: TimerTimes = { waitsMs: -Infinity, deadlinesMs: -Infinity };
   #nextBarrierResendAtMs = -Infinity;
 
-  constructor(requestMarker: (due: TimerTimes) => void) {
-    this.#requestMarker = requestMarker;
+  constructor(requestBarrier: (due: TimerTimes) => void) {
+    this.#requestBarrier = requestBarrier;
   }
 
   /** Timers need no attention before this time, unless an event arrives. */
@@ -42,7 +42,7 @@ export class TimeoutBarrier {
     return this.#nextBarrierResendAtMs;
   }
 
-  onBarrierMarkerReceived(sentMs: number, deadlinesMs: number = sentMs): void {
+  onBarrierReceived(sentMs: number, deadlinesMs: number = sentMs): void {
     this.#readUpTo = {
       waitsMs: Math.max(this.#readUpTo.waitsMs, sentMs),
       deadlinesMs: Math.max(this.#readUpTo.deadlinesMs, deadlinesMs),
@@ -65,7 +65,7 @@ export class TimeoutBarrier {
       const firstDueMs = (kind: keyof TimerTimes): number =>
         dueMsOf(earliestOf(expired.filter((each) => timerClassOf(each) === kind)));
       this.#nextBarrierResendAtMs = Math.min(nowMs + delayMs, nextDueMs);
-      this.#requestMarker({ waitsMs: firstDueMs('waitsMs'), deadlinesMs: firstDueMs('deadlinesMs') });
+      this.#requestBarrier({ waitsMs: firstDueMs('waitsMs'), deadlinesMs: firstDueMs('deadlinesMs') });
     }
     return first;
   }

@@ -56,7 +56,7 @@ it("a workflow execution's estimated size in bytes includes its journal entries 
     { kind: 'completed', value: 'x'.repeat(10_000), ...about },
   ];
   const long = new Execution(workflow, record, {
-    turn: () => new Promise((resolve) => void setImmediate(resolve)),
+    yieldToEventLoop: () => new Promise((resolve) => void setImmediate(resolve)),
     promiseScope: systemGlobalGuard.createPromiseScope,
   });
   await long.replay(journal);

@@ -4,10 +4,10 @@ import type { StepDonePayload } from '../../core/records/step-address.js';
 import type { UnreadSignal, UpdateRequest } from '../../core/records/workflow-journal.js';
 import { EARLY_CANCEL_SIGNAL_NAME } from '../../ports/workflow-state.js';
 import type { WorkflowEvent, WorkflowRecord } from '../../ports/workflow-store.js';
-import type { ChildResult } from './event-message.js';
-import { barrierMarkerSentMs } from './marker-event.js';
-import { isEventFor } from './run-identity.js';
-import { decodeStartRequest, type StartItem } from './start-requests.js';
+import type { ChildResult } from '../events/event-message.js';
+import { barrierSentMs } from './barrier-event.js';
+import { isEventFor } from '../events/run-identity.js';
+import { decodeStartRequest, type StartItem } from './waiting-starts.js';
 import { CARRIED_ANSWERS_SIGNAL_NAME, updateNameOf, type CarriedUpdateAnswers } from './update-events.js';
 
 export const LIMITER_PERMIT_SIGNAL_NAME = 'pulsework/permit';
@@ -28,7 +28,7 @@ export type InboxItem =
   | UpdateRequest
   | ({ readonly kind: 'answers' } & CarriedUpdateAnswers)
   | ({ readonly kind: 'permit' } & PermitGrant)
-  | { readonly kind: 'marker'; readonly sentMs: number; readonly deadlinesMs?: number; readonly callbackKey?: string }
+  | { readonly kind: 'barrier'; readonly sentMs: number; readonly deadlinesMs?: number; readonly callbackKey?: string }
   | { readonly kind: 'child-ended'; readonly eventId: string; readonly end: ChildResult }
   | { readonly kind: 'step-done'; readonly reply: StepDonePayload }
   | StartItem
@@ -42,10 +42,10 @@ export function decodeEvent(event: WorkflowEvent): InboxItem {
     case 'signal':
       return decodeSignal(event);
     case 'child-ended': {
-      const sentMs = barrierMarkerSentMs(event);
+      const sentMs = barrierSentMs(event);
       return sentMs === undefined
         ? { kind, eventId, end: payload as ChildResult }
-        : { ...(payload as { readonly deadlinesMs?: number }), kind: 'marker', sentMs };
+        : { ...(payload as { readonly deadlinesMs?: number }), kind: 'barrier', sentMs };
     }
     case 'step-done':
       return { kind, reply: payload as StepDonePayload };

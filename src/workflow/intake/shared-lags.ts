@@ -1,11 +1,11 @@
 // Shares the reasons to hold timeouts between the workers of a workflow type, in one store record.
 import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
-import { readSharedRecord, updateSharedRecord } from '../events/shared-record.js';
+import { readSharedRecord, updateSharedRecord } from '../records/shared-record.js';
 
 export const HOLDS_RECORD_PREFIX = 'pulsework/holds/';
 
 /** A worker may not have stored the signals that were published after `publishedMs`. */
-export interface TimeoutHold {
+export interface TriggerLag {
   readonly reason: 'starting' | 'paused' | 'store outage' | 'catching up' | 'retrying a message' | 'forwarding';
   readonly publishedMs: number;
   readonly sinceMs: number;
@@ -15,7 +15,7 @@ export interface TimeoutHold {
   readonly ids?: readonly string[] | undefined;
 }
 
-type OwnedHold = TimeoutHold & { readonly owner: string };
+type OwnedHold = TriggerLag & { readonly owner: string };
 
 export interface HoldOwner {
   readonly workflow: string;
@@ -24,7 +24,7 @@ export interface HoldOwner {
 }
 
 /** Holds contain no payloads, so pass the store without its codec. */
-export async function readOthersHolds(store: WorkflowStore, reader: HoldOwner): Promise<readonly TimeoutHold[]> {
+export async function readOthersHolds(store: WorkflowStore, reader: HoldOwner): Promise<readonly TriggerLag[]> {
   return othersHolds(await readSharedRecord(store, holdsKey(reader)), reader);
 }
 
@@ -32,7 +32,7 @@ export async function readOthersHolds(store: WorkflowStore, reader: HoldOwner): 
 export async function writeHolds(
   store: WorkflowStore,
   writer: HoldOwner,
-  holds: readonly TimeoutHold[],
+  holds: readonly TriggerLag[],
 ): Promise<boolean> {
   const own = holds.map((hold) => ({ ...hold, owner: writer.owner }));
   const replace = (stored: readonly OwnedHold[]): readonly OwnedHold[] => [...othersHolds(stored, writer), ...own];

@@ -7,7 +7,7 @@ import {
   createSignalWithStartEvent,
   fromStoredStart,
   toStoredStart,
-} from './start-requests.js';
+} from './waiting-starts.js';
 
 /** Release 1.1.0 notes no position for an ordinary signal. */
 const SEQ_STEP = 1e-6;

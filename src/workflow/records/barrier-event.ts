@@ -1,12 +1,12 @@
 // A marker is an event that a worker publishes to a workflow's own topic. Events of one id are stored in order, so its
 // arrival proves that all events published before it are in the inbox. It has the form of a child's result for run 0,
 // which older releases store and then ignore.
-import type { EventMessage } from './event-message.js';
-import { MARKER_EVENT_ID_PREFIX } from '../../ports/workflow-state.js';
+import type { EventMessage } from '../events/event-message.js';
+import { BARRIER_EVENT_ID_PREFIX } from '../../ports/workflow-state.js';
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
 
 /** The time of a marker that only wakes the workflow on the worker that receives it. It is not stored. */
-export const WAKE_ONLY_MARKER_TIME = -1;
+export const WAKE_UP_TIME = -1;
 
 /** One time for each class of timer, because a trigger that is behind may hold them for different lengths of time. */
 export interface TimerTimes {
@@ -17,29 +17,24 @@ export interface TimerTimes {
 }
 
 /** @param deadlinesMs replaces `sentMs` for deadlines */
-export function createBarrierMarkerEvent(
-  id: string,
-  sentMs: number,
-  unique: string,
-  deadlinesMs?: number,
-): EventMessage {
+export function createBarrierEvent(id: string, sentMs: number, unique: string, deadlinesMs?: number): EventMessage {
   return {
     v: 1,
     id,
     kind: 'child-ended',
-    eventId: MARKER_EVENT_ID_PREFIX + unique,
+    eventId: BARRIER_EVENT_ID_PREFIX + unique,
     payload: { run: 0, at: 0, sentMs, deadlinesMs },
   };
 }
 
 /** Tells a workflow to read the events for the key of one of its callbacks. It is stored directly, and proves nothing. */
-export function createCallbackMarker(callbackKey: string, unique: string): WorkflowEvent {
-  const payload = { run: 0, at: 0, sentMs: WAKE_ONLY_MARKER_TIME, callbackKey };
-  return { kind: 'child-ended', eventId: MARKER_EVENT_ID_PREFIX + unique, payload };
+export function createCallbackWakeUp(callbackKey: string, unique: string): WorkflowEvent {
+  const payload = { run: 0, at: 0, sentMs: WAKE_UP_TIME, callbackKey };
+  return { kind: 'child-ended', eventId: BARRIER_EVENT_ID_PREFIX + unique, payload };
 }
 
 /** Returns when a marker was sent, or undefined for any other event. */
-export function barrierMarkerSentMs({
+export function barrierSentMs({
   kind,
   payload,
 }: {

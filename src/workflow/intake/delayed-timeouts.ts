@@ -2,8 +2,8 @@
 import { hours, minutes, seconds } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import type { TimerTimes } from '../events/marker-event.js';
-import type { TimeoutHold } from './shared-holds.js';
+import type { TimerTimes } from '../records/barrier-event.js';
+import type { TriggerLag } from './shared-lags.js';
 import { TriggerLagTracker, type TriggerLagDependencies } from './trigger-lag-tracker.js';
 
 const MAX_HOLD_MS: TimerTimes = { waitsMs: hours(24), deadlinesMs: minutes(1) };
@@ -17,7 +17,7 @@ const MAX_WAITING_WORKFLOWS = 10_000;
 type Dependencies = TriggerLagDependencies & Pick<ActivationDependencies, 'trouble'>;
 type SendMarker = (id: string, readUpTo: TimerTimes) => void;
 
-export class HeldTimeouts {
+export class DelayedTimeouts {
   readonly lag: TriggerLagTracker;
   readonly #workflow: string;
   readonly #deps: Dependencies;
@@ -55,7 +55,7 @@ export class HeldTimeouts {
     if (this.#dueById.size > 0) this.#nextCheck.ensureSet(CHECK_INTERVAL_MS);
   }
 
-  #release(holds: readonly TimeoutHold[], nowMs: number): void {
+  #release(holds: readonly TriggerLag[], nowMs: number): void {
     for (const [id, due] of this.#dueById) {
       const own = holds.filter(({ ids }) => ids?.includes(id) ?? true);
       const readUpToMs = (maxHoldMs: number): number =>
@@ -69,7 +69,7 @@ export class HeldTimeouts {
     }
   }
 
-  #report(id: string, holds: readonly TimeoutHold[], nowMs: number): void {
+  #report(id: string, holds: readonly TriggerLag[], nowMs: number): void {
     const hold = holds.find(({ sinceMs }) => nowMs - sinceMs >= REPORT_AFTER_MS);
     if (hold === undefined || nowMs < this.#nextReportMs) return;
     this.#nextReportMs = nowMs + REPORT_INTERVAL_MS;

@@ -6,12 +6,12 @@ import { OperationStalls } from '../../ports/operation-stalls.js';
 import type { ExtensionContext } from '../../runtime/extension.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import { eventTopicName } from '../events/event-message.js';
-import { createBarrierMarkerEvent } from '../events/marker-event.js';
+import { createBarrierEvent } from '../records/barrier-event.js';
 
 /** Bounds memory while the broker is unreachable. Further markers are dropped. */
 const MAX_PENDING_PUBLISHES = 10_000;
 
-export class BarrierMarkerPublisher {
+export class BarrierPublisher {
   readonly #context: ExtensionContext;
   readonly #senderId: string;
   readonly #stalls: OperationStalls;
@@ -34,7 +34,7 @@ export class BarrierMarkerPublisher {
     if (this.#pendingCount >= MAX_PENDING_PUBLISHES) return;
     const topic = this.#context.fullName(eventTopicName(name));
     const payload = jsonCodec.encode(
-      createBarrierMarkerEvent(id, sentMs, `${this.#senderId}/${++this.#sentCount}`, deadlinesMs),
+      createBarrierEvent(id, sentMs, `${this.#senderId}/${++this.#sentCount}`, deadlinesMs),
     );
     const message = { payload, key: id, properties: {} };
     const publish: PendingPublish = { kind: 'message', topic, message, isRelayed: true, receipt: undefined };

@@ -4,7 +4,7 @@ import { isEncoded } from '../../core/records/workflow-codec.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { InboxEvent, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { barrierMarkerSentMs } from '../events/marker-event.js';
+import { barrierSentMs } from './barrier-event.js';
 import type { EventMessage } from '../events/event-message.js';
 
 const WARNING_INTERVAL_MS = minutes(10);
@@ -39,7 +39,7 @@ export class PlainDataWarning {
   checkTopicEvent(name: string, event: EventMessage, publishTimeMs: number): void {
     const values =
       event.kind === 'start' ? [event.input, event.signal?.payload] : ['payload' in event ? event.payload : undefined];
-    if (values.some(isPlainData) && barrierMarkerSentMs(event) === undefined)
+    if (values.some(isPlainData) && barrierSentMs(event) === undefined)
       this.#warn({ name, id: event.id }, publishTimeMs, event.kind, 'topic');
   }
 

@@ -2,7 +2,7 @@
 import { hours, minutes } from '../../core/base/options.js';
 import { noteOf, type JournalEntry, type UpdateAnswer } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
-import { isAnswerName } from './callback-tokens.js';
+import { isAnswerName } from '../events/callback-tokens.js';
 
 const UPDATE_SIGNAL_PREFIX = 'pulsework/update/';
 /** `continueAsNew` empties the journal. This signal takes recent answers to the next run, for callers that still wait. */

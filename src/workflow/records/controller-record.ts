@@ -6,7 +6,7 @@ import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 export const CONTROLLER_FORMAT_VERSION = 1;
 
 /** Bounds the write that ends a turn, however many commands a burst has left in the inbox. */
-export const MAX_COMMANDS_PER_TURN = 500;
+export const MAX_COMMANDS_PER_PASS = 500;
 
 export interface ControllerResult<State> {
   readonly state: State;

@@ -12,10 +12,10 @@ import type {
   WorkflowStore,
   WorkflowWrite,
 } from '../../ports/workflow-store.js';
-import { encodeRow } from '../events/encoded-rows.js';
-import { withNotedStarts } from '../events/noted-starts.js';
-import { withoutFence } from '../events/start-options.js';
-import { storeBehindCodec } from '../events/stored-records.js';
+import { encodeRow } from './encoded-rows.js';
+import { withNotedStarts } from './noted-starts.js';
+import { withoutFence } from './start-options.js';
+import { storeBehindCodec } from './stored-records.js';
 import { inputAcceptanceOf, withoutInputAcceptance } from '../values/accepted-values.js';
 import { historyTooLargeError } from './history-limits.js';
 import type { PlainDataWarning } from './plain-data-warning.js';

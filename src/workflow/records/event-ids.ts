@@ -12,7 +12,7 @@ import type {
 } from '../../ports/workflow-store.js';
 import { MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
 import { decodeEvent } from './inbox-item.js';
-import { createSeenIdEvent, createTakenStartsEvent } from './start-requests.js';
+import { createSeenIdEvent, createTakenStartsEvent } from './waiting-starts.js';
 import { signalNameForUpdate, updateNameOf } from './update-events.js';
 
 /** The first journal format that records the id of every signal. */
