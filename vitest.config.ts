@@ -1,67 +1,13 @@
-import { readFileSync, readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { LongestFirst } from './scripts/longest-first.js';
+import { WITHOUT_SUFFIX, filesWithSuffixOf } from './scripts/test-names.js';
 
 const at = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
-/** `npm test` runs these files of test/unit, but `test:unit` does not. */
-const SLOW_UNIT = '*model|*fuzz|*programs|*limits|idle-checks';
-
-// Tests are grouped by what they need. Every file that no list names needs only Node.
-const UNIT = [`test/unit/**/!(${SLOW_UNIT}).test.ts`];
-/** Tests that need Chromium or install packages. */
-const TOOLCHAIN = ['test/browser/**/*.test.ts', 'test/consumer/*.test.ts', 'test/compat/install.test.ts'];
-const POSTGRES = ['test/postgres/**/*.test.ts'];
-const PULSAR = ['test/integration/**/*.test.ts', 'test/conformance/{wire,pulsar}.test.ts'];
-/** Tests that need only Node, but are too slow for `npm test` and cannot be sampled. */
-const LONG = [
-  // These start processes or the compiler.
-  'test/architecture/{examples,document-programs,no-globals,public-docstrings}.test.ts',
-  'test/compat/{api,dashboard,programs,stored-data}.test.ts',
-  'test/dashboard/demo.test.ts',
-  'test/scenario/robustness/soak.test.ts',
-  'test/types/compiler-errors.test.ts',
-  'test/unit/broker/scale.test.ts',
-  'test/unit/campaign/{main,otel-lines}.test.ts',
-  'test/unit/cli/{dev-programs,environment,rehearse}.test.ts',
-  'test/scenario/option-pairs{,-processes}.test.ts',
-  'test/scenario/{workflow,embedded-transport}/*kills.test.ts',
-  'test/unit/stores/*{kill,kills,processes}.test.ts',
-  // These wait in real time.
-  'test/conformance/dev-server.test.ts',
-  'test/dashboard/{dead-letter-routes,worker-commands}.test.ts',
-  'test/scenario/dev-server/publishes.test.ts',
-  'test/unit/plugins/health-endpoint.test.ts',
-  // These use sockets or files, or run many virtual hours.
-  'test/stories/{connecting,dashboard,embedded-broker,podcast-publishing,scalable-topics,testing}.test.ts',
-  // These generate hundreds of scenarios.
-  'test/scenario/runtime/{crash-programs,ordering-model}.test.ts',
-  'test/scenario/workflow/{generated-programs,large-limiters}.test.ts',
-  // These roll out dozens of releases.
-  'test/stories/{changing-*,rolling-out-limits,stopping-workflows,workflow-versioning}.test.ts',
-  // These run a whole scenario for each fault.
-  'test/scenario/robustness/injected-faults.test.ts',
-  'test/{unit,scenario}/**/*crashes.test.ts',
-  'test/unit/plugins/check-plugin.test.ts',
-];
-/** Tests that `npm test` runs on a sample, and the integration tests run in full. */
-const SAMPLED = testsContaining(/\/support\/sample\.js/, ['test/unit', 'test/scenario', 'test/conformance']);
-/** The integration tests run these stories again, and rehearse each deploy. */
-const REHEARSED = testsContaining(/\.deploy\(/, ['test/stories']);
-/** `npm test` runs the memory and SQLite variants of these tests, and the integration tests run the PostgreSQL variant. */
-const EVERY_STORE = testsContaining(/\b(?:onEveryStore|inVirtualTime)\(/, ['test/postgres']);
-const ONLY_POSTGRES = testsContaining(/^/, ['test/postgres']).filter((path) => !EVERY_STORE.includes(path));
-
-function testsContaining(text: RegExp, folders: readonly string[]): string[] {
-  return folders
-    .flatMap((folder) =>
-      readdirSync(at(folder), { recursive: true, encoding: 'utf8' }).map((path) => `${folder}/${path}`),
-    )
-    .filter((path) => path.endsWith('.test.ts') && text.test(readFileSync(at(path), 'utf8')))
-    .map((path) => path.replaceAll('\\', '/'));
-}
+/** The quick tests of single components and commands. */
+const UNIT = `test/{unit,cli}/**/${WITHOUT_SUFFIX}`;
 
 export default defineConfig({
   // Legacy decorators, stated here too: the bundler reads the flag only for files that a tsconfig includes.
@@ -83,25 +29,30 @@ export default defineConfig({
     // Tests in virtual time create short-lived objects at a high rate, so a larger young generation saves collections.
     execArgv: ['--max-semi-space-size=64'],
     projects: [
-      { extends: true, test: { name: 'unit', include: UNIT, exclude: LONG } },
+      { extends: true, test: { name: 'unit', include: [UNIT] } },
       {
         extends: true,
         test: {
           name: 'framework',
-          include: ['test/**/*.test.ts', 'examples/**/*.test.ts'],
-          exclude: ['**/node_modules/**', ...UNIT, ...TOOLCHAIN, ...ONLY_POSTGRES, ...PULSAR, ...LONG],
+          include: [`{test,examples}/**/${WITHOUT_SUFFIX}`, ...filesWithSuffixOf('framework')],
+          exclude: ['**/node_modules/**', UNIT],
         },
       },
       {
         extends: true,
-        test: { name: 'long', include: [...LONG, ...SAMPLED, ...REHEARSED], env: { PULSEWORK_FULL_SAMPLES: '1' } },
+        test: {
+          name: 'long',
+          // The stories run again, and rehearse each deploy.
+          include: [...filesWithSuffixOf('long'), `test/stories/**/${WITHOUT_SUFFIX}`],
+          env: { PULSEWORK_FULL_SAMPLES: '1' },
+        },
       },
-      { extends: true, test: { name: 'toolchain', include: TOOLCHAIN } },
+      { extends: true, test: { name: 'toolchain', include: filesWithSuffixOf('toolchain') } },
       {
         extends: true,
         test: {
           name: 'postgres',
-          include: POSTGRES,
+          include: filesWithSuffixOf('postgres'),
           globalSetup: [at('./test/support/servers/postgres/global-setup.ts')],
         },
       },
@@ -109,7 +60,7 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'integration',
-          include: PULSAR,
+          include: filesWithSuffixOf('integration'),
           globalSetup: [at('./test/support/servers/real-pulsar/global-setup.ts')],
           // These tests mostly wait for the broker. They run last, because brokers take memory and CPU from other tests.
           maxWorkers: 4,

@@ -8,7 +8,9 @@ const code = filesUnder('src', 'decorators', 'dashboard-ui', 'test', 'bench', 's
 );
 
 it('file names are kebab-case', () => {
-  const odd = code.filter((path) => !/^[a-z0-9]+(-[a-z0-9]+)*(\.(test|config|d))?\.(tsx?|mjs)$/.test(basename(path)));
+  const odd = code.filter(
+    (path) => !/^[a-z0-9]+(-[a-z0-9]+)*((\.[a-z]+)?\.test|\.config|\.d)?\.(tsx?|mjs)$/.test(basename(path)),
+  );
 
   expect(odd).toEqual([]);
 });

@@ -1,4 +1,4 @@
-// Checks the README and the handlers guide against the code. document-programs.test.ts compiles and runs their samples.
+// Checks the README and the handlers guide against the code. document-programs.long.test.ts compiles and runs their samples.
 import { defer, dependencyDown, fatal, poison, retry, retryAfter, skip, success } from 'pulsework';
 import { expect, it } from 'vitest';
 import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';

@@ -1,4 +1,4 @@
-// Lets `npm test` run a sample of a long test. The integration tests run every file that imports this one again, in full.
+// Lets `npm test` run a sample of a long test. The integration tests run each `NAME.sampled.test.ts` again, in full.
 import { FAULTS, type Fault } from '../../src/testing.js';
 
 export const IS_FULL = process.env['PULSEWORK_FULL_SAMPLES'] === '1';

@@ -1,4 +1,4 @@
-// Runs a workflow test on the memory, SQLite and PostgreSQL stores, in real time. Use it in test/postgres.
+// Runs a workflow test on the memory, SQLite and PostgreSQL stores, in real time. Name its file `NAME.stores.test.ts`.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// explain(): the words for several kinds of handlers. That they are true is test/scenario/runtime/explained-schedule.test.ts.
+// explain(): the words for several kinds of handlers. That they are true is test/handlers/retries/explained-schedule.test.ts.
 import { describe, expect, it } from 'vitest';
 import {
   ConfigurationError,

@@ -1,0 +1,83 @@
+// The projects of `pulsework init`. test/cli/tutorial.pulsar.test.ts installs and runs them.
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
+import { MINIMAL_TEMPLATE } from '../../src/cli/templates/minimal.js';
+import { textOf } from '../architecture/source-files.js';
+import { runCli } from '../support/fixtures/run-cli.js';
+
+function project(files: Readonly<Record<string, string>> = {}): string {
+  const parent = mkdtempSync(join(tmpdir(), 'pulsework-init-'));
+  onTestFinished(() => rmSync(parent, { recursive: true }));
+  mkdirSync(join(parent, 'worker'));
+  for (const [file, text] of Object.entries(files)) writeFileSync(join(parent, 'worker', file), text);
+  return join(parent, 'worker');
+}
+
+it('the getting-started guide contains the handler source that `init` generates', () => {
+  expect(textOf('docs/getting-started.md')).toContain(DEFAULT_TEMPLATE.sourceFiles['src/billing.ts']);
+});
+
+it("the `init` templates depend on the same package versions as this repository's devDependencies", () => {
+  for (const { dependencies, devDependencies } of [DEFAULT_TEMPLATE, MINIMAL_TEMPLATE])
+    expect(JSON.parse(textOf('package.json'))).toMatchObject({
+      devDependencies: { ...dependencies, ...devDependencies },
+    });
+});
+
+it('the generated deploy/alerts.yaml has exactly the alerts of the observability guide', () => {
+  const section = textOf('docs/guides/observability.md').split('\n## Alerts')[1]!.split('\n#')[0]!;
+  const documented = section.match(/(?<=^\| `)\w+/gm);
+
+  expect(documented).not.toBeNull();
+  expect(DEFAULT_TEMPLATE.settingsFiles['deploy/alerts.yaml']!.match(/(?<=alert: ).*/g)).toEqual(documented);
+});
+
+it('the minimal template writes no deployment files', async () => {
+  const result = await runCli(['init', '--template', 'minimal', '--json'], { cwd: project() });
+
+  const sources = ['pulsework.config.ts', 'src/billing.ts', 'src/billing.test.ts', 'orders.ndjson'];
+  expect(result.json()).toMatchObject([{ files: [...sources, '.gitignore', 'tsconfig.json', 'package.json'] }]);
+});
+
+it.each(['../pulsework.tgz', 'pulsework.tgz'])(
+  '`init` puts the tarball %s in the project as pulsework.tgz, so that a Docker build can install it',
+  async (path) => {
+    const cwd = project({
+      [path]: '',
+      'package.json': JSON.stringify({ dependencies: { pulsework: `file:${path}` } }),
+    });
+
+    expect(await runCli(['init'], { cwd })).toMatchObject({ code: 0, stderr: '' });
+
+    expect(readFileSync(join(cwd, 'package.json'), 'utf8')).toContain('"pulsework": "file:pulsework.tgz"');
+    expect(existsSync(join(cwd, 'pulsework.tgz'))).toBe(true);
+  },
+);
+
+it.each([
+  ['git+file:///repositories/pulsework', /a Docker build cannot reach git\+file:/],
+  ['git+https://example.com/pulsework.git', /^$/],
+])('init warns about the git URL %s only if it is local', async (pulsework, warning) => {
+  const cwd = project({ 'package.json': JSON.stringify({ dependencies: { pulsework } }) });
+
+  expect((await runCli(['init'], { cwd })).stderr).toMatch(warning);
+});
+
+it('`init` warns if a Docker build cannot reach the Pulsework package, and if tsconfig.json lacks experimentalDecorators', async () => {
+  const { stderr } = await runCli(['init'], { cwd: project({ 'tsconfig.json': '{}' }) });
+
+  expect(stderr).toMatch(/a Docker build cannot reach.*experimentalDecorators/s);
+});
+
+it('`init --install` keeps the project and says how to continue if npm fails', async () => {
+  const cwd = project();
+
+  const result = await runCli(['init', '--install'], { cwd, env: { PATH: cwd } });
+
+  expect(result).toMatchObject({ code: 1, stdout: '' });
+  expect(result.stderr).toContain(`"npm install" failed; repeat it in ${cwd}`);
+  expect(existsSync(join(cwd, 'pulsework.config.ts'))).toBe(true);
+});

@@ -1,0 +1,54 @@
+// A signal ends `pulsework run` during startup, and the config's hooks stay paired.
+import { defineHandler, success } from 'pulsework';
+import type { PulseworkConfig } from 'pulsework/operations';
+import { expect, it, vi } from 'vitest';
+import { deferred } from '../../src/core/base/waits.js';
+import { closedAfterTest } from '../support/closed-after-test.js';
+import { startCli, type CliResult } from '../support/fixtures/run-cli.js';
+import { startDevBroker } from '../support/servers/dev-broker.js';
+
+const handlers = [
+  defineHandler({ name: 'charge', source: 'orders', subscription: 'billing', handle: () => success() }),
+];
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+/** Sends SIGTERM once the startup has called `hang`, which never resolves. */
+async function interrupt(configFor: (hang: () => Promise<void>) => PulseworkConfig): Promise<CliResult> {
+  const env = { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl };
+  const hanging = deferred();
+  const config = configFor(() => {
+    hanging.resolve();
+    return deferred().promise;
+  });
+  const worker = startCli(['run', '--no-health'], { env, config: { handlers, logger, ...config } });
+  await hanging.promise;
+  worker.signal('SIGTERM');
+  return worker.done;
+}
+
+it('calls onStop once if the signal arrives after onStart', async () => {
+  const onStop = vi.fn<() => void>();
+
+  const result = await interrupt((hang) => ({ onStop, plugins: [{ name: 'slow', onStart: hang }] }));
+
+  expect(result).toMatchObject({ code: 130, stderr: 'error: stopped during startup by SIGTERM\n' });
+  expect(onStop).toHaveBeenCalledTimes(1);
+});
+
+it('does not call onStop if the signal arrives during onStart', async () => {
+  const onStop = vi.fn<() => void>();
+
+  const { code } = await interrupt((hang) => ({ onStart: hang, onStop }));
+
+  expect(code).toBe(130);
+  expect(onStop).not.toHaveBeenCalled();
+});
+
+it('warns and keeps the exit code if onStop throws', async () => {
+  const onStop = (): Promise<void> => Promise.reject(new Error('the pool is closed'));
+
+  const { code, stderr } = await interrupt((hang) => ({ onStop, plugins: [{ name: 'slow', onStart: hang }] }));
+
+  expect(code).toBe(130);
+  expect(stderr).toContain('warning: the "onStop" hook failed: the pool is closed');
+});

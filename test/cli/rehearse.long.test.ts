@@ -1,0 +1,151 @@
+// `pulsework rehearse` and the rehearsal of `pulsework dev`, as processes on a SQLite store.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Writable } from 'node:stream';
+import { embedded } from 'pulsework/embedded';
+import { startApplication, type Rehearsal } from 'pulsework/operations';
+import { sqliteWorkflowStore } from 'pulsework/sqlite';
+import { defineWorkflow } from 'pulsework/workflow';
+import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import type { ProcessHost } from '../../src/cli/host.js';
+import { Output } from '../../src/cli/output.js';
+import { showRehearsalProgress } from '../../src/cli/rehearsal-output.js';
+import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
+import { forkableProgram } from '../support/process/forkable-program.js';
+import { startDevBroker } from '../support/servers/dev-broker.js';
+
+/** @param code runs before the workflow's only step. */
+const configText = (step: string, code = '') => `const { defineWorkflow, sqliteWorkflowStore, z } = pulsework;
+  const ship = defineWorkflow({ name: 'ship', version: 1, input: z.unknown(), async run(flow) {
+    ${code}; await flow.step('${step}', () => console.log('ran a step')); await flow.signal('paid');
+  } });
+  export default { workflows: { store: sqliteWorkflowStore({ path: 'workflows.db' }), definitions: [ship] } };`;
+
+/** A project whose runs have finished the step "scan". */
+async function createProject(runs: readonly string[]) {
+  const cwd = mkdtempSync(join(tmpdir(), 'pulsework-rehearse-'));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  const path = join(cwd, 'workflows.db');
+  const program = await forkableProgram('test/support/process/workflow-cli-program.ts');
+  if (runs.length > 0) await storeRuns(path, runs);
+  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
+  const save = (text: string) => writeFileSync(join(cwd, 'pulsework.config.js'), text);
+  const start = (args: string[], env = {}) => {
+    const child = spawn(process.execPath, [program, ...args], { cwd, env });
+    const output = { stdout: '', stderr: '' };
+    for (const name of ['stdout', 'stderr'] as const)
+      child[name].on('data', (chunk: Buffer) => (output[name] += String(chunk)));
+    const done = once(child, 'close').then(([code]: unknown[]) => ({ code, ...output }));
+    onTestFinished(async () => void (child.kill(), await done));
+    return { output, done };
+  };
+  const broker = await startDevBroker();
+  onTestFinished(() => broker.close());
+  const rehearse = (args: string[] = [], env = {}) =>
+    start(['rehearse', '--url', broker.serviceUrl, ...args], env).done;
+  return { path, save, start, rehearse };
+}
+
+async function storeRuns(path: string, runs: readonly string[]) {
+  const ship = defineWorkflow({
+    name: 'ship',
+    version: 1,
+    input: z.unknown(),
+    async run(flow) {
+      await flow.step('scan', () => 1);
+      for (let page = 0; flow.id === 'large' && page < 120; page++) await flow.step('page', () => 'x'.repeat(250_000));
+      await flow.signal('paid');
+    },
+  });
+  const config = { workflows: { store: sqliteWorkflowStore({ path }), definitions: [ship] } };
+  const { runtime, workflows } = await startApplication(config, embedded());
+  for (const id of runs) await workflows!.start(ship, { id, input: {} });
+  const waits = async () => (await workflows!.list({ name: 'ship', limit: 100 })).map((run) => run.waits[0]?.name);
+  await expect.poll(waits).toEqual(runs.map(() => 'paid'));
+  await runtime.drain();
+}
+
+it('rehearse exits with 0 or 1, runs no step and leaves the file as it was', async () => {
+  const { path, save, rehearse } = await createProject(['a', 'b']);
+  const before = readFileSync(path);
+  save(configText('scan', 'console.log("noise")'));
+  const safe = await rehearse(['--json']);
+  save(configText('extract'));
+  const unsafe = await rehearse();
+
+  expect(safe.code).toBe(0);
+  expect(JSON.parse(safe.stdout)).toMatchObject({ ok: true, checked: { runs: 2 } });
+  expect(unsafe.code).toBe(1);
+  expect(unsafe.stdout).toMatch(/^error +workflows: 2 runs of "ship" version 1 would block: .*\n +ids: a, b\n +fix: /);
+  expect(safe.stderr + unsafe.stderr).not.toContain('ran a step');
+  expect(readFileSync(path).equals(before)).toBe(true);
+});
+
+it('rehearse checks the other runs if one loops, one exits the process and one is too large', async () => {
+  const { save, rehearse } = await createProject(['a', 'large', 'b', 'loops', 'c', 'exits']);
+  save(configText('extract', 'while (flow.id === "loops"); if (flow.id === "exits") process.exit(0)'));
+
+  const { code, stdout } = await rehearse(['--json'], { NODE_OPTIONS: '--max-old-space-size=100' });
+
+  expect(code).toBe(1);
+  expect((JSON.parse(stdout) as Rehearsal).findings.slice(0, 3)).toMatchObject([
+    { status: 'error', examples: ['a', 'b', 'c'] },
+    { status: 'error', examples: ['loops', 'exits'], message: expect.stringContaining('never ended') },
+    { status: 'unchecked', examples: ['large'], message: expect.stringContaining('too large') },
+  ]);
+});
+
+it('rehearse offers --accept for a workflow that another application may run', async () => {
+  const { save, rehearse } = await createProject(['a']);
+  save(configText('scan').replace("name: 'ship'", "name: 'invoice'"));
+  const offered = await rehearse();
+  expect(offered).toMatchObject({ code: 1, stdout: expect.stringContaining('if this is intended: --accept ship\n') });
+  expect(await rehearse(['--accept', 'ship', '--accept', 'other'])).toMatchObject({
+    stdout: expect.stringMatching(/^warning +versions: workflow "ship" .*\(accepted\)$/m),
+  });
+});
+
+it('rehearse creates no store, and exits with 2 for an invalid config', async () => {
+  const { path, save, rehearse } = await createProject([]);
+  save(configText('scan'));
+  expect(await rehearse()).toMatchObject({ code: 0, stdout: expect.stringContaining('has no workflow tables') });
+  expect(existsSync(path)).toBe(false);
+  save('export default { handlers: 1 };');
+  expect(await rehearse()).toMatchObject({ code: 2, stderr: expect.stringContaining('"handlers" must be an array') });
+});
+
+it('rehearse still replays the runs, and exits with 3, if the broker is unreachable', async () => {
+  const { save, start } = await createProject(['a']);
+  const stopped = await startDevBroker();
+  await stopped.close();
+  save(configText('scan').replace('export default {', 'export default { connection: { operationTimeoutMs: 500 },'));
+  const { code, stdout } = await start(['rehearse', '--url', stopped.serviceUrl]).done;
+  expect(stdout).toMatch(/^unchecked connection: .*Checked 1 unfinished run,/s);
+  expect(code).toBe(3);
+});
+
+it('dev reports a saved change that would block a local run', async () => {
+  const { save, start } = await createProject(['a']);
+  save(configText('scan'));
+  const { output } = start(['dev', '--memory', '--port', '0', '--no-dashboard']);
+  await expect.poll(() => output.stdout).toContain('started');
+  expect(output.stdout).not.toContain('would block');
+  save(configText('extract'));
+  await expect.poll(() => output.stdout).toMatch(/1 run of "ship" version 1 would block: .*\n +ids: a\n.*started/s);
+});
+
+it('the progress bar fills with the checked runs', () => {
+  let shown = '';
+  const stderr = Object.assign(new Writable({ write: (chunk) => void (shown += String(chunk)) }), { isTTY: true });
+  const out = new Output({ env: {}, stderr } as unknown as ProcessHost);
+  showRehearsalProgress(out, { subject: 'workflows', done: 500, total: 2_000 });
+  expect(shown).toContain('[#####---------------] 500/2,000 workflows');
+});
+
+it('the deploy script of a new project rehearses before the rollout', () => {
+  expect(DEFAULT_TEMPLATE.scripts['deploy']).toMatch(/^pulsework rehearse && kubectl apply /);
+});

@@ -1,0 +1,224 @@
+// Commands read the files, configs and names that users give them, or say why they cannot.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { defineHandler, success, topic } from 'pulsework';
+import { dashboard } from 'pulsework/dashboard';
+import type { PulseworkConfig } from 'pulsework/operations';
+import { sqliteWorkflowStore } from 'pulsework/sqlite';
+import { defineWorkflow } from 'pulsework/workflow';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
+import { readEnvFile } from '../../src/cli/env-file.js';
+import { closedAfterTest } from '../support/closed-after-test.js';
+import { callApi } from '../support/dashboard-api.js';
+import { runCli, startCli, type CliSetup } from '../support/fixtures/run-cli.js';
+import { startDevBroker } from '../support/servers/dev-broker.js';
+
+const charge = { name: 'charge', source: 'orders', subscription: 'billing', handle: () => success() };
+const failOnWarning = (message: string): never => expect.fail(message);
+const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
+
+function saved(name: string, contents: string | Buffer): string {
+  const folder = mkdtempSync(join(tmpdir(), 'pulsework-input-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, name), contents);
+  return join(folder, name);
+}
+
+function workflowsConfig(path = saved('workflows.db', '')): NonNullable<PulseworkConfig['workflows']> {
+  const order = defineWorkflow({ name: 'order', version: 1, input: z.any(), run: async () => undefined });
+  return { store: closedAfterTest(sqliteWorkflowStore({ path })), definitions: [order] };
+}
+
+describe('a .env file', () => {
+  it.each<[string, string | Buffer]>([
+    ['a byte order mark', '\uFEFFA=1\r\nB=é\r\n'],
+    ['a byte order mark on a later line', 'A=1\n\uFEFFB=é'],
+    ['UTF-16', utf16('\uFEFFA=1\r\nB=é\r\n')],
+    ['big-endian UTF-16 without a mark', utf16('A=1\nB=é').swap16()],
+    ['carriage returns only', 'A=1\rB=é\r'],
+    ['a line of spaces', 'A=1\n   \nB=é'],
+    ['tabs and no-break spaces', '\tA\t=\u00A01 \n\u00A0B = é\t'],
+    ['export, a colon and a bare name', 'export A=1\nC\nB: é'],
+    ['comments', '  # it\'s\nA=1 # one\nB="é" # "two"\n#B=3'],
+    ['a Latin-1 comment', Buffer.concat([Buffer.from('# é\n', 'latin1'), Buffer.from('A=1\nB=é')])],
+  ])('is parsed into the expected variables when it uses %s', (_, contents) => {
+    expect(readEnvFile(saved('.env', contents), failOnWarning)).toEqual({ A: '1', B: 'é' });
+  });
+
+  it('may contain empty, quoted and multi-line values', () => {
+    const text = 'A=\nB= # none\nC="a\\nb \\"c\\""\nD=\'x\n  \n#y\'\nE={"a":"b=c"}\nF=`it\'s`\nG="C:\\dir\\"\n';
+
+    expect(readEnvFile(saved('.env', text), failOnWarning)).toEqual({
+      A: '',
+      B: '',
+      C: 'a\nb "c"',
+      D: 'x\n  \n#y',
+      E: '{"a":"b=c"}',
+      F: "it's",
+      G: 'C:\\dir\\',
+    });
+  });
+
+  it.each(['# the "main" queue', 'C = "x"', 'C={"a":1}'])('ends a quoted path with a backslash before %s', (line) => {
+    const settings = readEnvFile(saved('.env', `A="C:\\data\\"\nB=1\n${line}\n`), failOnWarning);
+
+    expect(settings).toMatchObject({ A: 'C:\\data\\', B: '1' });
+  });
+
+  it("may contain another tool's names", () => {
+    const settings = readEnvFile(saved('.env', 'Logging:Level=debug\nCAFÉ = 1\nB: a=b'), failOnWarning);
+
+    expect(settings).toEqual({ 'Logging:Level': 'debug', CAFÉ: '1', B: 'a=b' });
+  });
+
+  it.each<[string, string | Buffer, string, string | undefined]>([
+    ['a shell command', 'set +a secret', 'ignored; expected NAME=value', undefined],
+    ['a comment with a semicolon', '; B=secret', 'ignored; expected NAME=value', undefined],
+    ['a comment with slashes', '//B=secret', 'ignored; expected NAME=value', undefined],
+    ['a PowerShell assignment', '$env:B="secret"', 'ignored; expected NAME=value', undefined],
+    ['a semicolon after quotes', 'B="secret";', 'ignored the text after the closing quote', 'secret'],
+    ['a semicolon after several lines', 'B="secret\nx=";', 'ignored the text after the closing quote', 'secret\nx='],
+    ['a missing quote', 'B="secret', 'the closing quote is missing', '"secret'],
+    ['a Latin-1 value', Buffer.from('B=secreté', 'latin1'), 'the value has lost characters', 'secret\uFFFD'],
+    ['appended UTF-16', utf16('B=secret'), 'ignored, because it is not UTF-8', undefined],
+  ])('keeps its other settings and warns about %s, by line number and without the value', (_, line, problem, B) => {
+    const contents = Buffer.concat(['A=1\n', line, '\nC="3"\n'].map((part) => Buffer.from(part)));
+    const warnings: string[] = [];
+
+    expect(readEnvFile(saved('.env', contents), (message) => warnings.push(message))).toEqual({ A: '1', B, C: '3' });
+    expect(warnings).toEqual([expect.stringContaining(`.env, line 2: ${problem}`)]);
+    expect(warnings.join()).not.toContain('secret');
+  });
+});
+
+it.each([
+  'dead-letters list --limit 20 --limit 100 --namespace acme/dev --namespace public/default --key a --key a',
+  'dead-letters purge --dry-run --url pulsar://127.0.0.1:1 --url URL',
+  'dead-letters import - --subscription a --subscription b --config missing.mjs --config CONFIG',
+  'workflows cancel-all order --dry-run --namespace acme/dev --namespace public/default',
+])('a later option overrides an earlier one in `%s`', async (line) => {
+  const { serviceUrl } = closedAfterTest(await startDevBroker());
+  const values: Record<string, string> = { URL: serviceUrl, CONFIG: saved('config.mjs', 'export default {};') };
+  const config = { handlers: [defineHandler(charge)], workflows: workflowsConfig() };
+
+  const args = line.split(' ').map((word) => values[word] ?? word);
+  expect(await runCli(args, { env: { PULSAR_URL: serviceUrl }, config })).toMatchObject({ code: 0 });
+});
+
+describe('the JSON input of a workflow', () => {
+  async function start(stdin: string | Buffer): Promise<{ code: number; stderr: string; input: unknown }> {
+    const env = { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl };
+    const path = saved('workflows.db', '');
+    const setup = (): CliSetup => ({ env, config: { workflows: workflowsConfig(path) }, stdin });
+    const { code, stderr } = await runCli(['workflows', 'start', 'order', 'o-1', '-'], setup());
+    const { stdout } = await runCli(['workflows', 'show', 'order', 'o-1'], setup());
+    return { code, stderr, input: /^input: (.*)$/m.exec(stdout)?.[1] };
+  }
+
+  it.each<[string | Buffer, string]>([
+    [utf16('\uFEFF{"name":\r\n"José"}\r\n'), '{"name":"José"}'],
+    ['{"id":1234567890123456789}', '{"id":{"$pulsework":"bigint","value":"1234567890123456789"}}'],
+    ['9007199254740993.0', '{"$pulsework":"bigint","value":"9007199254740993"}'],
+    ['[0.10000000000000001,19.90,1e21]', '[0.1,19.9,1e+21]'],
+  ])('arrives with the value that was written (%#)', async (stdin, input) => {
+    expect(await start(stdin)).toMatchObject({ code: 0, input });
+  });
+
+  it.each<[string | Buffer, string]>([
+    [Buffer.from('{\n"name":"José"}', 'latin1'), 'line 2: it is not UTF-8'],
+    ['{"a":[1.000000000000000001]}', 'a.0 would be rounded'],
+    ['{"a":1e999}', 'a would be rounded'],
+    ['{"a":1,}', 'remove the trailing comma'],
+    ['{"at":{"$pulsework":"Date","value":"2025-02-30"}}', 'at is not a valid date'],
+  ])('is rejected with the place and the reason (%#)', async (stdin, problem) => {
+    expect(await start(stdin)).toEqual({ code: 2, stderr: expect.stringContaining(problem), input: undefined });
+  });
+
+  it('keeps a 64-bit id in a schedule', async () => {
+    const setup = { config: { workflows: workflowsConfig() } };
+    const line = 'schedules set order s --every 1h --json --input {"id":1234567890123456789}';
+
+    expect((await runCli(line.split(' '), setup)).stdout).toContain('{"id":1234567890123456789}');
+  });
+});
+
+it('a config file in UTF-16 is rejected with the advice to save it as UTF-8', async () => {
+  const result = await runCli(['explain', '--config', saved('config.mjs', utf16('\uFEFFexport default {};'))]);
+
+  expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining('save it as UTF-8') });
+});
+
+it('`publish` warns if the topic does not exist and no handler uses it, and suggests the closest topic name', async () => {
+  const { serviceUrl, broker } = closedAfterTest(await startDevBroker());
+  broker.createSubscription('invoices', 'other-service');
+  const audit = defineHandler({ ...charge, name: 'audit', source: { pattern: /events-.*/ } });
+  const setup = { env: { PULSAR_URL: serviceUrl }, config: { handlers: [defineHandler(charge), audit] } };
+  const warning = async (name: string) => (await runCli(['publish', name, '-d', '1'], setup)).stderr;
+
+  expect(await warning('ordres')).toContain('did you mean persistent://public/default/orders?');
+  expect(await warning('invoice')).toContain('did you mean persistent://public/default/invoices?');
+  expect(await warning('unrelated')).toContain('check its name and namespace');
+  for (const name of ['orders', 'invoices', 'events-eu']) expect(await warning(name)).toBe('');
+});
+
+it('`explain`, `publish` and `tail` accept a config with compression, batching, encryption and priority options', async () => {
+  const clicks = topic('clicks', { producer: { compression: 'lz4', batching: true } });
+  const payments = topic('payments', { producer: { encryptWith: ['billing'] } });
+  const handlers = [defineHandler({ ...charge, consumer: { priorityLevel: 1 }, publishes: [clicks, payments] })];
+  const setup = { env: { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl }, config: { handlers } };
+
+  for (const line of ['explain', 'explain --asyncapi', 'publish clicks -d 1', 'tail clicks --no-follow'])
+    expect(await runCli(line.split(' '), setup)).toMatchObject({ code: 0, stderr: '' });
+});
+
+it.each([
+  [true, [], true],
+  [true, ['--no-read-only'], false],
+  [false, ['--read-only'], true],
+  [false, [], false],
+])(
+  'with readOnly %s in the config and the flags %j, `dashboard` serves a session with readOnly %s',
+  async (given, flags, readOnly) => {
+    const env = { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl };
+    const onStop = vi.fn<() => void>();
+    const config = { handlers: [defineHandler(charge)], plugins: [dashboard({ readOnly: given })], onStop };
+    const command = startCli(['dashboard', '--port', '0', ...flags], { env, config });
+    const [signInUrl] = await vi.waitUntil(() => /(?<=Dashboard at )\S+/.exec(command.output.stdout), 60_000);
+
+    const session = await callApi({ signInUrl }, 'session');
+    command.signal();
+    await command.done;
+
+    expect(session).toMatchObject({ body: { readOnly } });
+    expect(onStop).toHaveBeenCalledTimes(readOnly ? 0 : 1);
+  },
+);
+
+it('`publish` uses the validator of a partition that a handler declares', async () => {
+  const { serviceUrl, broker } = closedAfterTest(await startDevBroker());
+  broker.createPartitionedTopic('names', 2);
+  const source = topic('names-partition-1', { payload: z.string() });
+  const handlers = [defineHandler({ name: 'greet', source, subscription: 'greet', handle: () => success() })];
+  const setup = { env: { PULSAR_URL: serviceUrl }, config: { handlers } };
+  const exitCodeFor = async (json: string) => (await runCli(['publish', source.name, '-d', json], setup)).code;
+
+  expect([await exitCodeFor('"Ada"'), await exitCodeFor('1')]).toEqual([0, 2]);
+});
+
+it.each(['list', 'cancel-all order --dry-run', 'retry-all order --dry-run'])(
+  '`workflows %s` warns only about an attribute that is given two values',
+  async (command) => {
+    const { serviceUrl } = closedAfterTest(await startDevBroker());
+    const attributes = ['r=eu', 'tier=1', 'r=us', 'tier=1', 'constructor=a'].flatMap((each) => ['--attribute', each]);
+    const setup = { env: { PULSAR_URL: serviceUrl }, config: { workflows: workflowsConfig() } };
+
+    const { code, stderr } = await runCli(['workflows', ...command.split(' '), ...attributes], setup);
+
+    expect(code).toBe(0);
+    expect(stderr.match(/warning: .*/g)).toEqual([
+      'warning: r=us replaces r=eu, because a name can have only one value',
+    ]);
+  },
+);

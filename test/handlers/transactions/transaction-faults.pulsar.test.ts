@@ -1,0 +1,104 @@
+// A transactional handler on a real broker without deduplication commits each outgoing message once.
+import { Runtime, consoleLogger, defineHandler, success, topic, type Plugin } from 'pulsework';
+import { WireClient, wire } from 'pulsework/wire';
+import { expect } from 'vitest';
+import { closedAfterTest } from '../../support/closed-after-test.js';
+import { testWithBroker } from '../../support/servers/real-pulsar/integration-test.js';
+import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
+import { receive, textOf } from '../../support/received.js';
+
+const test = testWithBroker({ proxies: 1, transactions: true });
+const LIMIT = { timeout: 400_000 };
+const WAIT = { timeout: 120_000, interval: 200 };
+/** On Pulsar 4.0.7, a write that arrives after its transaction has timed out can block the topic. */
+const transactional = { timeoutMs: 60_000 };
+const logger = consoleLogger({ level: 'silent' });
+const message = (text: string) => ({ payload: Buffer.from(text), properties: {} });
+
+/** Reads everything that is committed so far. */
+async function committed(broker: RealPulsar, output: string): Promise<string[]> {
+  const client = closedAfterTest(new WireClient({ serviceUrl: broker.serviceUrl }));
+  await (await client.publisher(output)).publish(message('end'));
+  const consumer = await client.subscribe({ topics: [output], subscription: 'reader', initialPosition: 'earliest' });
+  const found: string[] = [];
+  for (;;) {
+    const [next] = await receive(consumer, 1, WAIT.timeout);
+    if (next === undefined || textOf(next) === 'end') return found;
+    found.push(textOf(next));
+  }
+}
+
+test(
+  'a lost publish receipt aborts the transaction, and the retry commits each outgoing message once',
+  LIMIT,
+  async ({ broker }) => {
+    const proxy = closedAfterTest(await new SharedPulsar(broker).proxy());
+    await broker.admin.createSubscription('receipts', 'reader');
+    let publishes = 0;
+    const countPublishes: Plugin = {
+      name: 'count-publishes',
+      aroundPublish: (request, next) => {
+        if (request.topic.endsWith('receipts')) publishes += 1;
+        return next(request);
+      },
+    };
+    const attempts = new Set<number>();
+    const handler = defineHandler({
+      name: 'h',
+      source: topic('orders'),
+      subscription: 's',
+      transactional,
+      handle: ({ attempt }) => {
+        attempts.add(attempt);
+        return success(topic('receipts').message('first output'), topic('receipts').message('second output'));
+      },
+    });
+    const transport = wire({ serviceUrl: proxy.serviceUrl });
+    const runtime = closedAfterTest(
+      await Runtime.start({ transport, logger, handlers: [handler], plugins: [countPublishes] }),
+    );
+    proxy.cutAnswerTo('second output');
+    await runtime.publisher(topic('orders')).publish(1);
+    await expect.poll(async () => (await broker.admin.stats('orders')).subscriptions['s']?.msgBacklog, WAIT).toBe(0);
+
+    expect(await committed(broker, 'receipts')).toEqual(['"first output"', '"second output"']);
+    expect(publishes).toBeGreaterThan(2);
+    expect([...attempts]).toEqual([1]);
+  },
+);
+
+test.for([false, true])(
+  'a second worker does not republish the output of a batched message whose transaction the first worker committed (topic unload: %s)',
+  LIMIT,
+  async (unload, { broker }) => {
+    const [input, output] = [`batch-${unload}`, `batch-output-${unload}`];
+    await broker.admin.createSubscription(output, 'reader');
+    const client = closedAfterTest(new WireClient({ serviceUrl: broker.serviceUrl }));
+    const start = async (hangsOn?: number): Promise<Runtime> => {
+      const handler = defineHandler({
+        name: 'h',
+        source: topic(input),
+        subscription: 's',
+        transactional,
+        handle: ({ payload }) =>
+          payload === hangsOn ? new Promise<never>(() => undefined) : success(topic(output).message(payload)),
+      });
+      return closedAfterTest(
+        await Runtime.start({ transport: wire({ serviceUrl: broker.serviceUrl }), logger, handlers: [handler] }),
+      );
+    };
+    const first = await start(2);
+    const publisher = await client.publisher(input);
+    await Promise.all(['1', '2'].map((text) => publisher.publish(message(text))));
+    const watcher = await client.subscribe({ topics: [output], subscription: 'watch', initialPosition: 'earliest' });
+    await receive(watcher, 1, WAIT.timeout);
+    await first.close();
+    if (unload) await broker.admin.unload(input);
+    const second = await start();
+    await receive(watcher, 1, WAIT.timeout);
+    await second.drain();
+
+    expect(await committed(broker, output)).toEqual(['1', '2']);
+  },
+);
