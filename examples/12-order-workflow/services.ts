@@ -1,6 +1,6 @@
 // Order fulfilment as one method. It can run for two weeks across deploys, and compensates its steps on failure.
 import { days, hours, topic } from 'pulsework';
-import { Workflow, type FlowOf } from 'pulsework/workflow';
+import { Workflow, type ExtendedFlow } from 'pulsework/workflow';
 import { inject, injectable } from 'inversify';
 import { z } from 'zod';
 
@@ -33,7 +33,7 @@ export class FulfilOrder {
     this.#stock = stock;
   }
 
-  async run(flow: FlowOf<FulfilOrder>, order: Order): Promise<Receipt> {
+  async run(flow: ExtendedFlow<FulfilOrder>, order: Order): Promise<Receipt> {
     let stage = 'paying';
     flow.query('stage', () => stage);
 

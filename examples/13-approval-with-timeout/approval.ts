@@ -1,6 +1,6 @@
 // An expense approval that asks a manager, sends a reminder, then escalates to the director. The money is held in the
 // meantime and released unless the expense is approved.
-import { defineWorkflow, type FlowOf } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export const Expense = z.object({ id: z.string(), amount: z.number().positive() });
@@ -42,7 +42,7 @@ export function expenseApproval(office: Office, remindAfterMs: number) {
 }
 
 /** Returns the first decision. A manager's late answer still counts. */
-async function decisionOf(flow: FlowOf<unknown>, expense: Expense, office: Office, remindAfterMs: number) {
+async function decisionOf(flow: ExtendedFlow, expense: Expense, office: Office, remindAfterMs: number) {
   let asked = 'nobody';
   flow.query('asked', () => asked);
   for (const who of PEOPLE) {

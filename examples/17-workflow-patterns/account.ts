@@ -1,5 +1,5 @@
 // An account that accepts concurrent withdrawals and is never overdrawn.
-import { Query, Signal, Update, Workflow, type FlowOf } from 'pulsework/workflow';
+import { Query, Signal, Update, Workflow, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export interface Bank {
@@ -23,7 +23,7 @@ export class Account {
   }
 
   @Update({ input: Cents })
-  async withdraw(cents: number, flow: FlowOf<Account>): Promise<number> {
+  async withdraw(cents: number, flow: ExtendedFlow<Account>): Promise<number> {
     if (!this.covers(cents)) throw flow.failure('insufficient funds');
     // Other updates run during the step, so reserve the money before the first await.
     const remaining = (this.#balance -= cents);
@@ -42,7 +42,7 @@ export class Account {
     this.#isClosed = true;
   }
 
-  async run(flow: FlowOf<Account>, balance: number): Promise<number> {
+  async run(flow: ExtendedFlow<Account>, balance: number): Promise<number> {
     this.#balance = balance;
     await flow.condition('closed or history full', () => this.#isClosed || this.#withdrawals >= UPDATES_PER_RUN);
     await flow.handlersFinished();

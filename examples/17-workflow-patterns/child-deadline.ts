@@ -1,5 +1,5 @@
 // Gives a child workflow a deadline. A late child is cancelled, and the parent continues.
-import { Signal, Workflow, WorkflowError, type FlowOf } from 'pulsework/workflow';
+import { Signal, Workflow, WorkflowError, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 const Verdict = z.enum(['approved', 'rejected']);
@@ -13,7 +13,7 @@ export class Review {
     this.#verdict ??= verdict;
   }
 
-  async run(flow: FlowOf<Review>, document: string): Promise<string> {
+  async run(flow: ExtendedFlow<Review>, document: string): Promise<string> {
     await flow.condition('decided', () => this.#verdict !== undefined);
     return `${document} was ${this.#verdict}`;
   }
@@ -23,7 +23,7 @@ const Input = z.object({ document: z.string(), deadlineMs: z.number() });
 
 @Workflow('submission', { version: 1, input: Input })
 export class Submission {
-  async run(flow: FlowOf<Submission>, { document, deadlineMs }: z.output<typeof Input>): Promise<string> {
+  async run(flow: ExtendedFlow<Submission>, { document, deadlineMs }: z.output<typeof Input>): Promise<string> {
     try {
       return await flow.scope('review', () => flow.child(Review, document, { id: document }), {
         timeoutMs: deadlineMs,

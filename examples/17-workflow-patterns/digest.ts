@@ -1,5 +1,5 @@
 // Collects a user's notifications into one mail. After the mail, the next notification starts a new run under the same id.
-import { Signal, Workflow, type FlowOf } from 'pulsework/workflow';
+import { Signal, Workflow, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export interface Mailer {
@@ -19,7 +19,7 @@ export class Digest {
     this.#lines.push(line);
   }
 
-  async run(flow: FlowOf<Digest>, { collectMs }: z.output<typeof Input>): Promise<void> {
+  async run(flow: ExtendedFlow<Digest>, { collectMs }: z.output<typeof Input>): Promise<void> {
     // A notification can arrive while the mail is being sent.
     do {
       await flow.sleep('collect', collectMs);

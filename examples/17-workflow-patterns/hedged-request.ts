@@ -1,5 +1,5 @@
 // Asks a second provider if the first one is slow, and stops the request that loses.
-import { Workflow, type FlowOf } from 'pulsework/workflow';
+import { Workflow, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export interface Rates {
@@ -12,7 +12,7 @@ const Input = z.object({ hedgeAfterMs: z.number() });
 export class HedgedQuote {
   constructor(private readonly rates: Rates) {}
 
-  async run(flow: FlowOf<HedgedQuote>, { hedgeAfterMs }: z.output<typeof Input>) {
+  async run(flow: ExtendedFlow<HedgedQuote>, { hedgeAfterMs }: z.output<typeof Input>) {
     const ask = (provider: 'primary' | 'backup') =>
       flow.step(`ask ${provider}`, ({ signal }) => this.rates.quote(provider, signal));
     // The scope that loses the race is cancelled, which aborts the signal of its step.

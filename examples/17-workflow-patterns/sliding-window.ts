@@ -1,6 +1,6 @@
 // Imports pages with a fixed number of children at a time. The children are detached, so they keep running while the
 // parent calls `continueAsNew` to keep its history short.
-import { Query, Workflow, type FlowOf } from 'pulsework/workflow';
+import { Query, Workflow, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export interface Pages {
@@ -12,7 +12,7 @@ export interface Pages {
 export class ImportPage {
   constructor(private readonly pages: Pages) {}
 
-  run(flow: FlowOf<ImportPage>, page: number): Promise<number> {
+  run(flow: ExtendedFlow<ImportPage>, page: number): Promise<number> {
     return flow.step('load', () => this.pages.load(page));
   }
 }
@@ -34,7 +34,7 @@ export class Import {
     return this.#rows;
   }
 
-  async run(flow: FlowOf<Import>, { pages, carried }: z.output<typeof Input>): Promise<number> {
+  async run(flow: ExtendedFlow<Import>, { pages, carried }: z.output<typeof Input>): Promise<number> {
     const firstPage = carried?.nextPage ?? 0;
     this.#rows = carried?.rows ?? 0;
     const running = new Map<string, Promise<{ id: string; rows: number }>>();

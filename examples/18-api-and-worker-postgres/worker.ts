@@ -1,6 +1,6 @@
 // The worker: runs the workflows and relays the outbox.
 import { defineConfig, type PulseworkConfig } from 'pulsework/operations';
-import { Workflow, signalOn, startOn, type FlowOf } from 'pulsework/workflow';
+import { Workflow, signalOn, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import { fulfilment, invoice, ordersPlaced, parcelsSent } from './contracts.js';
 import type { Database } from './database.js';
 
@@ -14,7 +14,7 @@ export function workerConfig(database: Database): PulseworkConfig {
     ],
   })
   class Fulfil {
-    async run(flow: FlowOf<typeof fulfilment>, { id }: { id: string }) {
+    async run(flow: ExtendedFlow<typeof fulfilment>, { id }: { id: string }) {
       const { tracking } = await flow.signal('sent');
       await flow.step('record tracking', () => database.setTracking(id, tracking));
     }
@@ -22,7 +22,7 @@ export function workerConfig(database: Database): PulseworkConfig {
 
   @Workflow(invoice.name, invoice)
   class WriteInvoice {
-    run(flow: FlowOf<typeof invoice>, { id, cents }: { id: string; cents: number }) {
+    run(flow: ExtendedFlow<typeof invoice>, { id, cents }: { id: string; cents: number }) {
       return flow.step('write', () => `invoice for ${id}: ${cents} cents`);
     }
   }

@@ -4,7 +4,7 @@ import { EventEmitter, once } from 'node:events';
 import { consoleLogger, fixedBackoff, success, topic, type Delivery, type Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { defineConfig, startApplication } from 'pulsework/operations';
-import { Workflow, memoryWorkflowStore, type FlowOf } from 'pulsework/workflow';
+import { Workflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 import { startFailed, topics, transport } from '../broker.js';
 import { claimCheck } from './claim-check.js';
@@ -27,7 +27,7 @@ class Archive {
 
 @Workflow('invoice', { version: 1, input: z.null() })
 class Invoice {
-  async run(flow: FlowOf<Invoice>) {
+  async run(flow: ExtendedFlow<Invoice>) {
     const tenant = await flow.step('load', () => currentTenant());
     throw new TypeError(`${tenant} has no address`);
   }

@@ -1,5 +1,7 @@
-// Reads sections and tables from the Markdown pages of the repository.
-import { textOf } from './source-files.js';
+// Reads sections, tables and samples from the Markdown pages of the repository.
+import { repositoryFiles, textOf } from './source-files.js';
+
+export const manualPages = repositoryFiles.filter((path) => /^(README|docs\/.+)\.md$/.test(path));
 
 /** The text between a heading and the next heading of any level. Backticks in the heading are ignored. */
 export function sectionOf(path: string, heading: string): string {
@@ -22,4 +24,20 @@ export function codeSpans(text: string): string[] {
 /** The code spans in the first column of every table. */
 export function firstColumn(text: string): string[] {
   return tableRows(text).flatMap(([cell = '']) => codeSpans(cell));
+}
+
+/**
+ * The TypeScript samples of the README and the manual, each with the output that follows "It prints:". A sample that
+ * starts with a comment such as `// billing.ts` gets that file name, so that others on its page can import it.
+ */
+export function documentSamples(): { name: string; text: string; prints: string | undefined }[] {
+  return manualPages.flatMap((path) =>
+    [...textOf(path).matchAll(/^```ts\n(.*?)^```$(?:\n\nIt prints:\n\n^```text\n(.*?)^```$)?/gms)].map(
+      ([, text = '', prints], index) => ({
+        name: `${path.replace(/\.md$/, '')}/${/^\/\/ ([\w-]+)\.ts\n/.exec(text)?.[1] ?? index}.ts`,
+        text,
+        prints,
+      }),
+    ),
+  );
 }

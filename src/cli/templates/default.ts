@@ -60,7 +60,7 @@ export class Bank {
 }
 `,
   'src/shipping.ts': `import { seconds } from 'pulsework';
-import { Workflow, startOn, type FlowOf } from 'pulsework/workflow';
+import { Workflow, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import type { z } from 'zod';
 import { Receipt, receipts } from './billing.js';
 
@@ -71,7 +71,7 @@ import { Receipt, receipts } from './billing.js';
   triggers: [startOn(receipts, { id: ({ payload }) => payload.orderId })],
 })
 export class Shipping {
-  async run(flow: FlowOf<Shipping>, { orderId }: z.infer<typeof Receipt>): Promise<string> {
+  async run(flow: ExtendedFlow<Shipping>, { orderId }: z.infer<typeof Receipt>): Promise<string> {
     await flow.step('pack', () => console.log(\`packed \${orderId}\`));
     await flow.sleep('wait for the courier', seconds(3));
     await flow.step('ship', () => console.log(\`shipped \${orderId}\`));

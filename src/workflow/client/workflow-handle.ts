@@ -61,7 +61,7 @@ export type StreamEvent<Chunk = unknown> = {
   readonly source: string;
 } & ({ readonly kind: 'chunk'; readonly value: Chunk } | { readonly kind: 'reset' });
 
-/** Controls and inspects one workflow. */
+/** Controls and inspects one workflow. Its successor is `ExtendedHandle`. @advanced */
 export interface WorkflowHandle<Out = unknown> {
   readonly name: string;
   readonly id: string;
@@ -95,7 +95,7 @@ export interface WorkflowHandle<Out = unknown> {
   events(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterableIterator<WorkflowProgress>;
 }
 
-/** A handle that takes its types from the workflow `W`. See `WorkflowClient` for each operation. */
+/** A handle that takes its types from the workflow `W`. Its successor is `ExtendedHandle`. @advanced */
 export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
   signal<N extends string, Given = unknown>(
     name: SignalName<W, N>,
@@ -117,8 +117,8 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
 }
 
 /**
- * `HandleOf<W>` with every method that a client's handles have. Later releases add methods to this type, so do not
- * implement it by hand.
+ * Controls and inspects one workflow, with the types of `W`. See `WorkflowClient` for each operation. Later releases
+ * add methods to this type, so do not implement it by hand.
  */
 export interface ExtendedHandle<W = string> extends HandleOf<W> {
   /**

@@ -99,7 +99,7 @@ type ClassCheckResult<Class, Input, Result> =
  * ```ts
  * @Workflow('reminder', { version: 1, input: z.string() })
  * class Reminder {
- *   async run(flow: FlowOf<Reminder>, email: string) {
+ *   async run(flow: ExtendedFlow<Reminder>, email: string) {
  *     await flow.sleep('wait', days(3));
  *     await flow.step('send', () => sendReminder(email));
  *   }

@@ -205,6 +205,7 @@ export function classMetadataOf(workflowClass: object): WorkflowClassMetadata | 
 /** Outcomes that a step can return instead of a value to control how its failure is handled. */
 export type StepOutcome = Retry | RetryAfter | Defer | Poison | DependencyDown;
 
+/** The part of a step's argument that identifies the attempt. Its successor is `ExtendedStep`. @advanced */
 export interface StepContext {
   /** Unique to this step and stable across attempts. Pass it to services that deduplicate requests. */
   readonly idempotencyKey: string;
@@ -214,7 +215,7 @@ export interface StepContext {
   readonly signal: AbortSignal;
 }
 
-/** The argument of a local step or compensation. */
+/** The argument of a compensation. For the argument of a step, its successor is `ExtendedStep`. @advanced */
 export interface RunningStep extends StepContext {
   /** The progress that an earlier attempt last reported, or undefined. */
   readonly progress: unknown;
@@ -364,7 +365,8 @@ export type RaceResult<Entries extends Readonly<Record<string, PromiseLike<unkno
  *
  * Names of steps, sleeps and children need not be unique. They appear in logs and detect incompatible code changes.
  *
- * This is a part of `FlowOf`, which is the type to give a `flow` parameter.
+ * Its successor is `ExtendedFlow`, which is the type to give a `flow` parameter.
+ * @advanced
  */
 export interface Flow {
   /** The workflow id. */
@@ -450,7 +452,7 @@ export interface Flow {
   uuid(): string;
 
   /** Registers a handler for `workflows.query`. Call it before the first await. */
-  // oxlint-disable-next-line typescript/no-explicit-any -- the handler declares its input; `FlowOf` checks it
+  // oxlint-disable-next-line typescript/no-explicit-any -- the handler declares its input; `ExtendedFlow` checks it
   query(name: string, answer: (...input: any[]) => unknown): void;
   /**
    * Guards a code change. Returns false if the workflow passed this point under older code, otherwise true. Later calls
@@ -471,7 +473,11 @@ export interface UpdateHandlerOptions<In> {
   readonly validate?: ((input: In) => unknown) | undefined;
 }
 
-/** `Flow` with updates, conditions and search attributes. `U` is the `updates` option of its definition. */
+/**
+ * `Flow` with updates, conditions and search attributes. `U` is the `updates` option of its definition. Its successor
+ * is `ExtendedFlow`.
+ * @advanced
+ */
 export interface WorkflowContext<U extends DeclaredUpdates = DeclaredUpdates> extends Flow {
   /**
    * Registers the handler for `workflows.update`. It is workflow code: it may change the method's variables and call
@@ -496,7 +502,8 @@ export interface WorkflowContext<U extends DeclaredUpdates = DeclaredUpdates> ex
 
 /**
  * A `flow` with signal handlers, scopes and detached children. It is a separate type so that existing test doubles
- * of `Flow` and `WorkflowContext` keep compiling. `FlowOf` adds the types of one workflow.
+ * of `Flow` and `WorkflowContext` keep compiling. Its successor is `ExtendedFlow`.
+ * @advanced
  */
 export interface FullFlow<U extends DeclaredUpdates = DeclaredUpdates> extends WorkflowContext<U> {
   /**

@@ -19,14 +19,7 @@ import type { TransactionalStep, TransactionalStepOptions } from './transactiona
 
 type ReceivedSignal<W, N, S> = S extends StandardSchemaV1 ? SignalPayload<S> : ReceivedSignalPayload<W, N>;
 
-/**
- * A `flow` whose signals, queries, updates and input are those of `W`: the type of a contract, or the workflow's own
- * class. As the first parameter of a class's `run` method, it also types the calls that name the class. A helper
- * for any workflow takes `FlowOf<unknown>`.
- *
- * @example
- * async run(flow: FlowOf<typeof orderContract>, order: Order) {}
- */
+/** `FullFlow` with the signals, queries, updates and input of `W`. Its successor is `ExtendedFlow`. @advanced */
 export interface FlowOf<W> extends FullFlow, WorkflowTypeBrand<W> {
   // Passing the updates to `FullFlow` would be circular for a class, because a base type is resolved eagerly.
   onUpdate: FullFlow<UpdatesOf<W>>['onUpdate'];
@@ -102,8 +95,15 @@ interface ExtendedStepCall<W> {
 }
 
 /**
- * `FlowOf<W>` with every method that a workflow receives. Later releases add methods to this type, so do not implement
- * it by hand. The other flow types stay as they are, so that their test doubles keep compiling.
+ * The durable operations of a workflow. Call them only from workflow code, and await nothing else there. That code is
+ * replayed when the workflow resumes, so it must make the same calls in the same order each time.
+ *
+ * Its signals, queries, updates and input are those of `W`: the type of a contract, or the workflow's own class. As the
+ * first parameter of a class's `run` method, it also types the calls that name the class. A helper for any workflow
+ * omits `W`. Later releases add methods to this type, so do not implement it by hand.
+ *
+ * @example
+ * async run(flow: ExtendedFlow<typeof orderContract>, order: Order) {}
  */
 export interface ExtendedFlow<W = unknown> extends FlowOf<W> {
   step: ExtendedStepCall<W> & FullFlow['step'];
