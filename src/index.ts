@@ -40,6 +40,7 @@ export type { FairnessMessage, FairnessOptions } from './core/handler/fairness.j
 export type { EventType, MatchedPayload, PayloadMatch, PropertyMatch } from './core/handler/routing.js';
 export type { RoutingExplanation } from './runtime/explain/routing.js';
 export { HANDLER_CLASS, defineHandler } from './core/handler/handler-definition.js';
+export { isBroadcast } from './runtime/plan/broadcast-options.js';
 export type { WorkflowCodec } from './core/records/workflow-codec.js';
 export { aesGcmCodec } from './system/aes-gcm-codec.js';
 export type { AesGcmCodecOptions } from './system/aes-gcm-codec.js';

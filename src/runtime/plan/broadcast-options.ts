@@ -28,6 +28,7 @@ const REJECTED_VALUES = [
 
 const REJECTED_CONSUMER_OPTIONS = ['priorityLevel', 'subscriptionProperties', 'replicateSubscriptionState'] as const;
 
+/** Whether a handler is a broadcast. Pass the `options` of its definition, whose `type` omits that value. @advanced */
 export function isBroadcast({ type }: HandlerOptions<HandlerType>): boolean {
   return type === 'broadcast';
 }
