@@ -180,9 +180,10 @@ export interface Subscription {
    * Resolves on the broker's confirmation with 'ack-receipts', otherwise once the client has the request. An id with a
    * `batchIndex` acknowledges only that message; the entry is removed once all its messages are acknowledged. Repeating
    * an acknowledgement is allowed.
-   * @param options `{ transaction }`, with 'transactions': adds all ids to the transaction, or none. The messages are
-   *   withheld while it is open, acknowledged on commit and redelivered on abort. Using a message in two transactions
-   *   is a conflict. An acknowledgement outside the transaction stands regardless of its result.
+   * @param options `{ transaction }`, with 'transactions': adds the ids to the transaction. The messages are withheld
+   *   while it is open, acknowledged on commit and redelivered on abort. Using a message in two transactions is a
+   *   conflict. The transaction then cannot commit, and may hold the other ids until it is aborted. An acknowledgement
+   *   outside the transaction stands regardless of its result.
    * @throws TransportError CONNECTION_LOST (retriable), ALREADY_CLOSED; in a transaction also TRANSACTION_CONFLICT and
    *   TRANSACTION_ENDED. In a transaction, `sent: false` means that no part of the call will reach the broker: the
    *   consumer still holds the messages, and an abort does not redeliver them.

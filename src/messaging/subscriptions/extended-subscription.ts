@@ -70,7 +70,7 @@ export abstract class ExtendedSubscription extends MultiTopicSubscription<Extend
     return this.channels.size > 0 && this.allChannels().every((channel) => channel.hasReachedEnd);
   }
 
-  /** Atomic per topic. A failure on one topic prevents the whole commit. */
+  /** A failure on one topic prevents the whole commit. */
   #acknowledgeInTransaction(transaction: OpenTransaction, ids: readonly MessageId[]): Promise<void> {
     return acknowledgeInTransaction(transaction, () => {
       this.checkOpen();

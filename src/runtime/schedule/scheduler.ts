@@ -519,6 +519,7 @@ export class Scheduler {
 
   #requeue(record: DeliveryRecord): void {
     this.#abortedRecords.delete(record);
+    if (record.pending !== undefined) return this.#delayRecord(record, 'retrying-settlement');
     if (this.blockedKeys.delayIfBlocked(record)) return;
     record.requeue();
     this.#readyDeliveries.add(record);

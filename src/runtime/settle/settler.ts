@@ -400,7 +400,9 @@ export class Settler {
       case 'awaiting-redelivery':
         reporter.reportSettlementFailure(record, pending, end.call, end.error, undefined);
         telemetry.dropped(pending.observer);
-        record.discardSettlement();
+        pending.stalledBy = undefined;
+        if (end.keepsOutcome) record.settlementFailed(pending.with({ observer: undefined }));
+        else record.discardSettlement();
         return { kind: 'awaiting-redelivery', isAborted: end.isAborted };
     }
   }

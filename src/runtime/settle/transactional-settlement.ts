@@ -2,6 +2,7 @@
 // sent (`TransportError.sent`) retries the same outcome in a new transaction. After that, an abort causes redelivery.
 import { TransportError, toError, isError } from '../../core/base/errors.js';
 import { endsWithin, deferred } from '../../core/base/waits.js';
+import { PartialConflictError, entryKey } from '../../core/client/partial-conflict.js';
 import type { ResolvedTransactionalOptions } from '../../core/handler/transactional-options.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import { isScalableTopic } from '../../core/message/topic-name.js';
@@ -41,6 +42,8 @@ export type TransactionResult =
   | {
       readonly kind: 'awaiting-redelivery';
       readonly isAborted: boolean;
+      /** Whether the redelivered message settles with this outcome, because only another input was at fault. */
+      readonly keepsOutcome: boolean;
       readonly call: string;
       readonly error: Error;
     };
@@ -82,7 +85,7 @@ interface AcknowledgedMember {
   readonly ack: TransactionalAck;
 }
 
-/** One acknowledgement call, for the inputs from one topic or partition. */
+/** Inputs from one topic or partition whose acknowledgements have the same result. */
 interface AckCall {
   readonly members: readonly TransactionMember[];
   /** The copy of each member's input that was acknowledged. */
@@ -233,7 +236,9 @@ export class TransactionalSettlement {
   }
 
   async #acknowledgeThenCommitOrAbort(transaction: Transaction, members: readonly TransactionMember[]): Promise<void> {
-    const ackCalls = await Promise.all(groupByInputTopic(members).map((part) => this.#acknowledge(transaction, part)));
+    const byTopic = groupBy(members, ({ record }) => record.message.id.topic);
+    const callsByTopic = await Promise.all(byTopic.map((part) => this.#acknowledge(transaction, part)));
+    const ackCalls = callsByTopic.flatMap(splitByResult);
     const abortCause = ackCalls.find(({ failure }) => failure !== undefined)?.failure;
     for (const call of ackCalls)
       if (call.failure !== undefined) this.#groups?.splitGroupForRetry(call.members, SUBGROUPS_AFTER_ACK_FAILURE);
@@ -258,7 +263,7 @@ export class TransactionalSettlement {
     }
   }
 
-  /** The last operation before the commit. */
+  /** The last operation before the commit. Each topic or partition gets its own call, because each can fail alone. */
   async #acknowledge(transaction: Transaction, members: readonly TransactionMember[]): Promise<AckCall> {
     const { subscription, orderedNegativeAcks, telemetry, calls } = this.#options;
     const copies = members.map(({ record }) => record.message);
@@ -339,7 +344,7 @@ export class TransactionalSettlement {
    */
   #ensureRedelivery(
     record: DeliveryRecord,
-    { message, isHeldByTransaction }: TransactionalAck,
+    { message, isHeldByTransaction, isAccepted }: TransactionalAck,
     { isAborted, ...why }: { readonly isAborted: boolean; readonly call: string; readonly error: Error },
   ): TransactionResult {
     const { plan, registry } = this.#options;
@@ -349,7 +354,11 @@ export class TransactionalSettlement {
     const isConflict = isTransactionConflict(why.error);
     record.expectRedelivery(isRedelivered);
     if (!isRedelivered && !isRedeliveredByBroker) registry.requestRedelivery(record);
-    return { kind: 'awaiting-redelivery', isAborted: isAborted && !isConflict, ...why };
+    // After its own conflict, the message may be committed by another transaction.
+    const mayBeCommitted = !isAborted || (isConflict && !isAccepted);
+    // One output of a batch may stand for several inputs, so a batch runs again.
+    const keepsOutcome = isConflict && isAccepted && plan.batch === undefined;
+    return { kind: 'awaiting-redelivery', isAborted: !mayBeCommitted, keepsOutcome, ...why };
   }
 
   /** One request is observed once, by the run of the first member. */
@@ -376,16 +385,32 @@ function resolveAllMembers(members: readonly TransactionMember[], end: Transacti
   for (const { resolve } of members) resolve(end);
 }
 
-/** An acknowledgement is atomic only within one topic or partition, so each gets its own call and result. */
-function groupByInputTopic(members: readonly TransactionMember[]): readonly TransactionMember[][] {
-  const parts = new Map<string, TransactionMember[]>();
-  for (const member of members) {
-    const { topic } = member.record.message.id;
-    const part = parts.get(topic);
-    if (part === undefined) parts.set(topic, [member]);
-    else part.push(member);
+function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): readonly T[][] {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
   }
-  return [...parts.values()];
+  return [...groups.values()];
+}
+
+/**
+ * Separates the accepted inputs of a call from each rejected entry. The abort redelivers the accepted ones, possibly to
+ * another worker. A retry from memory would conflict with that worker, and abort a group of its inputs in turn.
+ */
+function splitByResult(call: AckCall): readonly AckCall[] {
+  const { members, ackedMessages, failure } = call;
+  if (!(failure instanceof PartialConflictError)) return [call];
+  const inputs = members.map((member, index) => ({ member, message: ackedMessages[index] ?? member.record.message }));
+  return groupBy(inputs, ({ message: { id } }) => (failure.wasRejected(id) ? entryKey(id) : 'accepted')).map(
+    (part) => ({
+      members: part.map(({ member }) => member),
+      ackedMessages: part.map(({ message }) => message),
+      failure: part.some(({ message }) => failure.wasRejected(message.id)) ? failure : undefined,
+    }),
+  );
 }
 
 function toAcknowledgedMembers(
@@ -393,16 +418,21 @@ function toAcknowledgedMembers(
   transaction: Transaction,
   abortCause: Error | undefined,
 ): readonly AcknowledgedMember[] {
-  const isHeldByTransaction = failure === undefined || isTransactionConflict(failure);
+  const isAccepted = failure === undefined;
+  const isHeldByTransaction = isAccepted || isTransactionConflict(failure);
   return members.map((member, index) => {
     const message = ackedMessages[index] ?? member.record.message;
-    return { member, ack: { transaction, message, abortCause, isHeldByTransaction, mayBeCommitted: false } };
+    return {
+      member,
+      ack: { transaction, message, abortCause, isAccepted, isHeldByTransaction, mayBeCommitted: false },
+    };
   });
 }
 
 /**
  * Whether the call left its inputs with this worker, so that their outcomes can be retried in a new transaction. A
- * conflict rejects all inputs of a call for the sake of one. Pulsar would not redeliver the others, even on request.
+ * conflict rejects several inputs for the sake of one: those of a producer batch, or all that a transport sends in one
+ * request. Pulsar would not redeliver the others, even on request.
  */
 function canRetryWithoutRedelivery(call: AckCall): call is AckCall & { readonly failure: Error } {
   return isUnsentAckError(call.failure) || (call.members.length > 1 && isTransactionConflict(call.failure));

@@ -67,6 +67,8 @@ export interface TransactionalAck {
   readonly message: ArrivedMessage;
   /** The error of an acknowledgement in the transaction. If set, the transaction must be aborted. */
   readonly abortCause: Error | undefined;
+  /** The broker confirmed this message's acknowledgement, whatever happened to the others. */
+  readonly isAccepted: boolean;
   /** This transaction holds the message, or another one does after a conflict. */
   readonly isHeldByTransaction: boolean;
   /** A commit was requested and its result is unknown. */

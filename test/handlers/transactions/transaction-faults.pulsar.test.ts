@@ -102,3 +102,27 @@ test.for([false, true])(
     expect(await committed(broker, output)).toEqual(['1', '2']);
   },
 );
+
+test(
+  'a commit applies to the other inputs after a reload finds one of them in the cursor',
+  LIMIT,
+  async ({ broker }) => {
+    const client = closedAfterTest(new WireClient({ serviceUrl: broker.serviceUrl }));
+    const subscribe = () => client.subscribe({ topics: ['reloaded'], subscription: 's', type: 'shared' });
+    const consumer = await subscribe();
+    const publisher = await client.publisher('reloaded', { batching: false });
+    for (const text of ['first', 'second', 'third']) await publisher.publish(message(text));
+    const ids = (await receive(consumer, 3, WAIT.timeout)).map(({ id }) => id);
+    const transaction = await client.newTransaction(transactional);
+    await consumer.acknowledge(ids, { transaction });
+    // A broker crash during a commit leaves the same cursor.
+    await consumer.acknowledge(ids.slice(1, 2));
+    await consumer.close();
+    await broker.admin.unload('reloaded');
+    const successor = await subscribe();
+    await transaction.commit();
+
+    await publisher.publish(message('later'));
+    expect((await receive(successor, 1, WAIT.timeout)).map(textOf)).toEqual(['later']);
+  },
+);

@@ -20,6 +20,7 @@ import {
   type Runtime,
   type Transport,
 } from '../../../src/index.js';
+import { PartialConflictError } from '../../../src/core/client/partial-conflict.js';
 import type { Transaction } from '../../../src/ports/transaction.js';
 import type { PublisherRequest } from '../../../src/ports/transport.js';
 import { testRuntime } from '../../../src/testing.js';
@@ -34,7 +35,7 @@ class TransactionalWorld extends World {
 /** Runs before a call, and fails or delays it by rejecting or staying pending. */
 interface Faults {
   publish?: (value: unknown, topic: string) => Promise<void> | undefined;
-  acknowledge?: (ids: readonly MessageId[]) => Promise<void> | undefined;
+  acknowledge?: (ids: readonly MessageId[], send: (ids: MessageId[]) => Promise<void>) => Promise<void> | undefined;
   commit?: (transaction: Transaction) => Promise<void> | undefined;
 }
 
@@ -96,7 +97,7 @@ function faultyTransport(): Transport {
       const subscription = await inner.subscribe(spec);
       return overrideSubscription(subscription, {
         acknowledge: async (ids, where) => {
-          if (where !== undefined) await faults.acknowledge?.(ids);
+          if (where !== undefined) await faults.acknowledge?.(ids, (some) => subscription.acknowledge(some, where));
           await subscription.acknowledge(ids, where);
           inputs.set(where?.transaction, (inputs.get(where?.transaction) ?? 0) + ids.length);
         },
@@ -303,6 +304,38 @@ describe('the healthy messages in a transaction shared by several input messages
     await holder.commit();
     await world.clock.advanceBy(seconds(60));
     expect([await sortedOutputs(), world.backlog('jobs', 's')]).toEqual([allBut(BAD, 16), 0]);
+  });
+
+  /** Accepts the first acknowledgement, except for one input that a committed transaction has taken. */
+  function rejectOneEntry(beforeConflict: () => Promise<unknown> = async () => undefined): void {
+    faults.acknowledge = async (ids, send) => {
+      delete faults.acknowledge;
+      await send(ids.toSpliced(BAD, 1));
+      await beforeConflict();
+      throw new PartialConflictError(new Error('taken'), [ids[BAD]!]);
+    };
+  }
+
+  it.each<HandlerOptions>([{ type: 'shared' }, { type: 'key-shared', ordering: 'key' }])(
+    'commit after their redelivery, without a second run, when the broker rejects only one input: %j',
+    async (options) => {
+      rejectOneEntry();
+      await publish(16);
+      await start(echo, options);
+      await world.clock.advanceBy(100);
+      expect([await sortedOutputs(), runs]).toEqual([allBut(BAD, 16), firstAttempts(range(16))]);
+    },
+  );
+
+  it('cause no further conflict if the abort redelivers them to another worker', async () => {
+    rejectOneEntry(() => start());
+    await publish(16);
+    await start();
+    await world.clock.advanceBy(100);
+    expect(await sortedOutputs()).toEqual(allBut(BAD, 16));
+    expect(runs.length).toBeGreaterThan(16);
+    const conflicts = world.log.filter(({ fields }) => String(fields['error']).includes('try to ack'));
+    expect(conflicts).toEqual([]);
   });
 
   it.each([

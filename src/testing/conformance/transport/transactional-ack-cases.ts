@@ -188,7 +188,7 @@ const conflictCases: readonly TransportCase[] = [
   {
     description: 'a conflict on one id acknowledges none of the list',
     releasedTitle: 'of a list with a conflict nothing is acknowledged',
-    rules: ['T-11: a transactional acknowledgement of several ids is all or nothing'],
+    rules: ['T-11: after a conflict on one id, none of the acknowledgements takes effect'],
     needs: REQUIRED_FEATURES,
     run: withNewTopic(async (world, topic) => {
       await world.publish(topic, 'a', 'b');
@@ -197,11 +197,12 @@ const conflictCases: readonly TransportCase[] = [
       const [one, list, third] = [await world.begin(), await world.begin(), await world.begin()];
       await subscription.acknowledgeIn(one, b);
       await expectConflict(subscription.acknowledgeIn(list, a, b), 'acknowledging a list with a conflicting id');
+      await world.abort(list);
       await subscription.acknowledgeIn(third, a);
       await world.commit(third);
-      await world.abort(list);
       await world.abort(one);
-      await expectOnlyPayloads(subscription, 'b');
+      await subscription.close();
+      await expectNewConsumerReceives(world, topic, ['b']);
     }),
   },
   {

@@ -85,7 +85,7 @@ const groupedTransactionCases: readonly TransportCase[] = forSubscriptionTypes(
   }),
   (type) => ({
     description: `runtime, ${type}: a conflict on one input leaves the rest of its group to commit without a second run`,
-    rules: ['T-11: a transactional acknowledgement of several ids is all or nothing'],
+    rules: ['T-11: after a conflict on one id, none of the acknowledgements takes effect'],
     needs: ['transactions', 'statistics'],
     async run(world) {
       const inner = await world.newTransport();

@@ -1,9 +1,10 @@
 // A consumer's transactional acknowledgements. They cover only the given ids, because repeating an earlier
 // acknowledgement from the same batch causes a conflict (T-10).
 import { deferred } from '../../../../core/base/waits.js';
-import { catchIfPromise } from '../../../../core/base/errors.js';
+import { TransportError, catchIfPromise, toError } from '../../../../core/base/errors.js';
 import type { MessageId } from '../../../../core/message/message-id.js';
 import { AckSet } from '../../../../core/client/ack-set.js';
+import { PartialConflictError, entryKey } from '../../../../core/client/partial-conflict.js';
 import { BatchAckState } from './batch-acks.js';
 import type { Connection } from '../../network/connection.js';
 import type { EntryAcks } from './entry-acks.js';
@@ -99,15 +100,14 @@ export class TransactionalAcks {
       onAborted: () => void (this.#openTransactionAckCount -= 1),
     });
     const { mostBits: txnidMostBits, leastBits: txnidLeastBits } = transaction.id;
-    const body = {
-      consumerId,
-      ackType: request.ackType,
-      messageId: request.buildMessageIds(),
-      txnidLeastBits,
-      txnidMostBits,
-    };
+    const { ackType } = request;
+    const entries = request.buildMessageIds();
     sending();
-    await this.#rejectOnDisconnect(connection.requestAck(body, topic));
+    await this.#rejectOnDisconnect(
+      requestForEachEntry(entries, (entry) =>
+        connection.requestAck({ consumerId, ackType, messageId: [entry], txnidLeastBits, txnidMostBits }, topic),
+      ),
+    );
   }
 
   /** Call on disconnect, after which no responses arrive. */
@@ -145,22 +145,24 @@ export class TransactionalAcks {
 
   #toAckIdData(ids: readonly MessageId[]): readonly MessageIdData[] {
     const { chunkedAcks, batchAcks } = this.#deps.entryAcks;
-    const data: MessageIdData[] = [];
+    // An entry that is named twice would conflict with itself.
+    const wholeEntries = new Map<string, MessageIdData>();
     const parts = new Map<string, BatchAckState>();
     for (const id of ids) {
       const entries = chunkedAcks.get(id)?.entries;
       if (entries !== undefined || id.batchIndex < 0) {
-        data.push(...(entries ?? [id]).map(({ ledgerId, entryId }) => ({ ledgerId, entryId })));
+        for (const { ledgerId, entryId } of entries ?? [id])
+          wholeEntries.set(entryKey({ ledgerId, entryId }), { ledgerId, entryId });
         continue;
       }
-      const key = `${id.ledgerId}:${id.entryId}`;
+      const key = entryKey(id);
       const part = parts.get(key) ?? new BatchAckState(id, new AckSet(batchAcks.batchSizeOf(id)));
       part.acknowledge(id.batchIndex);
       parts.set(key, part);
     }
     // A transactional acknowledgement needs the batch size even when it covers the whole batch.
     return [
-      ...data,
+      ...wholeEntries.values(),
       ...[...parts.values()].map((part) => ({ ...part.toMessageIdData(), batchSize: part.unackedIndexes.size })),
     ];
   }
@@ -187,4 +189,28 @@ export class TransactionalAcks {
       }
     }
   }
+}
+
+/**
+ * Pulsar stores one record for each command. When it reloads a topic, it drops a whole record if the cursor holds one of
+ * the record's entries. The other entries would then be delivered again, although their transaction commits.
+ */
+async function requestForEachEntry(
+  entries: readonly MessageIdData[],
+  request: (entry: MessageIdData) => Promise<unknown>,
+): Promise<void> {
+  const failures: { readonly entry: MessageIdData; readonly error: Error }[] = [];
+  // The transaction must not end while a request is pending, so a failure waits for the other responses.
+  await Promise.all(
+    entries.map((entry) => request(entry).catch((error: unknown) => failures.push({ entry, error: toError(error) }))),
+  );
+  const failure = failures.find(({ error }) => !isConflict(error)) ?? failures[0];
+  if (failure === undefined) return;
+  if (!isConflict(failure.error)) throw failure.error;
+  const rejected = failures.map(({ entry }) => entry);
+  throw rejected.length === entries.length ? failure.error : new PartialConflictError(failure.error, rejected);
+}
+
+function isConflict(error: Error): boolean {
+  return error instanceof TransportError && error.code === 'TRANSACTION_CONFLICT';
 }

@@ -1,5 +1,6 @@
 // What belongs to a transaction, against a scripted cluster: messages and acknowledgements, and what goes before them.
 import { describe, expect, it } from 'vitest';
+import type { PartialConflictError } from '../../../../../src/core/client/partial-conflict.js';
 import type { Transaction, WireConsumerOptions } from '../../../../../src/wire.js';
 import type { Script } from '../../../../support/fakes/wire-server.js';
 import { TOPIC, batchSection, receiveMany, section } from '../../../../support/fakes/scripted-consumer.js';
@@ -133,11 +134,49 @@ describe('acknowledgements in a transaction', () => {
     const [added, ...further] = all(server, 'ADD_SUBSCRIPTION_TO_TXN');
     expect(added).toMatchObject({ subscription: [{ topic: TOPIC, subscription: 's' }] });
     expect(further).toEqual([]);
-    const [, first, second] = all(server, 'ACK');
+    const [, first, second, third] = all(server, 'ACK');
     const txn = { txnidMostBits: 0n, txnidLeastBits: 7n };
     expect(first).toMatchObject({ ...txn, ackType: 0, requestId: expect.any(Number) as number });
-    expect(first?.messageId).toMatchObject([{ entryId: 1 }, { entryId: 2, ackSet: [0b101n], batchSize: 3 }]);
-    expect(second?.messageId).toMatchObject([{ entryId: 2, ackSet: [0b011n], batchSize: 3 }]);
+    expect(first?.messageId).toMatchObject([{ entryId: 1 }]);
+    expect(second?.messageId).toMatchObject([{ entryId: 2, ackSet: [0b101n], batchSize: 3 }]);
+    expect(third?.messageId).toMatchObject([{ entryId: 2, ackSet: [0b011n], batchSize: 3 }]);
+  });
+
+  it('use one command for each entry, even if an entry is named twice', async () => {
+    const { subscription, client, server, deliver } = await subscribed({ type: 'shared' });
+    deliver(1, section('a'));
+    deliver(2, section('b'));
+    deliver(3, batchSection(['c', 'd', 'e']));
+    const [a, b, c, d] = await receiveMany(subscription, 5);
+
+    await subscription.acknowledge([a!.id, b!.id, a!.id, c!.id, d!.id], { transaction: await client.newTransaction() });
+
+    expect(all(server, 'ACK').map(({ messageId }) => messageId)).toMatchObject([
+      [{ entryId: 1 }],
+      [{ entryId: 2 }],
+      [{ entryId: 3, ackSet: [0b100n] }],
+    ]);
+  });
+
+  it('name the rejected entries if only some of them conflict', async () => {
+    const { subscription, client, deliver } = await subscribed(
+      { type: 'shared' },
+      {
+        ACK: ({ consumerId, requestId, messageId }, peer) => {
+          const conflict = messageId?.[0]?.entryId === 2 && { error: NOT_FOUND.conflict, message: 'taken' };
+          peer.send('ACK_RESPONSE', { consumerId, requestId, ...conflict });
+        },
+      },
+    );
+    for (const entryId of [1, 2, 3]) deliver(entryId, section('a'));
+    const ids = (await receiveMany(subscription, 3)).map(({ id }) => id);
+    const transaction = await client.newTransaction();
+
+    const error = await subscription.acknowledge(ids, { transaction }).catch((thrown: unknown) => thrown);
+
+    expect(error).toMatchObject({ name: 'TransportError', code: 'TRANSACTION_CONFLICT', retriable: false });
+    expect(ids.map((id) => (error as PartialConflictError).wasRejected(id))).toEqual([false, true, false]);
+    await expect(transaction.commit()).rejects.toMatchObject({ code: 'TRANSACTION_ABORTED' });
   });
 
   it('are followed by a plain ack of the whole entry if the commit leaves no message of the batch unacknowledged', async () => {
