@@ -42,6 +42,15 @@ export interface DatabaseInspection {
   /** Undefined for a driver other than `pg`. */
   readonly poolSize: number | undefined;
   readonly lacksErrorListener: boolean;
+  /** The limit with the least room. Undefined behind a pooler, and for a driver other than `pg`. */
+  readonly connectionLimit?: ConnectionLimit | undefined;
+}
+
+export interface ConnectionLimit {
+  readonly scope: 'role' | 'database' | 'server';
+  readonly allowed: number;
+  /** The full pools and extra connections of all workflow stores, and the open connections of other clients. */
+  readonly needed: number;
 }
 
 /** Returns undefined for a store without a database server, and for a user's own store. */

@@ -1,6 +1,6 @@
 // Checks the PostgreSQL databases of an application, their pools, and their clocks.
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import type { DatabaseInspection, StoreDatabase } from '../../ports/store-database.js';
+import type { ConnectionLimit, DatabaseInspection, StoreDatabase } from '../../ports/store-database.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { listDatabaseUses, distinctDatabases, type DatabaseUse } from '../application-databases.js';
 import type { PulseworkConfig } from '../config.js';
@@ -106,7 +106,7 @@ function* clockFindings({ name }: StoreDatabase, { clockSkewMs }: DatabaseInspec
 }
 
 function* poolFindings(inspection: DatabaseInspection, uses: readonly DatabaseUse[]): Generator<Finding> {
-  const { poolSize, maxConnections } = inspection;
+  const { poolSize, maxConnections, connectionLimit } = inspection;
   const pool = `the pool of ${[...new Set(uses.map(({ feature }) => `"${feature}"`))].join(', ')}`;
   const held = uses.filter(needsDedicatedConnection).length;
   if (inspection.sharesSessions && held > 0)
@@ -144,6 +144,21 @@ function* poolFindings(inspection: DatabaseInspection, uses: readonly DatabaseUs
       `${pool} allows ${poolSize} connections, but the server accepts ${maxConnections} for all workers together`,
       'lower the "max" pool option, or raise max_connections',
     );
+  else if (connectionLimit !== undefined && uses.some(({ feature }) => feature === 'workflows'))
+    yield* connectionLimitFindings(connectionLimit);
+}
+
+/** Workers are safe without the room, so `--strict` passes. */
+function* connectionLimitFindings({ scope, allowed, needed }: ConnectionLimit): Generator<Finding> {
+  if (needed <= allowed) return;
+  const setting = scope === 'server' ? 'max_connections' : `the CONNECTION LIMIT of the ${scope}`;
+  const finding = createFinding(
+    'pool',
+    'warning',
+    `the pools and the workflow store's extra connections can need ${needed} connections, but the limit of the ${scope} is ${allowed}; the store opens none beyond its pool, so busy steps can delay its lease renewals and run twice`,
+    `lower the "max" pool option, or raise ${setting} to allow ${needed} or more`,
+  );
+  yield { ...finding, isOptional: true };
 }
 
 function needsDedicatedConnection({ feature }: DatabaseUse): boolean {

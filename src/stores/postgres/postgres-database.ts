@@ -4,9 +4,11 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { sleep } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
 import type { DatabaseInspection, StoreDatabase } from '../../ports/store-database.js';
+import { inspectConnectionLimit } from './connection-budget.js';
 import { ConnectionSource } from './connection-source.js';
 import { inspectDatabase } from './database-inspection.js';
-import { createSiblingPool, type OwnPool, type PgPool } from './pg-driver.js';
+import { ExtraConnections } from './extra-connections.js';
+import type { PgPool } from './pg-driver.js';
 import { detectPoolerMode, type PoolerMode } from './pooler-detection.js';
 import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
@@ -19,8 +21,6 @@ import { grantWorkerRights } from './worker-rights.js';
 const MAX_TRIES_ON_CONFLICT = 5;
 /** Increment of the linear retry backoff. */
 const CONFLICT_BACKOFF_STEP_MS = 10;
-/** One slow statement must not hold up the lease renewals. */
-const SPARE_CONNECTIONS = 2;
 
 export interface PostgresDatabaseOptions {
   readonly pool: PostgresPool;
@@ -41,7 +41,7 @@ export class PostgresDatabase implements StoreDatabase {
   readonly usesServerClock: boolean;
   readonly #options: PostgresDatabaseOptions;
   readonly #preparedStatements: PreparedStatements;
-  #spare: { readonly pool: OwnPool; readonly connections: ConnectionSource } | undefined;
+  #extraConnections: ExtraConnections | undefined;
   /** The calls of this store that hold or await a connection of the user's pool. */
   #callsOnPool = 0;
   #migrationPromise: Promise<void> | undefined;
@@ -91,13 +91,19 @@ export class PostgresDatabase implements StoreDatabase {
   async inspect(): Promise<DatabaseInspection> {
     const { schema, clock } = this.#options;
     const pool: PgPool = this.pool;
+    const { poolSize } = this;
     try {
+      const isDirect = (await this.poolerMode()) === 'none';
       return {
         ...(await this.#withConnection((connection) =>
           inspectDatabase(connection, { schema, name: this.name, clock }),
         )),
         sharesSessions: await this.isBehindSessionSharingPooler(),
-        poolSize: this.poolSize,
+        poolSize,
+        connectionLimit:
+          isDirect && poolSize !== undefined
+            ? await this.#withConnection((connection) => inspectConnectionLimit(connection, poolSize))
+            : undefined,
         lacksErrorListener: pool.listenerCount?.('error') === 0,
       };
     } catch (error) {
@@ -137,17 +143,25 @@ export class PostgresDatabase implements StoreDatabase {
     );
   }
 
-  /** From now on, statements use connections outside the pool while other queries fill it. */
-  async enableSpareConnections(): Promise<void> {
-    const pool = createSiblingPool(this.pool, SPARE_CONNECTIONS);
-    // A full pooler in session mode accepts another connection, and then leaves its statements unanswered.
-    if (pool === undefined || (await this.poolerMode().catch(() => undefined)) === 'session') return;
-    this.#spare = { pool, connections: new ConnectionSource(pool, this.name, this.clock) };
+  /** From now on, statements use connections outside the pool while other queries fill it, if the server has room. */
+  async enableExtraConnections(): Promise<void> {
+    const pool: PgPool = this.pool;
+    if (pool.Client === undefined) return;
+    // Detection fails if a pooler rejects a second client. A pooler must not receive the session lock of a declaration.
+    const mode = await this.poolerMode().catch(() => 'transaction' as const);
+    this.#extraConnections = ExtraConnections.create(pool, mode, this.name, this.clock);
+    // The first use of a connection checks the room.
+    await this.#withConnection(() => Promise.resolve()).catch(() => undefined);
   }
 
-  closeSpareConnections(): void {
-    this.#spare?.pool.end().catch(() => undefined);
-    this.#spare = undefined;
+  closeExtraConnections(): void {
+    this.#extraConnections?.closeSpares();
+    this.#extraConnections = undefined;
+  }
+
+  /** Whether a connection outside the pool may wait for notifications. */
+  get mayListen(): boolean {
+    return this.#extraConnections?.mayListen === true;
   }
 
   /** Lets `preparedQuery` prepare statements, unless the driver or a pooler rules that out. */
@@ -244,27 +258,18 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   async #withConnection<T>(act: (connection: PostgresConnection) => Promise<T>): Promise<T> {
-    // The server may have no room for a spare connection.
-    let connection = this.#needsSpareConnection()
-      ? await this.#spare?.connections.connect().catch(() => undefined)
-      : undefined;
+    const extra = this.#extraConnections;
+    let connection = extra?.needsSpare(this.#callsOnPool) === true ? await extra.connectSpare() : undefined;
     const usesPool = connection === undefined;
     if (usesPool) this.#callsOnPool += 1;
     try {
       connection ??= await this.connections.connect();
+      const check = extra?.checkRoom(connection);
+      if (check !== undefined) await check;
       return await act(connection);
     } finally {
       if (usesPool) this.#callsOnPool -= 1;
       connection?.release();
     }
-  }
-
-  /** A wait behind the store's own statements is short, as long as they have some of the pool to themselves. */
-  #needsSpareConnection(): boolean {
-    if (this.#spare === undefined) return false;
-    const { totalCount = 0, idleCount = 0, waitingCount = 0, options }: PgPool = this.pool;
-    const max = options?.max ?? Infinity;
-    const demand = totalCount - idleCount + waitingCount;
-    return demand >= max && demand - this.#callsOnPool > Math.max(0, max - SPARE_CONNECTIONS);
   }
 }

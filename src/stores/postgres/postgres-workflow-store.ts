@@ -128,7 +128,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
       async () => {
         await this.#database.ensureMigrated();
         await this.#database.enablePreparedStatements();
-        await this.#database.enableSpareConnections();
+        await this.#database.enableExtraConnections();
         this.#notifications.open();
       },
       () => undefined,
@@ -150,7 +150,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   close(): Promise<void> {
     return this.#openRefCount.close(async () => {
       this.#notifications.close();
-      this.#database.closeSpareConnections();
+      this.#database.closeExtraConnections();
     });
   }
 

@@ -67,8 +67,8 @@ export class WorkflowNotifications implements ChangeChannel {
 
   keepListening(): void {
     this.#neededMs = this.#database.clock.elapsedMs();
-    // Another driver could only give up a connection of the user's pool.
-    if (this.#upkeep.isRunning || !this.#isOpen || !('Client' in this.#database.pool)) return;
+    if (!this.#database.mayListen) return this.#stopListening();
+    if (this.#upkeep.isRunning || !this.#isOpen) return;
     this.#upkeep.start();
     this.#listen().catch(() => this.#connection?.close());
   }
@@ -100,8 +100,6 @@ export class WorkflowNotifications implements ChangeChannel {
   }
 
   async #listen(): Promise<void> {
-    // In session mode, the listener could take a session that the user's pool needs.
-    if ((await this.#database.poolerMode()) !== 'none') return;
     const connection = await this.#database.connections.connectEvenIfPoolFull();
     if (!this.#upkeep.isRunning || this.isListening) {
       connection.close();
@@ -126,7 +124,7 @@ export class WorkflowNotifications implements ChangeChannel {
   async #checkConnection(): Promise<void> {
     const { ending }: PgPool = this.#database.pool;
     const isIdle = this.#database.clock.elapsedMs() - this.#neededMs > LISTEN_IDLE_MS;
-    if (!this.isListening || isIdle || ending === true) this.#stopListening();
+    if (!this.isListening || isIdle || ending === true || !this.#database.mayListen) this.#stopListening();
     else await this.#connection?.query('-- pulsework heartbeat').catch(() => this.#stopListening());
   }
 

@@ -48,7 +48,7 @@ test('the listening connection closes soon after the pool has ended', async ({ p
   const { schema, url } = postgres;
   const clock = new FakeClock();
   const pool = new pg.Pool({ connectionString: url, application_name: schema, max: 1 });
-  const sql = `SELECT FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE application_name = $1 AND locktype = 'advisory'`;
+  const sql = `SELECT FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE application_name = $1 AND locktype = 'advisory' AND objsubid = 1`;
   const listeners = async () => (await postgres.pool.query(sql, [schema])).rowCount;
   const unwatch = (await open({ pool, schema, clock })).changes!.watch(KEY, 0, () => undefined);
   await clock.advanceBy(5);
