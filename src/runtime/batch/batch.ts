@@ -169,6 +169,7 @@ export class Batch {
     this.#current = group;
     const call = ready.length === 0 ? undefined : this.#caller.call(ready);
     await Promise.all(ready.map(({ running }) => running));
+    if (ready.length > 1 && ready.some(isSplitAfterTimeout)) this.#reportTimeout(ready.length);
     if (call !== undefined && call.toRepeat.size > 0)
       this.#split(
         group.filter(
@@ -179,6 +180,13 @@ export class Batch {
     if (this.#parts.length === 0) void call?.ended.then(this.#freeSlot);
     await this.settlement.settleCall(group.filter(({ state }) => state === 'ended'));
     await call?.ended;
+  }
+
+  /** No message has failed, so no other line shows the timeout. */
+  #reportTimeout(batchSize: number): void {
+    const { logger, plan } = this.#services;
+    const fields = { handler: plan.name, batchSize, timeoutMs: plan.timeoutMs };
+    logger.warn('a batch timed out; its messages run again in smaller batches', fields);
   }
 
   #mayRun(member: BatchMember): boolean {
@@ -222,4 +230,10 @@ export class Batch {
 /** After a crash, no other member becomes ready until this one is settled. */
 function mustRunAlone({ record }: BatchMember): boolean {
   return record.maxBatchSize === 1;
+}
+
+function isSplitAfterTimeout({ request, result }: BatchMember): boolean {
+  return (
+    typeof result !== 'string' && result.kind === 'defer' && request?.run.isInterruptedBy('HANDLER_TIMED_OUT') === true
+  );
 }

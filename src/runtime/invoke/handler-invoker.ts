@@ -92,7 +92,7 @@ export class HandlerInvoker {
     if (timeouts !== undefined) step = withTimeout(step, timeouts);
     if (ackTimeouts !== undefined) step = withTimeout(step, ackTimeouts);
     if (compactedCursor !== undefined && plan.ordering === 'none') step = withoutOvertakenValues(step, compactedCursor);
-    if (plan.batch !== undefined) step = withBatchTiming(withBatchSplitOnTimeout(step, plan.policy), options);
+    if (plan.batch !== undefined) step = withBatchTiming(withBatchSplitOnTimeout(step), options);
 
     this.invoke = (record, requestCall) => {
       this.#lastRunStartedMs = record.startedMs;
@@ -255,15 +255,13 @@ function withoutOvertakenValues(step: InvocationStage, cursor: CompactedCursor):
   };
 }
 
-/**
- * A message is dead-lettered for a timeout only if it ran alone. Earlier attempts are not split, because each part can
- * take the full timeout. The signals have aborted, so the halves need new runs.
- */
-function withBatchSplitOnTimeout(step: InvocationStage, { maxDeliveries }: HandlerPlan['policy']): InvocationStage {
+/** As after an error, only a message that ran alone uses an attempt. The signals have aborted, so the halves need new runs. */
+function withBatchSplitOnTimeout(step: InvocationStage): InvocationStage {
   return (record, run) => {
     const split = (result: RunResult): RunResult => {
       if (run.batchSize === 1 || !run.isInterruptedBy('HANDLER_TIMED_OUT') || typeof result === 'string') return result;
-      if (record.attempt < maxDeliveries) return result;
+      // An unavailable topic caused the timeout, so a smaller batch would not help.
+      if (result.kind === 'dependency-down') return result;
       record.limitBatchSize(Math.ceil(run.batchSize / 2));
       return defer(0, run.interruption);
     };

@@ -69,24 +69,26 @@ describe('batch handler timeouts', () => {
     expect((await world.deadLetterPayloads()).toSorted()).toEqual(['a', 'b', 'c']);
   });
 
-  it('count as a failed attempt for every message, and do not split the batch before the last attempt', async () => {
-    await world.startBatches(([first]) => world.wait(first?.attempt === 1 ? 150 : 0).then(() => success()), {
-      timeoutMs: 100,
-      redelivery: { maxDeliveries: 3 },
-    });
+  it('split the batch at once, and count as an attempt only for a message that runs alone', async () => {
+    await world.startBatches(
+      (all) =>
+        world
+          .wait(all.some(({ payload, attempt }) => payload === 'c' && attempt === 1) ? 150 : 0)
+          .then(() => success()),
+      { timeoutMs: 100, redelivery: { maxDeliveries: 3 } },
+    );
     await world.publishAll('a b c');
     await world.clock.advanceBy(seconds(5));
 
-    expect(world.batches).toEqual(['a#1 b#1 c#1', 'a#2 b#2 c#2']);
+    expect(world.batches).toEqual(['a#1 b#1 c#1', 'a#1 b#1', 'c#1', 'c#2']);
+    expect(world.log.filter(({ message }) => message.includes('a batch timed out'))).toMatchObject([{ level: 'warn' }]);
+    expect(world.backlog('orders', 's')).toBe(0);
   });
 
   it('abandon a hanging batch with one log line and free its concurrency slot for the next batch', async () => {
     const endings: (() => void)[] = [];
     const runtime = await world.startBatches(
-      ([first]) =>
-        first?.attempt === 1 && first.payload === 'a'
-          ? new Promise((resolve) => endings.push(() => resolve(success())))
-          : success(),
+      () => (endings.length === 0 ? new Promise((resolve) => endings.push(() => resolve(success()))) : success()),
       { timeoutMs: 100, abandonAfterMs: 0, concurrency: 1 },
     );
     await world.publishAll('a b c d e f');
@@ -94,7 +96,7 @@ describe('batch handler timeouts', () => {
     expect(world.batches).toEqual(['a#1 b#1 c#1']);
     await world.clock.advanceBy(seconds(5));
 
-    expect(world.batches).toEqual(['a#1 b#1 c#1', 'd#1 e#1 f#1', 'a#2 b#2 c#2']);
+    expect(world.batches).toEqual(['a#1 b#1 c#1', 'd#1 e#1 f#1', 'a#1 b#1', 'c#1']);
     expect(world.log.filter(({ message }) => message.includes('abandoned a handler'))).toHaveLength(1);
     expect(runtime.health()[0]).toMatchObject({ state: 'running' });
     for (const end of endings) end();
