@@ -12,6 +12,7 @@ import {
 } from '../src/index.js';
 import { startApplication, type PulseworkConfig } from '../src/operations.js';
 import { WorkflowsRef, type WorkflowsOptions } from '../src/workflow.js';
+import { watchBootstrapHooks } from './nestjs-bootstrap.js';
 import { NestProviders } from './nestjs-providers.js';
 
 /** A config and its transport. The logger defaults to Nest's, and `resolve` creates the classes that are not providers. */
@@ -22,6 +23,12 @@ export interface PulseworkModuleOptions extends Omit<PulseworkConfig, 'workflows
   readonly workflows?:
     | (Omit<WorkflowsOptions, 'runtime' | 'definitions'> & Partial<Pick<WorkflowsOptions, 'definitions'>>)
     | undefined;
+  /**
+   * Whether a handler waits for a subscription that consumers of another type hold, as under `pulsework run`. Otherwise
+   * the bootstrap fails. A rolling deploy needs this to change the subscription type.
+   * @default false
+   */
+  readonly standby?: boolean | undefined;
 }
 
 export type PulseworkModuleAsyncOptions = Pick<ModuleMetadata, 'imports'> &
@@ -105,7 +112,7 @@ class Worker {
   }
 
   async drainHandlers(): Promise<void> {
-    // This ends the wait of a failed bootstrap. A draining runtime starts no handler.
+    // A draining runtime starts no handler.
     this.#releaseHandlers?.();
     await this.#runtime?.drainHandlers();
   }
@@ -115,7 +122,10 @@ class Worker {
   }
 
   async #start(): Promise<void> {
-    const { transport, workflows, handlers = [], references = [], logger = nestLogger(), ...config } = this.options;
+    const { transport, standby = false, ...options } = this.options;
+    const { workflows, handlers = [], references = [], logger = nestLogger(), ...config } = options;
+    if (typeof standby !== 'boolean')
+      throw new ConfigurationError(['PulseworkModule: "standby" must be true or false']);
     const providers = new NestProviders(this.modules);
     if (workflows === undefined && providers.workflows.length > 0)
       throw new ConfigurationError([
@@ -135,16 +145,28 @@ class Worker {
       },
     };
     const { runtime } = await startApplication(application, transport, {
-      holdHandlers: (services) => this.#waitForBootstrap(services.clock, services.logger),
+      standsBy: standby,
+      holdHandlers: (services) => {
+        watchBootstrapHooks(this.modules, (error) => this.#stopAfterFailedBootstrap(error, services.logger));
+        return this.#waitForBootstrap(services.clock, services.logger);
+      },
     });
     this.#runtime = runtime;
+  }
+
+  /** Nest runs no shutdown hook after a failed bootstrap, even if the application is closed. */
+  #stopAfterFailedBootstrap(error: unknown, logger: Logger): void {
+    if (this.#runtime?.state !== 'running') return;
+    logger.error('stopping the handlers and workflows, because an onApplicationBootstrap hook failed', { error });
+    this.#runtime.drain().catch(() => undefined);
+    this.#releaseHandlers?.();
   }
 
   #waitForBootstrap(clock: Clock, logger: Logger): Promise<void> {
     return new Promise((resolve) => {
       const limit = clock.setTimer(MAX_BOOTSTRAP_WAIT_MS, () => {
         logger.warn(
-          'starting the handlers although an onApplicationBootstrap hook is still running or has failed, so event listeners may be missing; exit the process if the bootstrap fails, move slow work to onModuleInit, and do not wait for a handler in a hook',
+          'starting the handlers although an onApplicationBootstrap hook is still running, so event listeners may be missing; move slow work to onModuleInit, and do not wait for a handler in a hook',
           { waitedMs: MAX_BOOTSTRAP_WAIT_MS },
         );
         resolve();

@@ -178,9 +178,16 @@ const RULES: Readonly<Record<string, Rule>> = {
     packages: ['inversify'],
   },
   'decorators/nestjs.ts': {
-    parts: ['src/index.ts', 'src/operations.ts', 'src/workflow.ts', 'decorators/nestjs-providers.ts'],
+    parts: [
+      'src/index.ts',
+      'src/operations.ts',
+      'src/workflow.ts',
+      'decorators/nestjs-bootstrap.ts',
+      'decorators/nestjs-providers.ts',
+    ],
     packages: ['@nestjs'],
   },
+  'decorators/nestjs-bootstrap.ts': { parts: [], packages: ['@nestjs'] },
   'decorators/nestjs-providers.ts': { parts: ['src/index.ts', 'decorators'], packages: ['@nestjs'] },
   decorators: { parts: ['src/index.ts'], packages: [SCHEMA] },
   examples: {

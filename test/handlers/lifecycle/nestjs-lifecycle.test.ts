@@ -1,6 +1,6 @@
 // Under NestJS, handlers run between the hooks of all other modules, and publishing works in all of those hooks.
 import 'reflect-metadata';
-import { Inject, Module, type ModuleMetadata } from '@nestjs/common';
+import { Inject, Module, Scope, type ModuleMetadata } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { CqrsModule, EventBus, EventsHandler } from '@nestjs/cqrs';
 import { EventEmitter2, EventEmitterModule, OnEvent } from '@nestjs/event-emitter';
@@ -94,6 +94,85 @@ it('a bootstrap hook that waits for a handler finishes after a warning', async (
   await whileTimePasses(app.close());
 
   expect(warnings()).toEqual([expect.stringContaining('onApplicationBootstrap hook is still running')]);
+});
+
+const failure = new Error('the migration failed');
+class FailingService {
+  onApplicationBootstrap() {
+    throw failure;
+  }
+}
+class FailingModule extends FailingService {}
+class Consumer {}
+
+it.each<[string, () => ModuleMetadata]>([
+  ['a provider', () => ({ providers: [FailingService] })],
+  ['a module', () => ({ imports: [{ module: FailingModule }] })],
+  [
+    'a transient provider',
+    () => ({
+      providers: [
+        { provide: FailingService, useClass: FailingService, scope: Scope.TRANSIENT },
+        { provide: Consumer, inject: [FailingService], useFactory: () => new Consumer() },
+      ],
+    }),
+  ],
+  [
+    'an asynchronous provider',
+    () => ({
+      providers: [
+        hooks(() => ({
+          onApplicationBootstrap: () => sleep(world.clock, seconds(3)).then(() => Promise.reject(failure)),
+        })),
+      ],
+    }),
+  ],
+])('no handler starts after the bootstrap hook of %s has failed', async (_, metadata) => {
+  let runs = 0;
+  await world.publish('orders', 1);
+  await expect(startApp(metadata(), { handlers: [onOrder(() => runs++)] })).rejects.toBe(failure);
+  await world.clock.advanceBy(seconds(60));
+
+  expect([runs, world.backlog('orders', 's'), world.clock.pendingTimers]).toEqual([0, 1, []]);
+  expect(world.broker.stats('orders').subscriptions.get('s')?.consumers).toEqual([]);
+  expect(world.log.filter(({ level }) => level === 'error')).toMatchObject([
+    { message: expect.stringContaining('onApplicationBootstrap hook failed') as string },
+  ]);
+});
+
+it('a bootstrap leaves the providers as they were', async () => {
+  class Cache {
+    onApplicationBootstrap() {}
+  }
+  const own = { onApplicationBootstrap() {} };
+  const before = { ...own };
+  const frozen = Object.freeze({ ...own });
+  const app = await startApp({ providers: [Cache, hooks(() => own), { provide: 'frozen', useValue: frozen }] });
+
+  expect([Reflect.ownKeys(app.get(Cache)), own]).toEqual([[], before]);
+  await whileTimePasses(app.close());
+});
+
+it('with "standby", a handler of another subscription type takes over when the old instance stops', async () => {
+  const ran: string[] = [];
+  const release = (type: 'shared' | 'key-shared') => [
+    defineHandler({ name: 'h', source: 'orders', subscription: 's', type, handle: () => (ran.push(type), success()) }),
+  ];
+  const old = await startApp({}, { handlers: release('shared') });
+  await expect(startApp({}, { handlers: release('key-shared') })).rejects.toMatchObject({ code: 'START_FAILED' });
+  const next = await startApp({}, { handlers: release('key-shared'), standby: true });
+  await world.publish('orders', 1);
+  await world.clock.advanceBy(seconds(5));
+  await whileTimePasses(old.close());
+  await world.publish('orders', 2);
+  await world.clock.advanceBy(seconds(5));
+  await whileTimePasses(next.close());
+
+  expect(ran).toEqual(['shared', 'key-shared']);
+});
+
+it('rejects a "standby" that is not a boolean', async () => {
+  await expect(startApp({}, { standby: 'false' as never })).rejects.toThrow('"standby" must be');
 });
 
 it('a bootstrap hook can wait for a workflow without a warning', async () => {
