@@ -49,6 +49,10 @@ export type PropertyMatch = Readonly<Record<string, string | readonly string[]>>
 /** The key of a delivery's event type. It is undefined unless the handler has routes. */
 export const EVENT_TYPE: unique symbol = Symbol('pulsework.event-type');
 
+export function eventTypeOf(delivery: object): EventType | undefined {
+  return (delivery as { readonly [EVENT_TYPE]?: EventType })[EVENT_TYPE];
+}
+
 export function isEventType(value: unknown): value is EventType {
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
 }

@@ -25,15 +25,20 @@ export type FinalOutcome = Success | Skip | Poison;
 
 /** A stored outcome. Bytes are base64-encoded. `version` increases on incompatible changes. @advanced */
 export type RecordedOutcome =
-  | { readonly version: 1; readonly kind: 'success'; readonly messages: readonly RecordedMessage[] }
-  | { readonly version: 1; readonly kind: 'skip'; readonly reason: string }
-  | {
-      readonly version: 1;
+  | (RecordedOutcomeBase & { readonly kind: 'success'; readonly messages: readonly RecordedMessage[] })
+  | (RecordedOutcomeBase & { readonly kind: 'skip'; readonly reason: string })
+  | (RecordedOutcomeBase & {
       readonly kind: 'poison';
       readonly reason: string;
       readonly cause: DeadLetterCause;
       readonly error?: RecordedError | undefined;
-    };
+    });
+
+type RecordedOutcomeBase = {
+  readonly version: 1;
+  /** The event type of the message, if its handler has routes and an explicit scope. */
+  readonly eventType?: string | number | boolean;
+};
 
 /** @advanced */
 export interface RecordedMessage {

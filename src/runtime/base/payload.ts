@@ -27,11 +27,13 @@ export class DecodeFailure {
 
 /** A payload that was decoded, but that its schema rejects. */
 export class SchemaMismatch extends DecodeFailure {
+  readonly schema: StandardSchemaV1;
   readonly value: unknown;
   readonly issues: readonly StandardSchemaV1.Issue[];
 
-  constructor(value: unknown, issues: readonly StandardSchemaV1.Issue[]) {
+  constructor(schema: StandardSchemaV1, value: unknown, issues: readonly StandardSchemaV1.Issue[]) {
     super(`payload does not match its schema: ${formatValidationIssues(issues)}`);
+    this.schema = schema;
     this.value = value;
     this.issues = issues;
   }
@@ -75,7 +77,7 @@ function copyForCodec(message: EncodedPayload, codec: Codec): EncodedPayload {
 function validate(value: unknown, schema: StandardSchemaV1 | undefined): unknown {
   if (schema === undefined) return value;
   return andThen(schema['~standard'].validate(value), (result) =>
-    result.issues === undefined ? result.value : new SchemaMismatch(value, result.issues),
+    result.issues === undefined ? result.value : new SchemaMismatch(schema, value, result.issues),
   );
 }
 

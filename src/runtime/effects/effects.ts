@@ -18,6 +18,7 @@ import {
 import { fromRecordedOutcome, toRecordedOutcome, type RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
 import { buildIdempotencyKey } from './idempotency-key.js';
+import { warnOfOtherEventType, withEventType } from './shared-scope.js';
 import { outcomeForStoreFailure, type IdempotentRunContext } from './idempotent.js';
 import { setTransactionContext, clearTransactionContext } from './transaction-context.js';
 import { rescopeEffectStore } from './stable-scope.js';
@@ -156,6 +157,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     this.#updateKeyLockStall(key, answer.kind === 'busy' && answer.remainingMs > 0, context);
     if (answer.kind === 'recorded') {
       reportSuppressed(delivery);
+      warnOfOtherEventType(answer.outcome, delivery, context.logger);
       return this.#replayOutcome(answer.outcome, context);
     }
     if (answer.kind === 'busy')
@@ -167,7 +169,7 @@ export class Effects<Tx extends object = object, P = unknown> {
     context.run.limit(true);
     try {
       const outcome = await this.#runHandler(transaction, delivery, next, context);
-      return await this.#commitOrRollBack(transaction, outcome, context);
+      return await this.#commitOrRollBack(transaction, delivery, outcome, context);
     } catch (error) {
       await this.#rollBack(transaction, context);
       throw error;
@@ -256,6 +258,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** Commits on success or skip, and rolls back otherwise. */
   async #commitOrRollBack(
     transaction: EffectTransaction<Tx>,
+    delivery: Delivery<P>,
     outcome: Outcome,
     context: IdempotentRunContext,
   ): Promise<Outcome> {
@@ -274,21 +277,19 @@ export class Effects<Tx extends object = object, P = unknown> {
     if (hasTimedOut(run.interruption)) throw run.interruption;
     // The commit does not count towards the handler timeout.
     run.limit(false);
-    return this.#commit(transaction, outcome, context);
+    return this.#commit(transaction, delivery, outcome, context);
   }
 
   /** @throws PulseworkError STORE_*: nothing is committed. */
   async #commit(
     transaction: EffectTransaction<Tx>,
+    delivery: Delivery<P>,
     outcome: Success | Skip,
     context: IdempotentRunContext,
   ): Promise<Outcome> {
+    const recorded = withEventType(toRecordedOutcome(outcome, [], context.redact), delivery, this.#options.scope);
     try {
-      await this.#callStore(
-        'committing',
-        () => transaction.commit(toRecordedOutcome(outcome, [], context.redact)),
-        context,
-      );
+      await this.#callStore('committing', () => transaction.commit(recorded), context);
       return outcome;
     } catch (error) {
       if (!(error instanceof PulseworkError && error.code === 'STORE_COMMIT_UNKNOWN')) throw error;

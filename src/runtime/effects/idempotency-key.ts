@@ -1,7 +1,7 @@
 // Builds the storage key for `idempotent()` and `effects()`.
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import { EVENT_TYPE, type EventType } from '../../core/handler/routing.js';
+import { eventTypeOf } from '../../core/handler/routing.js';
 import { RoundedKeyError, roundedIntegersByDelivery, keyUsesRoundedInteger } from '../base/rounded-integers.js';
 import { replaySuffix } from '../base/replay-marks.js';
 
@@ -33,8 +33,7 @@ export function buildIdempotencyKey<P>(maker: string, options: KeyOptions<P>, de
   if (rounded !== undefined && keyUsesRoundedInteger(delivery, rounded, options.key))
     throw new RoundedKeyError(maker, rounded);
   // Routes often use one entity's id as their key. An explicit scope can continue that of a handler without routes.
-  const type =
-    options.scope === undefined ? (delivery as { readonly [EVENT_TYPE]?: EventType })[EVENT_TYPE] : undefined;
+  const type = options.scope === undefined ? eventTypeOf(delivery) : undefined;
   return `${scope}\t${key}${type === undefined ? '' : `\ttype ${String(type)}`}${replaySuffix(delivery)}`;
 }
 

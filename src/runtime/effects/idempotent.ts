@@ -33,6 +33,7 @@ import type { EncodingContext } from '../base/payload-encoder.js';
 import type { OperationStalls } from '../../ports/operation-stalls.js';
 import type { TimedCalls } from '../base/timed-calls.js';
 import { buildIdempotencyKey } from './idempotency-key.js';
+import { warnOfOtherEventType, withEventType } from './shared-scope.js';
 import { rescopeIdempotencyStore } from './stable-scope.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { reportSuppressed } from '../base/replay-marks.js';
@@ -241,7 +242,10 @@ export class Idempotency<P = unknown> {
     // An unreadable record concerns only its own key.
     if (answer instanceof PulseworkError && answer.code === 'STORE_FORMAT_UNKNOWN') throw answer;
     if (isError(answer)) return outcomeForStoreFailure(this.#options.store, answer, context);
-    if (answer.kind === 'recorded') reportSuppressed(delivery);
+    if (answer.kind === 'recorded') {
+      reportSuppressed(delivery);
+      warnOfOtherEventType(answer.outcome, delivery, context.logger);
+    }
     if (answer.kind !== 'claimed') return outcomeForDuplicate(answer);
     context.run.limit(true);
     let isDeferred = false;
@@ -335,7 +339,7 @@ async function recordOutcome(
 class IdempotencyKeyLease {
   readonly #key: string;
   readonly #delivery: Pick<Delivery, 'handler' | 'topic' | 'originId' | 'attempt'>;
-  readonly #options: Pick<IdempotentOptions, 'store' | 'ttlMs' | 'leaseMs'>;
+  readonly #options: Pick<IdempotentOptions, 'store' | 'ttlMs' | 'leaseMs' | 'scope'>;
   readonly #context: IdempotentRunContext;
   #ownerId = '';
   #renewalTimer: Timer | undefined;
@@ -346,7 +350,7 @@ class IdempotencyKeyLease {
   constructor(
     key: string,
     delivery: Pick<Delivery, 'handler' | 'topic' | 'originId' | 'attempt'>,
-    options: Pick<IdempotentOptions, 'store' | 'ttlMs' | 'leaseMs'>,
+    options: Pick<IdempotentOptions, 'store' | 'ttlMs' | 'leaseMs' | 'scope'>,
     context: IdempotentRunContext,
   ) {
     this.#key = key;
@@ -369,13 +373,14 @@ class IdempotencyKeyLease {
   async record(outcome: Parameters<IdempotencyStore['record']>[2]): Promise<boolean> {
     // Ignore the result of any renewal in flight.
     this.stopRenewing();
-    const { store, ttlMs } = this.#options;
+    const { store, ttlMs, scope } = this.#options;
+    const recorded = withEventType(outcome, this.#delivery, scope);
     const { clock } = this.#context;
     const { signal } = this.#context.run;
     for (let failures = 0, rejections = 0; ; failures++) {
       try {
         const times = { nowMs: clock.now(), ttlMs };
-        return await this.#callStore('recording', () => store.record(this.#key, this.#ownerId, outcome, times));
+        return await this.#callStore('recording', () => store.record(this.#key, this.#ownerId, recorded, times));
       } catch (error) {
         if (signal.aborted) throw error;
         const isReachable = (await this.#extendLease()) !== undefined;

@@ -1,11 +1,13 @@
 // Chooses the route of a message. It runs before plugins and idempotency, so that an unmatched message leaves no record
 // and can run later, once it has a route.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue } from '../../core/base/errors.js';
 import { isEventType, type EventType } from '../../core/handler/routing.js';
 import { skip, type Skip } from '../../core/outcome/outcome.js';
 import { DecodeFailure, SchemaMismatch } from '../base/payload.js';
 import { PayloadWithRoundedIntegers } from '../base/rounded-integers.js';
 import { describeTypeLocation, type RoutingPlan } from '../plan/routes.js';
+import { eventTypesOfSchema, type SchemaEventTypes } from '../plan/schema-event-types.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
 import type { ChosenRoute, HandlerRun } from './handler-run.js';
 
@@ -26,6 +28,7 @@ export class Router {
   readonly #location: string;
   readonly #skipsUnmatched: boolean;
   readonly #routeByType: Map<unknown, ChosenRoute> = new Map();
+  readonly #typesBySchema: Map<StandardSchemaV1, SchemaEventTypes> = new Map();
 
   constructor(routing: RoutingPlan, skipsUnmatched: boolean) {
     this.#isByProperty = routing.by === 'property';
@@ -62,7 +65,7 @@ export class Router {
     return this.#skipsUnmatched ? new SkippedMessage(reason) : new DecodeFailure(reason);
   }
 
-  /** A schema rejects the types that it does not list. Other faults make the message invalid, whatever its type. */
+  /** A schema rejects the types that it does not list. Other faults matter unless the handler skips the type. */
   #unknownTypeOr(failure: DecodeFailure): UnmatchedMessage {
     if (!(failure instanceof SchemaMismatch)) return failure;
     const type = this.#typeIn(failure.value);
@@ -70,7 +73,18 @@ export class Router {
     const isTypeRejected = failure.issues.some(({ path = [] }) =>
       path.every((part, at) => (typeof part === 'object' ? part.key : part) === this.#path[at]),
     );
-    return isTypeRejected ? this.#unmatched(type) : failure;
+    const isUnmatched = isTypeRejected || (this.#skipsUnmatched && !this.#mayBecomeRoutedType(type, failure.schema));
+    return isUnmatched ? this.#unmatched(type) : failure;
+  }
+
+  /** Routes match the schema's output, which an invalid message lacks. A schema may rename a type, or change its case. */
+  #mayBecomeRoutedType(type: EventType, schema: StandardSchemaV1): boolean {
+    const types = this.#typesBySchema.get(schema) ?? eventTypesOfSchema(schema, this.#path);
+    this.#typesBySchema.set(schema, types);
+    if (types.listed.includes(type)) return false;
+    if (types.isComputed || !types.isOpen) return true;
+    const fold = (each: unknown): string => String(each).trim().toLowerCase();
+    return [...this.#routeByType.keys()].some((routed) => fold(routed) === fold(type));
   }
 
   #typeIn(root: unknown): unknown {

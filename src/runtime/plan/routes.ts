@@ -1,7 +1,12 @@
 // Merges the definitions that have `when` or `whenProperty` into one handler per subscription, and plans its routes.
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { HandlerDefinition, HandlerFunction, RouteDefinition } from '../../core/handler/handler-definition.js';
+import type {
+  HandlerDefinition,
+  HandlerFunction,
+  HandlerOptions,
+  RouteDefinition,
+} from '../../core/handler/handler-definition.js';
 import { describeEventTypes, isEventType, type EventType } from '../../core/handler/routing.js';
 import { ROUTED_METHODS, hasMinifiedName, withStableIdempotencyScope } from './minified-classes.js';
 
@@ -52,8 +57,16 @@ export function groupRoutes(
 export function mergeRoutes(group: readonly [HandlerDefinition, ...HandlerDefinition[]]): HandlerDefinition {
   const [first] = group;
   if (!isRoute(first)) return first;
-  const merged = { ...first, when: undefined, whenProperty: undefined, routes: group };
+  const options = { ...first.options, publishes: mergeOutputs(group) };
+  const merged = { ...first, options, when: undefined, whenProperty: undefined, routes: group };
   return hasMinifiedName(merged) ? withStableIdempotencyScope(merged, ROUTED_METHODS) : merged;
+}
+
+/** The handler may publish to every topic that one of its routes lists. An invalid list is left for the option check. */
+function mergeOutputs(group: readonly HandlerDefinition[]): HandlerOptions['publishes'] {
+  const lists = group.map(({ options }) => options.publishes);
+  const invalidAt = lists.findIndex((list) => !Array.isArray(list));
+  return invalidAt >= 0 ? lists[invalidAt] : [...new Set(lists.flatMap((list) => list ?? []))];
 }
 
 export function findRouteProblems(group: readonly [HandlerDefinition, ...HandlerDefinition[]]): readonly string[] {
@@ -72,6 +85,11 @@ export function findRouteProblems(group: readonly [HandlerDefinition, ...Handler
       `${labelOf(first, group)} and ${labelOf(other, group)} share a subscription, but differ in ${differing.join(', ')}; ${remedy} the same object to both`,
     );
   }
+  const unlisted = group.filter(({ options }) => options.publishes === undefined);
+  for (const route of unlisted.length < group.length ? unlisted : [])
+    check.problem(
+      `${labelOf(route, group)} has no "publishes", but another route has; list its outputs, or set publishes: [] if it has none`,
+    );
   checkMatches(group, check);
   return check.problems;
 }
@@ -148,6 +166,7 @@ function differingOptions(a: HandlerDefinition, b: HandlerDefinition): string[] 
     payload,
     codec,
     ...options,
+    publishes: undefined,
   });
   const [one, other] = [settingsOf(a), settingsOf(b)];
   return Object.keys({ ...one, ...other }).filter((name) => !isSameValue(one[name], other[name]));

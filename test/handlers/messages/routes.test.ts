@@ -1,7 +1,10 @@
 // Routes with `when` and `whenProperty`: their checks at start, unmatched messages, and how tools show them.
+import Database from 'libsql';
 import {
   days,
+  consoleLogger,
   defineHandler,
+  effects,
   explain,
   idempotent,
   memoryIdempotencyStore,
@@ -16,8 +19,10 @@ import { Handler, Subscribe } from 'pulsework/decorators';
 import { asyncApiDocument } from 'pulsework/operations';
 import { openTelemetry } from 'pulsework/otel';
 import { jsonSchemaCodec } from 'pulsework/schemas';
+import { sqliteEffects } from 'pulsework/sqlite';
 import { testRuntime } from 'pulsework/testing';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import * as v from 'valibot';
 import { z } from 'zod';
 import { planApplication } from '../../../src/operations/application-plan.js';
 import { routingFindings } from '../../../src/operations/doctor/routing-findings.js';
@@ -86,6 +91,8 @@ describe('startup', () => {
     ),
     [[{ whenProperty: { version: 1 } }], '"whenProperty" must name one property'],
     [[{ ...paid, unmatched: 'drop' }], '"unmatched"'],
+    [[{ ...paid, publishes: [topic('receipts')] }, created], 'route 2 has no "publishes"'],
+    [[paid, created].map((each, at) => ({ ...each, publishes: [[], 'emails'][at] })), '"publishes" must be an array'],
   ])('rejects invalid routes (%#)', async (routes, problem) => {
     await expect(start(routes.map(route))).rejects.toThrow(problem);
   });
@@ -93,6 +100,26 @@ describe('startup', () => {
   it('accepts options that are equal but written twice', async () => {
     const routes = [paid, created].map((each) => route({ ...each, redelivery: { maxDeliveries: 2 }, redact: [/x/] }));
     expect((await start(routes)).runtime.health()).toMatchObject([{ handler: 'orders' }]);
+  });
+
+  it('lets each route list its own outputs', async () => {
+    const [emails, receipts] = [topic('emails'), topic('receipts')];
+    const handlers = [
+      route({ ...created, publishes: [emails], handle: () => success(emails.message(1)) }),
+      route({ ...paid, publishes: [receipts, emails], handle: () => success(receipts.message(1)) }),
+      route({ when: { type: 'shipped' }, publishes: [], handle: () => success(topic('others').message(1)) }),
+    ];
+    const fates = await fatesOf(handlers, [
+      [{ type: 'created', sku: 'a' }],
+      [{ type: 'paid', cents: 1 }],
+      [{ type: 'shipped' }],
+    ]);
+
+    expect(fates.slice(0, 3)).toEqual(['success', 'success', expect.stringContaining('"publishes" does not list')]);
+    expect([...planApplication({ handlers }).plans[0]!.publishes!]).toEqual([
+      'persistent://public/default/emails',
+      'persistent://public/default/receipts',
+    ]);
   });
 
   it('shows each method to plugins', async () => {
@@ -128,6 +155,34 @@ describe('unmatched messages', () => {
     expect(fates).toEqual(['success', expect.stringMatching(/^poison/)]);
   });
 
+  it.each([
+    ['lists its types', Event],
+    [
+      'has variants with ids',
+      z.discriminatedUnion('type', [Event.options[0].meta({ id: 'Created' }), Event.options[1]]),
+    ],
+    ['accepts any type', z.object({ type: z.string(), cents: z.number() })],
+    ['has no JSON Schema', v.object({ type: v.picklist(['created', 'paid']), cents: v.number() })],
+  ])('skips an invalid message of an ignored type if the schema %s', async (_, payload) => {
+    const handler = route({ source: 'events', payload, when: { type: 'paid' }, unmatched: 'skip' });
+
+    expect(await fatesOf([handler], [[{ type: 'created' }], [{ type: 'paid' }]])).toEqual([
+      'skip no route matches field "type" with "created"',
+      expect.stringMatching(/^poison .*schema: cents/),
+    ]);
+  });
+
+  it.each([
+    ['transform', z.string().transform(() => 'paid'), 'settled'],
+    ['preprocess', z.preprocess(() => 'paid', z.enum(['paid', 'created'])), 'settled'],
+    ['toLowerCase', z.string().trim().toLowerCase(), ' PAID'],
+  ])('does not skip an invalid message whose type the schema renames with %s', async (_, type, sent) => {
+    const payload = z.object({ type, cents: z.number() });
+    const handler = route({ source: 'events', payload, when: { type: 'paid' }, unmatched: 'skip' });
+
+    expect(await fatesOf([handler], [[{ type: sent }]])).toEqual([expect.stringMatching(/^poison .*schema: cents/)]);
+  });
+
   it('matches a property before it decodes the payload', async () => {
     const handler = route({ whenProperty: { kind: 'order' }, unmatched: 'skip' });
     const valid = { type: 'shipped' };
@@ -136,6 +191,61 @@ describe('unmatched messages', () => {
       'skip no route matches property "kind" with "user"',
       'poison no event type in property "kind"',
     ]);
+  });
+});
+
+describe.each([
+  [
+    'idempotent',
+    (options: object) => idempotent({ key: () => 'k', store: memoryIdempotencyStore(), ttlMs: days(1), ...options }),
+  ],
+  [
+    'effects',
+    (options: object) =>
+      effects({
+        key: () => 'k',
+        store: sqliteEffects({ database: new Database(':memory:') }),
+        ttlMs: days(1),
+        ...options,
+      }),
+  ],
+])('one key for several event types, with %s', (option, create) => {
+  const [created, paid] = [
+    { type: 'created', sku: 'a' },
+    { type: 'paid', cents: 1 },
+  ];
+
+  async function run(scope: string | undefined, payloads: { type: string }[]) {
+    const [ran, warnings]: [string[], unknown[]] = [[], []];
+    const guard = { [option]: create({ scope }) };
+    const handlers = ['created', 'paid'].map((type) =>
+      route({ ...guard, when: { type }, handle: () => (ran.push(type), success()) }),
+    );
+    const logger = consoleLogger({ level: 'warn', write: (line) => void warnings.push(JSON.parse(line)) });
+    const kit = await start(handlers, { logger });
+    for (const payload of payloads) {
+      await kit.publish('events', payload);
+      await kit.settled();
+    }
+    return { ran, warnings };
+  }
+
+  it('warns when the record of one type suppresses another', async () => {
+    expect(await run('charges', [created, paid])).toMatchObject({
+      ran: ['created'],
+      warnings: [
+        {
+          message: expect.stringContaining('add the type to "key"') as string,
+          eventType: 'paid',
+          recordedEventType: 'created',
+        },
+      ],
+    });
+  });
+
+  it('does not warn of a duplicate of the same type, or with the default scope', async () => {
+    expect(await run('charges', [paid, paid])).toEqual({ ran: ['paid'], warnings: [] });
+    expect(await run(undefined, [created, paid, paid])).toEqual({ ran: ['created', 'paid'], warnings: [] });
   });
 });
 
