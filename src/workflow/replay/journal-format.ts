@@ -63,13 +63,18 @@ export type ReplayRule = keyof typeof MIN_INITIAL_FORMAT_BY_RULE | keyof typeof 
 
 export class JournalFormat {
   /** The format in which the run started. */
-  readonly #initialFormat: number;
+  #initialFormat: number = INITIAL_JOURNAL_FORMAT;
   /** The format at the entry that is being applied. */
-  #currentFormat: number;
-  #isJournalEmpty: boolean;
+  #currentFormat: number = INITIAL_JOURNAL_FORMAT;
+  #isJournalEmpty = true;
   #requiredFormat = 1;
 
-  constructor([first]: readonly JournalEntry[]) {
+  constructor(journal: readonly JournalEntry[] = []) {
+    this.expect(journal);
+  }
+
+  /** Call when the replay begins. */
+  expect([first]: readonly JournalEntry[]): void {
     this.#isJournalEmpty = first === undefined;
     this.#initialFormat = first === undefined ? INITIAL_JOURNAL_FORMAT : (readFormatVersion(first) ?? 1);
     this.#currentFormat = this.#initialFormat;

@@ -8,6 +8,7 @@ import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import type { Command } from '../replay/command.js';
 import { Execution, type ExecutionDependencies } from '../replay/execution.js';
+import { annotate } from '../replay/new-entries.js';
 import type { BranchVerdict } from './recorded-verdict.js';
 import { findDroppedLoops } from './retry-plan.js';
 import { buildTrialJournal } from './run-origin.js';
@@ -139,7 +140,7 @@ async function deliverTurns(
   const receivedPlaces = new Set<number | undefined>();
   for (let entry; copy.acceptsUpdates && !copy.isOver && (entry = copy.resultsFromEarlierRun?.nextEntry(0));) {
     if ('at' in entry) receivedPlaces.add(copy.commands[entry.at]?.place);
-    await copy.apply(copy.annotate(entry));
+    await copy.apply(annotate(copy, entry));
   }
   const issuedPlaces = new Set(copy.commands.filter(({ kind }) => kind !== 'compensate').map(({ place }) => place));
   return { receivedPlaces, issuedPlaces };

@@ -5,6 +5,7 @@ import type { ActivationDependencies } from '../base/activation-dependencies.js'
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { adaptToChangedCode } from '../replay/changed-code.js';
 import { Execution, type ExecutionDependencies } from '../replay/execution.js';
+import { annotate } from '../replay/new-entries.js';
 import { Inbox, type AppliedItem } from './activation/inbox.js';
 import { inputBeforeStart, takeNextInput } from './activation/next-input.js';
 
@@ -47,6 +48,6 @@ export async function applyPendingEvents(
     if (taken === undefined) return;
     if (taken.kind === 'event') onEvent?.(taken);
     else assumed += 1;
-    if (taken.entry !== undefined) await execution.apply(execution.annotate(taken.entry));
+    if (taken.entry !== undefined) await execution.apply(annotate(execution, taken.entry));
   }
 }

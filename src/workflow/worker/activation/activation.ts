@@ -17,6 +17,7 @@ import { CollectCommand } from '../../replay/commands/collect.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import { isOpenCallback } from '../../replay/commands/waits.js';
 import { Execution } from '../../replay/execution.js';
+import { annotate } from '../../replay/new-entries.js';
 import type { RunEnding } from '../../replay/run-state.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
 import { ActivationLog } from './activation-log.js';
@@ -640,7 +641,7 @@ export class Activation {
   }
 
   #recordEntry(given: JournalEntry): Promise<void> {
-    const entry = this.#execution.annotate(given);
+    const entry = annotate(this.#execution, given);
     this.#addToPendingWrite(entry);
     return this.#applyEntry(entry);
   }

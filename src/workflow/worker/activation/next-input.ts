@@ -2,6 +2,7 @@
 // states that the workflow will reach.
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { Execution } from '../../replay/execution.js';
+import { annotate } from '../../replay/new-entries.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
 import { immediateResultEntry } from '../commands/new-commands.js';
 import { deadlineEntry, nextDeadlineMs, timeoutEntry } from '../commands/workflow-timeout.js';
@@ -17,7 +18,7 @@ export function inputBeforeStart(execution: Execution, inbox: Inbox, atMs: numbe
   // The signals that an earlier run left unread do not delay its cancellation.
   const seq = inbox.firstCancelSeq({ overtakesMessages: execution.record.run > 1 });
   const entry = seq === undefined ? timeoutEntry(execution, atMs) : ({ kind: 'cancelled', atMs, seq } as const);
-  return entry && execution.annotate(entry);
+  return entry && annotate(execution, entry);
 }
 
 /**

@@ -7,6 +7,7 @@ import type { Command } from '../../replay/command.js';
 import type { StepSpec } from '../../replay/command-specs.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
+import { annotate, attemptEntry } from '../../replay/new-entries.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { ActivationReporter } from './activation-reporter.js';
@@ -127,8 +128,8 @@ export class RunningSteps {
     const finished = this.#finished.shift();
     if (finished === undefined || !this.#runs.delete(finished.command)) return undefined;
     const { clock, random } = this.#deps;
-    const ended = execution.attemptEntry(finished.command, finished.end, { nowMs: clock.now(), random });
-    const entry = ended && execution.annotate(ended);
+    const ended = attemptEntry(execution, finished.command, finished.end, { nowMs: clock.now(), random });
+    const entry = ended && annotate(execution, ended);
     this.#reporter.onStepEnded(finished.command, entry);
     const progress = this.heartbeats.get(finished.command)?.progress ?? finished.command.keptProgress;
     return entry?.kind === 'failed' && progress !== undefined ? { ...entry, progress } : entry;

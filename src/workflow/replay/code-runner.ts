@@ -1,0 +1,182 @@
+// Runs the turns of the workflow's code. A turn ends when the code can only wait, and the runner then decides whether
+// the run goes on, closes or is blocked.
+import type { EntryOfKind } from '../../core/records/decoded-entry.js';
+import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
+import { deepCopyData } from '../define/plain-value.js';
+import type { RunnableWorkflow } from '../define/runnable-workflow.js';
+import {
+  isCancellation,
+  isProgrammingError,
+  replayDivergedError,
+  timedOutError,
+  workflowCancelledError,
+  workflowMethodError,
+} from '../define/workflow-errors.js';
+import type { Cancellation } from './cancellation.js';
+import { describeCommand, type Command } from './command.js';
+import type { CommandList } from './command-list.js';
+import type { CommandSettler } from './command-settler.js';
+import type { FailureCauses } from './failure-causes.js';
+import type { JournalFormat } from './journal-format.js';
+import type { RunLifecycle } from './run-lifecycle.js';
+import type { RunParts } from './run-parts.js';
+import { isFailure } from './run-state.js';
+import type { CancellationScopes, WorkflowAsyncContext } from './scopes.js';
+import type { WorkflowLog } from './workflow-log.js';
+
+const HANDLER_ASYNC_CONTEXT: WorkflowAsyncContext = { isInSignalOrUpdateHandler: true };
+
+interface RunnerHost {
+  readonly workflow: RunnableWorkflow;
+  readonly promises: PromiseScope;
+  readonly scopes: CancellationScopes;
+  readonly settler: CommandSettler;
+  readonly log: WorkflowLog;
+  readonly commands: readonly Command[];
+  readonly open: readonly Command[];
+  readonly isOver: boolean;
+  problem: Error | undefined;
+  block(sentence: string): void;
+}
+
+export interface CodeRunnerDependencies {
+  /** Resolves once the microtask queue is empty. */
+  yieldToEventLoop(): Promise<void>;
+}
+
+export class CodeRunner {
+  readonly #host: RunnerHost;
+  readonly #deps: CodeRunnerDependencies;
+  readonly #format: JournalFormat;
+  readonly #commandList: CommandList;
+  readonly #cancellation: Cancellation;
+  readonly #lifecycle: RunLifecycle;
+  readonly #failureCauses: FailureCauses;
+  #isRunning = false;
+  /** Set if the workflow's timeout caused its cancellation. */
+  #timeoutError: Error | undefined;
+
+  constructor(host: RunnerHost, parts: RunParts, deps: CodeRunnerDependencies) {
+    this.#host = host;
+    this.#deps = deps;
+    this.#format = parts.format;
+    this.#commandList = parts.commandList;
+    this.#cancellation = parts.cancellation;
+    this.#lifecycle = parts.lifecycle;
+    this.#failureCauses = parts.failureCauses;
+  }
+
+  /** True during a turn; false inside a step or after awaiting a non-flow promise. */
+  get isRunning(): boolean {
+    return this.#isRunning;
+  }
+
+  /** Runs the first turn. */
+  start(callMethod: () => Promise<unknown>): Promise<void> {
+    return this.runUntilWaiting(() => void this.#runMethod(callMethod));
+  }
+
+  async #runMethod(callMethod: () => Promise<unknown>): Promise<void> {
+    try {
+      const value = await this.#runWithDeterminismGuard(callMethod);
+      if (this.#commandList.isCodeCutOff) return;
+      const { isPendingDelivery, hasPreventedContinueAsNew } = this.#cancellation;
+      if (hasPreventedContinueAsNew || (isPendingDelivery && this.#format.has('cancellationPersists')))
+        throw workflowCancelledError();
+      // Pending branches may still change the returned object.
+      const result = this.#format.has('copiesResultOnReturn') ? deepCopyData(value) : value;
+      void this.#lifecycle.close({ kind: 'completed', value: result });
+    } catch (error) {
+      this.onThrown(error);
+    }
+  }
+
+  /** Runs the turn that starts a signal or update handler. */
+  runHandler(run: () => Promise<void>): Promise<void> {
+    return this.runUntilWaiting(
+      () => void this.#host.promises.withContext(HANDLER_ASYNC_CONTEXT, () => this.#runWithDeterminismGuard(run)),
+    );
+  }
+
+  /** Runs the method as far as it can go. It must then have ended or be waiting for an open command. */
+  async runUntilWaiting(act: () => void = () => undefined): Promise<void> {
+    this.#isRunning = true;
+    this.#host.promises.run(act);
+    await this.#deps.yieldToEventLoop();
+    this.#isRunning = false;
+    this.#host.log.flush();
+    const intercepted = this.#cancellation.takeCommandsToReject();
+    if (intercepted.length > 0) return this.runUntilWaiting(() => intercepted.forEach(rejectAsCancelled));
+    const { isCodeCutOff } = this.#commandList;
+    if (isCodeCutOff) this.#host.problem = undefined;
+    else if (this.#format.has('bugBlocksAtOnce') && this.blockOnProgrammingError(true)) return;
+    this.#lifecycle.releaseOpenCommands();
+    const next = this.#nextCancellationScopeAction() ?? this.#lifecycle.nextAction();
+    if (next !== undefined) return this.runUntilWaiting(next);
+    if (this.#host.isOver || this.#host.open.length > 0 || isCodeCutOff) return;
+    this.#host.problem = replayDivergedError(
+      `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#describeLastCommand()}; wrap other asynchronous work in flow.step()`,
+    );
+  }
+
+  /** Runs a turn that may deliver the cancellation. */
+  async runWithCancellation(act: () => void): Promise<void> {
+    await this.runUntilWaiting(act);
+    this.#cancellation.onCommandsRejected(this.#host.commands.length, this.#host.open);
+  }
+
+  /** Call in the turn of the entry, or before the method starts. */
+  cancel(entry: EntryOfKind<'cancelled'>): void {
+    const { timeoutMs, graceMs, wasBlocked } = entry;
+    const isRepeat = this.#cancellation.isRepeatable && graceMs === undefined;
+    this.#cancellation.onEntry(entry);
+    if (isRepeat || wasBlocked === true) this.#format.require(5);
+    if (isRepeat) return this.#host.settler.waitsToCancelAgain.forEach(rejectAsCancelled);
+    if (timeoutMs !== undefined) this.#timeoutError = timedOutError('the workflow', timeoutMs);
+    this.#cancellation.request(this.#host.commands.length);
+    this.#host.scopes.workflowCancelled();
+    this.#host.settler.cancelAll();
+    if (graceMs !== undefined) this.#lifecycle.endGracePeriod(this.#timeoutError ?? workflowCancelledError());
+  }
+
+  /** The method or a signal handler threw. */
+  onThrown(error: unknown): void {
+    if (this.#commandList.isCodeCutOff) return;
+    if (isProgrammingError(error)) this.#host.problem ??= workflowMethodError(error);
+    if (this.#host.problem !== undefined) return;
+    const causes = this.#failureCauses.commandIndexesOf(error);
+    if (isCancellation(error))
+      void this.#lifecycle.close({ kind: 'cancelled', error: this.#timeoutError ?? error, causes });
+    else void this.#lifecycle.close({ kind: 'failed', error, causes });
+  }
+
+  /** Looks for a programming error that no code has awaited. @returns whether there is one */
+  blockOnProgrammingError(includesRaceLosers: boolean): boolean {
+    const bug = this.#host.promises.unhandled(includesRaceLosers).find(isProgrammingError);
+    if (bug !== undefined) this.#host.problem ??= workflowMethodError(bug);
+    return bug !== undefined;
+  }
+
+  /** A failed run compensates the steps of all scopes itself. */
+  #nextCancellationScopeAction(): (() => void) | undefined {
+    if (this.#commandList.isCodeCutOff) return undefined;
+    if (!this.#host.scopes.wasUsed || isFailure(this.#lifecycle.state.ending) || this.#host.problem !== undefined)
+      return undefined;
+    return this.#host.scopes.nextAction();
+  }
+
+  /** Runs workflow code under the determinism guard. */
+  #runWithDeterminismGuard(run: () => Promise<unknown>): Promise<unknown> {
+    const { watch } = this.#host.workflow;
+    return watch === undefined ? run() : watch((sentence) => this.#host.block(sentence), run);
+  }
+
+  #describeLastCommand(): string {
+    const last = this.#host.commands.at(-1);
+    return last === undefined ? '' : ` after ${describeCommand(last)}`;
+  }
+}
+
+function rejectAsCancelled(command: Command): void {
+  if (command.state === 'open') command.reject(workflowCancelledError());
+}

@@ -1,0 +1,148 @@
+// Decides what becomes of the code's request for a command. The command joins the run, unless the request comes from
+// outside a turn, or after a cancellation, the end of its scope or the end of the method.
+import type { Logger } from '../../ports/logger.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { replayDivergedError, workflowCancelledError } from '../define/workflow-errors.js';
+import type { Cancellation } from './cancellation.js';
+import type { CancellationScope } from './cancellation-scope.js';
+import type { CodeRunner } from './code-runner.js';
+import { describeCommand, type Command } from './command.js';
+import type { CommandList } from './command-list.js';
+import type { WorkflowCommandSpec } from './command-specs.js';
+import type { EarlierRun } from './earlier-run.js';
+import type { JournalFormat } from './journal-format.js';
+import type { Patches } from './patches.js';
+import type { RunLifecycle } from './run-lifecycle.js';
+import type { RunParts } from './run-parts.js';
+import type { CancellationScopes } from './scopes.js';
+
+interface IssuerHost {
+  readonly record: WorkflowKey;
+  readonly turn: number;
+  readonly commands: readonly Command[];
+  readonly scopes: CancellationScopes;
+  readonly patches: Patches;
+  readonly resultsFromEarlierRun: EarlierRun | undefined;
+  blockOnMisuse(sentence: string): void;
+}
+
+export class CommandIssuer {
+  readonly #host: IssuerHost;
+  readonly #code: CodeRunner;
+  readonly #logger: Logger | undefined;
+  readonly #format: JournalFormat;
+  readonly #commandList: CommandList;
+  readonly #cancellation: Cancellation;
+  readonly #lifecycle: RunLifecycle;
+
+  constructor(host: IssuerHost, parts: RunParts, code: CodeRunner, logger: Logger | undefined) {
+    this.#host = host;
+    this.#code = code;
+    this.#logger = logger;
+    this.#format = parts.format;
+    this.#commandList = parts.commandList;
+    this.#cancellation = parts.cancellation;
+    this.#lifecycle = parts.lifecycle;
+  }
+
+  /** Registers a command and compares it with the journal, if it is recorded there. */
+  issue(name: string, work: WorkflowCommandSpec): Command {
+    if (!this.#code.isRunning) return this.#rejectCommandOutsideWorkflowCode(name, work);
+    const scope = this.#host.scopes.current;
+    const refused = isAlwaysAccepted(work) ? undefined : this.#refuse(name, work, scope);
+    if (refused !== undefined) return refused;
+    if (work.command !== 'patched') this.#host.patches.skipRemoved?.();
+    const command = this.#commandList.add(name, work);
+    command.scope = scope;
+    command.turn = this.#host.turn;
+    if (command.isCleanup || (work.command === 'signal' && work.awaits !== undefined)) this.#format.require(5);
+    if (command.isCleanup && this.#cancellation.isPendingDelivery) this.#cancellation.deferUntilSettled(command);
+    this.#host.resultsFromEarlierRun?.issued(command);
+    return command;
+  }
+
+  /** The code awaits a wait again that lost a `flow.race`. */
+  reopen(wait: Command): void {
+    const scope = this.#host.scopes.current;
+    if (!this.#code.isRunning || !this.#lifecycle.acceptsCommands || scope?.acceptsCommands === false) return;
+    // A wait that a cancellation refused is not part of the run.
+    if (this.#host.commands[wait.at] !== wait) return;
+    wait.hasLostRace = false;
+    wait.scope = scope;
+    this.#commandList.reopen(wait);
+    this.#format.require(5);
+    if (this.#cancellation.isPendingDelivery) this.#cancellation.queueRejection(wait);
+  }
+
+  continueAsNew(input: unknown): Promise<never> {
+    if (this.#commandList.isCodeCutOff) return new Promise(() => undefined);
+    // Other flow calls block here, but earlier releases accept this one.
+    if (!this.#code.isRunning)
+      this.#logger?.warn(
+        'flow.continueAsNew() was called inside a step or a query, or after the method awaited a non-flow promise; call it in the workflow method, because a step that awaits it never ends',
+        { workflow: this.#host.record.name, id: this.#host.record.id },
+      );
+    const scope = this.#host.scopes.current;
+    if (scope?.acceptsCommands === false && this.#format.has('rejectsInEndedScope')) {
+      const rejection = this.#host.scopes.rejectionOfCallIn(scope);
+      return rejection === undefined ? new Promise(() => undefined) : Promise.reject(rejection);
+    }
+    // The next run would not know about the cancellation.
+    if (this.#cancellation.isRequested && this.#format.has('cancellationPersists')) {
+      if (this.#cancellation.preventContinueAsNew()) return Promise.reject(workflowCancelledError());
+      this.#code.onThrown(workflowCancelledError());
+    } else void this.#lifecycle.close({ kind: 'continued', input });
+    return new Promise(() => undefined);
+  }
+
+  /** Returns a command that is not part of the run, if the code may not start `work` now. */
+  #refuse(name: string, work: WorkflowCommandSpec, scope: CancellationScope | undefined): Command | undefined {
+    if (this.#commandList.isCodeCutOff) return this.#commandList.create(name, work);
+    const isCleanup = work.command === 'step' && work.step.isCleanup === true;
+    if (isCleanup && this.#lifecycle.acceptsCleanup && scope?.acceptsCleanup !== false) return undefined;
+    const refused = this.#refuseAfterStop(name, work, scope);
+    // A run that is cancelled before its first turn has nothing to clean up.
+    if (refused?.kind === 'step' && this.#host.turn > 0 && (isCleanup || this.#cancellation.isRequested))
+      this.#cancellation.onStepRejected(name);
+    return refused;
+  }
+
+  #refuseAfterStop(name: string, work: WorkflowCommandSpec, scope: CancellationScope | undefined): Command | undefined {
+    if (!this.#lifecycle.acceptsCommands) {
+      // The command never settles, unless its branch needs the cancellation to reach its cleanup.
+      const refused = this.#commandList.create(name, work);
+      const { isPendingDelivery, isRepeatable } = this.#cancellation;
+      if (isPendingDelivery && isRepeatable && this.#lifecycle.acceptsCleanup)
+        this.#cancellation.queueRejection(refused);
+      return refused;
+    }
+    if (scope?.acceptsCommands === false) {
+      const refused = this.#commandList.create(name, work);
+      const rejection = this.#host.scopes.rejectionOfCallIn(scope);
+      if (rejection !== undefined) refused.reject(rejection);
+      return refused;
+    }
+    if (!this.#cancellation.isPendingDelivery) return undefined;
+    // The code of a scope may catch the cancellation, and then needs its deadline.
+    if (work.command === 'sleep' && work.expire !== undefined && this.#format.has('boundsDeadlines')) return undefined;
+    const intercepted = this.#commandList.create(name, work);
+    this.#cancellation.queueRejection(intercepted);
+    return intercepted;
+  }
+
+  #rejectCommandOutsideWorkflowCode(name: string, work: WorkflowCommandSpec): Command {
+    const command = this.#commandList.create(name, work);
+    const rule = replayDivergedError(
+      `${describeCommand(command)} was requested inside a step or a query, or after the method awaited a non-flow promise; call flow only from the workflow method, and await only promises returned by flow`,
+    );
+    this.#host.blockOnMisuse(rule.message);
+    // Reject, so that a step or query that awaits the command does not hang.
+    command.reject(rule);
+    return command;
+  }
+}
+
+function isAlwaysAccepted(work: WorkflowCommandSpec): boolean {
+  if (work.command === 'sleep') return work.endsGracePeriod === true;
+  return work.command === 'compensate' || work.command === 'patched';
+}

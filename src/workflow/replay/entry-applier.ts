@@ -1,0 +1,278 @@
+// Applies one journal entry to a run: updates the entry's command and the workflow's time, and gives the code a turn if
+// the entry is an event. Replayed and new entries take the same path, so both behave alike.
+import { MISTAKE_WARNINGS } from '../../core/handler/mistake-warnings.js';
+import { decodeMarker, type Marker } from '../../core/records/decoded-entry.js';
+import type {
+  CommandEntry,
+  HandledSignal,
+  JournalEntry,
+  JournalNote,
+  UpdateRequest,
+} from '../../core/records/workflow-journal.js';
+import type { Logger } from '../../ports/logger.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { watchLostGetters } from '../define/lost-getters.js';
+import type { ValidationResult } from '../define/runnable-workflow.js';
+import { isCancellation, replayDivergedError, workflowCancelledError } from '../define/workflow-errors.js';
+import { updateAnswersIn } from '../records/update-events.js';
+import type { Cancellation } from './cancellation.js';
+import type { CodeRunner } from './code-runner.js';
+import { describeCommand, type Command } from './command.js';
+import type { CommandList } from './command-list.js';
+import type { CommandSettler } from './command-settler.js';
+import { isChild } from './commands/child.js';
+import { isStep, type StepCommand } from './commands/step.js';
+import type { FailureCauses } from './failure-causes.js';
+import type { JournalFormat } from './journal-format.js';
+import type { Patches } from './patches.js';
+import { readStoredValue, type ReceivedValues } from './received-values.js';
+import type { RunLifecycle } from './run-lifecycle.js';
+import type { RunParts } from './run-parts.js';
+import type { RunRules } from './run-rules.js';
+import type { RunEnding } from './run-state.js';
+import type { CancellationScopes } from './scopes.js';
+import type { SignalHandlers } from './signal-handlers.js';
+import type { StreamWrites } from './stream-writes.js';
+import { startsTurn } from './turns.js';
+import type { Updates } from './updates.js';
+
+/** Average memory per entry, including the command and its promise but not the result. */
+const ESTIMATED_ENTRY_BYTES = 500;
+
+interface ApplierHost {
+  readonly record: WorkflowRecord;
+  readonly commands: readonly Command[];
+  readonly open: readonly Command[];
+  readonly ending: RunEnding | undefined;
+  readonly patches: Patches;
+  readonly scopes: CancellationScopes;
+  readonly settler: CommandSettler;
+  readonly signalHandlers: SignalHandlers;
+  readonly streams: StreamWrites;
+  readonly updates: Updates;
+  readonly values: ReceivedValues;
+  problem: Error | undefined;
+  block(sentence: string): void;
+}
+
+export class EntryApplier {
+  /** Set when the replay begins. */
+  rules: RunRules | undefined;
+  entriesLeftToReplay = 0;
+  /** The number of events that the code has received. */
+  turn = 0;
+  /** The value of `flow.now()`. */
+  nowMs: number;
+  /** The journal notes that a worker has warned of code that runs long after a deadline. */
+  wasReportedOverdue = false;
+  readonly #host: ApplierHost;
+  readonly #code: CodeRunner;
+  readonly #logger: Logger | undefined;
+  readonly #format: JournalFormat;
+  readonly #commandList: CommandList;
+  readonly #cancellation: Cancellation;
+  readonly #lifecycle: RunLifecycle;
+  readonly #failureCauses: FailureCauses;
+  #entryCount = 0;
+  #estimatedPayloadBytes = 0;
+
+  constructor(host: ApplierHost, parts: RunParts, code: CodeRunner, logger: Logger | undefined) {
+    this.nowMs = host.record.runStartedMs;
+    this.#host = host;
+    this.#code = code;
+    this.#logger = logger;
+    this.#format = parts.format;
+    this.#commandList = parts.commandList;
+    this.#cancellation = parts.cancellation;
+    this.#lifecycle = parts.lifecycle;
+    this.#failureCauses = parts.failureCauses;
+  }
+
+  get entryCount(): number {
+    return this.#entryCount;
+  }
+
+  /** Estimated memory use: a fixed cost per entry plus the serialized results. */
+  get bytes(): number {
+    return this.#entryCount * ESTIMATED_ENTRY_BYTES + this.#estimatedPayloadBytes;
+  }
+
+  /** Returns a promise only if the code runs. */
+  apply(entry: JournalEntry): Promise<void> | undefined {
+    this.rules?.earlierRun?.applied(entry);
+    if (startsTurn(entry)) this.rules?.randomValues.beginTurn(++this.turn, this.rules.keptTurns?.turn);
+    if (this.#isStopFromOlderRelease(entry)) this.#commandList.withdrawReopenedWaits();
+    const marker = decodeMarker(entry);
+    if (marker !== undefined) {
+      this.#format.applyFormatMarker(marker.format);
+      return this.#applyMarker(marker);
+    }
+    this.#entryCount += 1;
+    if (entry.kind === 'completed' && entry.value !== undefined)
+      this.#estimatedPayloadBytes += JSON.stringify(entry.value).length;
+    if (entry.kind !== 'command') this.nowMs = Math.max(this.nowMs, this.#timeOf(entry));
+    if (entry.kind === 'cancelled') return this.#code.runWithCancellation(() => this.#code.cancel(entry));
+    if (entry.kind === 'resumed') for (const step of this.#host.open.filter(isStep)) step.onResumed();
+    else if (entry.kind !== 'ended') return this.#applyEntryToCommand(entry);
+    return undefined;
+  }
+
+  /** The time that an entry gives `flow.now()`. Work that a retry keeps has seen the times of the earlier run. */
+  #timeOf(entry: Exclude<JournalEntry, CommandEntry>): number {
+    const keptTurns = this.rules?.keptTurns;
+    if (keptTurns !== undefined && (entry.kind === 'attempt' || entry.kind === 'attempt-failed')) return -Infinity;
+    return ('keptMs' in entry ? entry.keptMs : undefined) ?? keptTurns?.turn?.keptMs ?? entry.atMs;
+  }
+
+  /** Releases before format 5 did not reopen the loser of a race, so their cancellations and deadlines passed it by. */
+  #isStopFromOlderRelease(entry: JournalEntry): boolean {
+    const isDeadline = entry.kind === 'completed' && this.#host.commands[entry.at]?.isDeadline === true;
+    return (isDeadline || entry.kind === 'cancelled') && this.#format.requiredMarkers(entry.atMs).length > 0;
+  }
+
+  #applyMarker(marker: Marker): Promise<void> | undefined {
+    if (marker.kind === 'rejected-step') this.#cancellation.recordedRejections += 1;
+    if (marker.kind === 'streamed') this.#host.streams.onRecorded(marker);
+    if (marker.kind === 'extended-timeout') {
+      const step = this.#host.commands[marker.at];
+      if (isStep(step)) step.onTimeoutExtended(marker.dueMs);
+    }
+    return marker.kind === 'note' ? this.#applyJournalNote(marker.note, marker.atMs) : undefined;
+  }
+
+  #applyJournalNote(note: JournalNote, atMs: number): Promise<void> | undefined {
+    this.#entryCount += 1;
+    this.#estimatedPayloadBytes += JSON.stringify(note).length;
+    if (note.kind === 'answers') this.#host.updates.recorded(note.answers);
+    if (note.kind === 'scope') this.#host.scopes.noteRecorded();
+    if (note.kind === 'signal') return this.#handleSignal(note, atMs);
+    if (note.kind === 'overdue') this.#onOverdue(note.at, atMs);
+    return note.kind === 'update' ? this.#handleUpdate(note, atMs) : undefined;
+  }
+
+  #onOverdue(at: number | undefined, atMs: number): void {
+    const command = this.#host.commands[at ?? -1];
+    if (isStep(command)) command.onOverdue(atMs);
+    else this.wasReportedOverdue = true;
+  }
+
+  async #handleUpdate(note: UpdateRequest, atMs: number): Promise<void> {
+    const input = await this.#host.values.read(note);
+    if ('problem' in input) {
+      this.#host.block(`recorded update ${JSON.stringify(note.name)} no longer matches its schema: ${input.problem}`);
+      return;
+    }
+    this.nowMs = Math.max(this.nowMs, note.keptMs ?? atMs);
+    await this.#code.runHandler(() => this.#host.updates.run(note, input.value));
+  }
+
+  async #handleSignal(signal: HandledSignal, atMs: number): Promise<void> {
+    const { name, keptMs } = signal;
+    const payload = this.#host.signalHandlers.handlers.has(name)
+      ? await this.#host.values.read(signal)
+      : { problem: 'the code registered no handler for it' };
+    if ('problem' in payload) {
+      this.#host.block(`recorded signal ${JSON.stringify(name)} no longer matches the code: ${payload.problem}`);
+      return;
+    }
+    this.nowMs = Math.max(this.nowMs, keptMs ?? atMs);
+    // The main line receives a cancellation itself, and may handle it.
+    const onError = (error: unknown): void =>
+      this.#cancellation.isRequested && isCancellation(error) ? undefined : this.#code.onThrown(error);
+    await this.#code.runHandler(() => this.#host.signalHandlers.run(name, payload.value, onError));
+  }
+
+  #applyEntryToCommand(
+    entry: Exclude<JournalEntry, { kind: 'cancelled' | 'resumed' | 'ended' }>,
+  ): Promise<void> | undefined {
+    const command = entry.kind === 'command' ? this.#requireCommand(entry) : this.#host.commands[entry.at];
+    if (command === undefined) return undefined;
+    switch (entry.kind) {
+      case 'command':
+        command.recorded = entry;
+        return undefined;
+      case 'attempt':
+        if (isStep(command) || isChild(command)) command.onAttemptStarted(entry);
+        return undefined;
+      case 'attempt-failed':
+        return isStep(command) ? this.#onAttemptFailed(command, entry) : undefined;
+      case 'stuck':
+        if (isStep(command)) command.onStuck(entry.error);
+        return undefined;
+      case 'completed':
+        return this.#completeCommand(command, entry);
+      case 'failed':
+        return this.#failCommand(command, entry);
+    }
+  }
+
+  #failCommand(command: Command, entry: Extract<JournalEntry, { kind: 'failed' }>): Promise<void> {
+    if (isStep(command)) command.onFailed(entry.late);
+    const isOwnCancellation = entry.error.code === 'WORKFLOW_CANCELLED' && !entry.isForeign && !command.isWait;
+    const error = command.stopReason ?? (isOwnCancellation ? workflowCancelledError() : command.toFailure(entry.error));
+    if (command.stopReason === undefined) this.#failureCauses.add(error, command.at);
+    return this.#code.runWithCancellation(() => this.#host.settler.fail(command, error));
+  }
+
+  #onAttemptFailed(
+    command: StepCommand,
+    entry: Extract<JournalEntry, { kind: 'attempt-failed' }>,
+  ): Promise<void> | undefined {
+    command.onAttemptFailed(entry);
+    const isCancelled = command.isCancelled && this.#format.has('cancellationPersists');
+    const stopReason = command.step.rerunsOnCancel === true ? undefined : command.stopReason;
+    if (stopReason !== undefined || isCancelled) {
+      if (command.expectLateReply()) return undefined;
+      return this.#code.runWithCancellation(() =>
+        this.#host.settler.fail(command, stopReason ?? workflowCancelledError()),
+      );
+    }
+    // The end of the turn withdraws the step.
+    return this.#lifecycle.acceptsCommands ? undefined : this.#code.runUntilWaiting();
+  }
+
+  #completeCommand(command: Command, entry: Extract<JournalEntry, { kind: 'completed' }>): Promise<void> | undefined {
+    if (isStep(command)) command.onCompleted();
+    if (command.awaits === 'callback') this.#host.updates.recorded(updateAnswersIn(entry));
+    if (entry.parsed === undefined && command.resultSchema === undefined)
+      return this.#deliverResult(command, entry, readStoredValue(entry.value));
+    return this.#host.values.read(entry).then((checked) => this.#deliverResult(command, entry, checked));
+  }
+
+  #deliverResult(
+    command: Command,
+    entry: Extract<JournalEntry, { kind: 'completed' }>,
+    checked: ValidationResult,
+  ): Promise<void> | undefined {
+    if ('problem' in checked) {
+      this.#host.block(`recorded ${describeCommand(command)} no longer matches its schema: ${checked.problem}`);
+      return undefined;
+    }
+    const { value } = checked;
+    if (entry.lostGetters !== undefined)
+      watchLostGetters(value, entry.lostGetters, (field) => this.#warnOfLostGetter(command, field));
+    if (entry.shared !== true) this.#host.settler.compensations.add(command, value);
+    this.#cancellation.onCommandSettling(command);
+    return this.#code.runUntilWaiting(() => command.resolve(value));
+  }
+
+  #warnOfLostGetter(command: Command, field: string): void {
+    if (this.entriesLeftToReplay > 0) return;
+    const { name: workflow, id } = this.#host.record;
+    this.#logger?.warn(MISTAKE_WARNINGS.lostGetter, { workflow, id, step: describeCommand(command), field });
+  }
+
+  #requireCommand(entry: CommandEntry): Command | undefined {
+    if (this.#host.commands[entry.at] === undefined) this.#host.patches.skipRemoved?.();
+    const command = this.#host.commands[entry.at];
+    if (command === undefined) this.#host.problem ??= this.#missingCommandError(entry);
+    return command;
+  }
+
+  #missingCommandError(entry: CommandEntry): Error {
+    const was = describeCommand({ kind: entry.command, name: entry.name });
+    const now =
+      this.#host.ending === undefined ? 'the workflow code waits for something else' : 'the workflow code has ended';
+    return replayDivergedError(`the history has ${was}, but ${now} (command ${entry.at})`);
+  }
+}

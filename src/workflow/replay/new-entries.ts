@@ -1,0 +1,54 @@
+// Completes the entries that a worker is about to record, with the decisions that a replay must not make again.
+import { toError } from '../../core/base/errors.js';
+import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import type { Command } from './command.js';
+import type { StepCommand } from './commands/step.js';
+import type { Execution } from './execution.js';
+import { buildAttemptEndEntry, type AttemptEnd, type TimeAndRandom } from './step-end.js';
+import { rememberUnstorableResult } from './unstorable-results.js';
+
+/** Adds what a replay or retry must know about a result. Call it before recording the entry. */
+export function annotate(execution: Execution, entry: JournalEntry): JournalEntry {
+  if (!execution.has('recordsDecisions')) return entry;
+  if (entry.kind === 'cancelled') return { ...entry, isRepeatable: true };
+  if (entry.kind !== 'completed' && entry.kind !== 'failed') return entry;
+  const command = execution.commands[entry.at];
+  if (entry.kind === 'failed' && isForeignCancellation(command, entry)) return { ...entry, isForeign: true };
+  const isTimer = command?.kind === 'sleep' || (entry.kind === 'completed' && entry.timedOut === true);
+  const hasLost = isTimer && command !== undefined && execution.promises.hasLostRace(command.promise);
+  return hasLost || command?.stopReason !== undefined ? { ...entry, isStopped: true } : entry;
+}
+
+/** Returns the entry for a finished attempt. A result that cannot be stored blocks the workflow instead. */
+export function attemptEntry(
+  execution: Execution,
+  command: StepCommand,
+  end: AttemptEnd,
+  environment: TimeAndRandom,
+): JournalEntry | undefined {
+  if (end.kind === 'misused-flow')
+    rememberUnstorableResult(execution.workflow, execution.record, {
+      commandIndex: command.at,
+      problem: toError(execution.misuse).message,
+    });
+  try {
+    const entry = buildAttemptEndEntry(command, end, environment);
+    if (entry?.kind !== 'attempt-failed' || command.stopReason === undefined || !command.isCancelled) return entry;
+    const { at, atMs, error, late } = entry;
+    return { kind: 'failed', at, atMs, error, ...(late && { late }) };
+  } catch (error) {
+    const problem = `${toError(error).message}; correct the step, and it runs again with the same idempotency key`;
+    rememberUnstorableResult(execution.workflow, execution.record, { commandIndex: command.at, problem });
+    execution.block(problem);
+    return undefined;
+  }
+}
+
+/** Whether a step or child failed with the cancellation of another workflow. A kept entry has been decided. */
+function isForeignCancellation(
+  command: Command | undefined,
+  entry: Extract<JournalEntry, { kind: 'failed' }>,
+): boolean {
+  if (entry.error.code !== 'WORKFLOW_CANCELLED' || entry.keptMs !== undefined) return false;
+  return command?.owesCancellation === false && command.stopReason === undefined;
+}
