@@ -54,7 +54,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'events',
     'define',
   ],
-  'src/workflow/worker': ['activation', 'commands', 'publish'],
+  'src/workflow/worker': ['admission', 'running', 'exit', 'leased', 'inbox', 'commands', 'publish'],
 };
 
 const sources: ImportGraph = new Map(

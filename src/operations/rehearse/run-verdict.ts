@@ -12,7 +12,7 @@ import { createDeterminismGuardFactory } from '../../workflow/define/determinism
 import type { RunnableWorkflow } from '../../workflow/define/runnable-workflow.js';
 import { instantiateWorkflows, readDefinitions } from '../../workflow/define/workflow-plans.js';
 import type { Execution, ExecutionDependencies } from '../../workflow/replay/execution.js';
-import { validateResult } from '../../workflow/worker/activation/workflow-end.js';
+import { validateResult } from '../../workflow/worker/leased/workflow-end.js';
 import { applyPendingEvents, replaySnapshot } from '../../workflow/worker/dry-replay.js';
 import type { PulseworkConfig } from '../config.js';
 import { patchUsesOf, type PatchUse } from './patch-usage.js';

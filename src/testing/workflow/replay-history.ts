@@ -12,7 +12,7 @@ import type { Execution } from '../../workflow/replay/execution.js';
 import { IGNORED_PATCH_WARNING } from '../../workflow/replay/patches.js';
 import { replaySnapshot } from '../../workflow/worker/dry-replay.js';
 import { immediateResultEntry } from '../../workflow/worker/commands/new-commands.js';
-import { validateResult } from '../../workflow/worker/activation/workflow-end.js';
+import { validateResult } from '../../workflow/worker/leased/workflow-end.js';
 import { WorkflowError } from '../../workflow/define/workflow-errors.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { instantiateWorkflows, readDefinitions, type DefinitionOrClass } from '../../workflow/define/workflow-plans.js';

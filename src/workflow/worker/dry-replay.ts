@@ -6,8 +6,8 @@ import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { adaptToChangedCode } from '../replay/changed-code.js';
 import { Execution, type ExecutionDependencies } from '../replay/execution.js';
 import { annotate } from '../replay/new-entries.js';
-import { Inbox, type AppliedItem } from './activation/inbox.js';
-import { inputBeforeStart, takeNextInput } from './activation/next-input.js';
+import { Inbox, type AppliedItem } from './inbox/inbox.js';
+import { inputBeforeStart, takeNextInput } from './inbox/next-input.js';
 
 const MAX_SIMULATED_COMMAND_RESULTS = 1_000;
 

@@ -15,7 +15,7 @@ import { sourceOf, toStoredChunk, type StoredChunk, type StreamItem } from '../.
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { KeptChunks } from './kept-chunks.js';
-import type { PendingWrite } from './pending-write.js';
+import type { PendingWrite } from '../leased/pending-write.js';
 
 const BATCH_INTERVAL_MS = 50;
 /** Above this, `step.write` waits for the store. */

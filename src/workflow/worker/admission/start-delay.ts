@@ -12,7 +12,7 @@ import {
   roundOf,
   sendToLimiter,
 } from '../../limits/limit-protocol.js';
-import type { ActivationWriter } from './activation-writer.js';
+import type { ActivationWriter } from '../leased/activation-writer.js';
 
 /** Outlasts the pause of the event handler after a store outage. No marker arrives while the broker is down. */
 const MAX_MARKER_WAIT_MS = seconds(90);

@@ -1,37 +1,37 @@
 // An activation runs one workflow under its lease until it can only wait. It replays the journal, consumes events and
 // runs steps. Each change is persisted before anything depends on it.
-import { minutes } from '../../../core/base/options.js';
-import type { JournalEntry, UpdateAnswer, WorkflowWait } from '../../../core/records/workflow-journal.js';
-import { isCacheCurrent } from '../../../ports/workflow-state.js';
-import type { AcquiredWorkflow, WorkflowChange, WorkflowKey } from '../../../ports/workflow-store.js';
-import { announcePatches, findMissingRelease, buildHandover } from '../../releases/handover.js';
-import { toJournalError } from '../../define/recorded-error.js';
-import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
-import { WorkflowError, describeKey } from '../../define/workflow-errors.js';
-import type { InboxItem } from '../../records/inbox-item.js';
-import { adaptToChangedCode } from '../../replay/changed-code.js';
-import type { Command } from '../../replay/command.js';
-import type { RemoteStepSpec } from '../../replay/command-specs.js';
-import { isChild, type ChildCommand } from '../../replay/commands/child.js';
-import { CollectCommand } from '../../replay/commands/collect.js';
-import { isStep, type StepCommand } from '../../replay/commands/step.js';
-import { isOpenCallback } from '../../replay/commands/waits.js';
-import { Execution } from '../../replay/execution.js';
-import { annotate } from '../../replay/new-entries.js';
-import type { RunEnding } from '../../replay/run-state.js';
-import type { TimeAndRandom } from '../../replay/step-end.js';
-import { ActivationLog } from './activation-log.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import { ActivationReporter } from './activation-reporter.js';
-import { ActivationStreams } from './activation-streams.js';
-import { ActivationWriter } from './activation-writer.js';
-import { callbacksWithKey, newTokenEntry, registerCallbacks, takeKeyEvent } from './callbacks.js';
-import { WriteReplaced } from './failing-write.js';
-import { LimiterClient, type MissingPermit } from './limiter-client.js';
-import { Inbox, type AppliedItem } from './inbox.js';
-import { InboxReadTracker } from './inbox-read-tracker.js';
-import { historyTooLargeError } from '../../records/history-limits.js';
-import { Lease } from '../../base/lease.js';
+import { minutes } from '../../core/base/options.js';
+import type { JournalEntry, UpdateAnswer, WorkflowWait } from '../../core/records/workflow-journal.js';
+import { isCacheCurrent } from '../../ports/workflow-state.js';
+import type { AcquiredWorkflow, WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
+import { announcePatches, findMissingRelease, buildHandover } from '../releases/handover.js';
+import { toJournalError } from '../define/recorded-error.js';
+import type { RunnableWorkflow } from '../define/runnable-workflow.js';
+import { WorkflowError, describeKey } from '../define/workflow-errors.js';
+import type { InboxItem } from '../records/inbox-item.js';
+import { adaptToChangedCode } from '../replay/changed-code.js';
+import type { Command } from '../replay/command.js';
+import type { RemoteStepSpec } from '../replay/command-specs.js';
+import { isChild, type ChildCommand } from '../replay/commands/child.js';
+import { CollectCommand } from '../replay/commands/collect.js';
+import { isStep, type StepCommand } from '../replay/commands/step.js';
+import { isOpenCallback } from '../replay/commands/waits.js';
+import { Execution } from '../replay/execution.js';
+import { annotate } from '../replay/new-entries.js';
+import type { RunEnding } from '../replay/run-state.js';
+import type { TimeAndRandom } from '../replay/step-end.js';
+import { ActivationLog } from './leased/activation-log.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { ActivationReporter } from './leased/activation-reporter.js';
+import { ActivationStreams } from './running/activation-streams.js';
+import { ActivationWriter } from './leased/activation-writer.js';
+import { callbacksWithKey, newTokenEntry, registerCallbacks, takeKeyEvent } from './running/callbacks.js';
+import { WriteReplaced } from './leased/failing-write.js';
+import { LimiterClient, type MissingPermit } from './leased/limiter-client.js';
+import { Inbox, type AppliedItem } from './inbox/inbox.js';
+import { InboxReadTracker } from './leased/inbox-read-tracker.js';
+import { historyTooLargeError } from '../records/history-limits.js';
+import { Lease } from '../base/lease.js';
 import {
   buildChildStart,
   childStartResendAtMs,
@@ -43,14 +43,19 @@ import {
   outlivedStepEntry,
   stepInCrashBackoff,
   sendsMessage,
-} from '../commands/new-commands.js';
-import { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
-import { createRejectionEvent } from './rejected-updates.js';
-import { nextAttemptAtMs, buildRemoteStepAttempt } from '../commands/remote-steps.js';
-import { RunEndWriter } from './run-end-writer.js';
-import { RunningSteps } from './running-steps.js';
-import { TimeoutBarrier } from './timeout-barrier.js';
-import { BLOCKED_RETRY_MS, buildEndWithoutRunningCode, buildRunEnd, type WorkflowEndWrite } from './workflow-end.js';
+} from './commands/new-commands.js';
+import { OutboxRowBuilder } from '../base/outbox-row-builder.js';
+import { createRejectionEvent } from './inbox/rejected-updates.js';
+import { nextAttemptAtMs, buildRemoteStepAttempt } from './commands/remote-steps.js';
+import { RunEndWriter } from './exit/run-end-writer.js';
+import { RunningSteps } from './running/running-steps.js';
+import { TimeoutBarrier } from './running/timeout-barrier.js';
+import {
+  BLOCKED_RETRY_MS,
+  buildEndWithoutRunningCode,
+  buildRunEnd,
+  type WorkflowEndWrite,
+} from './leased/workflow-end.js';
 import {
   graceEndMs,
   isBoundDue,
@@ -58,13 +63,13 @@ import {
   timeoutEntry,
   workflowDeadlineMs,
   workflowTimeoutMs,
-} from '../commands/workflow-timeout.js';
-import { planEndOfBlockedRun } from './blocked-run.js';
-import { withBranchVerdict } from './branch-verdict.js';
-import { inputBeforeStart, takeNextInput } from './next-input.js';
-import { isParkedByPause, pausedStatus } from '../../pauses/pauses.js';
-import { awaitsDelayedStart } from '../../records/start-options.js';
-import { delayEndMs, delayedStatus, returnEarlyPermits } from './start-delay.js';
+} from './commands/workflow-timeout.js';
+import { planEndOfBlockedRun } from './admission/blocked-run.js';
+import { withBranchVerdict } from './exit/branch-verdict.js';
+import { inputBeforeStart, takeNextInput } from './inbox/next-input.js';
+import { isParkedByPause, pausedStatus } from '../pauses/pauses.js';
+import { awaitsDelayedStart } from '../records/start-options.js';
+import { delayEndMs, delayedStatus, returnEarlyPermits } from './admission/start-delay.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const UNKNOWN_VERSION_RETRY_MS = minutes(1);

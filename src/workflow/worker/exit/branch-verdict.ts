@@ -3,8 +3,8 @@
 import type { Execution } from '../../replay/execution.js';
 import { recordVerdict } from '../../rerun/recorded-verdict.js';
 import { judgeBranches, mayHavePool } from '../../rerun/independent-branches.js';
-import type { ActivationWriter } from './activation-writer.js';
-import type { WorkflowEndWrite } from './workflow-end.js';
+import type { ActivationWriter } from '../leased/activation-writer.js';
+import type { WorkflowEndWrite } from '../leased/workflow-end.js';
 
 export async function withBranchVerdict(
   end: WorkflowEndWrite,

@@ -10,7 +10,7 @@ import type { Execution } from '../../replay/execution.js';
 import { annotate, attemptEntry } from '../../replay/new-entries.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import type { ActivationReporter } from './activation-reporter.js';
+import type { ActivationReporter } from '../leased/activation-reporter.js';
 import { describeWaits } from '../commands/new-commands.js';
 import { StepHeartbeats } from '../commands/step-heartbeats.js';
 import { withPlugins, type StepFunction } from '../../steps/step-plugins.js';

@@ -6,7 +6,7 @@ import { KeyLog, keyIdOf, type KeyWaiter } from '../../intake/callback-keys.js';
 import { callbackSubscriptionsOf } from '../../intake/callback-triggers.js';
 import { isOpenCallback, type CallbackCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
-import type { WriteContext } from './activation-writer.js';
+import type { WriteContext } from '../leased/activation-writer.js';
 
 /** Only an activation creates tokens, so a query never shows one that is not recorded. */
 export function newTokenEntry({ runnable, record }: Execution, atMs: number): JournalEntry | undefined {

@@ -4,7 +4,7 @@ import { redactText } from '../../../core/outcome/redaction.js';
 import type { WorkflowChange } from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import { allowsReuse, idReuseOf } from '../../intake/id-reuse.js';
-import { Inbox } from './inbox.js';
+import { Inbox } from '../inbox/inbox.js';
 import type { Lease } from '../../base/lease.js';
 import type { LimiterClient } from './limiter-client.js';
 import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
