@@ -10,7 +10,7 @@ const MIN_JOURNAL_ENTRIES_TO_CACHE = 100;
 const MIN_BYTES_TO_CACHE = 64 * 1024;
 const DEFAULT_MAX_BYTES = 32 * 2 ** 20;
 
-interface CachedExecution {
+export interface CachedExecution {
   readonly execution: Execution;
   readonly known: KnownWorkflow;
 }

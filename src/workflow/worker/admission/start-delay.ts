@@ -1,7 +1,7 @@
 // What an activation does with a delayed run whose code has not begun.
 import { seconds } from '../../../core/base/options.js';
-import type { WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
-import { itemsOfKind, type InboxItem } from '../../records/inbox-item.js';
+import type { WorkflowChange, WorkflowKey, WorkflowRecord } from '../../../ports/workflow-store.js';
+import { itemsOfKind } from '../../records/inbox-item.js';
 import { createStartDelayWait } from '../../records/start-options.js';
 import { anyVersionPermitsIdReuse } from '../../intake/id-reuse.js';
 import {
@@ -12,24 +12,29 @@ import {
   roundOf,
   sendToLimiter,
 } from '../../limits/limit-protocol.js';
-import type { ActivationWriter } from '../leased/activation-writer.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 
 /** Outlasts the pause of the event handler after a store outage. No marker arrives while the broker is down. */
 const MAX_MARKER_WAIT_MS = seconds(90);
+
+export interface StartDelayDependencies {
+  readonly clock: Clock;
+  versions(name: string): readonly RunnableWorkflow[];
+  wake(key: WorkflowKey, terminates: boolean): void;
+}
 
 /**
  * When the run may begin. After a store outage its replacement may still be on the event topic, so a due run waits for a
  * marker. The `untilMs` of its wait then holds the time at which it begins without one.
  */
-export function delayEndMs(
-  { deps, lease: { record } }: ActivationWriter['context'],
-  inbox: readonly InboxItem[],
-): number {
+export function delayEndMs({ record, inbox }: LeasedWorkflow, deps: StartDelayDependencies): number {
   const { name, runStartedMs, waits } = record;
   const { isStartDelay, untilMs = runStartedMs } = waits[0] ?? {};
   const nowMs = deps.clock.now();
   if (nowMs < runStartedMs || !isStartDelay || !anyVersionPermitsIdReuse(deps.versions(name))) return runStartedMs;
-  if (itemsOfKind(inbox, 'barrier').some(({ sentMs, deadlinesMs = sentMs }) => deadlinesMs >= runStartedMs))
+  if (itemsOfKind(inbox.items, 'barrier').some(({ sentMs, deadlinesMs = sentMs }) => deadlinesMs >= runStartedMs))
     return runStartedMs;
   return untilMs > runStartedMs ? untilMs : nowMs + MAX_MARKER_WAIT_MS;
 }
@@ -40,11 +45,13 @@ export function delayedStatus({ runStartedMs }: WorkflowRecord, untilMs: number)
 }
 
 /** A worker of release 1.1.0 asks for permits before it finds that it cannot run the workflow. */
-export async function returnEarlyPermits(writer: ActivationWriter, inbox: readonly InboxItem[]): Promise<void> {
-  const { deps, lease } = writer.context;
+export async function returnEarlyPermits(
+  { inbox, lease, writer }: LeasedWorkflow,
+  deps: StartDelayDependencies,
+): Promise<void> {
   const { name, id } = lease.record;
   const ticket = permitRunIdOf(lease.record);
-  const grants = itemsOfKind(inbox, 'permit');
+  const grants = itemsOfKind(inbox.items, 'permit');
   const round = roundOf(grants);
   for (const { limiter } of heldPermits(grants)) {
     const key = limiterKey(name, limiter);

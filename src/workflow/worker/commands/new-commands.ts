@@ -9,8 +9,8 @@ import {
   type WorkflowWait,
 } from '../../../core/records/workflow-journal.js';
 import type { OutgoingRow } from '../../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import { validateStoredValue } from '../../define/runnable-workflow.js';
+import type { Clock } from '../../../ports/clock.js';
+import { validateStoredValue, type RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { waitFlagsOf, type Command } from '../../replay/command.js';
 import type { ChildWorkflowSpec } from '../../replay/command-specs.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
@@ -20,12 +20,17 @@ import { SignalCommand, SleepCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
 import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import type { ParentCommand } from '../../intake/parent-replies.js';
-import { extendedTimeoutEntry, nextAttemptAtMs, replyTimeoutEntry } from './remote-steps.js';
+import { extendedTimeoutEntry, nextAttemptAtMs, replyTimeoutEntry, type PublishOutages } from './remote-steps.js';
 import { permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
 import { nextDeadlineMs } from './workflow-timeout.js';
 import { messageIdOf } from '../../events/workflow-ids.js';
 
-type Dependencies = Pick<ActivationDependencies, 'clock' | 'newest' | 'onChild'>;
+export interface MessageDependencies {
+  readonly clock: Clock;
+  newest(name: string): RunnableWorkflow | undefined;
+  /** Called when a child workflow is started. */
+  onChild(name: string): void;
+}
 
 /** Caps the list of waits, which is informational and part of every write. */
 export const MAX_REPORTED_WAITS = 100;
@@ -48,7 +53,7 @@ export function sendsMessage(command: Command): command is ChildCommand | Publis
 export async function buildNewMessages(
   execution: Execution,
   rows: OutboxRowBuilder,
-  deps: Dependencies,
+  deps: MessageDependencies,
   nowMs: number,
 ): Promise<NewMessages> {
   const outgoing: OutgoingRow[] = [];
@@ -157,7 +162,7 @@ export async function buildChildStart(
   execution: Execution,
   command: ChildCommand,
   rows: OutboxRowBuilder,
-  deps: Dependencies,
+  deps: MessageDependencies,
 ): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
   const { at, attempts, isStartDeferred } = command;
   const atMs = deps.clock.now();
@@ -210,7 +215,7 @@ async function buildOutboxRow(
   execution: Execution,
   command: ChildCommand | PublishCommand,
   rows: OutboxRowBuilder,
-  deps: Pick<Dependencies, 'newest'>,
+  deps: Pick<MessageDependencies, 'newest'>,
 ): Promise<OutgoingRow> {
   const { at } = command;
   const messageId = messageIdOf(execution, at);
@@ -279,11 +284,7 @@ function parentReference({ record: { name, id, run }, idSeed }: Execution, at: n
   return { parent: { name, id, run, at }, parentSeed: idSeed };
 }
 
-export function expiredWaitEntry(
-  expired: Command,
-  environment: TimeAndRandom,
-  deps: Pick<ActivationDependencies, 'lastPublishOutage'>,
-): JournalEntry {
+export function expiredWaitEntry(expired: Command, environment: TimeAndRandom, deps: PublishOutages): JournalEntry {
   const { nowMs } = environment;
   if (isStep(expired)) return extendedTimeoutEntry(expired, nowMs, deps) ?? replyTimeoutEntry(expired, environment);
   if (expired instanceof SleepCommand) return expired.firedEntry(nowMs);

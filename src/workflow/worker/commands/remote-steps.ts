@@ -20,7 +20,7 @@ import { STEP_ADDRESS_PROPERTY, type StepAddress, type StepDonePayload } from '.
 import { attemptFailedEntry, permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
 import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
 import { fromJournalError } from '../../define/recorded-error.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import type { PublishOutage } from '../../base/activation-dependencies.js';
 
 /** The broker may drop a request or its reply. Without a timeout, the request is repeated after this time, doubling. */
 const INITIAL_REQUEST_RESEND_DELAY_MS = hours(1);
@@ -28,6 +28,11 @@ const INITIAL_REQUEST_RESEND_DELAY_MS = hours(1);
 const OUTAGE_THRESHOLD_MS = seconds(15);
 /** How long a handler has to reply after an outage whose beginning is unknown. */
 const MAX_RECOVERY_MS = minutes(5);
+
+export interface PublishOutages {
+  /** The latest period in which this worker could not publish workflow messages to a topic. */
+  lastPublishOutage(topic: string): PublishOutage | undefined;
+}
 
 /** Returns when a step starts its next attempt or repeats an unanswered request. */
 export function nextAttemptAtMs({ attempt, nextMs, startedMs = 0, context }: StepCommand): number {
@@ -151,7 +156,7 @@ function invalidResultEntry(command: StepCommand, problem: string, environment: 
 export function extendedTimeoutEntry(
   command: StepCommand,
   nowMs: number,
-  deps: Pick<ActivationDependencies, 'lastPublishOutage'>,
+  deps: PublishOutages,
 ): JournalEntry | undefined {
   const { at, step, startedMs = 0, dueMs = nowMs } = command;
   const { remote, timeoutMs = 0 } = step;

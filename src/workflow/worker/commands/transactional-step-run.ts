@@ -10,8 +10,9 @@ import type { StopReason } from '../../../core/outcome/stop-reason.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../../ports/effect-store.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import type { StoredResult } from '../../steps/step-effect-stores.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Logger } from '../../../ports/logger.js';
+import type { StepEffectStores, StoredResult } from '../../steps/step-effect-stores.js';
 import type { RunningStep } from '../../define/definition.js';
 import { fromStoredValue } from '../../define/plain-value.js';
 import type { StoredChunk } from '../../events/stream-items.js';
@@ -31,7 +32,7 @@ type Transaction = EffectTransaction<object>;
 type StartArguments = Parameters<StepRun['start']>;
 
 export interface TransactionalStepHost {
-  readonly deps: Pick<ActivationDependencies, 'clock' | 'logger' | 'effectStores'>;
+  readonly deps: { readonly clock: Clock; readonly logger: Logger; readonly effectStores: StepEffectStores };
   readonly record: WorkflowRecord;
   /** Replaces the step's chunks with those of the attempt that has committed. */
   writeAgain(chunks: readonly StoredChunk[]): void;

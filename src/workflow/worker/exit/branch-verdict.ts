@@ -1,15 +1,19 @@
 // Records at the end of a run whether its branches are independent. A retry needs to know that, but the client that
 // plans it has no workflow code.
-import type { Execution } from '../../replay/execution.js';
+import type { Execution, ExecutionDependencies } from '../../replay/execution.js';
 import { recordVerdict } from '../../rerun/recorded-verdict.js';
 import { judgeBranches, mayHavePool } from '../../rerun/independent-branches.js';
-import type { ActivationWriter } from '../leased/activation-writer.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { WorkflowEndWrite } from '../leased/workflow-end.js';
+
+export type BranchVerdictDependencies = ExecutionDependencies & Pick<ActivationDependencies, 'storeOnce'>;
 
 export async function withBranchVerdict(
   end: WorkflowEndWrite,
   { workflow, commands }: Execution,
-  { context: { deps, lease }, pending }: ActivationWriter,
+  { lease, writer }: LeasedWorkflow,
+  deps: BranchVerdictDependencies,
 ): Promise<WorkflowEndWrite> {
   const { change, entries } = end;
   if ((change.status !== 'failed' && change.status !== 'cancelled') || !mayHavePool(commands)) return end;
@@ -18,7 +22,7 @@ export async function withBranchVerdict(
   if (stored === undefined) return end;
   const run = {
     record: { ...stored.record, status: change.status, error: change.error },
-    journal: [...stored.journal, ...pending.entries, ...entries],
+    journal: [...stored.journal, ...writer.pending.entries, ...entries],
   };
   const verdict = await judgeBranches(workflow, run, deps);
   return verdict === undefined ? end : { ...end, entries: recordVerdict(entries, verdict) };

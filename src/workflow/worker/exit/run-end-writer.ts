@@ -9,9 +9,12 @@ import { mayCollectAgain } from '../../replay/collect.js';
 import { isCollect } from '../../replay/commands/collect.js';
 import type { Execution } from '../../replay/execution.js';
 import type { ActivationLog } from '../leased/activation-log.js';
-import type { ActivationWriter, WriteContext } from '../leased/activation-writer.js';
+import type { ActivationWriter } from '../leased/activation-writer.js';
 import { allowsReuse, carryOverStarts, passesOnAllSignals, startsNextRun, idReuseOf } from '../../intake/id-reuse.js';
 import { KEPT_SIGNAL_ID_PREFIX, type Inbox } from '../inbox/inbox.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import type { Released } from '../leased/exit.js';
 import type { PendingWrite } from '../leased/pending-write.js';
 import type { WorkflowEndWrite } from '../leased/workflow-end.js';
 import { toNotedSignal } from '../../records/noted-starts.js';
@@ -21,13 +24,13 @@ import { workflowTimeoutMs } from '../commands/workflow-timeout.js';
 /** How often new events may reject the last write. Signals that nothing reads must not keep a workflow alive. */
 const MAX_FINAL_WRITE_RETRIES = 3;
 
-interface Release {
-  readonly wakeMs: number | undefined;
-}
+export type RunEndWriterDependencies = Parameters<typeof carryOverStarts>[2] &
+  Pick<ActivationDependencies, 'clock' | 'versions' | 'storeOnce' | 'onEnded'>;
 
 export class RunEndWriter {
   readonly #writer: ActivationWriter;
-  readonly #context: WriteContext;
+  readonly #leased: LeasedWorkflow;
+  readonly #deps: RunEndWriterDependencies;
   readonly #inbox: Inbox;
   readonly #log: ActivationLog;
   readonly #idReuse: IdReusePolicy | undefined;
@@ -38,10 +41,11 @@ export class RunEndWriter {
   readonly #collectsAgain: boolean;
 
   /** @param returned set if the workflow completes */
-  constructor(writer: ActivationWriter, inbox: Inbox, log: ActivationLog, returned: Execution | undefined) {
-    const { deps, lease } = writer.context;
+  constructor(leased: LeasedWorkflow, deps: RunEndWriterDependencies, returned: Execution | undefined) {
+    const { inbox, lease, log, writer } = leased;
     this.#writer = writer;
-    this.#context = writer.context;
+    this.#leased = leased;
+    this.#deps = deps;
     this.#inbox = inbox;
     this.#log = log;
     this.#idReuse = idReuseOf(lease, deps.versions(lease.key.name));
@@ -57,17 +61,18 @@ export class RunEndWriter {
     );
   }
 
-  async continueAsNew(change: WorkflowChange, execution: Execution): Promise<Release> {
+  async continueAsNew(change: WorkflowChange, execution: Execution): Promise<Released> {
     await this.#carryOverUpdateAnswers(execution);
     await this.#carryOverUnusedSignals(execution);
-    await carryOverStarts(this.#context.lease.key, this.#idReuse, this.#context.deps);
+    await carryOverStarts(this.#leased.lease.key, this.#idReuse, this.#deps);
     const hasOwnDeadline = hasStartOptions(execution.record) && workflowTimeoutMs(execution) !== undefined;
     return hasOwnDeadline ? this.#continueBehindFence(change) : this.#releaseForNextActivation(change);
   }
 
   /** The write that continues a workflow empties its journal, so the fence needs a second one under the same lease. */
-  async #continueBehindFence(change: WorkflowChange): Promise<Release> {
-    const { deps, lease, reporter } = this.#context;
+  async #continueBehindFence(change: WorkflowChange): Promise<Released> {
+    const deps = this.#deps;
+    const { lease, reporter } = this.#leased;
     await this.#writer.write(change);
     const wakeMs = deps.clock.now();
     await lease.write({
@@ -78,7 +83,7 @@ export class RunEndWriter {
       release: { seen: Number.MAX_SAFE_INTEGER, wakeMs },
     });
     reporter.onWritten(change, true, wakeMs, []);
-    return { wakeMs };
+    return { kind: 'released', wakeMs };
   }
 
   /**
@@ -89,8 +94,9 @@ export class RunEndWriter {
     end: WorkflowEndWrite,
     rejections: number,
     lastCancelSeq: number | undefined,
-  ): Promise<Release | undefined> {
-    const { deps, lease, limiterClient } = this.#context;
+  ): Promise<Released | undefined> {
+    const deps = this.#deps;
+    const { lease, limiterClient } = this.#leased;
     const { change } = end;
     await limiterClient?.beforeWorkflowEnd(this.#inbox.items);
     const { lastSeenSeq, items } = this.#inbox;
@@ -119,13 +125,13 @@ export class RunEndWriter {
     this.#logLostSignals([...signals, ...itemsOfKind(late, 'signal')], change);
     deps.onEnded(lease.key);
     await limiterClient?.afterWorkflowEnd(late);
-    return { wakeMs: undefined };
+    return { kind: 'released', wakeMs: undefined };
   }
 
   #logLostSignals(unread: readonly UnreadSignal[], change: WorkflowChange): void {
     const restarts = change.status !== 'continued' && passesOnAllSignals(this.#idReuse, change);
     const isCollected = ({ name }: UnreadSignal): boolean => this.#collected.has(name);
-    const hasStart = (signal: UnreadSignal): boolean => startsNextRun(signal, this.#context.lease.record);
+    const hasStart = (signal: UnreadSignal): boolean => startsNextRun(signal, this.#leased.lease.record);
     const hasNextRun = restarts && (this.#mayCollectAgain || unread.some(hasStart));
     const lost = unread.filter((signal) => !hasNextRun || !(isCollected(signal) || hasStart(signal)));
     this.#log.logUnreadSignals(lost, change.status);
@@ -141,7 +147,8 @@ export class RunEndWriter {
     signals: readonly UnreadSignal[],
     passedOn: ReadonlySet<InboxItem>,
   ): PendingWrite {
-    const { deps, lease, rows, reporter } = this.#context;
+    const deps = this.#deps;
+    const { lease, rows, reporter } = this.#leased;
     const last = this.#writer.pending.copy();
     if (signals.length > 0)
       last.add(createNoteEntry({ kind: 'unread', signals: signals.map(toNotedSignal) }, deps.clock.now()));
@@ -159,15 +166,16 @@ export class RunEndWriter {
   }
 
   /** The next activation starts immediately, and receives all unconsumed events. */
-  async #releaseForNextActivation(change: WorkflowChange): Promise<Release> {
-    const wakeMs = this.#context.deps.clock.now();
+  async #releaseForNextActivation(change: WorkflowChange): Promise<Released> {
+    const wakeMs = this.#deps.clock.now();
     await this.#writer.write(change, { release: { seen: Number.MAX_SAFE_INTEGER, wakeMs } });
-    return { wakeMs };
+    return { kind: 'released', wakeMs };
   }
 
   /** These events stay in the store for a retry. */
   async #readEventsAfterLastWrite(seen: number): Promise<readonly InboxItem[]> {
-    const { deps, lease } = this.#context;
+    const deps = this.#deps;
+    const { lease } = this.#leased;
     try {
       const events = await deps.storeOnce('reading workflow events', (store) => store.inbox(lease.key, seen));
       return events.map(decodeEvent);
@@ -178,7 +186,7 @@ export class RunEndWriter {
   }
 
   async #carryOverUpdateAnswers({ updates, record }: Execution): Promise<void> {
-    const event = createAnswerCarryOverEvent([...updates.answers.values()], record.run, this.#context.deps.clock.now());
+    const event = createAnswerCarryOverEvent([...updates.answers.values()], record.run, this.#deps.clock.now());
     if (event === undefined) return;
     // Callers can read the event, so its answers must be durable first.
     await this.#writer.write({ status: 'running', waits: [] });

@@ -5,29 +5,40 @@ import type { MessageProperties } from '../../../core/message/properties.js';
 import type { WorkflowProgress } from '../../../ports/workflow-progress.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { ActivationEnd, ActivationObserver, StepEnd, StepObserver } from '../../../ports/workflow-telemetry.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { WorkflowStatusReport } from '../../../ports/plugin.js';
+import type { ProgressFeed } from '../../reporting/progress-feed.js';
+import type { WorkflowTelemetry } from '../../reporting/workflow-telemetry.js';
 import type { Command } from '../../replay/command.js';
 import type { RunningStep } from '../../define/definition.js';
 import { fromJournalError } from '../../define/recorded-error.js';
 import { progressOf } from '../../reporting/progress.js';
 
-type Dependencies = Pick<ActivationDependencies, 'clock' | 'feed' | 'telemetry' | 'reportStatus'>;
+export interface ReporterDependencies {
+  readonly clock: Clock;
+  readonly feed: ProgressFeed;
+  readonly telemetry: WorkflowTelemetry;
+  /** Undefined if no plugin has `onWorkflowStatus`. */
+  readonly reportStatus?: ((report: WorkflowStatusReport) => void) | undefined;
+}
 
 export class ActivationReporter {
-  readonly #deps: Dependencies;
+  readonly #deps: ReporterDependencies;
   readonly #currentAttributes: () => MessageProperties;
-  #record: WorkflowRecord | undefined;
-  #storedStatus: Pick<WorkflowRecord, 'status' | 'error'> | undefined;
+  readonly #record: WorkflowRecord;
+  #storedStatus: Pick<WorkflowRecord, 'status' | 'error'>;
   #observer: ActivationObserver | undefined;
   readonly #stepObservers = new Map<Command, StepObserver>();
   #activationOutcome: ActivationEnd = { status: 'lost' };
 
-  constructor(deps: Dependencies, currentAttributes: () => MessageProperties) {
+  /** Reports the beginning of the activation. */
+  constructor(
+    { record, inbox }: AcquiredWorkflow,
+    deps: ReporterDependencies,
+    currentAttributes: () => MessageProperties,
+  ) {
     this.#deps = deps;
     this.#currentAttributes = currentAttributes;
-  }
-
-  begin({ record, inbox }: AcquiredWorkflow): void {
     this.#record = record;
     this.#storedStatus = record;
     const { name: workflow, id, run, version, context = {} } = record;
@@ -50,7 +61,7 @@ export class ActivationReporter {
 
   /** @param command the entry's command, before the entry is applied */
   progressFor(entry: JournalEntry, command: Command | undefined): WorkflowProgress | undefined {
-    return this.#deps.feed.hasListeners && this.#record ? progressOf(this.#record, entry, command) : undefined;
+    return this.#deps.feed.hasListeners ? progressOf(this.#record, entry, command) : undefined;
   }
 
   /** @param wakeMs the next wake time, if the write released the lease */
@@ -64,7 +75,7 @@ export class ActivationReporter {
       this.#activationOutcome = { status: change.status, ...('error' in change && { error: change.error }) };
     if (this.#deps.reportStatus !== undefined) this.#reportIfStopped(change);
     for (const progress of persisted) this.#deps.feed.emit(progress);
-    if (!released || !this.#deps.feed.hasListeners || this.#record === undefined) return;
+    if (!released || !this.#deps.feed.hasListeners) return;
     const about = this.#workflowIdentity(this.#record);
     if (change.status === 'continued') this.#deps.feed.emit({ ...about, kind: 'continued' });
     else if (change.status === 'blocked' && change.error !== undefined)
@@ -116,11 +127,11 @@ export class ActivationReporter {
 
   /** A blocked workflow is retried regularly, and is reported again only if its error has changed. */
   #reportIfStopped(change: WorkflowChange): void {
-    if (change.status === 'continued' || this.#record === undefined) return;
+    if (change.status === 'continued') return;
     const { status, error } = change;
     const before = this.#storedStatus;
     this.#storedStatus = change;
-    if (status === 'running' || (status === before?.status && error?.message === before.error?.message)) return;
+    if (status === 'running' || (status === before.status && error?.message === before.error?.message)) return;
     this.#deps.reportStatus?.({
       workflow: { name: this.#record.name, id: this.#record.id },
       status,

@@ -1,32 +1,46 @@
 // Writes an activation's pending changes under its lease, and tells the relay and the listeners of each write.
 import { toStreamBatches } from '../../events/stream-items.js';
 import { updateAnswersIn } from '../../records/update-events.js';
-import type { WorkflowChange, WorkflowEvent, WorkflowWrite, WriteAnswer } from '../../../ports/workflow-store.js';
+import type {
+  WorkflowChange,
+  WorkflowChanges,
+  WorkflowEvent,
+  WorkflowWrite,
+  WriteAnswer,
+} from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { ActivationReporter } from './activation-reporter.js';
-import { FailingWrite } from './failing-write.js';
-import type { InboxReadTracker } from './inbox-read-tracker.js';
+import { FailingWrite, type FailingWriteDependencies } from './failing-write.js';
+import type { Waker } from './waker.js';
 import type { Lease } from '../../base/lease.js';
 import type { LimiterClient } from './limiter-client.js';
 import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import { PendingWrite } from './pending-write.js';
 
+export interface WriterDependencies extends FailingWriteDependencies, Pick<ActivationDependencies, 'store'> {
+  readonly changes: WorkflowChanges | undefined;
+  newSeed(): string;
+  /** Wakes the relay. */
+  onOutgoing(): void;
+}
+
 /** The parts of an activation that take part in its writes. */
-export interface WriteContext {
-  readonly deps: ActivationDependencies;
+interface WriteContext {
   readonly lease: Lease;
   readonly rows: OutboxRowBuilder;
   readonly reporter: ActivationReporter;
-  readonly inboxReadTracker: InboxReadTracker;
+  readonly waker: Waker;
   readonly limiterClient: LimiterClient | undefined;
 }
 
 export class ActivationWriter {
-  readonly context: WriteContext;
   pending: PendingWrite = new PendingWrite();
+  readonly #context: WriteContext;
+  readonly #deps: WriterDependencies;
 
-  constructor(context: WriteContext) {
-    this.context = context;
+  constructor(context: WriteContext, deps: WriterDependencies) {
+    this.#context = context;
+    this.#deps = deps;
   }
 
   /** @throws WriteReplaced, or WorkflowError WORKFLOW_LEASE_LOST */
@@ -35,7 +49,8 @@ export class ActivationWriter {
     options: Pick<WorkflowWrite, 'release' | 'keepsInbox' | 'unlessNewEvent'> = {},
     batch: PendingWrite = this.pending,
   ): Promise<WriteAnswer> {
-    const { deps, lease, rows, reporter, inboxReadTracker, limiterClient } = this.context;
+    const deps = this.#deps;
+    const { lease, rows, reporter, waker, limiterClient } = this.#context;
     let failing: FailingWrite | undefined;
     const onFailure = (error: Error): Promise<void> =>
       (failing ??= new FailingWrite(lease, rows, deps, limiterClient)).onFailure(error);
@@ -60,7 +75,7 @@ export class ActivationWriter {
       if (options.unlessNewEvent === true && !answer.released) return answer;
       this.pending = new PendingWrite();
       if (entries.some((entry) => updateAnswersIn(entry).length > 0)) deps.changes?.announce?.(lease.key);
-      if (!answer.released) inboxReadTracker.onWritten(answer.inboxSeq);
+      if (!answer.released) waker.inboxReads.onWritten(answer.inboxSeq);
       reporter.onWritten(change, answer.released, options.release?.wakeMs, batch.progress);
       return answer;
     } finally {
@@ -70,13 +85,13 @@ export class ActivationWriter {
   }
 
   #streamBatchesOf({ streamItems }: PendingWrite): Pick<WorkflowWrite, 'streamBatches'> | undefined {
-    const { deps, lease } = this.context;
     if (streamItems.length === 0) return undefined;
-    return { streamBatches: toStreamBatches(streamItems, lease.record, deps.newSeed()) };
+    return { streamBatches: toStreamBatches(streamItems, this.#context.lease.record, this.#deps.newSeed()) };
   }
 
   async appendToOwnInbox(event: WorkflowEvent): Promise<void> {
-    const { deps, lease } = this.context;
+    const deps = this.#deps;
+    const { lease } = this.#context;
     const times = { nowMs: deps.clock.now(), keepMs: 0 };
     await deps.store('storing a workflow event', (store) => store.append(lease.key, event, times));
     // The event may answer an update.

@@ -8,12 +8,19 @@ import { Inbox } from '../inbox/inbox.js';
 import type { Lease } from '../../base/lease.js';
 import type { LimiterClient } from './limiter-client.js';
 import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
-import { BLOCKED_RETRY_MS, buildEndWithoutRunningCode, type WorkflowEndWrite } from './workflow-end.js';
+import {
+  BLOCKED_RETRY_MS,
+  buildEndWithoutRunningCode,
+  type RunEndDependencies,
+  type WorkflowEndWrite,
+} from './workflow-end.js';
 
 /** The small write discards the results in the failing one, so a short outage must not cause it. */
 const FAILURES_BEFORE_TERMINATING = 3;
 const FAILURES_BEFORE_BLOCKING = 20;
 const MAX_REASON_LENGTH = 500;
+
+export interface FailingWriteDependencies extends RunEndDependencies, Pick<ActivationDependencies, 'storeOnce'> {}
 
 /** Thrown in place of the write that a small one has replaced. The lease is released. */
 export class WriteReplaced extends Error {
@@ -30,7 +37,7 @@ export class WriteReplaced extends Error {
 export class FailingWrite {
   readonly #lease: Lease;
   readonly #rows: OutboxRowBuilder;
-  readonly #deps: ActivationDependencies;
+  readonly #deps: FailingWriteDependencies;
   readonly #limiterClient: LimiterClient | undefined;
   #failures = 0;
   /** If so, the store may have applied it, and would then answer the failing write as its repetition. */
@@ -39,7 +46,7 @@ export class FailingWrite {
   constructor(
     lease: Lease,
     rows: OutboxRowBuilder,
-    deps: ActivationDependencies,
+    deps: FailingWriteDependencies,
     limiterClient: LimiterClient | undefined,
   ) {
     this.#lease = lease;

@@ -26,7 +26,10 @@ import {
 } from '../../limits/limit-protocol.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 
-type Dependencies = Pick<ActivationDependencies, 'clock' | 'wake' | 'newest' | 'workflowFor' | 'presenceOf'>;
+export type LimiterClientDependencies = Pick<
+  ActivationDependencies,
+  'clock' | 'wake' | 'newest' | 'workflowFor' | 'presenceOf'
+>;
 
 /** What to wait for, why the workflow is blocked, or that only another worker can request its permit. */
 export type MissingPermit = WorkflowWait | Error | 'lacks key function';
@@ -38,7 +41,7 @@ interface RetryingStore {
 export class LimiterClient {
   readonly #record: WorkflowRecord;
   readonly #lease: RetryingStore;
-  readonly #deps: Dependencies;
+  readonly #deps: LimiterClientDependencies;
   /** The limiters that have granted a permit or may do so. */
   readonly #limiterIds: Set<string>;
   #wasWaitingForPermit: boolean;
@@ -49,7 +52,7 @@ export class LimiterClient {
     inbox: readonly InboxItem[],
     workflow: RunnableWorkflow | undefined,
     lease: RetryingStore,
-    deps: Dependencies,
+    deps: LimiterClientDependencies,
   ): LimiterClient | undefined {
     const limiters = itemsOfKind(inbox, 'permit').map(({ limiter }) => limiter);
     if (record.waits[0]?.limiter !== undefined) limiters.push(record.waits[0].limiter);
@@ -59,7 +62,12 @@ export class LimiterClient {
     return new LimiterClient(record, limiters, lease, deps);
   }
 
-  private constructor(record: WorkflowRecord, limiterIds: readonly string[], lease: RetryingStore, deps: Dependencies) {
+  private constructor(
+    record: WorkflowRecord,
+    limiterIds: readonly string[],
+    lease: RetryingStore,
+    deps: LimiterClientDependencies,
+  ) {
     this.#record = record;
     this.#limiterIds = new Set(limiterIds);
     this.#lease = lease;

@@ -4,7 +4,8 @@ import { minutes } from '../../../core/base/options.js';
 import { errorCodeOfEnd } from '../../../core/outcome/stop-reason.js';
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { OutgoingRow, WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Redact } from '../../../core/outcome/redaction.js';
 import { derivedSeed } from '../../events/workflow-ids.js';
 import type { Execution } from '../../replay/execution.js';
 import type { RunEnding } from '../../replay/run-state.js';
@@ -12,10 +13,14 @@ import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import { findLostGetters } from '../../define/lost-getters.js';
 import { toStoredValue } from '../../define/plain-value.js';
 import { toJournalError } from '../../define/recorded-error.js';
-import { validateStoredValue, validateValue } from '../../define/runnable-workflow.js';
+import { validateStoredValue, validateValue, type RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { replayDivergedError, timedOutError } from '../../define/workflow-errors.js';
 
-type Dependencies = Pick<ActivationDependencies, 'clock' | 'versions' | 'redact'>;
+export interface RunEndDependencies {
+  readonly clock: Clock;
+  readonly redact?: Redact | undefined;
+  versions(name: string): readonly RunnableWorkflow[];
+}
 
 /** Retry delay for blocked workflows. Workers also retry them at startup; this covers overlapping deploys. */
 export const BLOCKED_RETRY_MS: number = minutes(10);
@@ -49,7 +54,7 @@ export async function buildRunEnd(
   execution: Execution,
   ending: RunEnding,
   rows: OutboxRowBuilder,
-  deps: Dependencies,
+  deps: RunEndDependencies,
 ): Promise<EndWriteOrProblem> {
   const atMs = deps.clock.now();
   switch (ending.kind) {
@@ -83,7 +88,7 @@ export async function buildRunEnd(
 async function versionOfNextRun(
   { record, workflow }: Execution,
   input: unknown,
-  deps: Dependencies,
+  deps: RunEndDependencies,
 ): Promise<number | { readonly problem: Error }> {
   for (const { options } of deps.versions(record.name))
     if (options.version > record.version && 'value' in (await validateStoredValue(options.input, input)))

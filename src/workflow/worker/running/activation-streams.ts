@@ -8,14 +8,13 @@ import {
   type StreamWriter,
 } from '../../../core/records/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { Lease } from '../../base/lease.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { StepFunction } from '../../steps/step-plugins.js';
 import { jsonBytesOf } from '../../events/event-limits.js';
 import { sourceOf, toStoredChunk, type StoredChunk, type StreamItem } from '../../events/stream-items.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { KeptChunks } from './kept-chunks.js';
-import type { PendingWrite } from '../leased/pending-write.js';
 
 const BATCH_INTERVAL_MS = 50;
 /** Above this, `step.write` waits for the store. */
@@ -24,17 +23,14 @@ const MAX_BUFFERED_BYTES = 1_024 * 1_024;
 const MARKER_FORMAT = 2;
 
 interface StreamsHost {
-  execution(): Execution;
-  pending(): PendingWrite;
   isRunning(command: StepCommand): boolean;
   record(marker: JournalEntry): void;
-  /** Asks for `collectFromSteps` and a write. */
-  onDue(): void;
 }
 
 export class ActivationStreams {
   readonly #clock: Clock;
-  readonly #lease: Lease;
+  readonly #execution: Execution;
+  readonly #leased: LeasedWorkflow;
   readonly #host: StreamsHost;
   /** The items of steps. They cannot join the pending write at once, because it may be on its way to the store. */
   readonly #buffer: { readonly step: number; readonly item: StreamItem }[] = [];
@@ -47,9 +43,10 @@ export class ActivationStreams {
   /** Whether the buffer has waited long enough. */
   isDue = false;
 
-  constructor(clock: Clock, lease: Lease, host: StreamsHost) {
+  constructor(execution: Execution, leased: LeasedWorkflow, clock: Clock, host: StreamsHost) {
     this.#clock = clock;
-    this.#lease = lease;
+    this.#execution = execution;
+    this.#leased = leased;
     this.#host = host;
   }
 
@@ -59,7 +56,7 @@ export class ActivationStreams {
     return (context) => {
       const add = this.#beginAttempt(command, attempt);
       const write = (stream: string, chunk: unknown): Promise<void> => {
-        const stored = { stream, value: toStoredChunk(this.#host.execution().workflow.options, stream, chunk) };
+        const stored = { stream, value: toStoredChunk(this.#execution.workflow.options, stream, chunk) };
         copies?.push(stored);
         add(stored);
         return this.#room?.promise ?? Promise.resolve();
@@ -84,20 +81,20 @@ export class ActivationStreams {
 
   /** Call after each turn that did not block the workflow. */
   collectFromCode(): void {
-    const { streams, turn } = this.#host.execution();
+    const { streams, turn } = this.#execution;
     if (streams.unstored.length === 0) return;
     this.collectFromSteps();
     const items = streams.unstored.splice(0);
     for (const stream of new Set(items.map((item) => item.stream))) this.#recordWriter({ stream, turn });
-    for (const item of items) this.#host.pending().streamItems.push(item);
+    for (const item of items) this.#leased.writer.pending.streamItems.push(item);
   }
 
   /** Call before recording a result that a retry or fork keeps. Its step does not run, so its chunks are copied. */
   async copyKeptChunks(result: JournalEntry): Promise<void> {
-    const { origin, commands, record } = this.#host.execution();
+    const { origin, commands, record } = this.#execution;
     const command = 'at' in result ? commands[result.at] : undefined;
     if (origin?.chunks === undefined || command?.place === undefined) return;
-    const chunks = await (this.#keptChunks ??= new KeptChunks(origin.chunks, this.#lease)).take(command.place);
+    const chunks = await (this.#keptChunks ??= new KeptChunks(origin.chunks, this.#leased.lease)).take(command.place);
     for (const chunk of chunks) this.#addStepItem(command.at, { ...chunk, source: sourceOf(record.run, command.at) });
   }
 
@@ -111,7 +108,7 @@ export class ActivationStreams {
   /** Withdraws the chunks of earlier attempts. @returns the function that adds a chunk of this one */
   #beginAttempt(command: StepCommand, attempt: number): (chunk: StoredChunk) => void {
     const { at: step } = command;
-    const { streams, record } = this.#host.execution();
+    const { streams, record } = this.#execution;
     const add = (item: Omit<StreamItem, 'source'>): void => {
       // An abandoned attempt must not mix its chunks with those of its successor.
       if (this.#isClosed || command.attempts !== attempt || !this.#host.isRunning(command)) return;
@@ -123,8 +120,8 @@ export class ActivationStreams {
 
   #addStepItem(step: number, item: StreamItem): void {
     const { stream } = item;
-    if (!this.#host.execution().streams.streamsOf(step).includes(stream)) this.#recordWriter({ stream, step });
-    this.#host.pending().streamItems.push(item);
+    if (!this.#execution.streams.streamsOf(step).includes(stream)) this.#recordWriter({ stream, step });
+    this.#leased.writer.pending.streamItems.push(item);
   }
 
   #recordWriter(streamed: StreamWriter): void {
@@ -148,7 +145,7 @@ export class ActivationStreams {
 
   #onDue(): void {
     this.isDue = true;
-    this.#host.onDue();
+    this.#leased.waker.wakeWithoutEvent();
   }
 
   #reset(): void {

@@ -6,7 +6,16 @@ import { KeyLog, keyIdOf, type KeyWaiter } from '../../intake/callback-keys.js';
 import { callbackSubscriptionsOf } from '../../intake/callback-triggers.js';
 import { isOpenCallback, type CallbackCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
-import type { WriteContext } from '../leased/activation-writer.js';
+import type { Lease } from '../../base/lease.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Logger } from '../../../ports/logger.js';
+import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
+
+export interface CallbackDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  versions(name: string): readonly RunnableWorkflow[];
+}
 
 /** Only an activation creates tokens, so a query never shows one that is not recorded. */
 export function newTokenEntry({ runnable, record }: Execution, atMs: number): JournalEntry | undefined {
@@ -22,18 +31,19 @@ export function callbacksWithKey({ open }: Execution, keyId: string): readonly C
 export async function registerCallbacks(
   waits: readonly CallbackCommand[],
   { resultsFromEarlierRun }: Execution,
-  context: WriteContext,
+  lease: Lease,
+  deps: CallbackDependencies,
 ): Promise<boolean> {
-  const { name: workflow, id } = context.lease.key;
+  const { name: workflow, id } = lease.key;
   let hasEvents = false;
   for (const wait of waits) {
     // A retry or fork has kept the result of this callback.
     if (resultsFromEarlierRun?.wasRunning(wait) === true) continue;
     const { token, key } = wait.work.callback;
     if (key !== undefined)
-      hasEvents = (await withLog(wait, context, (log, waiter) => log.addWaiter(waiter))) || hasEvents;
+      hasEvents = (await withLog(wait, lease, deps, (log, waiter) => log.addWaiter(waiter))) || hasEvents;
     else if (workflowOfToken(token)?.id !== id)
-      context.deps.logger.warn(
+      deps.logger.warn(
         'workflow fork has copied the token of a callback, which answers only the original; fork again with "from" set to the callback',
         { workflow, id, callback: wait.name },
       );
@@ -45,19 +55,19 @@ export async function registerCallbacks(
 export async function takeKeyEvent(
   wait: CallbackCommand,
   execution: Execution,
-  context: WriteContext,
+  lease: Lease,
+  deps: CallbackDependencies,
 ): Promise<JournalEntry | undefined> {
-  const { deps, lease } = context;
-  for (const event of await withLog(wait, context, (log, waiter) => log.eventsFor(waiter))) {
+  for (const event of await withLog(wait, lease, deps, (log, waiter) => log.eventsFor(waiter))) {
     const { value } = event;
-    const isParsed = event.isTransformed === true && hasSchemaOfTopic(wait, context);
+    const isParsed = event.isTransformed === true && hasSchemaOfTopic(wait, lease, deps);
     const checked = await execution.parse(isParsed ? undefined : wait.resultSchema, value);
     if ('problem' in checked) {
       const fields = { workflow: lease.key.name, id: lease.key.id, callback: wait.name, reason: checked.problem };
       deps.logger.warn('workflow callback ignores an event with its key: it does not match the schema', fields);
       continue;
     }
-    await withLog(wait, context, (log, waiter) => log.take(event, waiter));
+    await withLog(wait, lease, deps, (log, waiter) => log.take(event, waiter));
     const eventId = `${signalNameForUpdate(wait.work.callback.answerName)}/${event.eventId}`;
     const answer = { eventId, ...(value !== undefined && { value }), ...checked };
     return { kind: 'completed', at: wait.at, atMs: deps.clock.now(), ...answer };
@@ -65,7 +75,11 @@ export async function takeKeyEvent(
   return undefined;
 }
 
-function hasSchemaOfTopic({ name, resultSchema }: CallbackCommand, { deps, lease: { key } }: WriteContext): boolean {
+function hasSchemaOfTopic(
+  { name, resultSchema }: CallbackCommand,
+  { key }: Lease,
+  deps: CallbackDependencies,
+): boolean {
   return callbackSubscriptionsOf(key.name, deps.versions(key.name))
     .filter(({ first }) => first.callback === name)
     .every(({ first }) => first.topic.schema === resultSchema);
@@ -77,7 +91,8 @@ function keyIdOfWait({ name, work: { callback } }: CallbackCommand): string | un
 
 function withLog<T>(
   wait: CallbackCommand,
-  { deps, lease }: WriteContext,
+  lease: Lease,
+  deps: CallbackDependencies,
   call: (log: KeyLog, waiter: KeyWaiter) => Promise<T>,
 ): Promise<T> {
   const { name, id, seed } = lease.record;

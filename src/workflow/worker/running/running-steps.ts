@@ -9,49 +9,55 @@ import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { annotate, attemptEntry } from '../../replay/new-entries.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import type { ActivationReporter } from '../leased/activation-reporter.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Logger } from '../../../ports/logger.js';
+import type { WorkflowKey } from '../../../ports/workflow-store.js';
+import type { TroubleMonitor } from '../../reporting/trouble-monitor.js';
+import type { StepEffectStores } from '../../steps/step-effect-stores.js';
+import type { StepSlots } from '../../steps/step-slots.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import type { ActivationStreams } from './activation-streams.js';
 import { describeWaits } from '../commands/new-commands.js';
-import { StepHeartbeats } from '../commands/step-heartbeats.js';
-import { withPlugins, type StepFunction } from '../../steps/step-plugins.js';
+import { withPlugins, type AroundStep, type StepStub } from '../../steps/step-plugins.js';
 import { StepRun } from '../commands/step-run.js';
 import { TransactionalStepRun } from '../commands/transactional-step-run.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
 
-type Dependencies = Pick<
-  ActivationDependencies,
-  'clock' | 'logger' | 'random' | 'effectStores' | 'stubFor' | 'aroundStep' | 'stepSlots' | 'trouble'
->;
-
-interface StepListener {
-  /** Also called if another workflow's attempt frees a slot. */
-  onAttemptEnd(): void;
-  /** Called when a heartbeat should be written. */
-  onHeartbeat(): void;
-  onStopIgnored(command: StepCommand, reason: StopReason): void;
-  /** Adds `write` to the argument of a step function. */
-  withStreams(command: StepCommand, work: StepFunction, copies: StoredChunk[] | undefined): StepFunction;
-  writeChunksAgain(command: StepCommand, chunks: readonly StoredChunk[]): void;
-  holdsLease(): boolean;
-  readonly suspendLeaseExpiry: () => () => void;
+export interface RunningStepsDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly random: () => number;
+  readonly effectStores: StepEffectStores;
+  readonly stepSlots: StepSlots;
+  readonly trouble: TroubleMonitor;
+  /** Undefined if no plugin wraps steps. */
+  readonly aroundStep?: AroundStep | undefined;
+  /** Returns the test stub for a step, if any. */
+  stubFor(workflow: WorkflowKey, command: StepCommand): StepStub | undefined;
 }
 
 export class RunningSteps {
-  readonly heartbeats: StepHeartbeats = new StepHeartbeats();
-  readonly #deps: Dependencies;
-  readonly #reporter: ActivationReporter;
-  readonly #listener: StepListener;
+  readonly #execution: Execution;
+  readonly #leased: LeasedWorkflow;
+  readonly #streams: ActivationStreams;
+  readonly #deps: RunningStepsDependencies;
   readonly #runs = new Map<StepCommand, StepRun | TransactionalStepRun>();
   readonly #finished: { readonly command: StepCommand; readonly end: AttemptEnd }[] = [];
   /** Steps with `onCancel: 'rerun'` that a cancellation has aborted. */
   #rerunning: Set<StepCommand> | undefined;
   #slotCount = 0;
-  readonly #onFreeSlot = (): void => this.#listener.onAttemptEnd();
+  readonly #onFreeSlot = (): void => this.#leased.waker.wakeWithoutEvent();
 
-  constructor(deps: Dependencies, reporter: ActivationReporter, listener: StepListener) {
+  constructor(
+    execution: Execution,
+    leased: LeasedWorkflow,
+    streams: ActivationStreams,
+    deps: RunningStepsDependencies,
+  ) {
+    this.#execution = execution;
+    this.#leased = leased;
+    this.#streams = streams;
     this.#deps = deps;
-    this.#reporter = reporter;
-    this.#listener = listener;
   }
 
   /** An attempt counts as running until its end is taken. */
@@ -90,48 +96,58 @@ export class RunningSteps {
     return step.effects === undefined ? entry : { ...entry, recordedUntilMs: atMs + this.#deps.effectStores.ttlMs };
   }
 
-  start(execution: Execution, command: StepCommand): void {
+  hasStub(command: StepCommand): boolean {
+    return this.#deps.stubFor(this.#execution.record, command) !== undefined;
+  }
+
+  start(command: StepCommand): void {
+    const execution = this.#execution;
     const stub = this.#deps.stubFor(execution.record, command);
-    const run = this.#createRun(execution, command, stub?.replacesFunction === true ? undefined : command.step.effects);
+    const run = this.#createRun(command, stub?.replacesFunction === true ? undefined : command.step.effects);
     this.#runs.set(command, run);
     this.#deps.trouble.onStepAlive(execution.record, command);
     const copies = run instanceof TransactionalStepRun ? run.chunks : undefined;
-    const work = this.#listener.withStreams(command, stub ?? command.step.run ?? (() => undefined), copies);
+    const work = this.#streams.withWrite(command, stub ?? command.step.run ?? (() => undefined), copies);
     run.start(
-      this.#reporter.wrapWithObserver(command, withPlugins(this.#deps.aroundStep, execution, command, work)),
+      this.#leased.reporter.wrapWithObserver(command, withPlugins(this.#deps.aroundStep, execution, command, work)),
       idempotencyKeyOf(execution, command.at),
-      this.heartbeats,
+      this.#leased.heartbeats,
       () => {
-        this.#reporter.onStepHeartbeat(command);
+        this.#leased.reporter.onStepHeartbeat(command);
         this.#deps.trouble.onStepAlive(execution.record, command);
-        this.#listener.onHeartbeat();
+        this.#leased.waker.wake();
       },
     );
   }
 
-  #createRun(execution: Execution, command: StepCommand, store: StepSpec['effects']): StepRun | TransactionalStepRun {
+  #createRun(command: StepCommand, store: StepSpec['effects']): StepRun | TransactionalStepRun {
+    const execution = this.#execution;
     const onEnd = (end: AttemptEnd): void => {
       this.#deps.trouble.onStepEnded(command);
       this.#finished.push({ command, end: execution.hasMisusedFlow ? { kind: 'misused-flow' } : end });
-      this.#listener.onAttemptEnd();
+      this.#leased.waker.wakeWithoutEvent();
     };
-    const onStopIgnored = (reason: StopReason): void => this.#listener.onStopIgnored(command, reason);
+    const onStopIgnored = (reason: StopReason): void => this.#leased.log.logStopIgnored(command, reason);
     if (store === undefined) return new StepRun(command, this.#deps.clock, onEnd, onStopIgnored);
-    const mayCommit = (): boolean => this.#listener.holdsLease() && !execution.hasMisusedFlow;
-    const writeAgain = (chunks: readonly StoredChunk[]): void => this.#listener.writeChunksAgain(command, chunks);
+    const mayCommit = (): boolean => this.#leased.lease.isHeld && !execution.hasMisusedFlow;
+    const writeAgain = (chunks: readonly StoredChunk[]): void => this.#streams.writeAgain(command, chunks);
     const host = { deps: this.#deps, record: execution.record, writeAgain, mayCommit, onEnd, onStopIgnored };
-    return new TransactionalStepRun(command, store, { ...host, suspendLeaseExpiry: this.#listener.suspendLeaseExpiry });
+    return new TransactionalStepRun(command, store, {
+      ...host,
+      suspendLeaseExpiry: () => this.#leased.lease.suspendExpiry(),
+    });
   }
 
   /** Returns the entry of the oldest finished attempt, unless it stays in doubt or the run has stopped waiting for it. */
-  takeFinishedAttempt(execution: Execution): JournalEntry | undefined {
+  takeFinishedAttempt(): JournalEntry | undefined {
+    const execution = this.#execution;
     const finished = this.#finished.shift();
     if (finished === undefined || !this.#runs.delete(finished.command)) return undefined;
     const { clock, random } = this.#deps;
     const ended = attemptEntry(execution, finished.command, finished.end, { nowMs: clock.now(), random });
     const entry = ended && annotate(execution, ended);
-    this.#reporter.onStepEnded(finished.command, entry);
-    const progress = this.heartbeats.get(finished.command)?.progress ?? finished.command.keptProgress;
+    this.#leased.reporter.onStepEnded(finished.command, entry);
+    const progress = this.#leased.heartbeats.get(finished.command)?.progress ?? finished.command.keptProgress;
     return entry?.kind === 'failed' && progress !== undefined ? { ...entry, progress } : entry;
   }
 
@@ -144,7 +160,7 @@ export class RunningSteps {
   /** Aborts a step that its scope or the end of the run has stopped, and forgets it if nothing awaits its result. */
   stop(command: StepCommand): void {
     this.#cancel(command, command.stopReason ?? workflowCancelledError());
-    if (command.state !== 'open' && this.#runs.delete(command)) this.#reporter.onStepEnded(command, undefined);
+    if (command.state !== 'open' && this.#runs.delete(command)) this.#leased.reporter.onStepEnded(command, undefined);
   }
 
   stopAll(reason: StopReason, error: Error): void {
@@ -157,7 +173,7 @@ export class RunningSteps {
   /** @param starting steps that start as soon as these waits are stored */
   describeWaits(open: readonly Command[], starting: readonly StepCommand[] = []): readonly WorkflowWait[] {
     const waits = describeWaits(open, (command) => this.#runs.has(command) || starting.includes(command));
-    return this.heartbeats.attachToWaits(waits, open);
+    return this.#leased.heartbeats.attachToWaits(waits, open);
   }
 
   #cancel(command: StepCommand, reason: Error): void {

@@ -1,0 +1,149 @@
+// Decides whether this worker may run a leased workflow now. The checks are, in order: the size of the history, a pause,
+// the start time, the version, the release and the permits. A workflow that passes them is replayed.
+import { minutes } from '../../../core/base/options.js';
+import type { JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { AcquiredWorkflow, WorkflowKey } from '../../../ports/workflow-store.js';
+import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
+import type { TimerTimes } from '../../records/barrier-event.js';
+import { historyTooLargeError, type HistoryLimits } from '../../records/history-limits.js';
+import { awaitsDelayedStart } from '../../records/start-options.js';
+import {
+  buildHandover,
+  findMissingRelease,
+  type HandoverDependencies,
+  type SkippedRecords,
+} from '../../releases/handover.js';
+import type { Execution } from '../../replay/execution.js';
+import { timeoutEntry, workflowDeadlineMs } from '../commands/workflow-timeout.js';
+import type { AdmittedRun } from '../leased/admitted-run.js';
+import type { Exit } from '../leased/exit.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import type { MissingPermit } from '../leased/limiter-client.js';
+import { buildEndWithoutRunningCode } from '../leased/workflow-end.js';
+import { replayRun, type ReplayRunDependencies } from './replay-run.js';
+import { delayEndMs, delayedStatus, returnEarlyPermits, type StartDelayDependencies } from './start-delay.js';
+
+/** Retry delay for an unregistered version, with a custom store that does not filter by version. */
+const UNKNOWN_VERSION_RETRY_MS = minutes(1);
+
+export type AdmissionDependencies = HandoverDependencies &
+  ReplayRunDependencies &
+  StartDelayDependencies & {
+    readonly historyLimits: HistoryLimits;
+    readonly skippedRecords: SkippedRecords;
+    requestBarrier(key: WorkflowKey, due: TimerTimes): void;
+  };
+
+/** Undefined if an event arrived before the lease could be released, so that the checks begin again. */
+type Decision = AdmittedRun | Exit | undefined;
+
+export class Admission {
+  readonly #leased: LeasedWorkflow;
+  readonly #journal: readonly JournalEntry[];
+  readonly #omittedJournalBytes: number | undefined;
+  readonly #deps: AdmissionDependencies;
+
+  constructor(leased: LeasedWorkflow, { journal, omittedJournalBytes }: AcquiredWorkflow, deps: AdmissionDependencies) {
+    this.#leased = leased;
+    this.#journal = journal;
+    this.#omittedJournalBytes = omittedJournalBytes;
+    this.#deps = deps;
+  }
+
+  /** @param cached an execution that an earlier activation admitted, and that is still current */
+  async admit(cached: Execution | undefined): Promise<AdmittedRun | Exit> {
+    const leased = this.#leased;
+    if (cached !== undefined) {
+      leased.useAttributesOf(cached);
+      return { kind: 'admitted', leased, execution: cached, wasReplayed: false };
+    }
+    while (!leased.inbox.has('terminate')) {
+      const decision = await this.#decide();
+      if (decision !== undefined) return decision;
+    }
+    return { kind: 'terminate' };
+  }
+
+  async #decide(): Promise<Decision> {
+    const { definition, record, isPaused } = this.#leased;
+    if (this.#omittedJournalBytes !== undefined) return this.#parkWithoutJournal(this.#omittedJournalBytes);
+    if (isPaused) return { kind: 'pause', waits: record.waits };
+    if (this.#isDelayed) return this.#awaitStartTime();
+    if (definition === undefined) return this.#parkWithoutDefinition();
+    const missing = await findMissingRelease(definition, { record, journal: this.#journal }, this.#deps);
+    return missing === undefined ? this.#replayWithPermits(definition) : this.#leaveToOtherWorkers(missing);
+  }
+
+  #parkWithoutJournal(bytes: number): Exit {
+    if (bytes > this.#deps.historyLimits.maxLoadedBytes) return this.#leased.blockedExit(historyTooLargeError(bytes));
+    // The expected termination is not in the inbox. The next activation loads the journal.
+    const { status, waits, error } = this.#leased.record;
+    return { kind: 'park', change: { status, waits, error }, wakeMs: this.#nowMs };
+  }
+
+  get #isDelayed(): boolean {
+    const { record, inbox } = this.#leased;
+    if (!awaitsDelayedStart({ record, journal: this.#journal })) return false;
+    return inbox.has('cancel') || this.#nowMs < delayEndMs(this.#leased, this.#deps);
+  }
+
+  /** Only a cancellation or termination ends the delay early, and the code then never runs. */
+  async #awaitStartTime(): Promise<Decision> {
+    const leased = this.#leased;
+    const { record } = leased;
+    if (leased.inbox.has('cancel')) return this.#cancelBeforeCode();
+    await returnEarlyPermits(leased, this.#deps);
+    const untilMs = delayEndMs(leased, this.#deps);
+    if (untilMs > record.runStartedMs)
+      this.#deps.requestBarrier(leased.lease.key, { waitsMs: Infinity, deadlinesMs: record.runStartedMs });
+    return leased.tryRelease(delayedStatus(record, untilMs), untilMs);
+  }
+
+  #parkWithoutDefinition(): Exit {
+    const { record, log } = this.#leased;
+    log.logVersionNotRegistered(record.version);
+    const wakeMs = this.#nowMs + UNKNOWN_VERSION_RETRY_MS;
+    return { kind: 'park', change: { status: 'running', waits: record.waits }, wakeMs };
+  }
+
+  async #replayWithPermits(workflow: RunnableWorkflow): Promise<Decision> {
+    const { record, inbox, limiterClient, log } = this.#leased;
+    const journal = this.#journal;
+    // A cancelled workflow needs no permit to compensate.
+    const needsPermits = !journal.some(({ kind }) => kind === 'cancelled');
+    const wait = needsPermits ? await limiterClient?.requestPermit(workflow, inbox.items) : undefined;
+    const timeout = timeoutEntry({ workflow, record }, this.#nowMs);
+    if (wait !== undefined && !inbox.has('cancel') && timeout === undefined)
+      return this.#parkWithoutPermit(wait, workflowDeadlineMs({ workflow, record }));
+    if (journal.length === 0) {
+      if (timeout !== undefined) log.logDeadline(timeout);
+      if (wait !== undefined || timeout?.graceMs !== undefined) return this.#cancelBeforeCode(timeout?.timeoutMs);
+    }
+    return replayRun(this.#leased, workflow, journal, this.#deps);
+  }
+
+  async #parkWithoutPermit(wait: MissingPermit, deadlineMs: number | undefined): Promise<Decision> {
+    if (wait instanceof Error) return this.#leased.blockedExit(wait);
+    if (wait === 'lacks key function') return this.#leaveToOtherWorkers('its "perKey" limit');
+    const waits = [wait, ...this.#leased.heartbeats.waitsWithHeartbeat];
+    return this.#leased.tryRelease({ status: 'running', waits }, deadlineMs);
+  }
+
+  async #leaveToOtherWorkers(missing: string): Promise<Decision> {
+    const { record, lease } = this.#leased;
+    const { change, sinceMs } = buildHandover(record, missing, this.#nowMs);
+    this.#deps.skippedRecords.add(lease.key, sinceMs, this.#nowMs);
+    const released = await this.#leased.tryRelease(change, sinceMs);
+    return released && { kind: 'released', wakeMs: undefined };
+  }
+
+  /** @param timeoutMs set if the workflow's timeout cancels it */
+  #cancelBeforeCode(timeoutMs?: number): Exit {
+    const { record, rows } = this.#leased;
+    return { kind: 'end', end: buildEndWithoutRunningCode('cancelled', record, rows, this.#nowMs, timeoutMs) };
+  }
+
+  get #nowMs(): number {
+    return this.#deps.clock.now();
+  }
+}

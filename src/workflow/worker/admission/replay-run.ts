@@ -1,0 +1,72 @@
+// The last part of admission: replays the journal, and records what the replay had to decide about changed code.
+import type { JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Logger } from '../../../ports/logger.js';
+import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
+import { adaptToChangedCode } from '../../replay/changed-code.js';
+import { Execution, type ExecutionDependencies } from '../../replay/execution.js';
+import { workflowTimeoutMs } from '../commands/workflow-timeout.js';
+import { inputBeforeStart } from '../inbox/next-input.js';
+import type { AdmittedRun } from '../leased/admitted-run.js';
+import type { Exit } from '../leased/exit.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import { buildEndWithoutRunningCode } from '../leased/workflow-end.js';
+import { planEndOfBlockedRun } from './blocked-run.js';
+
+export interface ReplayRunDependencies extends ExecutionDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** @returns an exit only for a blocked run that its grace period ends */
+export async function replayRun(
+  leased: LeasedWorkflow,
+  workflow: RunnableWorkflow,
+  journal: readonly JournalEntry[],
+  deps: ReplayRunDependencies,
+): Promise<AdmittedRun | Exit> {
+  const replayed = new Execution(workflow, leased.record, deps);
+  const first = journal.length === 0 ? inputBeforeStart(replayed, leased.inbox, deps.clock.now()) : undefined;
+  if (first !== undefined) leased.addEntry(replayed, first);
+  await replayed.replay(journal.length === 0 ? [...leased.writer.pending.entries] : journal);
+  const { execution, amendments } = await adaptToChangedCode(replayed, journal, deps, deps.clock.now());
+  leased.useAttributesOf(execution);
+  for (const entry of amendments) leased.addEntry(execution, entry);
+  leased.log.warnOfIgnoredPatches(execution);
+  return execution.problem === undefined
+    ? admitted(leased, execution, deps)
+    : admitBlockedRun(leased, execution, journal, deps);
+}
+
+/** A blocked run is admitted too, and the run loop writes its status. After its grace period, it only compensates. */
+async function admitBlockedRun(
+  leased: LeasedWorkflow,
+  blocked: Execution,
+  journal: readonly JournalEntry[],
+  deps: ReplayRunDependencies,
+): Promise<AdmittedRun | Exit> {
+  const { log, record, rows } = leased;
+  const { problem } = blocked;
+  const plan = await planEndOfBlockedRun(blocked, journal, deps, deps.clock.now());
+  if (plan?.kind === 'end') {
+    log.logBlockedRunEnded(problem);
+    const end = buildEndWithoutRunningCode('cancelled', record, rows, deps.clock.now(), workflowTimeoutMs(blocked));
+    return { kind: 'end', end, execution: blocked };
+  }
+  if (plan?.kind === 'compensate') {
+    log.logBlockedRunEnded(problem);
+    leased.useAttributesOf(plan.execution);
+    leased.addEntry(plan.execution, plan.entry);
+    return admitted(leased, plan.execution, deps);
+  }
+  if (plan?.kind === 'stay') log.logStopDeferred('timeout');
+  // A blocked turn records nothing else, and the schema may reject the input by the time of the fix.
+  const input = blocked.values.takeInputEntry(deps.clock.now(), true);
+  if (input !== undefined) leased.addEntry(blocked, input);
+  return admitted(leased, blocked, deps);
+}
+
+function admitted(leased: LeasedWorkflow, execution: Execution, { logger }: ReplayRunDependencies): AdmittedRun {
+  execution.log.beginWriting(logger);
+  return { kind: 'admitted', leased, execution, wasReplayed: true };
+}

@@ -1,0 +1,29 @@
+// Turns the ending of a run's method into the exit that records it, and logs the work that the run leaves behind.
+import type { Execution } from '../../replay/execution.js';
+import type { RunEnding } from '../../replay/run-state.js';
+import type { Exit } from '../leased/exit.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import { buildRunEnd, type RunEndDependencies } from '../leased/workflow-end.js';
+import { withBranchVerdict, type BranchVerdictDependencies } from './branch-verdict.js';
+
+export type RunOutcomeDependencies = RunEndDependencies & BranchVerdictDependencies;
+
+/** An invalid result, or an invalid input for the next run, blocks the workflow instead. */
+export async function exitForEnding(
+  leased: LeasedWorkflow,
+  execution: Execution,
+  ending: RunEnding,
+  deps: RunOutcomeDependencies,
+): Promise<Exit> {
+  const { log, rows } = leased;
+  const end = await buildRunEnd(execution, ending, rows, deps);
+  if ('problem' in end) return leased.blockedExit(end.problem);
+  log.warnOfIgnoredPatches(execution);
+  if (ending.kind === 'failed') log.logFailedRun(ending.error);
+  log.warnOfUnusedTurns(execution.unusedTurns, ending);
+  log.warnOfUnawaitedFailures(execution, ending);
+  log.logUnfinishedHandlers(execution.signalHandlers.unfinished);
+  if (ending.kind === 'continued') return { kind: 'continue-as-new', change: end.change, execution };
+  const entries = end.entries.flatMap((entry) => [...leased.markersBefore(execution, entry), entry]);
+  return { kind: 'end', end: await withBranchVerdict({ ...end, entries }, execution, leased, deps), execution };
+}

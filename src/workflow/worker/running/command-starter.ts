@@ -1,0 +1,76 @@
+// Starts the attempts of local steps, remote steps and children. An attempt is stored before it can have any effect.
+import type { Command } from '../../replay/command.js';
+import type { RemoteStepSpec } from '../../replay/command-specs.js';
+import type { ChildCommand } from '../../replay/commands/child.js';
+import { isStep, type StepCommand } from '../../replay/commands/step.js';
+import { buildChildStart, type MessageDependencies } from '../commands/new-commands.js';
+import { buildRemoteStepAttempt, nextAttemptAtMs } from '../commands/remote-steps.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import type { RunRecorder } from './run-recorder.js';
+
+export class CommandStarter {
+  readonly #leased: LeasedWorkflow;
+  readonly #recorder: RunRecorder;
+  readonly #deps: MessageDependencies;
+
+  constructor(leased: LeasedWorkflow, recorder: RunRecorder, deps: MessageDependencies) {
+    this.#leased = leased;
+    this.#recorder = recorder;
+    this.#deps = deps;
+  }
+
+  /** Starts the steps that are due and that `which` selects. */
+  async startSteps(which: (command: StepCommand) => boolean): Promise<void> {
+    const recorder = this.#recorder;
+    const { execution, steps } = recorder;
+    steps.releaseSlots();
+    if (this.#leased.waker.isDraining || execution.problem !== undefined || recorder.hasQueuedResults) return;
+    const nowMs = this.#deps.clock.now();
+    const { turn } = execution;
+    const starting: StepCommand[] = [];
+    for (const command of execution.runnable) {
+      // A remote step that cannot be sent advances the method, which can change what may start.
+      if (execution.turn !== turn) break;
+      if (!this.#isStepDue(command, nowMs) || !which(command)) continue;
+      const { step } = command;
+      if (step.remote === undefined && !steps.tryTakeSlot()) continue;
+      starting.push(command);
+      if (step.remote === undefined) recorder.recordSilently(steps.nextAttemptEntry(command, nowMs));
+      else await this.sendRemoteStep(command, step.remote);
+    }
+    if (starting.length === 0) return;
+    // Persist the attempt first, so that recovery knows that the step may have run.
+    await recorder.write(starting);
+    for (const command of starting.filter(awaitsLocalRun)) steps.start(command);
+  }
+
+  async sendRemoteStep(command: StepCommand, remote: RemoteStepSpec): Promise<void> {
+    const recorder = this.#recorder;
+    const { rows, writer } = this.#leased;
+    const { clock } = this.#deps;
+    const attempt = await buildRemoteStepAttempt(recorder.execution, command, remote, rows, clock.now());
+    // A test's stub replaces only a request that could be sent.
+    if (attempt.entry.kind === 'attempt' && recorder.steps.hasStub(command)) {
+      recorder.recordSilently({ kind: 'attempt', at: command.at, attempt: command.attempts + 1, atMs: clock.now() });
+      return;
+    }
+    writer.pending.outgoing.push(...attempt.outgoing);
+    await recorder.record(attempt.entry);
+  }
+
+  /** Sends a start that was deferred or may be lost. The first start is usually sent with the command. */
+  async startChild(child: ChildCommand): Promise<void> {
+    const { rows, writer } = this.#leased;
+    const { entry, outgoing } = await buildChildStart(this.#recorder.execution, child, rows, this.#deps);
+    writer.pending.outgoing.push(...outgoing);
+    await this.#recorder.record(entry);
+  }
+
+  #isStepDue(command: Command, nowMs: number): command is StepCommand {
+    return isStep(command) && !this.#recorder.steps.has(command) && nextAttemptAtMs(command) <= nowMs;
+  }
+}
+
+function awaitsLocalRun({ attempt, state }: StepCommand): boolean {
+  return attempt.kind === 'running' && state === 'open';
+}

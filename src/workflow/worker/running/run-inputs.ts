@@ -1,0 +1,159 @@
+// Gives the code its next input, which `takeNextInput` chooses, and does whatever else the event behind it asks for.
+import type { UpdateAnswer } from '../../../core/records/workflow-journal.js';
+import { isStep } from '../../replay/commands/step.js';
+import { isOpenCallback } from '../../replay/commands/waits.js';
+import type { Execution } from '../../replay/execution.js';
+import type { TimeAndRandom } from '../../replay/step-end.js';
+import { isBoundDue, nextDeadlineMs } from '../commands/workflow-timeout.js';
+import type { AppliedItem } from '../inbox/inbox.js';
+import { takeNextInput } from '../inbox/next-input.js';
+import { createRejectionEvent } from '../inbox/rejected-updates.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import { callbacksWithKey, takeKeyEvent, type CallbackDependencies } from './callbacks.js';
+import type { CommandStarter } from './command-starter.js';
+import type { RunRecorder } from './run-recorder.js';
+import type { RunTimers } from './run-timers.js';
+
+/** After this many publishes or met conditions in a row, a cancellation or timeout no longer waits for the method to pause. */
+const MAX_RESULTS_WITHOUT_WAIT = 100;
+
+export interface InputDependencies extends CallbackDependencies {
+  readonly random: () => number;
+  newSeed(): string;
+}
+
+export class RunInputs {
+  readonly #leased: LeasedWorkflow;
+  readonly #execution: Execution;
+  readonly #recorder: RunRecorder;
+  readonly #starter: CommandStarter;
+  readonly #timers: RunTimers;
+  readonly #deps: InputDependencies;
+  #resultsWithoutWait = 0;
+
+  constructor(
+    leased: LeasedWorkflow,
+    recorder: RunRecorder,
+    starter: CommandStarter,
+    timers: RunTimers,
+    deps: InputDependencies,
+  ) {
+    this.#leased = leased;
+    this.#execution = recorder.execution;
+    this.#recorder = recorder;
+    this.#starter = starter;
+    this.#timers = timers;
+    this.#deps = deps;
+  }
+
+  get hasPendingCancellation(): boolean {
+    return this.#leased.inbox.has('cancel') && !this.#execution.isOver && this.#execution.acceptsCancellation;
+  }
+
+  /** Call when the code has nothing to receive. */
+  onWaiting(): void {
+    this.#resultsWithoutWait = 0;
+  }
+
+  /**
+   * @param wanted `stop` accepts only a deadline or a cancellation
+   * @returns false if the code has nothing to receive
+   */
+  async applyNext(wanted: 'any' | 'stop'): Promise<boolean> {
+    const execution = this.#execution;
+    // A loop over a condition that is always met never waits, so this is its only chance to meet a cancellation.
+    const neverWaits = wanted === 'any' && this.#resultsWithoutWait >= MAX_RESULTS_WITHOUT_WAIT;
+    if (neverWaits && (await this.applyNext('stop'))) return true;
+    const isLive = execution.resultsFromEarlierRun?.isActive !== true;
+    const input = await takeNextInput(execution, this.#leased.inbox, this.#timeAndRandom, wanted);
+    if (wanted === 'any')
+      this.#resultsWithoutWait = input?.kind === 'result' && isLive ? this.#resultsWithoutWait + 1 : 0;
+    if (input === undefined) return execution.isOver;
+    if (input.kind === 'event') await this.#applyEvent(input);
+    else if (input.entry !== undefined) {
+      if (input.kind === 'deadline') this.#leased.log.logDeadline(input.entry);
+      await this.#recorder.recordInput(input.entry);
+    }
+    if (input.entry?.kind === 'cancelled') this.#recorder.steps.cancelAll();
+    return true;
+  }
+
+  /** Records the update answers that the previous run has passed on. @returns false if there are none */
+  async applyCarriedAnswers(): Promise<boolean> {
+    const applied = await this.#leased.inbox.takeNextApplicable(this.#execution, this.#timeAndRandom, 'answers');
+    if (applied !== undefined) await this.#applyEvent(applied);
+    return applied !== undefined;
+  }
+
+  applyQueuedResult(): Promise<void> {
+    this.#resultsWithoutWait += 1;
+    return this.#recorder.applyQueuedResult();
+  }
+
+  /** Code that only publishes never waits, so this is its only chance to meet a deadline or a cancellation. */
+  interruptPublishing(): Promise<void> | undefined {
+    return this.#isInterruptDue ? this.#interrupt() : undefined;
+  }
+
+  get #isInterruptDue(): boolean {
+    const execution = this.#execution;
+    if (execution.isOver) return false;
+    const nowMs = this.#deps.clock.now();
+    if (this.#resultsWithoutWait < MAX_RESULTS_WITHOUT_WAIT) return isBoundDue(execution, nowMs);
+    return nextDeadlineMs(execution) <= nowMs || this.hasPendingCancellation;
+  }
+
+  async #interrupt(): Promise<void> {
+    while (this.#recorder.hasQueuedResults && this.#isInterruptDue) await this.applyQueuedResult();
+    if (this.#isInterruptDue) await this.applyNext('stop');
+  }
+
+  async #applyEvent(applied: AppliedItem): Promise<void> {
+    const { item, seq, entry, expiredStep, commandsToResend = [], isKeptForNextRun } = applied;
+    const { writer } = this.#leased;
+    if (applied.rejection !== undefined) await this.#storeRejection(applied.rejection);
+    if (item.kind === 'barrier' && item.callbackKey !== undefined) await this.#answerCallbacks(item.callbackKey);
+    this.#logEventProblems(applied);
+    if (isKeptForNextRun !== true) writer.pending.consumedInboxSeqs.push(seq);
+    for (const later of applied.laterSeqs ?? []) writer.pending.consumedInboxSeqs.push(later);
+    if (item.kind === 'barrier') this.#timers.barrier.onBarrierReceived(item.sentMs, item.deadlinesMs);
+    if (item.kind === 'retry-now')
+      for (const step of this.#execution.open.filter(isStep)) step.endBackoff(this.#deps.clock.now());
+    if (expiredStep?.step.remote !== undefined)
+      await this.#starter.sendRemoteStep(expiredStep, expiredStep.step.remote);
+    for (const child of commandsToResend) await this.#starter.startChild(child);
+    if (entry !== undefined) await this.#recorder.record(entry);
+  }
+
+  async #answerCallbacks(keyId: string): Promise<void> {
+    const { lease, writer } = this.#leased;
+    for (const wait of callbacksWithKey(this.#execution, keyId)) {
+      while (this.#recorder.hasQueuedResults) await this.applyQueuedResult();
+      if (this.#execution.isOver || !isOpenCallback(wait)) continue;
+      if (!writer.pending.isEmpty) await this.#recorder.write();
+      const entry = await takeKeyEvent(wait, this.#execution, lease, this.#deps);
+      if (entry !== undefined) await this.#recorder.record(entry);
+    }
+  }
+
+  #logEventProblems({ item, lateStep, resultProblem, dropReason }: AppliedItem): void {
+    const { log } = this.#leased;
+    if (lateStep !== undefined) log.logLateReply(lateStep);
+    if (resultProblem !== undefined) log.logChildResultUnparsed(resultProblem);
+    if (item.kind === 'misaddressed') log.logMisaddressedEvent(item.eventId);
+    if (item.kind === 'signal' && dropReason !== undefined) log.logSignalDropped(item, dropReason);
+  }
+
+  /** Call before the update is consumed, so that a crash cannot lose the answer. */
+  async #storeRejection(answer: UpdateAnswer): Promise<void> {
+    const { inbox, writer } = this.#leased;
+    // The state that the validator saw must be durable, and the lease still held.
+    await this.#recorder.write();
+    await writer.appendToOwnInbox(createRejectionEvent(answer, this.#execution.record.run, this.#deps.newSeed()));
+    writer.pending.consumedInboxSeqs.push(...inbox.rejectedUpdates.takeExpired(this.#deps.clock.now()));
+  }
+
+  get #timeAndRandom(): TimeAndRandom {
+    return { nowMs: this.#deps.clock.now(), random: this.#deps.random };
+  }
+}

@@ -1,0 +1,255 @@
+// Advances an admitted run until it ends, is blocked or can only wait. Each iteration does one unit of work: it gives
+// the code a finished attempt, an event or a timer, or else starts steps. A change is stored before anything depends on it.
+import type { ExecutionCache } from '../../base/execution-cache.js';
+import { WorkflowError, describeKey } from '../../define/workflow-errors.js';
+import { historyTooLargeError, type HistoryLimits } from '../../records/history-limits.js';
+import { isChild } from '../../replay/commands/child.js';
+import { CollectCommand } from '../../replay/commands/collect.js';
+import { isStep, type StepCommand } from '../../replay/commands/step.js';
+import type { Execution } from '../../replay/execution.js';
+import { childStartResendAtMs, outlivedStepEntry, stepInCrashBackoff } from '../commands/new-commands.js';
+import { nextAttemptAtMs } from '../commands/remote-steps.js';
+import { isBoundDue, nextDeadlineMs } from '../commands/workflow-timeout.js';
+import { exitForEnding, type RunOutcomeDependencies } from '../exit/run-outcome.js';
+import type { AdmittedRun } from '../leased/admitted-run.js';
+import type { Exit } from '../leased/exit.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import { newTokenEntry } from './callbacks.js';
+import { CommandStarter } from './command-starter.js';
+import { RunInputs, type InputDependencies } from './run-inputs.js';
+import { RunRecorder, type RecorderDependencies } from './run-recorder.js';
+import { RunTimers, type TimerDependencies } from './run-timers.js';
+import type { RunningSteps } from './running-steps.js';
+
+/** Forces a write even if the workflow method never waits. */
+const MAX_ENTRIES_PER_WRITE = 100;
+
+export type RunLoopDependencies = InputDependencies &
+  RecorderDependencies &
+  RunOutcomeDependencies &
+  TimerDependencies & { readonly executions: ExecutionCache; readonly historyLimits: HistoryLimits };
+
+type Phase =
+  /** Restarts the steps that the previous activation left in doubt. */
+  | 'recovering'
+  | 'running'
+  /** Records the results of running steps without advancing the code. */
+  | 'pausing';
+
+export class RunLoop {
+  readonly recorder: RunRecorder;
+  readonly #leased: LeasedWorkflow;
+  readonly #execution: Execution;
+  readonly #wasReplayed: boolean;
+  readonly #deps: RunLoopDependencies;
+  readonly #steps: RunningSteps;
+  readonly #starter: CommandStarter;
+  readonly #timers: RunTimers;
+  readonly #inputs: RunInputs;
+
+  constructor(run: AdmittedRun, deps: RunLoopDependencies) {
+    this.#leased = run.leased;
+    this.#execution = run.execution;
+    this.#wasReplayed = run.wasReplayed;
+    this.#deps = deps;
+    this.recorder = new RunRecorder(run, deps, () => this.#inputs.interruptPublishing());
+    this.#steps = this.recorder.steps;
+    this.#starter = new CommandStarter(run.leased, this.recorder, deps);
+    this.#timers = new RunTimers(run, deps);
+    this.#inputs = new RunInputs(run.leased, this.recorder, this.#starter, this.#timers, deps);
+  }
+
+  async run(): Promise<Exit> {
+    if (this.#wasReplayed) await this.recorder.advance(undefined);
+    let next: Phase | Exit = 'recovering';
+    while (typeof next === 'string')
+      next = this.#leased.inbox.has('terminate') ? { kind: 'terminate' } : await this.#iterate(next);
+    return next;
+  }
+
+  /** Aborts running steps at the deadline of a shutdown. */
+  interrupt(reason: Error): void {
+    this.#steps.stopAll('shutdown', reason);
+  }
+
+  /** Aborts the steps that outlive the lease. */
+  close(): void {
+    const { inbox, lease } = this.#leased;
+    if (!this.#steps.isEmpty)
+      this.#steps.stopAll(
+        inbox.has('terminate') ? 'termination' : 'lease lost',
+        new WorkflowError(
+          'WORKFLOW_LEASE_LOST',
+          `workflow ${describeKey(lease.key)}: this worker no longer holds its lease`,
+        ),
+      );
+    this.#steps.releaseSlots(0);
+    this.recorder.streams.close();
+  }
+
+  #iterate(phase: Phase): Promise<Phase | Exit> {
+    const { lease, writer, isPaused } = this.#leased;
+    lease.assertHeld();
+    if (isPaused || phase === 'pausing') return this.#pause();
+    if (writer.pending.entries.length >= MAX_ENTRIES_PER_WRITE) return this.#flush().then(() => phase);
+    if (this.recorder.hasQueuedResults) return this.#inputs.applyQueuedResult().then(() => phase);
+    return phase === 'running' ? this.#processOrWaitForWork() : this.#recoverInterruptedSteps();
+  }
+
+  async #flush(): Promise<void> {
+    await this.recorder.write();
+    await this.#leased.readInboxIfNeeded();
+  }
+
+  async #pause(): Promise<Phase | Exit> {
+    const leased = this.#leased;
+    this.recorder.recordFinishedAttempts();
+    const waits = this.#steps.describeWaits(this.#execution.open);
+    if (this.#steps.isEmpty) return { kind: 'pause', waits };
+    const change = leased.pausedStatus(waits);
+    this.recorder.recordChunks();
+    await leased.writer.write(change);
+    await leased.waker.wait();
+    await leased.readInboxIfNeeded();
+    return 'pausing';
+  }
+
+  async #recoverInterruptedSteps(): Promise<Phase | Exit> {
+    const execution = this.#execution;
+    if (execution.problem !== undefined) return 'running';
+    if (this.#leased.inbox.has('answers') && (await this.#inputs.applyCarriedAnswers())) return 'recovering';
+    if (execution.isOver) return 'running';
+    // No step may start again once a grace period is over.
+    if (isBoundDue(execution, this.#nowMs) && (await this.#inputs.applyNext('stop'))) return 'recovering';
+    const outlived = outlivedStepEntry(execution, this.#nowMs);
+    if (outlived !== undefined) return this.recorder.record(outlived).then(() => 'recovering');
+    const crashed = stepInCrashBackoff(execution, this.#nowMs);
+    if (crashed !== undefined) return (await this.#inputs.applyNext('stop')) ? 'recovering' : this.#backOff(crashed);
+    await this.#starter.startSteps(({ inDoubt }) => inDoubt);
+    return 'running';
+  }
+
+  /** The step may have crashed earlier workers. Its delay protects other workflows. */
+  #backOff(crashed: StepCommand): Exit {
+    const { name, nextMs } = crashed;
+    // Log once per backoff: a step that was already logged is first in `waits`.
+    const [known] = this.#leased.record.waits;
+    if (known?.name !== name || known.untilMs !== nextMs) this.#leased.log.logCrashBackoff(crashed);
+    const open = [crashed, ...this.#execution.open.filter((each) => each !== crashed)];
+    return {
+      kind: 'park',
+      change: { status: 'running', waits: this.#steps.describeWaits(open) },
+      wakeMs: Math.min(nextMs, nextDeadlineMs(this.#execution)),
+    };
+  }
+
+  /** Processes one finished attempt, event or timer. If there is none, starts steps and waits. */
+  async #processOrWaitForWork(): Promise<Phase | Exit> {
+    const execution = this.#execution;
+    if (this.#steps.hasFinishedAttempt) {
+      // The result must not start work that a confirmed cancellation has ruled out.
+      if (this.#inputs.hasPendingCancellation && (await this.#inputs.applyNext('any'))) return 'running';
+      await this.recorder.advance(this.recorder.recordFinishedAttempt());
+      return 'running';
+    }
+    this.#checkHistorySize();
+    const { problem, ending } = execution;
+    if (problem !== undefined && this.#steps.isEmpty) return this.#leased.blockedExit(problem);
+    if (ending !== undefined) return exitForEnding(this.#leased, execution, ending, this.#deps);
+    if (problem === undefined && this.#mayHaveReadyWork && (await this.#tryProcessReadyWork())) return 'running';
+    this.#inputs.onWaiting();
+    const { turn } = execution;
+    await this.#starter.startSteps(() => true);
+    // A remote step that could not be sent has advanced the code, which may have more to do.
+    if (execution.turn !== turn || this.recorder.hasQueuedResults) return 'running';
+    if (!this.#steps.isEmpty) await this.#waitForWork();
+    else if (!execution.isOver) return this.#suspend();
+    if (this.#beginReadAfterWait()) await this.#leased.readInbox();
+    return 'running';
+  }
+
+  #checkHistorySize(): void {
+    const { bytes, hasLargeHistory, isOver } = this.#execution;
+    if (!hasLargeHistory || isOver) return;
+    if (bytes > this.#deps.historyLimits.maxRunningBytes) this.#execution.problem = historyTooLargeError(bytes);
+    else this.#leased.log.warnOfLargeHistory(this.#execution);
+  }
+
+  /** False in the common case of a run that only has steps to start or await. */
+  get #mayHaveReadyWork(): boolean {
+    const execution = this.#execution;
+    if (!this.#leased.inbox.isEmpty || execution.resultsFromEarlierRun !== undefined) return true;
+    if (this.#timers.barrier.timersDelayedUntilMs > -Infinity) return true;
+    return nextDeadlineMs(execution) <= this.#nowMs || execution.open.some((each) => !isStep(each) || each.isSent);
+  }
+
+  /** Records a ready result, consumes an event, starts a child or fires a timer. @returns false if none is possible */
+  async #tryProcessReadyWork(): Promise<boolean> {
+    const execution = this.#execution;
+    const { inbox, log } = this.#leased;
+    if (await this.#inputs.applyNext('any')) return true;
+    for (const signal of inbox.newlyBufferedSignals(execution)) log.logSignalBuffered(signal);
+    const nowMs = this.#nowMs;
+    const child = execution.runnable.filter(isChild).find((each) => childStartResendAtMs(each, execution) <= nowMs);
+    if (child !== undefined) return this.#starter.startChild(child).then(() => true);
+    inbox.scheduleBatches(execution);
+    const due = newTokenEntry(execution, nowMs) ?? this.#timers.nextEndedWait({ nowMs, random: this.#deps.random });
+    if (due instanceof CollectCommand) due.isBatchDue = true;
+    else if (due !== undefined) await this.recorder.record(due);
+    return due !== undefined;
+  }
+
+  /** Waits beside running steps, for a wake-up or the next due time. */
+  async #waitForWork(): Promise<void> {
+    const { heartbeats, hasReportedBlock, lease, waker, writer } = this.#leased;
+    this.recorder.recordChunks();
+    const isNewlyBlocked = this.#execution.problem !== undefined && !hasReportedBlock;
+    if (!writer.pending.isEmpty || heartbeats.hasUnsavedHeartbeat || isNewlyBlocked) await this.recorder.write();
+    // Work that cannot start now must not set the timer, or this loop would spin.
+    const mayStart = (command: StepCommand): boolean =>
+      !waker.isDraining &&
+      !this.#steps.has(command) &&
+      (!this.#steps.waitsForSlot || nextAttemptAtMs(command) > this.#nowMs);
+    const wakeMs = this.#execution.isOver ? undefined : this.#timers.nextWakeMs(mayStart);
+    const delayMs = (wakeMs ?? Infinity) - this.#nowMs;
+    const timer =
+      delayMs === Infinity ? undefined : this.#deps.clock.setTimer(Math.max(0, delayMs), () => waker.wake());
+    await waker.wait();
+    timer?.cancel();
+    lease.assertHeld();
+  }
+
+  /** Skips the inbox read before a batch of chunks, which would double the store calls of a stream. */
+  #beginReadAfterWait(): boolean {
+    const { inbox, waker } = this.#leased;
+    const hasOnlyChunks = this.recorder.streams.isDue && !this.#steps.hasFinishedAttempt;
+    if (hasOnlyChunks && !waker.inboxReads.hasNews(inbox.lastSeenSeq)) return false;
+    return waker.inboxReads.beginReadIfNeeded(inbox.lastSeenSeq);
+  }
+
+  /** Releases a workflow that can only wait, unless it has new work by then. */
+  async #suspend(): Promise<Phase | Exit> {
+    const execution = this.#execution;
+    const { inbox, lease, log, waker, writer } = this.#leased;
+    this.recorder.recordChunks();
+    log.warnOfIgnoredPatches(execution);
+    const wakeMs = this.#timers.nextWakeMs();
+    // More work became due in the meantime. Keep the lease unless the worker is shutting down.
+    if (waker.isDraining || wakeMs === undefined || wakeMs > this.#nowMs) {
+      const [error] = execution.open
+        .filter(isStep)
+        .flatMap(({ attempt }) => (attempt.kind === 'stuck' ? attempt.error : []));
+      const status = error === undefined ? 'running' : 'stuck';
+      const change = { status, waits: this.#steps.describeWaits(execution.open), error } as const;
+      const { released, writeVersion } = await writer.write(change, { release: { seen: inbox.lastSeenSeq, wakeMs } });
+      if (released && !waker.isDraining) this.#deps.executions.put(lease.key, execution, writeVersion);
+      if (released) return { kind: 'released', wakeMs };
+    }
+    await this.#leased.readInboxIfNeeded();
+    return 'running';
+  }
+
+  get #nowMs(): number {
+    return this.#deps.clock.now();
+  }
+}

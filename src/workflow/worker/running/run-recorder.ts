@@ -1,0 +1,136 @@
+// Keeps the journal and the execution in step. It adds each entry to the pending write, lets the code react, and adds
+// the commands and messages of that turn to the same write.
+import type { JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { WorkflowChange } from '../../../ports/workflow-store.js';
+import { announcePatches, type HandoverDependencies } from '../../releases/handover.js';
+import type { StepCommand } from '../../replay/commands/step.js';
+import { isOpenCallback } from '../../replay/commands/waits.js';
+import type { Execution } from '../../replay/execution.js';
+import { annotate } from '../../replay/new-entries.js';
+import { buildNewEntries, buildNewMessages, sendsMessage, type MessageDependencies } from '../commands/new-commands.js';
+import type { AdmittedRun } from '../leased/admitted-run.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import { ActivationStreams } from './activation-streams.js';
+import { registerCallbacks, type CallbackDependencies } from './callbacks.js';
+import { RunningSteps, type RunningStepsDependencies } from './running-steps.js';
+
+export type RecorderDependencies = CallbackDependencies &
+  HandoverDependencies &
+  MessageDependencies &
+  RunningStepsDependencies;
+
+/** Called before the results of publishes are recorded. Returns a promise if it gives the code something else first. */
+type BeforeResults = () => Promise<void> | undefined;
+
+export class RunRecorder {
+  readonly execution: Execution;
+  readonly steps: RunningSteps;
+  readonly streams: ActivationStreams;
+  readonly #leased: LeasedWorkflow;
+  readonly #deps: RecorderDependencies;
+  readonly #beforeResults: BeforeResults;
+  /** Recorded results that the execution has not received yet. A publish completes in the write that contains it. */
+  readonly #queuedResults: JournalEntry[] = [];
+
+  constructor({ leased, execution }: AdmittedRun, deps: RecorderDependencies, beforeResults: BeforeResults) {
+    this.execution = execution;
+    this.#leased = leased;
+    this.#deps = deps;
+    this.#beforeResults = beforeResults;
+    this.streams = new ActivationStreams(execution, leased, deps.clock, {
+      isRunning: (command) => this.steps.has(command),
+      record: (marker) => this.recordSilently(marker),
+    });
+    this.steps = new RunningSteps(execution, leased, this.streams, deps);
+  }
+
+  /** While this is true, nothing else may reach the code, because it must receive entries in the order of the journal. */
+  get hasQueuedResults(): boolean {
+    return this.#queuedResults.length > 0;
+  }
+
+  applyQueuedResult(): Promise<void> {
+    return this.advance(this.#queuedResults.shift());
+  }
+
+  /** Records an entry and gives it to the code. */
+  record(given: JournalEntry): Promise<void> {
+    const entry = annotate(this.execution, given);
+    this.#leased.addEntry(this.execution, entry);
+    return this.advance(entry);
+  }
+
+  /** Like `record`, for an entry that a retry or fork may have kept. */
+  recordInput(entry: JournalEntry): Promise<void> {
+    if (!isKeptResult(entry)) return this.record(entry);
+    return this.streams.copyKeptChunks(entry).then(() => this.record(entry));
+  }
+
+  /** Records an entry that the code does not receive. */
+  recordSilently(entry: JournalEntry): void {
+    this.#leased.addEntry(this.execution, entry);
+    this.execution.applySilently(entry);
+  }
+
+  /** Records the oldest finished attempt. @returns the entry for `advance`, if the attempt has one */
+  recordFinishedAttempt(): JournalEntry | undefined {
+    this.recordChunks();
+    const entry = this.steps.takeFinishedAttempt();
+    if (entry === undefined) return undefined;
+    this.#leased.addEntry(this.execution, entry);
+    // Undoing an earlier timer would now discard the result of a step.
+    this.#leased.writer.pending.stateBeforeTimerFired = undefined;
+    return entry;
+  }
+
+  /** The code does not receive these results, so the execution must not advance afterwards. */
+  recordFinishedAttempts(): void {
+    while (this.steps.hasFinishedAttempt) this.recordFinishedAttempt();
+  }
+
+  recordChunks(): void {
+    this.streams.collectFromSteps();
+  }
+
+  /**
+   * Gives the code a recorded entry, and records the commands that it issues. A blocked execution receives nothing.
+   * @param entry undefined to record only what the code has already done
+   */
+  async advance(entry: JournalEntry | undefined): Promise<void> {
+    const { execution } = this;
+    const { lease, log, rows, waker, writer } = this.#leased;
+    if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
+    if (execution.problem !== undefined) return;
+    log.warnIfAwaitingLateReply(entry, execution);
+    announcePatches(execution, this.#deps);
+    const { settler, unrecordedCommands } = execution;
+    if (settler.stepsToAbort.length > 0) for (const command of settler.stepsToAbort.splice(0)) this.steps.stop(command);
+    const callbacks = unrecordedCommands.filter(isOpenCallback);
+    if (callbacks.length > 0 && (await registerCallbacks(callbacks, execution, lease, this.#deps))) waker.wake();
+    const nowMs = this.#deps.clock.now();
+    const hasMessages = settler.childrenToCancel.length > 0 || unrecordedCommands.some(sendsMessage);
+    const messages = hasMessages ? await buildNewMessages(execution, rows, this.#deps, nowMs) : undefined;
+    for (const each of buildNewEntries(execution, unrecordedCommands, nowMs)) this.recordSilently(each);
+    this.streams.collectFromCode();
+    if (messages === undefined) return;
+    writer.pending.outgoing.push(...messages.outboxRows);
+    const results = messages.immediateResultEntries;
+    const interruption = results.some(isKeptResult) ? undefined : this.#beforeResults();
+    if (interruption !== undefined) await interruption;
+    for (const result of results) this.#leased.addEntry(execution, result);
+    this.#queuedResults.push(...results);
+  }
+
+  /** Stores the pending write and keeps the lease. @param starting steps that start as soon as it is stored */
+  write(starting: readonly StepCommand[] = []): Promise<unknown> {
+    const { problem, open } = this.execution;
+    const waits = this.steps.describeWaits(open, starting);
+    const change: WorkflowChange =
+      problem === undefined ? { status: 'running', waits } : this.#leased.blockedStatus(problem, waits);
+    return this.#leased.writer.write(change);
+  }
+}
+
+function isKeptResult(entry: JournalEntry): boolean {
+  return 'keptMs' in entry;
+}

@@ -1,0 +1,59 @@
+// Finds the waits of a run that end without an event, and the time at which the next one does.
+import type { JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { WorkflowKey } from '../../../ports/workflow-store.js';
+import type { TimerTimes } from '../../records/barrier-event.js';
+import { CollectCommand } from '../../replay/commands/collect.js';
+import type { StepCommand } from '../../replay/commands/step.js';
+import type { Execution } from '../../replay/execution.js';
+import type { TimeAndRandom } from '../../replay/step-end.js';
+import { expiredWaitEntry, handlersFinishedEntry, nextWakeMs } from '../commands/new-commands.js';
+import type { PublishOutages } from '../commands/remote-steps.js';
+import type { AdmittedRun } from '../leased/admitted-run.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import { TimeoutBarrier } from './timeout-barrier.js';
+
+export interface TimerDependencies extends PublishOutages {
+  /** Sends a barrier once no trigger lag delays one of the timers that expired at these times. */
+  requestBarrier(key: WorkflowKey, due: TimerTimes): void;
+}
+
+export class RunTimers {
+  readonly barrier: TimeoutBarrier;
+  readonly #leased: LeasedWorkflow;
+  readonly #execution: Execution;
+  readonly #deps: TimerDependencies;
+
+  constructor({ leased, execution }: AdmittedRun, deps: TimerDependencies) {
+    this.#leased = leased;
+    this.#execution = execution;
+    this.#deps = deps;
+    this.barrier = new TimeoutBarrier((due) => deps.requestBarrier(leased.lease.key, due));
+  }
+
+  /** @param which selects the steps whose next attempt counts; all by default */
+  nextWakeMs(which?: (command: StepCommand) => boolean): number | undefined {
+    return nextWakeMs(this.#execution, this.barrier.timersDelayedUntilMs, which);
+  }
+
+  /**
+   * Returns the entry that ends a wait without an event, and saves the state that a late signal would restore. The inbox
+   * builds the entry of a batch, so for that it returns the command.
+   */
+  nextEndedWait(environment: TimeAndRandom): JournalEntry | CollectCommand | undefined {
+    const execution = this.#execution;
+    const { handlers } = execution.signalHandlers;
+    const finished = handlersFinishedEntry(execution, environment.nowMs);
+    const expired = finished
+      ? undefined
+      : this.barrier.nextExpired(execution.runnable, handlers.size > 0, environment.nowMs);
+    if (expired instanceof CollectCommand) return expired;
+    const due = finished ?? (expired && expiredWaitEntry(expired, environment, this.#deps));
+    if (due === undefined) return undefined;
+    const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
+    const receivable = [...awaited].filter((name) => execution.signalWait(name) !== undefined);
+    this.#leased.writer.pending.saveStateBeforeTimer(
+      execution.acceptsUpdates ? [...receivable, ...handlers.keys()] : receivable,
+    );
+    return due;
+  }
+}
