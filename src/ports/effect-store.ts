@@ -30,6 +30,8 @@ export interface EffectStore<Tx extends object> {
    * @throws PulseworkError STORE_*, leaving no transaction open.
    */
   begin(key: string, times: EffectTimes): Promise<EffectAnswer<Tx>>;
+  /** As `IdempotencyStore.findRecorded`. It is called without `open`. */
+  findRecorded?(keys: readonly string[], times: { readonly nowMs: number }): Promise<readonly string[]>;
   /** Deletes some expired keys. A runtime calls this every hour. @returns whether to call it again at once */
   purgeExpired?(): Promise<boolean>;
 }

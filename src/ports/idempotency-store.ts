@@ -49,6 +49,11 @@ export interface IdempotencyStore {
   record(key: string, owner: string, outcome: RecordedOutcome, times: RecordTimes): Promise<boolean>;
   /** Frees the key. Does nothing if the owner has lost the claim or an outcome is recorded. */
   release(key: string, owner: string): Promise<void>;
+  /**
+   * Returns those of `keys` that have an outcome that has not expired, in the given order. Creates and changes nothing.
+   * Without it, `pulsework rehearse` cannot tell whether a release changes the keys.
+   */
+  findRecorded?(keys: readonly string[], times: { readonly nowMs: number }): Promise<readonly string[]>;
   /** Deletes some expired keys. A runtime calls this every hour. @returns whether to call it again at once */
   purgeExpired?(): Promise<boolean>;
 }

@@ -28,6 +28,19 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
+    title: 'finds the keys whose outcomes have not expired, and claims none',
+    run: async (store) => {
+      const long = 'é'.repeat(1_024);
+      expect(await store.findRecorded?.(['done'], { nowMs: 0 })).toEqual([]);
+      for (const key of ['done', long, 'claimed']) await store.claim(key, 'one', { nowMs: 0, ...LEASE });
+      for (const key of ['done', long]) await store.record(key, 'one', SKIPPED, { nowMs: 0, ...TTL });
+
+      expect(await store.findRecorded?.(['free', long, 'claimed', 'done'], { nowMs: 1 })).toEqual([long, 'done']);
+      expect(await store.claim('free', 'two', { nowMs: 1, ...LEASE })).toEqual({ kind: 'claimed' });
+      expect(await store.findRecorded?.(['done'], { nowMs: 60_000 })).toEqual([]);
+    },
+  },
+  {
     title: 'grants a key to exactly one of many concurrent claims',
     run: async (store) => {
       const answers = await Promise.all(

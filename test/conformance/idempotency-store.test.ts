@@ -26,6 +26,7 @@ function storeWithClock(store: IdempotencyStore, database: SqliteDatabase): Idem
     renew: (key, owner, times) => (moveTo(times), store.renew(key, owner, times)),
     record: (key, owner, outcome, times) => (moveTo(times), store.record(key, owner, outcome, times)),
     release: (key, owner) => store.release(key, owner),
+    findRecorded: (keys, times) => (moveTo(times), store.findRecorded!(keys, times)),
   };
 }
 

@@ -30,6 +30,7 @@ async function storeWithClock({ pool, schema }: PostgresPlace): Promise<Idempote
     renew: (key, owner, times) => moveTo(times).then(() => store.renew(key, owner, times)),
     record: (key, owner, outcome, times) => moveTo(times).then(() => store.record(key, owner, outcome, times)),
     release: (key, owner) => store.release(key, owner),
+    findRecorded: (keys, times) => moveTo(times).then(() => store.findRecorded(keys, times)),
   };
 }
 
@@ -49,6 +50,11 @@ test("the idempotency store uses the server's clock and ignores the caller's", a
   const { remainingMs } = answer as { readonly remainingMs: number };
   expect(remainingMs).toBeGreaterThan(50_000);
   expect(remainingMs).toBeLessThanOrEqual(60_000);
+});
+
+test('looking up keys creates no schema', async ({ postgres: { pool, schema } }) => {
+  expect(await postgresIdempotencyStore({ pool, schema }).findRecorded?.(['k'], { nowMs: 0 })).toEqual([]);
+  expect((await pool.query('SELECT 1 FROM pg_tables WHERE schemaname = $1', [schema])).rows).toEqual([]);
 });
 
 test('idempotency stores share keys within a schema but not across schemas', async ({ postgres }) => {

@@ -17,7 +17,7 @@ import {
 } from '../../core/outcome/outcome.js';
 import { fromRecordedOutcome, toRecordedOutcome, type RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
-import { buildIdempotencyKey } from './idempotency-key.js';
+import { buildIdempotencyKey, type RecordedKeys } from './idempotency-key.js';
 import { warnOfOtherEventType, withEventType } from './shared-scope.js';
 import { outcomeForStoreFailure, type IdempotentRunContext } from './idempotent.js';
 import { setTransactionContext, clearTransactionContext } from './transaction-context.js';
@@ -110,6 +110,12 @@ export class Effects<Tx extends object = object, P = unknown> {
   /** @internal */
   get scope(): string | undefined {
     return this.#options.scope;
+  }
+
+  /** @internal */
+  get recordedKeys(): RecordedKeys<P> {
+    const { store, ttlMs } = this.#options;
+    return { store, ttlMs, keyOf: (delivery) => this.#idempotencyKeyOf(delivery) };
   }
 
   /** Replaces the default scope for a minified class. @internal */

@@ -2,6 +2,7 @@
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { eventTypeOf } from '../../core/handler/routing.js';
+import type { IdempotencyStore } from '../../ports/idempotency-store.js';
 import { RoundedKeyError, roundedIntegersByDelivery, keyUsesRoundedInteger } from '../base/rounded-integers.js';
 import { replaySuffix } from '../base/replay-marks.js';
 
@@ -11,6 +12,16 @@ const MAX_KEY_LENGTH = 1_024;
 export interface KeyOptions<P> {
   readonly key: (delivery: Delivery<P>) => string;
   readonly scope?: string | undefined;
+}
+
+export type KeyLookup = Pick<IdempotencyStore, 'name' | 'findRecorded'>;
+
+/** What a rehearsal needs to look up the record of a delivery. */
+export interface RecordedKeys<P> {
+  readonly store: KeyLookup;
+  readonly ttlMs: number;
+  /** @throws PulseworkError IDEMPOTENCY_KEY_INVALID */
+  keyOf(delivery: Delivery<P>): string;
 }
 
 export function defaultIdempotencyScope(subscription: string, handler: string): string {

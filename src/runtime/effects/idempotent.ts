@@ -32,7 +32,7 @@ import type { MessageCorrelationIds } from '../base/message-encoder.js';
 import type { EncodingContext } from '../base/payload-encoder.js';
 import type { OperationStalls } from '../../ports/operation-stalls.js';
 import type { TimedCalls } from '../base/timed-calls.js';
-import { buildIdempotencyKey } from './idempotency-key.js';
+import { buildIdempotencyKey, type RecordedKeys } from './idempotency-key.js';
 import { warnOfOtherEventType, withEventType } from './shared-scope.js';
 import { rescopeIdempotencyStore } from './stable-scope.js';
 import type { EncodedMessage } from '../../core/message/message.js';
@@ -197,6 +197,12 @@ export class Idempotency<P = unknown> {
   /** @internal */
   get scope(): string | undefined {
     return this.#options.scope;
+  }
+
+  /** @internal */
+  get recordedKeys(): RecordedKeys<P> {
+    const { store, ttlMs } = this.#options;
+    return { store, ttlMs, keyOf: (delivery) => buildIdempotencyKey('idempotent()', this.#options, delivery) };
   }
 
   /** Replaces the default scope for a minified class. @internal */

@@ -4,9 +4,21 @@
 import type { EffectStore } from '../../ports/effect-store.js';
 import type { IdempotencyStore } from '../../ports/idempotency-store.js';
 import { databaseOf, STORE_DATABASE_KEY } from '../../ports/store-database.js';
+import type { KeyLookup } from './idempotency-key.js';
 
 function replaceKeyScope(scope: string, key: string): string {
   return scope + key.slice(key.indexOf('\t'));
+}
+
+function rescopeLookup(store: KeyLookup, scope: string): Pick<KeyLookup, 'findRecorded'> {
+  const find = store.findRecorded?.bind(store);
+  if (find === undefined) return {};
+  return {
+    async findRecorded(keys, times) {
+      const found = new Set(await find([...keys, ...keys.map((key) => replaceKeyScope(scope, key))], times));
+      return keys.filter((key) => found.has(key) || found.has(replaceKeyScope(scope, key)));
+    },
+  };
 }
 
 export function rescopeIdempotencyStore(store: IdempotencyStore, scope: string): IdempotencyStore {
@@ -14,6 +26,7 @@ export function rescopeIdempotencyStore(store: IdempotencyStore, scope: string):
     name: store.name,
     ...{ [STORE_DATABASE_KEY]: databaseOf(store) },
     ...(store.purgeExpired !== undefined && { purgeExpired: store.purgeExpired.bind(store) }),
+    ...rescopeLookup(store, scope),
     async claim(key, owner, times) {
       const existing = await store.claim(key, owner, times);
       if (existing.kind !== 'claimed') return existing;
@@ -31,6 +44,7 @@ export function rescopeEffectStore<Tx extends object>(store: EffectStore<Tx>, sc
     name: store.name,
     ...{ [STORE_DATABASE_KEY]: databaseOf(store) },
     ...(store.purgeExpired !== undefined && { purgeExpired: store.purgeExpired.bind(store) }),
+    ...rescopeLookup(store, scope),
     open: (...args) => store.open(...args),
     async begin(key, times) {
       const existing = await store.begin(key, times);

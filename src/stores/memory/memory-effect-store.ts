@@ -36,6 +36,10 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
     return outcome === undefined ? this.#startTransaction(key) : { kind: 'recorded', outcome };
   }
 
+  async findRecorded(keys: readonly string[]): Promise<readonly string[]> {
+    return keys.filter((key) => this.#recordedOutcomes.has(key));
+  }
+
   #startTransaction(key: string): EffectAnswer<Tx> {
     const { promise, resolve: ended } = deferred();
     this.#transactionEndByKey.set(key, promise);

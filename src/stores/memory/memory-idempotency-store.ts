@@ -112,6 +112,10 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
     if (this.#claims.get(key)?.owner === owner) this.#claims.delete(key);
   }
 
+  async findRecorded(keys: readonly string[], { nowMs }: { readonly nowMs: number }): Promise<readonly string[]> {
+    return keys.filter((key) => (this.#recordedOutcomes.get(key)?.expiresMs ?? -Infinity) > nowMs);
+  }
+
   /** Makes room for one key. Never evicts a live claim, which would let two handlers process the same key. */
   #ensureCapacity(nowMs: number): void {
     if (this.size < this.#maxEntries) return;

@@ -4,6 +4,7 @@ import { toStorableText } from '../../core/records/stored-text.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
 import { toIndexableKey } from './indexable-key.js';
 import type { PostgresResult } from './postgres-client.js';
+import type { PostgresDatabase } from './postgres-database.js';
 import { quoteIdentifier } from './postgres-migrations.js';
 
 /** Runs a statement. `doing` names the operation in errors. */
@@ -16,7 +17,7 @@ const EXPIRED_CLAIM_RETENTION_SQL = `interval '1 day'`;
 
 export class IdempotencyStatements {
   readonly #sql: Readonly<
-    Record<'claim' | 'look' | 'renew' | 'record' | 'recordInTransaction' | 'release' | 'remove', string>
+    Record<'claim' | 'look' | 'find' | 'renew' | 'record' | 'recordInTransaction' | 'release' | 'remove', string>
   >;
 
   /**
@@ -31,6 +32,7 @@ export class IdempotencyStatements {
         WHERE known.until <= ${now} RETURNING key`,
       look: `SELECT outcome, extract(epoch FROM until - ${now})::double precision * 1000 AS remaining_ms
         FROM ${table} WHERE key = $1`,
+      find: `SELECT key FROM ${table} WHERE key = ANY ($1::text[]) AND outcome IS NOT NULL AND until > ${now}`,
       renew: `UPDATE ${table} SET until = ${later('$3')} WHERE key = $1 AND owner = $2 AND outcome IS NULL`,
       record: `UPDATE ${table} SET outcome = coalesce(outcome, $3::text),
         until = CASE WHEN outcome IS NULL THEN ${later('$4')} ELSE until END WHERE key = $1 AND owner = $2`,
@@ -56,6 +58,14 @@ export class IdempotencyStatements {
       // Retry if the key was released or expired between the two statements.
       if (answer !== undefined) return answer;
     }
+  }
+
+  /** Does not create or migrate the schema. */
+  async findRecorded(database: PostgresDatabase, keys: readonly string[]): Promise<readonly string[]> {
+    const reader = await database.withoutMigration();
+    const result = await reader?.query('looking up keys', this.#sql.find, [keys.map(toIndexableKey)]);
+    const found = new Set(result?.rows.map((row) => row['key']));
+    return keys.filter((key) => found.has(toIndexableKey(key)));
   }
 
   async renewClaim(run: RunStatement, key: string, owner: string, leaseMs: number): Promise<boolean> {

@@ -70,6 +70,10 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
     }
   }
 
+  findRecorded(keys: readonly string[]): Promise<readonly string[]> {
+    return this.#statements.findRecorded(this.#database, keys);
+  }
+
   purgeExpired(): Promise<boolean> {
     return this.#statements.purgeExpired((doing, text, values) =>
       this.#database.transaction(doing, (client) => client.query(text, values)),

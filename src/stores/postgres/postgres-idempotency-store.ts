@@ -42,6 +42,10 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
     return isRecorded;
   }
 
+  findRecorded(keys: readonly string[]): Promise<readonly string[]> {
+    return this.#statements.findRecorded(this.#database, keys);
+  }
+
   purgeExpired(): Promise<boolean> {
     return this.#statements.purgeExpired((doing, text, values) =>
       this.#database.transaction(doing, (client) => client.query(text, values)),

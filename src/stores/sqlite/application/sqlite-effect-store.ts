@@ -9,6 +9,7 @@ import { enableDurableCommits, withBusyTimeout } from '../database/temporary-set
 import { toSqliteConnection, type SqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
 import { isBusy, isDiskFault, ignoreErrors, translateSqliteError } from '../database/sqlite-errors.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
+import { findRecordedKeys } from './recorded-keys.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 import { Mutex } from './mutex.js';
 
@@ -78,6 +79,10 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
       await transaction.rollback();
       throw translateSqliteError(this.name, 'claiming a key', error);
     }
+  }
+
+  findRecorded(keys: readonly string[]): Promise<readonly string[]> {
+    return findRecordedKeys(this.#settings, keys);
   }
 
   purgeExpired(): Promise<boolean> {

@@ -46,6 +46,15 @@ export class SqliteIdempotencyStatements {
     );
   }
 
+  static hasTable(connection: SqliteConnection): boolean {
+    return connection.prepare(`SELECT 1 FROM sqlite_schema WHERE name = 'pulsework_idempotency'`).get() !== undefined;
+  }
+
+  isRecorded(key: string): boolean {
+    const row = this.#selectByKey.get(toStorableText(key));
+    return typeof row?.['outcome'] === 'string' && Number(row['remaining_ms']) > 0;
+  }
+
   claim(key: string, owner: string, leaseMs: number): ClaimAnswer {
     const row = this.#selectByKey.get(toStorableText(key));
     const remainingMs = Number(row?.['remaining_ms'] ?? 0);

@@ -2,6 +2,7 @@
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../../ports/idempotency-store.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
+import { findRecordedKeys } from './recorded-keys.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
@@ -14,6 +15,7 @@ export interface SqliteIdempotencyStore extends IdempotencyStore {
 
 export class SqliteIdempotencyStoreImpl implements SqliteIdempotencyStore {
   readonly name: string;
+  readonly #options: SqliteFileOptions;
   readonly #file: SqliteFile;
   readonly #nowSql: string | undefined;
   #cachedStatements: SqliteIdempotencyStatements | undefined;
@@ -22,6 +24,7 @@ export class SqliteIdempotencyStoreImpl implements SqliteIdempotencyStore {
   /** @param now SQL expression for the current time, for tests */
   constructor(options: SqliteFileOptions, now?: string) {
     this.name = options.storeName;
+    this.#options = options;
     this.#file = new SqliteFile(options);
     this.#nowSql = now;
   }
@@ -46,6 +49,10 @@ export class SqliteIdempotencyStoreImpl implements SqliteIdempotencyStore {
 
   release(key: string, owner: string): Promise<void> {
     return this.#write((statements) => statements.releaseClaim(key, owner));
+  }
+
+  findRecorded(keys: readonly string[]): Promise<readonly string[]> {
+    return findRecordedKeys(this.#options, keys, this.#nowSql);
   }
 
   purgeExpired(): Promise<boolean> {
