@@ -134,8 +134,12 @@ export class PluginHost {
     }, undefined);
   }
 
-  wrapPublish(publish: PublishMessage): PublishMessage {
-    return this.#plugins.reduceRight<PublishMessage>((inner, plugin) => {
+  /** @param pass decides when the message leaves the plugin with that index. By default it does so at once. */
+  wrapPublish(
+    publish: PublishMessage,
+    pass: (plugin: number, proceed: () => Promise<void>) => Promise<void> = (_, proceed) => proceed(),
+  ): PublishMessage {
+    return this.#plugins.reduceRight<PublishMessage>((inner, plugin, index) => {
       const around = plugin.aroundPublish?.bind(plugin);
       if (around === undefined) return inner;
       return async (given) => {
@@ -144,7 +148,7 @@ export class PluginHost {
           : undefined;
         const request = repair === undefined ? given : { ...given, isWorkflowEvent: true };
         const next = new SingleUseNextCallback(plugin, 'aroundPublish', (passed: PublishRequest) =>
-          inner(repair?.(passed) ?? passed),
+          pass(index, () => inner(repair?.(passed) ?? passed)),
         );
         const closed = deferred<never>();
         this.#pendingPublishRejecters.add(closed.reject);

@@ -28,6 +28,7 @@ import type { EncodingContext } from '../base/payload-encoder.js';
 import { createSchemaRegistry } from '../base/schema-registry.js';
 import type { Clock } from '../../ports/clock.js';
 import { forgetReceiptsBehindFailures, splitIntoRounds } from './send-rounds.js';
+import { PublishLine, type PublishTurn } from './publish-line.js';
 import { RejectedMessages } from './rejected-messages.js';
 
 /** Topic names can be generated at run time. */
@@ -66,6 +67,7 @@ export class Publishers {
   readonly rejectedMessages: RejectedMessages = new RejectedMessages();
   readonly #transport: Transport;
   readonly #calls: TimedCalls;
+  readonly #clock: Clock;
   readonly #plugins: PluginHost;
   readonly #telemetry: TelemetryHost;
   readonly #producers: ProducerCache;
@@ -77,6 +79,7 @@ export class Publishers {
     this.registry = createSchemaRegistry(transport, deps.calls);
     this.#transport = transport;
     this.#calls = deps.calls;
+    this.#clock = deps.clock;
     this.#plugins = deps.plugins;
     this.#telemetry = deps.telemetry;
     this.#producers = new ProducerCache(transport, deps.calls, deps.clock);
@@ -104,11 +107,12 @@ export class Publishers {
     observer: RunObserver | undefined,
     where?: InTransaction,
   ): Promise<PublishFailure | undefined> {
-    for (const round of splitIntoRounds(outputs, {
-      hasPlugins: this.hasPlugins,
-      isTransactional: where !== undefined,
-    })) {
-      const failure = worstFailure(await Promise.all(round.map((publish) => this.#publish(publish, observer, where))));
+    const { hasPlugins } = this;
+    for (const round of splitIntoRounds(outputs, { hasPlugins, isTransactional: where !== undefined })) {
+      const failure =
+        hasPlugins && round.length > 1
+          ? await this.#publishRoundWithPlugins(round, observer, where)
+          : worstFailure(await Promise.all(round.map((publish) => this.#publish(publish, observer, where))));
       if (failure === undefined) continue;
       forgetReceiptsBehindFailures(round);
       return failure;
@@ -165,16 +169,40 @@ export class Publishers {
       : this.#send(publish, publish, observer, where);
   }
 
+  /** Runs the hooks together, and sends the messages of each topic in order. */
+  async #publishRoundWithPlugins(
+    round: readonly PendingPublish[],
+    observer: RunObserver | undefined,
+    where: InTransaction | undefined,
+  ): Promise<PublishFailure | undefined> {
+    const lineByTopic = new Map<string, PublishLine>();
+    const results = round.map(async (publish) => {
+      const line = lineByTopic.get(publish.topic) ?? new PublishLine(this.#clock);
+      lineByTopic.set(publish.topic, line);
+      const turn = line.join();
+      const deliver = (request: PublishRequest): Promise<PublishFailure | undefined> =>
+        turn.send(request, () => this.#send(request, publish, observer, where));
+      const failure = await this.#publishWithPlugins(publish, deliver, turn);
+      return turn.leave() ? failure : undefined;
+    });
+    let failure = worstFailure(await Promise.all(results));
+    // The hooks of postponed messages may be unable to run together.
+    for (const publish of round)
+      if (publish.receipt === undefined) failure ??= await this.#publish(publish, observer, where);
+    return failure;
+  }
+
   /** A slow plugin is a stall. Only the send has a timeout, because a long upload would otherwise never succeed. */
   #publishWithPlugins(
     publish: PendingPublish,
     deliver: (request: PublishRequest) => Promise<PublishFailure | undefined>,
+    turn?: PublishTurn,
   ): Promise<PublishFailure | undefined> {
     if (!this.hasPlugins) return this.#runPlugins(publish, deliver);
     const { topic } = publish;
     return this.#calls.watch(
       `publishing to ${topic}`,
-      this.#runPlugins(publish, deliver),
+      this.#runPlugins(publish, deliver, turn),
       'an aroundPublish plugin or the broker',
       topic,
     );
@@ -184,6 +212,7 @@ export class Publishers {
   async #runPlugins(
     publish: PendingPublish,
     deliver: (request: PublishRequest) => Promise<PublishFailure | undefined>,
+    turn?: PublishTurn,
   ): Promise<PublishFailure | undefined> {
     let sending: Promise<void> | undefined;
     let failure: PublishFailure | undefined;
@@ -194,10 +223,11 @@ export class Publishers {
       });
       sending.catch(() => undefined);
       return sending;
-    });
+    }, turn?.pass);
     try {
       // A plugin may change the message in place, and a retry needs the original.
       await send({ topic: publish.topic, message: copyMessage(publish.message) });
+      if (turn !== undefined) await turn.passed();
       if (sending === undefined)
         throw new Error('a plugin did not publish the message; aroundPublish must call next()');
       await sending;

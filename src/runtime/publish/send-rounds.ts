@@ -58,7 +58,7 @@ function topicAndKeyOf({ topic, message }: PendingPublish): string {
   return key === undefined ? topic : `${topic} ${key}`;
 }
 
-function shareProducer(a: EncodedMessage, b: EncodedMessage): boolean {
+export function shareProducer(a: EncodedMessage, b: EncodedMessage): boolean {
   return (
     a.schema === b.schema && (a.producer === b.producer || JSON.stringify(a.producer) === JSON.stringify(b.producer))
   );
