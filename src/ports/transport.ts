@@ -59,7 +59,8 @@ export interface Transport {
   isTopicMissing?(topic: string): Promise<boolean>;
   /**
    * Whether the broker might not create the topic again after deleting it. Must not create the topic. If so, the runtime
-   * creates a dead letter topic's subscription at start, because the broker deletes idle topics that have none.
+   * creates a dead letter topic's subscription at start, because the broker deletes idle topics that have none. It also
+   * keeps the topic's idle producers open, as it does without this method.
    */
   isAutoCreationOff?(topic: string): Promise<boolean>;
   /**

@@ -26,6 +26,10 @@ interface CachedProducer {
   publisher: Publisher | undefined;
   /** Callers of `withProducer` that wait for `openPromise`. A later caller must not overtake them. */
   waitingCallerCount: number;
+  /** `openPromise` with the send timeout of the oldest waiting caller. */
+  limitedWait?: Promise<Publisher> | undefined;
+  /** Set once the broker has said that it would not create the topic again. */
+  keepsTopicAlive?: boolean;
   wasUsedSinceSweep: boolean;
 }
 
@@ -33,6 +37,8 @@ interface CachedProducer {
 const MAX_RECENT_ROUTES = 10_000;
 /** A broker cannot delete an inactive topic while it has a producer. */
 const IDLE_SWEEP_INTERVAL_MS = minutes(10);
+/** If the transport cannot tell whether a deleted topic would come back, idle producers close only above this number. */
+const MAX_PRODUCERS_KEPT_IN_DOUBT = 1_000;
 
 export class ProducerCache {
   readonly #transport: Transport;
@@ -47,12 +53,14 @@ export class ProducerCache {
   /** Short stand-ins for schema definitions, which would make keys slow to compare. */
   readonly #schemaIdByIdentity: Map<string, number> = new Map();
   readonly #idleSweep: Alarm | undefined;
+  readonly #clock: Clock | undefined;
 
-  /** @param clock omit it if the caller closes idle producers itself. */
+  /** @param clock omit it if the caller closes idle producers itself, and needs no send timeout while they open. */
   constructor(transport: Transport, calls: TimedCalls, clock?: Clock) {
     this.#idleSweep = clock && new Alarm(backgroundTimers(clock), () => this.#closeIdleProducers());
     this.#transport = transport;
     this.#calls = calls;
+    this.#clock = clock;
   }
 
   /**
@@ -69,10 +77,31 @@ export class ProducerCache {
     cached.wasUsedSinceSweep = true;
     if (cached.publisher !== undefined && cached.waitingCallerCount === 0) return send(cached.publisher);
     cached.waitingCallerCount++;
-    return cached.openPromise.then((publisher) => {
-      cached.waitingCallerCount--;
-      return send(publisher);
-    }, notOpened);
+    return (cached.limitedWait ??= this.#openedWithinSendTimeout(cached, route)).then(
+      (publisher) => {
+        cached.waitingCallerCount--;
+        return send(publisher);
+      },
+      (error: unknown) => {
+        cached.waitingCallerCount--;
+        return notOpened(error);
+      },
+    );
+  }
+
+  /** All waiting callers fail together, so that none overtakes a failed one. The producer goes on opening. */
+  #openedWithinSendTimeout(cached: CachedProducer, { topic, producerOptions }: ProducerRoute): Promise<Publisher> {
+    const timeoutMs = producerOptions?.sendTimeoutMs;
+    const clock = this.#clock;
+    if (timeoutMs === undefined || clock === undefined) return cached.openPromise;
+    return new Promise((resolve, reject) => {
+      const timer = clock.setTimer(timeoutMs, () => {
+        cached.limitedWait = undefined;
+        const text = `publishing to ${topic} timed out after ${timeoutMs} ms while its producer was connecting; the message was not sent`;
+        reject(new TransportError('CALL_TIMED_OUT', text, { retriable: true, sent: false }));
+      });
+      void cached.openPromise.then(resolve, reject).finally(() => timer.cancel());
+    });
   }
 
   /**
@@ -92,11 +121,30 @@ export class ProducerCache {
     // Closing would let another process take the producer's name or its exclusive access.
     const reserved = new Set(this.#exclusiveKeyByTopic.values());
     for (const [key, cached] of this.#producersByKey) {
-      if (reserved.has(key)) continue;
-      if (cached.publisher !== undefined && !cached.wasUsedSinceSweep) this.#evict(key, cached.publisher);
+      if (reserved.has(key) || cached.keepsTopicAlive === true) continue;
+      if (cached.publisher !== undefined && !cached.wasUsedSinceSweep)
+        void this.#closeUnlessTopicNeedsIt(key, cached, cached.publisher);
       else this.#idleSweep?.ensureSet(IDLE_SWEEP_INTERVAL_MS);
       cached.wasUsedSinceSweep = false;
     }
+  }
+
+  /** The broker deletes an idle topic without producers or subscriptions. Without automatic creation, it stays deleted. */
+  async #closeUnlessTopicNeedsIt(key: string, cached: CachedProducer, publisher: Publisher): Promise<void> {
+    const transport = this.#transport;
+    if (transport.isAutoCreationOff === undefined) {
+      if (this.#producersByKey.size > MAX_PRODUCERS_KEPT_IN_DOUBT) this.#evict(key, publisher);
+      return;
+    }
+    try {
+      cached.keepsTopicAlive = await transport.isAutoCreationOff(publisher.topic);
+      const isStillIdle = !cached.wasUsedSinceSweep && this.#producersByKey.get(key) === cached;
+      if (!cached.keepsTopicAlive && isStillIdle) this.#evict(key, publisher);
+    } catch {
+      // The next sweep asks again.
+    }
+    if (cached.keepsTopicAlive !== true && this.#producersByKey.has(key))
+      this.#idleSweep?.ensureSet(IDLE_SWEEP_INTERVAL_MS);
   }
 
   #evict(key: string, publisher: Publisher): void {

@@ -314,6 +314,11 @@ export class EmbeddedTransport implements Transport {
     return reader;
   }
 
+  /** The embedded broker creates every topic on first use. */
+  async isAutoCreationOff(): Promise<boolean> {
+    return false;
+  }
+
   supportsSchema(): boolean {
     return true;
   }

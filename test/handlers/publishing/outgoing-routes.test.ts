@@ -14,6 +14,7 @@ import {
   topic,
   type Plugin,
   type Runtime,
+  type Transport,
 } from '../../../src/index.js';
 import { workflowEvents } from '../../../src/workflow.js';
 import { beforeEachSend } from '../../support/fakes/before-each-send.js';
@@ -185,4 +186,43 @@ it.each([
   for (const n of range(2)) await Promise.all([publisher.publish(n), world.clock.advanceBy(hours(1))]);
 
   expect(open).toHaveBeenCalledTimes(times);
+});
+
+it.each<[string, Transport['isAutoCreationOff']]>([
+  ['is off', async () => true],
+  ['cannot be read now', () => Promise.reject(new TransportError('CONNECTION_LOST', 'down', { retriable: true }))],
+  ['is unknown to the transport', undefined],
+])('an idle producer keeps its topic alive if automatic creation %s', async (_, isAutoCreationOff) => {
+  const { world } = worldWithOutbox();
+  const transport = Object.assign(embedded({ broker: world.broker }), { isAutoCreationOff });
+  const open = vi.spyOn(transport, 'publisher');
+  const publisher = (await world.start({ transport, handlers: [] })).publisher(out);
+  for (const n of range(2)) await Promise.all([publisher.publish(n), world.clock.advanceBy(hours(1))]);
+
+  expect(open).toHaveBeenCalledTimes(1);
+});
+
+it('sendTimeoutMs ends the wait for a producer to open, and the messages are not sent later', async () => {
+  const { world, numbers } = worldWithOutbox();
+  const transport = embedded({ broker: world.broker });
+  const open = transport.publisher.bind(transport);
+  transport.publisher = (...args) => sleep(world.clock, seconds(5)).then(() => open(...args));
+  const runtime = await world.start({ transport, handlers: [] });
+  const publisher = runtime.publisher(topic('out', { producer: { sendTimeoutMs: seconds(3) } }));
+  const results: unknown[] = [];
+  const publish = (n: number) =>
+    void publisher.publish(n).then(
+      () => results.push('stored'),
+      (error: unknown) => results.push((error as TransportError).code),
+    );
+
+  for (const n of [1, 2]) {
+    publish(n);
+    await world.clock.advanceBy(1_500);
+  }
+  expect(results).toEqual(['CALL_TIMED_OUT', 'CALL_TIMED_OUT']);
+  publish(3);
+  await world.clock.advanceBy(seconds(10));
+
+  expect([results.at(-1), await numbers('out')]).toEqual(['stored', [3]]);
 });
