@@ -102,6 +102,19 @@ export async function unbindAll(container: { unbindAll(): unknown; unbindAllAsyn
   await (container.unbindAllAsync?.() ?? container.unbindAll());
 }
 
+/** Unbinds each token separately, because `unbindAll` stops waiting at the first deactivation hook that fails. */
+export async function unbindEach<Token>(
+  container: { unbind(token: Token): unknown; unbindAsync?(token: Token): Promise<void> },
+  tokens: readonly Token[],
+): Promise<void> {
+  const results = await Promise.allSettled(
+    tokens.map(async (token) => container.unbindAsync?.(token) ?? container.unbind(token)),
+  );
+  const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
+  if (errors.length === 1) throw errors[0];
+  if (errors.length > 1) throw new AggregateError(errors, `several deactivation hooks failed: ${errors.join('; ')}`);
+}
+
 /** Observes every resolution that starts in `container`. An error from `onPlan` cancels the resolution. */
 export function observeResolutions(
   container: object,

@@ -15,6 +15,7 @@ import {
   isInversifyV6Container,
   observeResolutions,
   unbindAll,
+  unbindEach,
   unbindSync,
   type PlannedBinding,
 } from './inversify-versions.js';
@@ -78,9 +79,11 @@ export function inversifyResolver(container: Container): HandlerResolver {
     createSingletons: async (handlerClass) => createSingletons(await planDependencyTree(handlerClass, child), child),
     resolveScoped: (handlerClass, scope) => resolveMessageScopedInstance(handlerClass, scope, child),
     async close() {
+      const handlerClasses = [...instances.keys()].filter((token) => child.isCurrentBound(token));
       instances.clear();
       workflowContainers.clear();
       for (const [token, reference] of references) defaultReferenceOf(container, token).unfollow(reference);
+      await unbindEach(child, handlerClasses);
       await unbindAll(child);
     },
   };

@@ -132,6 +132,40 @@ it('inversifyResolver awaits asynchronous deactivation hooks', async () => {
   expect(ended).toEqual(['closed']);
 });
 
+it.each<[string, () => unknown]>([
+  ['rejects', () => Promise.reject(new Error('cannot flush'))],
+  [
+    'throws',
+    () => {
+      throw new Error('cannot flush');
+    },
+  ],
+])('inversifyResolver awaits the other deactivation hooks if one %s', async (_, fail) => {
+  const events: string[] = [];
+  @injectable()
+  class Failing {
+    @preDestroy()
+    close(): unknown {
+      events.push('failed');
+      return fail();
+    }
+  }
+  @injectable()
+  class Slow {
+    @preDestroy()
+    async close(): Promise<void> {
+      await new Promise((resolve) => setImmediate(resolve));
+      events.push('flushed');
+    }
+  }
+  const resolver = resolverFor(new Container());
+  for (const handlerClass of [Failing, Slow]) await resolver.resolve(handlerClass);
+
+  await expect(resolver.close()).rejects.toThrow('cannot flush');
+
+  expect(events).toEqual(['failed', 'flushed']);
+});
+
 it("inversifyResolver runs the user's deactivation hook for a handler class", async () => {
   const container = containerWithGateway();
   const deactivated: unknown[] = [];
