@@ -40,6 +40,30 @@ async function rest(reader: WireReader): Promise<readonly string[]> {
 }
 
 describe('a reader starts', () => {
+  test.for([
+    ['follow each other', 1],
+    ['alternate with those of another producer', 2],
+  ] as const)('at the last message if its chunks %s', async ([, producerCount], { pulsar }) => {
+    const topic = pulsar.newTopic();
+    await produce(pulsar, topic, names(4));
+    const publishers = await Promise.all(
+      names(producerCount).map(() =>
+        closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl })).publisher(topic, {
+          ...{ batching: false, chunking: true, maxChunkBytes: 1_024 },
+        }),
+      ),
+    );
+    const texts = ['a', 'b'].map((letter) => letter.repeat(300_000));
+    const ids = await Promise.all(
+      publishers.map((publisher, at) => publisher.publish({ payload: Buffer.from(texts[at]!), properties: {} })),
+    );
+    const last = texts[ids.indexOf(ids.toSorted((a, b) => a.entryId - b.entryId).at(-1)!)];
+
+    const reader = await readerOf(pulsar, { topic, start: 'latest', startInclusive: true });
+
+    expect((await rest(reader)).map((text) => text === last)).toEqual([true]);
+  });
+
   test('at the first message, after the last message, or at the last message', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
     await produce(pulsar, topic, names(4), 3);

@@ -4,7 +4,7 @@ import { Alarm } from '../../../core/base/timers.js';
 import { comparePositions, samePosition } from '../../../core/client/entry-order.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import { isNonPersistentTopic, partitionOf } from '../../../core/message/topic-name.js';
+import { hasSegmentSuffix, isNonPersistentTopic, partitionOf } from '../../../core/message/topic-name.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
 import type { LastMessageIdResponse } from '../consumer/dispatch/last-message.js';
@@ -13,6 +13,8 @@ import { LATEST_MESSAGE_ID } from '../consumer/dispatch/seek-position.js';
 import type { ConsumerSpec } from '../consumer/subscribe-command.js';
 import { NamedTopicSource } from '../cluster/topic-source.js';
 import type { WireContext } from '../cluster/wire-context.js';
+import { peekEntryMetadata } from '../cluster/peek-entry.js';
+import { findFirstChunk } from './first-chunk.js';
 import { InterruptedChunks } from './interrupted-chunks.js';
 import { FROM_EARLIEST, entryAt, isUnread, startEntryOf, type ReadPosition } from './read-position.js';
 import type { ResolvedReaderOptions } from './wire-reader-options.js';
@@ -89,7 +91,7 @@ export class WireReader {
     const { clock } = context.options;
     const reader = new WireReader(subscription, { ...options, clock }, positions, interrupted, forget);
     try {
-      await reader.#pinStartPosition(options);
+      await reader.#pinStartPosition(options, (last) => withFirstChunk(context, options, last));
       isPositioned = true;
     } catch (error) {
       await reader.close();
@@ -275,23 +277,26 @@ export class WireReader {
   }
 
   /** Fixes the start position before requesting messages, so that it survives a reconnect. */
-  async #pinStartPosition({ topic, start, startInclusive: inclusive }: ResolvedReaderOptions): Promise<void> {
+  async #pinStartPosition(
+    { topic, start, startInclusive: inclusive }: ResolvedReaderOptions,
+    wholeMessageAt: (last: MessageId) => Promise<MessageId>,
+  ): Promise<void> {
     const isMessage = typeof start === 'object' && !(start instanceof Date);
     if (isMessage && !this.topics().includes(topic)) {
       const rule = `"start" is a message id, but ${topic} is partitioned; set "topic" to the message's partition`;
       throw new ConfigurationError([`reader: ${rule}`]);
     }
     if (start instanceof Date) await this.seek(start);
-    if (start === 'latest' && this.#hasPositions) await this.#pinStartToLatest(inclusive);
+    if (start === 'latest' && this.#hasPositions) await this.#pinStartToLatest(inclusive, wholeMessageAt);
     for (const state of this.#subscription.states()) this.#connectionByTopic.set(state.topic, state.connection);
     this.#subscription.resume();
   }
 
-  async #pinStartToLatest(inclusive: boolean): Promise<void> {
+  async #pinStartToLatest(inclusive: boolean, wholeMessageAt: (last: MessageId) => Promise<MessageId>): Promise<void> {
     const ends = await this.#subscription.lastMessages();
     for (const [topic, { last }] of ends) this.#positionByTopic.set(topic, { id: last });
     const moves = [...ends].map(async ([topic, { last, markDeletePosition: cursor }]) => {
-      if (inclusive && last !== undefined) return this.seek(last);
+      if (inclusive && last !== undefined) return this.seek(await wholeMessageAt(last));
       // The cursor starts after the messages that an open transaction holds back, although they are still to come.
       const isCursorAhead =
         cursor !== undefined && cursor.entryId >= 0 && (last === undefined || comparePositions(last, cursor) < 0);
@@ -355,6 +360,21 @@ export class WireReader {
     }
     this.#unacknowledgedByTopic.clear();
   }
+}
+
+/** Adds the start of the message if the last entry of a topic is a chunk. */
+async function withFirstChunk(
+  context: WireContext,
+  { spec }: ResolvedReaderOptions,
+  last: MessageId,
+): Promise<MessageId> {
+  // The last message of a compacted view may no longer be stored in the topic, so a look at it would time out.
+  if (last.batchIndex >= 0 || spec.readCompacted === true || hasSegmentSuffix(last.topic)) return last;
+  const source = { topic: last.topic, subscription: spec.subscription };
+  const firstChunk = await findFirstChunk(last, ({ ledgerId, entryId }) =>
+    peekEntryMetadata(context, source, { ledgerId, entryId }),
+  );
+  return firstChunk === undefined ? last : { ...last, firstChunk };
 }
 
 function isValidDate(to: SeekTarget): boolean {
