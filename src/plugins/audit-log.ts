@@ -22,7 +22,7 @@ export interface AuditRecord {
   readonly subscription: string;
   /** Full name, without a partition. */
   readonly topic: string;
-  /** As text, `ledger:entry:partition[:batch]`. */
+  /** The id of the original message, as `ledger:entry:partition[:batch]`. A retry topic or a redrive does not change it. */
   readonly messageId: string;
   readonly attempt: number;
   readonly outcome: OutcomeKind;
@@ -217,7 +217,7 @@ class QueuedAuditLog implements AuditLog {
       handler: report.handler,
       subscription: report.subscription,
       topic: report.topic,
-      messageId: formatMessageId(report.id),
+      messageId: report.originId ?? formatMessageId(report.id),
       attempt: report.attempt,
       outcome: report.outcome,
       settlement: report.settlement,

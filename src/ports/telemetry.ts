@@ -143,6 +143,8 @@ export interface PublishObserver {
 
 /** Tells telemetry and plugins that a delivery was settled or scheduled for a retry. */
 export interface SettlementReport extends DeliveryIdentity {
+  /** For a copy from a retry topic or a redrive: the id of the original message, as in `Delivery.originId`. */
+  readonly originId?: string | undefined;
   readonly outcome: OutcomeKind;
   readonly settlement: Settlement['kind'];
   readonly strategy?: RedeliveryStrategy | undefined;

@@ -140,6 +140,7 @@ export class SettlementReporter {
       topic: record.originTopic,
       topicTemplate: plan.topicTemplate,
       id: { ...record.message.id },
+      originId: record.message.letter?.originId ?? record.message.redrivenFromId,
       key: copyKey(record.message.key),
       properties: copyUnlessFrozen(record.message.properties),
       attempt: record.attempt,
