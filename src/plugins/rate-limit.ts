@@ -4,7 +4,7 @@ import { assertValidOptions, numberRangePredicate, option, type OptionTable } fr
 import { OptionChecker } from '../core/base/options.js';
 import type { TokenRate } from '../core/base/token-bucket.js';
 import type { Delivery } from '../core/handler/delivery.js';
-import { waitUntimed } from '../core/handler/untimed-wait.js';
+import { waitToStart } from '../core/handler/untimed-wait.js';
 import type { Outcome } from '../core/outcome/outcome.js';
 import type { Clock } from '../ports/clock.js';
 import type { Plugin } from '../ports/plugin.js';
@@ -41,8 +41,8 @@ const RATE_LIMIT_OPTIONS = {
 /**
  * Creates a plugin that limits how many handler runs start per second.
  *
- * A waiting run occupies a `concurrency` slot, but the wait counts towards neither `timeoutMs` nor `ackTimeoutMs`. The
- * shutdown deadline ends a wait without counting an attempt. Each delivery of a batch needs a token, so a `burst` below
+ * A waiting run occupies a `concurrency` slot, but the wait counts towards neither `timeoutMs` nor `ackTimeoutMs`. A pause
+ * or the shutdown deadline stops a waiting run without counting an attempt. Each delivery of a batch needs a token, so a `burst` below
  * `maxMessages` can produce smaller batches.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
@@ -83,14 +83,14 @@ class RateLimit implements Plugin {
   aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome> {
     if (this.#limitedHandlerNames?.has(delivery.handler) === false) return next();
     const queue = this.#queueFor(delivery.handler);
-    return queue.tryTake(delivery) ? next() : waitUntimed(delivery, queue.take(delivery)).then(next);
+    return queue.tryTake(delivery) ? next() : waitToStart(delivery, queue.take(delivery)).then(next);
   }
 
   /** The token is only reserved, because a duplicate does not use it, and the limit applies to the handler's start. */
   async aroundEffects(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> {
     if (this.#limitedHandlerNames?.has(delivery.handler) === false) return next();
     const queue = this.#queueFor(delivery.handler);
-    if (!queue.tryReserve(delivery)) await waitUntimed(delivery, queue.reserve(delivery));
+    if (!queue.tryReserve(delivery)) await waitToStart(delivery, queue.reserve(delivery));
     try {
       return await next();
     } finally {

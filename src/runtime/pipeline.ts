@@ -346,6 +346,7 @@ function createInvoker(
     clock,
     logger,
     isCurrentDeliveryEnabled: currentDelivery,
+    mayStart: (record) => state.gate.mayJoinBatch(record),
     compactedCursor: state.compactedCursor,
     timeouts:
       timeoutMs === undefined

@@ -11,7 +11,7 @@ export const ERROR_CODES = {
   HANDLER_TIMED_OUT: 'A handler did not finish within `timeoutMs`; the run counts as failed.',
   HANDLER_REQUESTED_STOP: 'A handler returned `fatal(...)`; the runtime drained and `closed` was rejected.',
   DRAIN_DEADLINE_PASSED: 'The shutdown deadline passed; the message returns to the broker without using an attempt.',
-  DELIVERY_PUT_OFF: 'A message waiting for its batch was postponed because the subscription is paused or disconnected.',
+  DELIVERY_PUT_OFF: 'A waiting message was postponed by a pause, a disconnect or an earlier message.',
   POLICY_FAILED: 'A backoff or an `onError` rule threw or returned an invalid value; the default policy was used.',
   PAYLOAD_UNDECODABLE: 'A payload could not be decoded or did not match its schema.',
   PUBLISH_REFUSED:

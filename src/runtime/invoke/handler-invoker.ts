@@ -54,6 +54,8 @@ export interface HandlerInvokerOptions {
   readonly isCurrentDeliveryEnabled: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Whether a delivery that has waited for a rate limit may still start. */
+  readonly mayStart: (record: DeliveryRecord) => boolean;
   /** Returns the services that `idempotent` or `effects` needs for one delivery. */
   readonly idempotencyContextOf: (record: DeliveryRecord) => IdempotencyContext;
 }
@@ -70,7 +72,7 @@ export class HandlerInvoker {
   #lastRunStartedMs: number | undefined;
 
   constructor(options: HandlerInvokerOptions) {
-    const { plan, plugins, telemetry, timeouts, ackTimeouts, compactedCursor } = options;
+    const { plan, plugins, telemetry, timeouts, ackTimeouts, compactedCursor, mayStart } = options;
     const guard = plan.idempotent ?? plan.effects;
     this.#options = options;
     this.outcomeRules = new OutcomeRules(plan);
@@ -96,7 +98,7 @@ export class HandlerInvoker {
 
     this.invoke = (record, requestCall) => {
       this.#lastRunStartedMs = record.startedMs;
-      return step(record, new HandlerRun(requestCall));
+      return step(record, new HandlerRun(requestCall, mayStart));
     };
   }
 

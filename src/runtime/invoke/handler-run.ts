@@ -4,7 +4,7 @@ import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { HandlerFunction } from '../../core/handler/handler-definition.js';
 import { EVENT_TYPE, type EventType } from '../../core/handler/routing.js';
-import { WAIT_UNTIMED } from '../../core/handler/untimed-wait.js';
+import { POSTPONE_IF_STOPPED, WAIT_UNTIMED } from '../../core/handler/untimed-wait.js';
 import { copyToOwnBuffer } from '../../core/message/copy-bytes.js';
 import { formatSortablePosition, type MessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
@@ -50,6 +50,8 @@ export class HandlerRun {
   route: ChosenRoute | undefined;
   /** Undefined unless the run belongs to a batch. */
   readonly requestCall: RequestCall | undefined;
+  /** Whether a run that has waited may still start its handler. A batch asks for its members itself. */
+  readonly mayStart: ((record: DeliveryRecord) => boolean) | undefined;
   #abortController: AbortController | undefined;
   #interruptReason: Error | undefined;
   #phase: 'reading' | 'collecting' | 'running' | 'ended' = 'reading';
@@ -60,8 +62,9 @@ export class HandlerRun {
   #onTimeoutChange: ((isTimeoutActive: boolean) => void) | undefined;
   #onBatchWaitChange: ((collecting: boolean) => void) | undefined;
 
-  constructor(requestCall?: RequestCall) {
+  constructor(requestCall?: RequestCall, mayStart?: (record: DeliveryRecord) => boolean) {
     this.requestCall = requestCall;
+    this.mayStart = mayStart;
   }
 
   get signal(): AbortSignal {
@@ -263,5 +266,11 @@ export class HandlerDelivery implements Delivery {
     if (this.#run.interruption !== undefined) return wait;
     this.#run.limit(false);
     return wait.then(() => this.#run.limit(true));
+  }
+
+  [POSTPONE_IF_STOPPED](): void {
+    const run = this.#run;
+    if (run.requestCall === undefined && run.mayStart?.(this.#record) === false)
+      throw run.interruption ?? run.postpone('the subscription is paused or disconnected');
   }
 }
