@@ -19,7 +19,7 @@ export async function rehearseLocalRuns({ host, out }: Cli, config: PulseworkCon
     ownerOf: () => 'this application',
     supervision: host.parent && reportReplaysTo(host.parent),
   });
-  await stored?.reader.close();
+  await stored?.close();
   printFindings(
     out,
     findings.filter(({ status }) => status !== 'info'),

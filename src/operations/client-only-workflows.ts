@@ -20,7 +20,7 @@ export class ClientOnlyWorkflows extends WorkflowClient implements Pick<Workflow
       store.name === 'memory' ? createRejectingStore() : store,
       uninstantiatedWorkflows,
     );
-    const { clock, idRandom: random, names, capabilities } = host;
+    const { clock, idRandom: random, names, records } = host;
     return new ClientOnlyWorkflows(runtime, host, async (call) => {
       // Only a query resolves the workflow's class, so that its dependencies need not be available otherwise.
       const versions = uninstantiatedWorkflows.filter((workflow) => workflow.name === call.key.name);
@@ -29,11 +29,11 @@ export class ClientOnlyWorkflows extends WorkflowClient implements Pick<Workflow
         clock,
         random,
         names,
-        capabilities,
+        capabilities: records.capabilities,
         redact,
         promiseScope: systemGlobalGuard.createPromiseScope,
         yieldToEventLoop: () => new Promise((resolve) => clock.nextTurn(resolve)),
-        storeOnce: (what, call) => host.storeOnce(what, call),
+        records,
         workflowFor: ({ version }) => workflows.find((workflow) => workflow.options.version === version),
       };
       return runQuery(replaying, call);

@@ -1,4 +1,5 @@
 // Pure state transitions of a workflow record, shared by all stores.
+import { ENGINE_SIGNAL_NAMES } from '../core/records/engine-signals.js';
 import { hasEnded } from '../core/records/workflow-journal.js';
 import type {
   KnownWorkflow,
@@ -29,12 +30,9 @@ export const SINGLE_RUN_EVENT_ID_PATTERNS: readonly string[] = [
   'workflow/*/ended@*',
 ];
 
-/** A store buffers only signals for a workflow that has not started. */
-export const EARLY_CANCEL_SIGNAL_NAME = 'pulsework/cancel';
-
 /** A fork receives the signals that were buffered for its id, but a buffered cancellation applies only to a start. */
 export function appliesToFork(buffered: WorkflowEvent): boolean {
-  return buffered.name !== EARLY_CANCEL_SIGNAL_NAME;
+  return buffered.name !== ENGINE_SIGNAL_NAMES.earlyCancel;
 }
 
 export function createInitialState({ name, id }: WorkflowKey, workflow: NewWorkflow, nowMs: number): WorkflowState {

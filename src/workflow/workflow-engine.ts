@@ -1,58 +1,63 @@
 // The runtime extension behind `Workflows`. Connects the store, activations, relay and event handlers.
-import { RedactingLogger } from '../runtime/hooks/handler-log.js';
 import { PulseworkError, toError } from '../core/base/errors.js';
-import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStore } from '../ports/workflow-store.js';
-import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
-import { pollTimersByStore } from '../ports/poll-timers.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
+import { pollTimersByStore } from '../ports/poll-timers.js';
+import type {
+  WorkflowKey,
+  WorkflowVersion,
+  WorkflowRecord,
+  WorkflowStoreCapabilities,
+} from '../ports/workflow-store.js';
+import { TimedCalls } from '../runtime/base/timed-calls.js';
+import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
+import { RedactingLogger } from '../runtime/hooks/handler-log.js';
+import { BrokerProbe } from '../runtime/publish/broker-probe.js';
 import { internalsOf } from '../runtime/runtime.js';
 import { DeadLetterPublisher } from '../runtime/settle/dead-letter-publisher.js';
-import { TimedCalls } from '../runtime/base/timed-calls.js';
 import type { ActivationDependencies, PublishOutage } from './base/activation-dependencies.js';
+import { ExecutionCache } from './base/execution-cache.js';
+import type { OutboxRowBuilderOptions } from './base/outbox-row-builder.js';
+import { warnOfUnsuitableStore } from './base/store-warnings.js';
+import type { ResolvedWorkflowsOptions } from './base/workflows-options.js';
+import { BarrierPublisher } from './client/barrier-publisher.js';
+import { WorkflowEndNotifier } from './client/workflow-end-notifier.js';
+import { createDeterminismGuardFactory, type RunWithDeterminismGuard } from './define/determinism.js';
+import type { DeclaredWorkflow, RunnableWorkflow } from './define/runnable-workflow.js';
+import type { InstantiatedWorkflows } from './define/workflow-plans.js';
+import { randomSeed } from './events/workflow-ids.js';
+import { DelayedTimeouts } from './intake/delayed-timeouts.js';
+import { DirectEventWriter } from './intake/direct-event-writer.js';
+import { createEventHandler } from './intake/event-handler.js';
+import type { IntakeDependencies } from './intake/intake-dependencies.js';
+import { hasTriggerRecord } from './intake/trigger-forwarding.js';
+import { createTriggerHandlers } from './intake/trigger-handlers.js';
+import { triggerSchemaTraitsOf } from './intake/trigger-schemas.js';
+import { limitTraitsOf } from './limits/live-limits.js';
+import { PausedTypes } from './pauses/pauses.js';
+import { WAKE_UP_TIME, type TimerTimes } from './records/barrier-event.js';
+import { historyLimitsFor, type HistoryLimits } from './records/history-limits.js';
+import { PlainDataWarning } from './records/plain-data-warning.js';
+import { queryOfWakeUp } from './records/queries.js';
+import { recordNamesOf, leasedVersionsOf } from './records/record-kinds.js';
+import type { StoreOperation } from './records/store-calls.js';
+import { WorkflowRecords } from './records/workflow-records.js';
 import { SkippedRecords } from './releases/handover.js';
 import { inputFieldTraitsOf } from './releases/input-fields.js';
 import { ReleasePresence } from './releases/release-presence.js';
-import { limitTraitsOf } from './limits/live-limits.js';
-import { hasTriggerRecord, TRIGGER_RECORD_PREFIX } from './intake/trigger-forwarding.js';
-import { ActivationScheduler } from './worker/activation-scheduler.js';
 import type { StepCommand } from './replay/commands/step.js';
-import { createEventHandler } from './intake/event-handler.js';
-import { createDeterminismGuardFactory, type RunWithDeterminismGuard } from './define/determinism.js';
+import { ProgressFeed } from './reporting/progress-feed.js';
+import { TroubleMonitor } from './reporting/trouble-monitor.js';
+import { WorkflowTelemetry } from './reporting/workflow-telemetry.js';
+import { ConfigSchedules } from './schedules/config-schedules.js';
 import { StepEffectStores } from './steps/step-effect-stores.js';
 import type { StepStub } from './steps/step-plugins.js';
-import { historyLimitsFor, type HistoryLimits } from './records/history-limits.js';
 import { StepSlots } from './steps/step-slots.js';
-import { ExecutionCache } from './base/execution-cache.js';
-import type { OutboxRowBuilderOptions } from './base/outbox-row-builder.js';
-import type { InstantiatedWorkflows } from './define/workflow-plans.js';
-import type { DeclaredWorkflow, RunnableWorkflow } from './define/runnable-workflow.js';
-import { createControllerActivation } from './worker/controllers.js';
-import { controllerRecordVersions, recordNamesOf } from './client/record-names.js';
-import { createQueryTask } from './worker/query-task.js';
-import { createTriggerHandlers } from './intake/trigger-handlers.js';
-import { triggerSchemaTraitsOf } from './intake/trigger-schemas.js';
-import { DelayedTimeouts } from './intake/delayed-timeouts.js';
-import { ProgressFeed } from './reporting/progress-feed.js';
-import { withPayloadCodec } from './records/encoded-store.js';
-import { WorkflowEndNotifier } from './client/workflow-end-notifier.js';
-import { WAKE_UP_TIME, type TimerTimes } from './records/barrier-event.js';
-import { randomSeed } from './events/workflow-ids.js';
-import { DirectEventWriter } from './intake/direct-event-writer.js';
-import type { IntakeDependencies } from './intake/event-intake.js';
-import { BarrierPublisher } from './client/barrier-publisher.js';
-import { PlainDataWarning } from './records/plain-data-warning.js';
-import { StrandedWorkflowMonitor } from './worker/stranded-workflow-monitor.js';
+import { ActivationScheduler } from './worker/activation-scheduler.js';
+import { createInternalTask } from './worker/controllers.js';
 import { WorkflowOutboxRelay } from './worker/publish/relay.js';
-import { BrokerProbe } from '../runtime/publish/broker-probe.js';
 import { StoreUpkeep } from './worker/store-upkeep.js';
+import { StrandedWorkflowMonitor } from './worker/stranded-workflow-monitor.js';
 import { WorkflowCountPoller } from './worker/workflow-count-poller.js';
-import { WorkflowTelemetry } from './reporting/workflow-telemetry.js';
-import { isQueryNotification, queryRecordVersionOf, queryRecordKeyOf } from './client/remote-query.js';
-import type { ResolvedWorkflowsOptions } from './base/workflows-options.js';
-import { PausedTypes } from './pauses/pauses.js';
-import { warnOfUnsuitableStore } from './base/store-warnings.js';
-import { TroubleMonitor } from './reporting/trouble-monitor.js';
-import { ConfigSchedules } from './schedules/config-schedules.js';
 
 /** Lets a lease survive two failed renewals. */
 const RENEWALS_PER_LEASE = 3;
@@ -78,10 +83,9 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly historyLimits: HistoryLimits;
   readonly stepSlots: StepSlots;
   readonly effectStores: StepEffectStores;
-  readonly pausedTypes: PausedTypes = new PausedTypes(
-    (what, call) => this.storeOnce(what, call),
-    () => this.ownNames.forEach((name) => this.trouble.onTypePauseRead(name, this.pausedTypes.has(name))),
-  );
+  readonly pausedTypes: PausedTypes;
+  /** Calls have a timeout, and their failures are reported as stalls. */
+  readonly records: WorkflowRecords;
   readonly trouble: TroubleMonitor;
   readonly feed: ProgressFeed;
   readonly telemetry: WorkflowTelemetry;
@@ -99,7 +103,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly #barrierPublisher: BarrierPublisher;
   readonly #options: ResolvedWorkflowsOptions;
   readonly #context: ExtensionContext;
-  readonly #store: WorkflowStore;
+
   readonly #instantiatedWorkflows: InstantiatedWorkflows;
   /** The definitions that `only` leaves to other processes. They serve to validate and route events. */
   readonly #otherWorkflows: readonly RunnableWorkflow[];
@@ -110,7 +114,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly #outboxRelay: WorkflowOutboxRelay;
   readonly #countPoller: WorkflowCountPoller;
   readonly #strandedMonitor: StrandedWorkflowMonitor;
-  readonly #upkeep: StoreUpkeep = new StoreUpkeep(this);
+  readonly #upkeep: StoreUpkeep;
   /** Unregistered child workflow names that were already logged. */
   readonly #unregisteredChildren = new Set<string>();
   /** For the workflow types that topics signal. */
@@ -155,7 +159,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.#otherRecordNames = new Set(otherNames.flatMap(recordNamesOf));
     this.names = [...this.ownNames, ...otherNames];
     warnOfUnsuitableStore(options.store, transport, otherNames, logger);
-    this.registered = recordVersionsOf(instantiatedWorkflows.workflows, this.ownNames);
+    const { workflows } = instantiatedWorkflows;
+    this.registered = leasedVersionsOf(workflows.map(versionOf), workflows.filter(hasTriggerRecord).map(versionOf));
     this.changes = options.store.changes;
     this.endNotifier = new WorkflowEndNotifier(this.changes);
     this.directEventWriter = new DirectEventWriter(this, context.publishers);
@@ -165,11 +170,17 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.configSchedules = new ConfigSchedules(this);
     this.#strandedMonitor = new StrandedWorkflowMonitor(this, context.stalls);
     this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
-    this.#store = withPayloadCodec(
-      options.store,
-      workflowCodec,
-      this.plainDataWarning,
-      this.historyLimits.maxLoadedBytes,
+    this.records = WorkflowRecords.of(options.store, {
+      clock,
+      policy: ({ label }, attempt) =>
+        this.#timedStoreCalls.run(label, attempt, `the workflow store ${options.store.name}`),
+      codec: workflowCodec,
+      plainDataWarning: this.plainDataWarning,
+      maxJournalBytes: this.historyLimits.maxLoadedBytes,
+    }).through((operation, attempt) => this.#reportStalls(operation, attempt()));
+    this.#upkeep = new StoreUpkeep(this);
+    this.pausedTypes = new PausedTypes(this.records.quiet, () =>
+      this.ownNames.forEach((name) => this.trouble.onTypePauseRead(name, this.pausedTypes.has(name))),
     );
     this.aroundStep = context.plugins.wrapSteps();
     this.reportStatus = context.plugins.workflowStatusObserver();
@@ -200,7 +211,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       publish: (pending) => this.directEventWriter.relay(pending),
     });
     this.#countPoller = new WorkflowCountPoller({
-      store: (what, call) => this.storeOnce(what, call),
+      records: this.records.quiet,
       clock,
       logger,
       telemetry: this.telemetry,
@@ -230,7 +241,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       const limited = this.ownNames.filter((name) => this.newest(name)?.options.limits !== undefined);
       const order = this.capabilities.listsNewestFirst === true ? 'newest' : 'oldest';
       // The scan reports an outage of the store.
-      this.trouble.checkQueues(limited, order, (what, call) => this.storeOnce(what, call)).catch(() => undefined);
+      this.trouble.checkQueues(limited, order, this.records.quiet).catch(() => undefined);
     };
     return new ActivationScheduler({
       deps: this,
@@ -238,7 +249,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       scanIntervalMs,
       scanTimers: pollTimersByStore.get(this.#options.store),
       onScanForDueWorkflows,
-      createControllerTask: (key) => createControllerActivation(key, this) ?? createQueryTask(key, this),
+      createControllerTask: (key) => createInternalTask(key, this),
     });
   }
 
@@ -282,12 +293,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     return this.#otherRecordNames.has(name);
   }
 
-  get storeName(): string {
-    return this.#options.store.name;
-  }
-
-  get capabilities(): NonNullable<WorkflowStore['capabilities']> {
-    return this.#options.store.capabilities ?? {};
+  get capabilities(): WorkflowStoreCapabilities {
+    return this.records.capabilities;
   }
 
   get retentionMs(): number {
@@ -323,7 +330,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   async close(): Promise<void> {
     this.#stopAllWork();
     try {
-      await this.storeOnce('closing the workflow store', (store) => store.close());
+      await this.records.close();
     } finally {
       this.#timedStoreCalls.close();
       await this.#instantiatedWorkflows.close();
@@ -352,29 +359,24 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.endNotifier.close();
   }
 
-  store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
-    const answer = this.storeOnce(what, call);
+  #reportStalls<T>({ label }: StoreOperation, answer: Promise<T>): Promise<T> {
     answer.then(
-      () => this.#onStoreAnswered(what),
+      () => this.#onStoreAnswered(label),
       (error: unknown) => {
-        if (error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST') this.#storeStalls.clear(what);
+        if (error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST') this.#storeStalls.clear(label);
         else {
           this.#hasStoreFailed = true;
-          this.#storeStalls.failed(what, toError(error));
+          this.#storeStalls.failed(label, toError(error));
         }
       },
     );
     return answer;
   }
 
-  #onStoreAnswered(what: string): void {
-    this.#storeStalls.clear(what);
+  #onStoreAnswered(label: string): void {
+    this.#storeStalls.clear(label);
     if (this.#hasStoreFailed) for (const { lag } of this.#delayedTimeoutsByWorkflow.values()) lag.onStoreRecovered();
     this.#hasStoreFailed = false;
-  }
-
-  storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
-    return this.#timedStoreCalls.run(what, () => call(this.#store), `the workflow store ${this.#options.store.name}`);
   }
 
   yieldToEventLoop(): Promise<void> {
@@ -440,7 +442,8 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       return;
     }
     this.#activationScheduler.wake(key, terminates);
-    if (isQueryNotification(key)) this.#activationScheduler.wake(queryRecordKeyOf(key));
+    const query = queryOfWakeUp(key);
+    if (query !== undefined) this.#activationScheduler.wake(query);
   }
 
   dispatch(key: WorkflowKey, terminates: boolean): void {
@@ -475,14 +478,6 @@ function withDeterminismGuard(
   return { ...bound, workflows: bound.workflows.map((workflow) => ({ ...workflow, watch: watch(workflow.name) })) };
 }
 
-/** The records that a worker with these workflows can activate. */
-function recordVersionsOf(
-  workflows: readonly RunnableWorkflow[],
-  names: readonly string[],
-): readonly WorkflowVersion[] {
-  const versions = workflows.map(({ name, options: { version } }) => ({ name, version }));
-  const triggerRecords = workflows
-    .filter(hasTriggerRecord)
-    .map(({ name, options: { version } }) => ({ name: TRIGGER_RECORD_PREFIX + name, version }));
-  return [...versions, ...controllerRecordVersions(names), ...triggerRecords, ...versions.map(queryRecordVersionOf)];
+function versionOf({ name, options }: DeclaredWorkflow): WorkflowVersion {
+  return { name, version: options.version };
 }

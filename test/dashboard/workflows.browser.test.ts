@@ -3,12 +3,13 @@ import { days, poison, retryAfter } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { createRecordIfAbsent } from '../../src/workflow/records/controller-record.js';
-import { EMPTY_SCHEDULE_STATE, SCHEDULE_RECORD_PREFIX } from '../../src/workflow/schedules/schedule-state.js';
-import { longHistory, storedRecord } from '../support/workflow/stored-workflows.js';
+import { createRecordIfAbsent } from '../../src/workflow/records/stored-records.js';
+import { EMPTY_SCHEDULE_STATE } from '../../src/workflow/schedules/schedule-state.js';
 import { MARKUP, expectAccessible, screenshots, useBrowser } from '../support/browser.js';
 import { confirmAction, openShop, retryFailedOrder, showsStatus } from '../support/workflow/dashboard-shop.js';
 import { storeWith } from '../support/workflow/store-with.js';
+import { longHistory, storedRecord } from '../support/workflow/stored-workflows.js';
+import { recordKeyOf } from '../../src/workflow/records/record-kinds.js';
 
 const browser = useBrowser();
 const RARELY = { everyMs: days(10_000) };
@@ -203,7 +204,7 @@ test('markup in heartbeats, updates and schedule errors is shown as text', async
   await page.getByText(`request ${MARKUP}`).waitFor();
 
   const state = { ...EMPTY_SCHEDULE_STATE, options: RARELY, paused: true, error: `rejected ${MARKUP}` };
-  await createRecordIfAbsent(store, { name: `${SCHEDULE_RECORD_PREFIX}upload`, id: 'broken' }, state, 0, {
+  await createRecordIfAbsent(store, recordKeyOf('schedule', 'upload', 'broken'), state, 0, {
     'pulsework.controller': 'schedule',
   });
   await page.goto(`${board.url}#/schedules`);

@@ -5,7 +5,7 @@ import { testFleet, type FleetRelease, type TestFleet } from 'pulsework/testing'
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, onTestFinished } from 'vitest';
 import type { WorkflowSnapshot, WorkflowStore } from '../../src/ports/workflow-store.js';
-import { PRESENCE_RECORD_PREFIX } from '../../src/workflow/releases/presence-entries.js';
+import { recordKindOf } from '../../src/workflow/records/record-kinds.js';
 
 interface Deploy {
   readonly release: FleetRelease;
@@ -107,9 +107,7 @@ async function findHarmedRuns({ release, stored, atMs }: Deploy) {
   await copy.scale(0);
   await copy.clock.advanceBy(atMs - copy.clock.now());
   // The workers of the earlier release are not part of this fleet.
-  for (const { record, journal, inbox } of stored.filter(
-    (each) => !each.record.name.startsWith(PRESENCE_RECORD_PREFIX),
-  ))
+  for (const { record, journal, inbox } of stored.filter((each) => recordKindOf(each.record) !== 'releases'))
     await workflowStore.restore!({ record: { ...record, status: 'running' }, journal, inbox });
   const written = new Set<string>();
   const harmed: string[] = [];

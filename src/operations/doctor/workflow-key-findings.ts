@@ -4,14 +4,14 @@ import { hours } from '../../core/base/options.js';
 import { isUnreadableData, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import { WORKFLOW_STATUSES, hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import { databaseOf } from '../../ports/store-database.js';
-import type { WorkflowFilter, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { aesGcmKeyIdOf } from '../../system/aes-gcm-codec.js';
-import { waiterPagesOf } from '../../workflow/limits/limiter-pages.js';
+import { systemClock } from '../../system/system-clock.js';
 import { workflowNameOf } from '../../workflow/define/definition.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
-import { withPayloadCodec } from '../../workflow/records/encoded-store.js';
-import { listStoredRecords } from '../../workflow/records/stored-records.js';
-import { recordNamesOf } from '../../workflow/client/record-names.js';
+import { recordFiltersOf, type RecordFilter } from '../../workflow/records/record-kinds.js';
+import type { Runs } from '../../workflow/records/runs.js';
+import { WorkflowRecords } from '../../workflow/records/workflow-records.js';
 import type { PulseworkConfig } from '../config.js';
 import { createFinding, optionalIfSkipped, type Finding } from './finding.js';
 
@@ -68,29 +68,30 @@ async function checkRecords(store: WorkflowStore, codec: WorkflowCodec, names: r
       if (id !== currentKeyId && id !== undefined) report(id, oldKeyFinding(id, key));
       return plain;
     };
-    await withPayloadCodec(store, { encode: (plain) => codec.encode(plain), decode })
-      .read(key)
+    await WorkflowRecords.of(store, { clock: systemClock, codec: { encode: (plain) => codec.encode(plain), decode } })
+      .runs.read(key)
       .catch((error: unknown) => {
         if (!isUnreadableData(error)) throw error;
         const fix = 'give "workflowCodec" the key that wrote it; if that key is lost, use "pulsework workflows purge"';
         report(error.message, createFinding('database', 'error', `${describeKey(key)}: ${error.message}`, fix));
       });
   };
-  for (const filter of names.flatMap((own) => [...recordNamesOf(own).map((name) => ({ name })), waiterPagesOf(own)]))
+  const { runs } = WorkflowRecords.of(store, { clock: systemClock });
+  for (const filter of names.flatMap(recordFiltersOf))
     for (const status of WORKFLOW_STATUSES)
-      for await (const page of recordsToCheck(store, { ...filter, status }))
+      for await (const page of recordsToCheck(runs, { ...filter, status }))
         await Promise.all(page.map(({ name, id }) => check({ name, id })));
   return [...findings.values()];
 }
 
 /** Yields all unfinished records, and a sample of the finished ones. */
 async function* recordsToCheck(
-  store: WorkflowStore,
-  filter: Pick<WorkflowFilter, 'name' | 'attributes'> & { readonly status: WorkflowStatus },
+  runs: Runs,
+  filter: RecordFilter & { readonly status: WorkflowStatus },
 ): AsyncGenerator<readonly WorkflowRecord[]> {
   let left = hasEnded(filter.status) ? MAX_FINISHED_WORKFLOWS_READ : Infinity;
   let sample: WorkflowRecord | undefined;
-  for await (const page of listStoredRecords((_what, call) => call(store), filter)) {
+  for await (const page of runs.outlinePages(filter)) {
     yield page;
     left -= page.length;
     if (left > 0) continue;
@@ -98,7 +99,7 @@ async function* recordsToCheck(
     break;
   }
   while (sample !== undefined) {
-    const page = await store.list({ ...filter, createdFromMs: sample.createdMs + SAMPLE_INTERVAL_MS, limit: 1 });
+    const page = await runs.listOutlines({ ...filter, createdFromMs: sample.createdMs + SAMPLE_INTERVAL_MS, limit: 1 });
     yield page;
     sample = page[0];
   }

@@ -1,11 +1,10 @@
 // Decides whether the new release could carry out a stored schedule, or the trigger messages that wait for a version.
-import { isUnreadableData } from '../../core/records/workflow-codec.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { findVersion } from '../../workflow/define/runnable-workflow.js';
 import { validateEvent } from '../../workflow/intake/event-validation.js';
-import { TRIGGER_RECORD_PREFIX, type TriggerState } from '../../workflow/intake/trigger-forwarding.js';
-import { scheduleStateOf } from '../../workflow/schedules/schedule-record.js';
-import { SCHEDULE_RECORD_PREFIX } from '../../workflow/schedules/schedule-state.js';
+import { triggerControllersOf } from '../../workflow/intake/trigger-forwarding.js';
+import { recordKindOf, workflowOfRecord } from '../../workflow/records/record-kinds.js';
+import { scheduleStateOf, schedulesOf } from '../../workflow/schedules/schedule-record.js';
 import type { StoredWorkflows } from './stored-workflows.js';
 
 export type ControllerProblemKind =
@@ -31,34 +30,25 @@ export async function judgeController(
   record: WorkflowRecord,
   stored: StoredWorkflows,
 ): Promise<ControllerVerdict | undefined> {
-  if (record.name.startsWith(SCHEDULE_RECORD_PREFIX)) return judgeSchedule(record, stored);
-  if (!record.name.startsWith(TRIGGER_RECORD_PREFIX)) return undefined;
-  const [name, { version }] = [record.name.slice(TRIGGER_RECORD_PREFIX.length), record];
+  const kind = recordKindOf(record);
+  if (kind === 'schedule') return judgeSchedule(record, stored);
+  if (kind !== 'triggers') return undefined;
+  const [name, { version }] = [workflowOfRecord(record), record];
   const versions = stored.versions(name);
   if (versions.length === 0) return undefined;
   if (findVersion(versions, version) !== undefined) {
-    const decoded = await stored
-      .store('reading triggers', (store) => store.get(record))
-      .catch((error: unknown) => {
-        if (!isUnreadableData(error)) throw error;
-      });
-    const { fingerprints = {} } = (decoded?.input ?? {}) as Partial<TriggerState>;
+    const { fingerprints = {} } = (await triggerControllersOf(stored.records).getState(record)) ?? {};
     return { name, version, isSchedule: false, triggerHandlers: Object.keys(fingerprints) };
   }
-  const copies = (await stored.reader.read(record))?.inbox.length ?? 0;
+  const copies = (await stored.records.runs.readOutline(record))?.inbox.length ?? 0;
   return copies === 0 ? undefined : { name, version, isSchedule: false, kind: 'triggers-lack-version' };
 }
 
 async function judgeSchedule(record: WorkflowRecord, stored: StoredWorkflows): Promise<ControllerVerdict | undefined> {
-  const name = record.name.slice(SCHEDULE_RECORD_PREFIX.length);
+  const name = workflowOfRecord(record);
   const [newest] = stored.versions(name);
   const schedule = { name, version: 0, isSchedule: true };
-  const snapshot = await stored
-    .store('reading a schedule', (store) => store.read(record))
-    .catch((error: unknown) => {
-      if (!isUnreadableData(error)) throw error;
-      return error;
-    });
+  const snapshot = await schedulesOf(stored.records).read(record);
   if (snapshot instanceof Error) return newest && { ...schedule, kind: 'schedule-unreadable', cause: snapshot.message };
   const { options } = scheduleStateOf(snapshot);
   if (options === undefined) return undefined;

@@ -31,12 +31,10 @@ async function* readCompleted(
   stored: StoredWorkflows,
 ): AsyncGenerator<readonly JournalEntry[]> {
   const filter = { name, status: 'completed', order: 'newest', limit: MAX_RUNS_READ } as const;
-  const records = await stored.store('listing workflows', () => stored.reader.list(filter));
+  const records = await stored.records.runs.listOutlines(filter);
   for (const record of records.filter((each) => each.version === version).sort((a, b) => a.createdMs - b.createdMs)) {
     // The names and turns of patches are not encoded.
-    const snapshot = await stored.store('reading a workflow', () =>
-      stored.reader.read(record, { maxJournalBytes: MAX_JOURNAL_BYTES }),
-    );
+    const snapshot = await stored.records.runs.readOutline(record, { maxJournalBytes: MAX_JOURNAL_BYTES });
     if (snapshot !== undefined && snapshot.journal.length > 0) yield snapshot.journal;
   }
 }

@@ -98,7 +98,7 @@ export async function rehearseSupervised(
       };
     }
   } finally {
-    await stored?.reader.close();
+    await stored?.close();
   }
   signal?.throwIfAborted();
   const reported = sortFindings(findings.map((finding) => withAcceptance(finding, accept)));

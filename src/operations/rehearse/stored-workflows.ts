@@ -3,16 +3,16 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { endsWithin, releaseOnArrival } from '../../core/base/waits.js';
 import type { WorkflowReader, WorkflowStore } from '../../ports/workflow-store.js';
 import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import { withPayloadCodec } from '../../workflow/records/encoded-store.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { ValidationDependencies } from '../../workflow/intake/event-validation.js';
+import type { CallPolicy } from '../../workflow/records/store-calls.js';
+import { WorkflowRecords } from '../../workflow/records/workflow-records.js';
 import type { PulseworkConfig } from '../config.js';
 
 type CallLimits = Pick<ResolvedRuntimeOptions, 'clock' | 'callTimeoutMs'>;
 
 export interface StoredWorkflows extends ValidationDependencies {
-  /** Without the codec and the timeout. */
-  readonly reader: WorkflowReader;
+  close(): Promise<void>;
 }
 
 /** Returns undefined if the store has no tables. A store of the user is opened in the ordinary way. */
@@ -27,11 +27,11 @@ export async function openStoredWorkflows(
     throw error;
   });
   if (reader === undefined) return undefined;
-  const decoding = withPayloadCodec(withOnlyReads(reader), options.workflowCodec);
+  const policy: CallPolicy = ({ label }, attempt) => withinCallTimeout(label, attempt(), options);
   const newestFirst = declared.toSorted((a, b) => b.options.version - a.options.version);
   return {
-    reader,
-    store: (what, call) => withinCallTimeout(what, call(decoding), options),
+    records: WorkflowRecords.of(withOnlyReads(reader), { clock: options.clock, codec: options.workflowCodec, policy }),
+    close: () => reader.close(),
     versions: (name) => newestFirst.filter((each) => each.name === name),
   };
 }

@@ -5,15 +5,15 @@ import { endsWithin } from '../../core/base/waits.js';
 import { isUnreadableData } from '../../core/records/workflow-codec.js';
 import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import { historyLimitsFor, isHistoryTooLarge } from '../../workflow/records/history-limits.js';
-import { isInternalRecord } from '../../workflow/client/record-names.js';
 import { findVersion } from '../../workflow/define/runnable-workflow.js';
+import { historyLimitsFor, isHistoryTooLarge } from '../../workflow/records/history-limits.js';
+import { isInternalRecord } from '../../workflow/records/record-kinds.js';
 import { waitsForSignal } from '../../workflow/replay/command.js';
 import type { PulseworkConfig } from '../config.js';
 import { judgeController, type ControllerProblemKind } from './controller-verdict.js';
 import { addPatchUse, type PatchUsage } from './patch-usage.js';
 import { createRunJudge, type RunJudge, type RunProblemKind, type RunVerdict } from './run-verdict.js';
-import { withinCallTimeout, type StoredWorkflows } from './stored-workflows.js';
+import type { StoredWorkflows } from './stored-workflows.js';
 import { addToTally, displayText, type Tally } from './tally.js';
 import type { RehearseOptions } from './types.js';
 
@@ -109,7 +109,7 @@ export class WorkflowScan {
     const { state } = this;
     const { names, signal, onProgress, supervision } = this.#options;
     try {
-      const counts = await this.#stored.store('counting workflows', (store) => store.count(names));
+      const counts = await this.#stored.records.runs.countUnfinished(names);
       const total = counts.reduce((sum, { count }) => sum + count, 0);
       for (; state.statusIndex < UNFINISHED_STATUSES.length; state.statusIndex++, state.after = undefined)
         for (let loading = this.#loadPage(state.after), page = await loading; page.length > 0; page = await loading) {
@@ -128,18 +128,15 @@ export class WorkflowScan {
 
   async #loadPage(after: WorkflowFilter['after']): Promise<readonly LoadedRecord[]> {
     const filter = { status: UNFINISHED_STATUSES[this.state.statusIndex], after, limit: PAGE_SIZE };
-    const records = await withinCallTimeout('listing workflows', this.#stored.reader.list(filter), this.#options);
-    return this.#stored.store('reading workflows', (store) =>
-      Promise.all(
-        records.map(async (record): Promise<LoadedRecord> => {
-          if (!this.#options.names.includes(record.name)) return { record };
-          return store.read(record, { maxJournalBytes: MAX_SHARED_JOURNAL_BYTES }).then(
-            (snapshot) => ({ record, snapshot }),
-            (error: unknown) => ({ record, error: toError(error) }),
-          );
-        }),
-      ),
-    );
+    const { runs } = this.#stored.records;
+    const records = await runs.listOutlines(filter);
+    const own = records.filter(({ name }) => this.#options.names.includes(name));
+    const reads = await runs.readAll(own, { maxJournalBytes: MAX_SHARED_JOURNAL_BYTES });
+    return records.map((record) => {
+      const read = reads[own.indexOf(record)];
+      if (read === undefined) return { record };
+      return read.status === 'fulfilled' ? { record, snapshot: read.value } : { record, error: toError(read.reason) };
+    });
   }
 
   /** Takes the records in order, so that the state always marks one position. */
@@ -189,16 +186,14 @@ export class WorkflowScan {
     if (usageOf(this.state, record).endlessRuns >= MAX_ENDLESS_RUNS_PER_VERSION) return BEHIND_ENDLESS_RUNS;
     let snapshot = small;
     try {
-      snapshot ??= await this.#stored.store('reading a workflow', (store) => {
-        const { maxLoadedBytes } = historyLimitsFor(this.#options.environment.heapLimitBytes());
-        return store.read(record, { maxJournalBytes: maxLoadedBytes });
-      });
+      const { maxLoadedBytes } = historyLimitsFor(this.#options.environment.heapLimitBytes());
+      snapshot ??= await this.#stored.records.runs.read(record, { maxJournalBytes: maxLoadedBytes });
     } catch (thrown) {
       const { message: cause } = toError(thrown);
       if (isHistoryTooLarge({ message: cause })) return { problems: [{ kind: 'too-large', cause }] };
       if (isUnreadableData(thrown)) return { problems: [{ kind: 'unreadable', cause }] };
       // One record may be damaged, but a store that is down ends the scan.
-      await this.#stored.store('reading a workflow', (store) => store.get({ name: record.name, id: `${record.id}/` }));
+      await this.#stored.records.runs.get({ name: record.name, id: `${record.id}/` });
       return { problems: [{ kind: 'not-replayed', cause }] };
     }
     if (snapshot === undefined || snapshot.record.endedMs !== undefined) return undefined;

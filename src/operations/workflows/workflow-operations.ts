@@ -4,17 +4,14 @@ import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import { findVersion } from '../../workflow/define/runnable-workflow.js';
-import { notRegisteredError } from '../../workflow/define/workflow-errors.js';
-import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
 import {
   registeredClientsOf,
   type RuntimeClientRegistration,
   type WorkflowClient,
 } from '../../workflow/client/workflow-client.js';
-import { TYPE_PAUSE_RECORD_NAME } from '../../workflow/pauses/pauses.js';
-import { OPERATOR_SIGNAL_NAMES } from '../../workflow/records/inbox-item.js';
-import { withoutCodec } from '../../workflow/records/stored-records.js';
+import { findVersion } from '../../workflow/define/runnable-workflow.js';
+import { notRegisteredError } from '../../workflow/define/workflow-errors.js';
+import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
 
 export interface WorkflowSearch extends Pick<
   WorkflowFilter,
@@ -92,7 +89,7 @@ export class WorkflowOperations {
 
   async search({ id, limit, ...filter }: WorkflowSearch): Promise<WorkflowPage> {
     const names = filter.name === undefined ? this.workflowNames : [filter.name];
-    const order = names.every((name) => this.#registrationOf(name).host.capabilities.listsNewestFirst)
+    const order = names.every((name) => this.#registrationOf(name).host.records.capabilities.listsNewestFirst)
       ? 'newest'
       : 'oldest';
     if (id !== undefined) {
@@ -105,22 +102,14 @@ export class WorkflowOperations {
   }
 
   async isTypePaused(name: string): Promise<boolean> {
-    const key = { name: TYPE_PAUSE_RECORD_NAME, id: name };
-    return (
-      (await this.#registrationOf(name).host.storeOnce('reading a pause', (store) => withoutCodec(store).get(key))) !==
-      undefined
-    );
+    return this.#registrationOf(name).host.records.quiet.typePauses.has(name);
   }
 
   /** Whether a workflow has a request that no worker has read yet. */
   async hasPendingEvent({ name, id }: WorkflowRecord, kind: 'cancel' | 'resume' | 'retry-now'): Promise<boolean> {
-    // Only the name of a signal needs decoding.
-    const inbox = await this.#registrationOf(name).host.storeOnce('reading workflow events', (store) =>
-      (kind === 'retry-now' ? store : withoutCodec(store)).inbox({ name, id }, 0),
-    );
-    return inbox.some((event) =>
-      kind === 'retry-now' ? event.name === OPERATOR_SIGNAL_NAMES[kind] : event.kind === kind,
-    );
+    const { inboxes } = this.#registrationOf(name).host.records.quiet;
+    if (kind !== 'retry-now') return inboxes.hasUnread({ name, id }, kind);
+    return (await inboxes.items({ name, id })).some((item) => item.kind === kind);
   }
 
   async listProblemGroups(): Promise<readonly ProblemWorkflowGroup[]> {
@@ -144,7 +133,7 @@ export class WorkflowOperations {
     const counts: WorkflowCount[] = [];
     for (const host of new Set(names.map((name) => this.#registrationOf(name).host))) {
       const own = names.filter((name) => this.#registrationOf(name).host === host);
-      counts.push(...(await host.storeOnce('counting workflows', (store) => store.count(own))));
+      counts.push(...(await host.records.quiet.runs.countUnfinished(own)));
     }
     return counts;
   }
@@ -182,7 +171,7 @@ export class WorkflowOperations {
     const [host, other] = new Set(names.map((name) => this.#registrationOf(name).host));
     if (host === undefined || other !== undefined || names.length === 1) return undefined;
     const limit = filter.limit + EXTRA_RECORDS_PER_PAGE;
-    const records = await host.storeOnce('listing workflows', (store) => store.list({ ...filter, limit }));
+    const records = await host.records.quiet.runs.list({ ...filter, limit });
     const own = records.filter(({ name }) => names.includes(name));
     return records.length < limit || own.length >= filter.limit ? own : undefined;
   }

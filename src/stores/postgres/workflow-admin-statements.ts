@@ -1,12 +1,13 @@
 // SQL that retries, forks or deletes one workflow. Each statement returns a row if it took effect.
-import { EARLY_CANCEL_SIGNAL_NAME, MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
+import { ENGINE_SIGNAL_NAMES } from '../../core/records/engine-signals.js';
+import { MAX_CONSUMED_EVENT_IDS } from '../../ports/workflow-state.js';
 import type { RestoredWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
 import { toIndexableKey } from './indexable-key.js';
 import { quoteIdentifier } from './postgres-migrations.js';
+import { IS_SINGLE_RUN_ID_SQL } from './workflow-batch-statements.js';
 import { serializeEvent } from './workflow-calls.js';
 import { toAttributeIndexKey, toJsonOrNull, newWorkflowColumns, toWorkflowIndexKey } from './workflow-rows.js';
 import type { Statement } from './workflow-statements.js';
-import { IS_SINGLE_RUN_ID_SQL } from './workflow-batch-statements.js';
 
 export function restoreStatement(schema: string, workflow: RestoredWorkflow, dropsStreams: boolean): Statement {
   const { record, journal, inbox = [], replacesSeed, keepsEventIds = false, forgetsEventIds = [] } = workflow;
@@ -74,7 +75,10 @@ export function takeEarlySignalsStatement(schema: string, { record, isStart }: R
       FROM early JOIN ${table} w USING (key) WHERE early.until_ms > $2::double precision AND ${appliesToFork}
       ON CONFLICT DO NOTHING RETURNING seq)
     UPDATE ${table} SET last_event = coalesce((SELECT max(seq) FROM added), last_event) WHERE key = $1`;
-  return { text, values: [toWorkflowIndexKey(record), record.createdMs, isStart ? '' : EARLY_CANCEL_SIGNAL_NAME] };
+  return {
+    text,
+    values: [toWorkflowIndexKey(record), record.createdMs, isStart ? '' : ENGINE_SIGNAL_NAMES.earlyCancel],
+  };
 }
 
 export function deleteStatement(schema: string, key: WorkflowKey): Statement {

@@ -1,8 +1,9 @@
 // Finds the next point in virtual time at which a workflow can make progress.
 import type { DueWorkflow, WorkflowStore } from '../../ports/workflow-store.js';
-import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../../workflow/limits/limit-protocol.js';
+import { limitersOf } from '../../workflow/limits/limit-protocol.js';
 import { isParked } from '../../workflow/limits/parked-keys.js';
-import type { LimiterCommand, LimiterState } from '../../workflow/limits/limiter-state.js';
+import { recordKindOf, recordNameOf } from '../../workflow/records/record-kinds.js';
+import { WorkflowRecords } from '../../workflow/records/workflow-records.js';
 
 /** Ignores schedules and idle limiters, which always have another wake time. */
 export async function findNextDueWorkflow(
@@ -10,11 +11,13 @@ export async function findNextDueWorkflow(
   workflows: readonly string[],
   beforeMs: number,
 ): Promise<DueWorkflow | undefined> {
-  const names = workflows.flatMap((name) => [name, START_ORDER_RECORD_PREFIX + name, LIMITER_RECORD_PREFIX + name]);
-  for (const due of await store.due({ names, beforeMs, limit: 1_000 })) {
-    const limiter = due.name.startsWith(LIMITER_RECORD_PREFIX) ? await store.read(due) : undefined;
-    if (limiter === undefined || !(limiter.record.input as LimiterState).isDormant) return due;
-    if (!limiter.inbox.every(({ payload }) => isParked(payload as LimiterCommand))) return due;
+  const records = WorkflowRecords.of(store, { clock: { now: () => beforeMs } });
+  const names = workflows.flatMap((name) => [name, recordNameOf('arrivals', name), recordNameOf('limiter', name)]);
+  for (const due of await records.runs.scanDue({ names, beforeMs, limit: 1_000 })) {
+    if (recordKindOf(due) !== 'limiter') return due;
+    const limiter = await limitersOf(records).read(due);
+    if (limiter === undefined || limiter instanceof Error) return due;
+    if (!limiter.state.isDormant || !limiter.commands.every(isParked)) return due;
   }
   return undefined;
 }

@@ -2,29 +2,24 @@
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { WorkflowStatusReport } from '../../ports/plugin.js';
-import type {
-  WorkflowChanges,
-  WorkflowKey,
-  WorkflowVersion,
-  WorkflowRecord,
-  WorkflowStore,
-} from '../../ports/workflow-store.js';
+import type { WorkflowChanges, WorkflowKey, WorkflowVersion, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { RunnableWorkflow } from '../define/runnable-workflow.js';
+import type { PausedTypes } from '../pauses/pauses.js';
+import type { TimerTimes } from '../records/barrier-event.js';
+import type { HistoryLimits } from '../records/history-limits.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { SkippedRecords } from '../releases/handover.js';
+import type { ReleasePresence } from '../releases/release-presence.js';
 import type { StepCommand } from '../replay/commands/step.js';
 import type { ExecutionDependencies } from '../replay/execution.js';
-import type { ExecutionCache } from './execution-cache.js';
-import type { SkippedRecords } from '../releases/handover.js';
-import type { HistoryLimits } from '../records/history-limits.js';
-import type { StepEffectStores } from '../steps/step-effect-stores.js';
-import type { StepSlots } from '../steps/step-slots.js';
-import type { OutboxRowBuilderOptions } from './outbox-row-builder.js';
-import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import type { ProgressFeed } from '../reporting/progress-feed.js';
-import type { ReleasePresence } from '../releases/release-presence.js';
-import type { AroundStep, StepStub } from '../steps/step-plugins.js';
-import type { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
-import type { TimerTimes } from '../records/barrier-event.js';
-import type { PausedTypes } from '../pauses/pauses.js';
 import type { TroubleMonitor } from '../reporting/trouble-monitor.js';
+import type { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
+import type { StepEffectStores } from '../steps/step-effect-stores.js';
+import type { AroundStep, StepStub } from '../steps/step-plugins.js';
+import type { StepSlots } from '../steps/step-slots.js';
+import type { ExecutionCache } from './execution-cache.js';
+import type { OutboxRowBuilderOptions } from './outbox-row-builder.js';
 
 export interface PublishOutage {
   readonly fromMs: number;
@@ -32,10 +27,7 @@ export interface PublishOutage {
 }
 
 export interface ActivationDependencies extends ExecutionDependencies {
-  /** Calls the store with a timeout. */
-  store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
-  /** Like `store`, for calls that progress does not depend on: a failure is not reported as a stall. */
-  storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
+  readonly records: WorkflowRecords;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: () => number;

@@ -2,21 +2,24 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { Timer } from '../../ports/clock.js';
+import type { Timer, Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
 import type {
   AcquiredWorkflow,
   InboxEvent,
   KnownWorkflow,
   WorkflowKey,
   WorkflowRecord,
-  WorkflowStore,
   WorkflowWrite,
   WriteAnswer,
+  WorkflowChanges,
+  WorkflowVersion,
 } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from './activation-dependencies.js';
-import { historyTooLargeError, isHistoryTooLarge } from '../records/history-limits.js';
 import { toJournalError } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
+import { historyTooLargeError, isHistoryTooLarge, type HistoryLimits } from '../records/history-limits.js';
+import type { StoreOperation } from '../records/store-calls.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
 
 /** Delay before retrying a write with an unknown result. */
 const WRITE_RETRY_MS = seconds(1);
@@ -25,9 +28,25 @@ const INBOX_POLL_INTERVAL_MS = 250;
 
 type LeasedWrite = Omit<WorkflowWrite, 'epoch' | 'expectedVersion' | 'nowMs'>;
 
+export interface LeaseDependencies {
+  readonly records: WorkflowRecords;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Identifies this worker as the lease owner. */
+  readonly owner: string;
+  readonly leaseMs: number;
+  readonly heartbeatMs: number;
+  /** The definitions that this worker can run. */
+  readonly registered: readonly WorkflowVersion[];
+  readonly historyLimits: HistoryLimits;
+  readonly changes: WorkflowChanges | undefined;
+}
+
 export class Lease {
   readonly key: WorkflowKey;
-  readonly #deps: ActivationDependencies;
+  /** Repeats each failed call for as long as the lease is held, and then throws WORKFLOW_LEASE_LOST. */
+  readonly records: WorkflowRecords;
+  readonly #deps: LeaseDependencies;
   readonly #onNewEvent: () => void;
   #acquiredWorkflow: AcquiredWorkflow | undefined;
   #writeVersion = 0;
@@ -41,9 +60,10 @@ export class Lease {
   #onLost: (() => void) | undefined;
 
   /** @param onNews called when an event arrives or the lease is lost */
-  constructor(key: WorkflowKey, deps: ActivationDependencies, onNews: () => void) {
+  constructor(key: WorkflowKey, deps: LeaseDependencies, onNews: () => void) {
     this.key = key;
     this.#deps = deps;
+    this.records = deps.records.through((operation, attempt) => this.#retry(operation, attempt));
     this.#onNewEvent = onNews;
   }
 
@@ -62,9 +82,14 @@ export class Lease {
     const versions = terminates ? undefined : this.#deps.registered;
     const { clock, leaseMs, owner } = this.#deps;
     const nowMs = clock.now();
-    const acquired = await this.#deps.store('acquiring a workflow', (store) =>
-      store.acquire(this.key, { owner, nowMs, leaseMs, known, versions, maxJournalBytes }),
-    );
+    const acquired = await this.#deps.records.leases.acquire(this.key, {
+      owner,
+      nowMs,
+      leaseMs,
+      known,
+      versions,
+      maxJournalBytes,
+    });
     if (acquired === undefined) return undefined;
     this.#acquiredWorkflow = acquired;
     this.#writeVersion = acquired.writeVersion;
@@ -89,12 +114,10 @@ export class Lease {
     if (hasEnded(status) || acquired.inbox.some(({ kind }) => kind === 'terminate')) return acquired;
     const change = { status, waits, error: toJournalError(historyTooLargeError(bytes)) };
     await this.write({ entries: [], consumed: [], outgoing: [], change });
-    const whole = await this.#deps
-      .store('reading a workflow', (store) => store.read(this.key, { maxJournalBytes }))
-      .catch(async (failure: unknown) => {
-        await this.write({ entries: [], consumed: [], outgoing: [], change: { status, waits, error } });
-        throw failure;
-      });
+    const whole = await this.#deps.records.runs.read(this.key, { maxJournalBytes }).catch(async (failure: unknown) => {
+      await this.write({ entries: [], consumed: [], outgoing: [], change: { status, waits, error } });
+      throw failure;
+    });
     return whole === undefined ? acquired : { ...acquired, journal: whole.journal, omittedJournalBytes: undefined };
   }
 
@@ -135,14 +158,15 @@ export class Lease {
    */
   async write(write: LeasedWrite, onFailure?: (error: Error) => Promise<void>): Promise<WriteAnswer> {
     const whole = this.#withEpoch(write);
-    const answer = await this.withRetries('writing a workflow', (store) => store.write(this.key, whole), onFailure);
+    const records = this.#deps.records.through((operation, attempt) => this.#retry(operation, attempt, onFailure));
+    const answer = await records.leases.write(this.key, whole);
     this.#writeVersion = answer.writeVersion;
     return answer;
   }
 
   /** Tries a write in place of the one that is being retried. */
   writeOnce(write: LeasedWrite): Promise<WriteAnswer> {
-    return this.#deps.storeOnce('writing a workflow', (store) => store.write(this.key, this.#withEpoch(write)));
+    return this.#deps.records.quiet.leases.write(this.key, this.#withEpoch(write));
   }
 
   #withEpoch(write: LeasedWrite): WorkflowWrite {
@@ -152,7 +176,7 @@ export class Lease {
 
   /** Reads events after `afterSeq`. Retries, so that a failed read does not discard finished steps. */
   readInbox(afterSeq: number): Promise<readonly InboxEvent[]> {
-    return this.withRetries('reading workflow events', (store) => store.inbox(this.key, afterSeq));
+    return this.records.inboxes.read(this.key, afterSeq);
   }
 
   markLost(): void {
@@ -201,9 +225,10 @@ export class Lease {
     const { clock, leaseMs } = this.#deps;
     const nowMs = clock.now();
     try {
-      const renewed = await this.#deps.storeOnce('renewing a lease', (store) =>
-        store.renew(this.key, this.#acquiredWorkflow?.epoch ?? 0, { nowMs, leaseMs }),
-      );
+      const renewed = await this.#deps.records.quiet.leases.renew(this.key, this.#acquiredWorkflow?.epoch ?? 0, {
+        nowMs,
+        leaseMs,
+      });
       if (this.#renewalTimer === undefined) return;
       if (renewed === undefined) {
         this.markLost();
@@ -216,18 +241,18 @@ export class Lease {
     }
   }
 
-  async withRetries<T>(
-    what: string,
-    call: (store: WorkflowStore) => Promise<T>,
+  async #retry<T>(
+    { label }: StoreOperation,
+    attempt: () => Promise<T>,
     onFailure?: (error: Error) => Promise<void>,
   ): Promise<T> {
     for (;;) {
       this.assertHeld();
       try {
-        return await this.#deps.store(what, call);
+        return await attempt();
       } catch (error) {
         if (error instanceof PulseworkError && error.code === 'WORKFLOW_LEASE_LOST') this.markLost();
-        this.#deps.logger.warn(`${what} failed`, { ...this.#logFields, error: toError(error) });
+        this.#deps.logger.warn(`${label} failed`, { ...this.#logFields, error: toError(error) });
         if (!this.#isLost) await onFailure?.(toError(error));
       }
       await this.#waitBeforeRetry();

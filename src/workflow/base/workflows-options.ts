@@ -9,19 +9,19 @@ import {
 } from '../../core/base/option-table.js';
 import { OptionChecker, days, seconds } from '../../core/base/options.js';
 import { checkRedact, type Redact } from '../../core/outcome/redaction.js';
+import type { EffectStore } from '../../ports/effect-store.js';
 import type { NondeterminismDetector } from '../../ports/nondeterminism-detector.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowStore } from '../../ports/workflow-store.js';
-import { unsupportedByStoreError } from '../define/workflow-errors.js';
-import { permitsIdReuse } from '../records/waiting-starts.js';
 import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
 import { resolverOptionSpec } from '../../runtime/plan/runtime-options.js';
 import { internalsOf, type Runtime } from '../../runtime/runtime.js';
-import type { StepCommand } from '../replay/commands/step.js';
 import { DETERMINISM_GUARD_MODES, type DeterminismGuard } from '../define/determinism.js';
-import type { EffectStore } from '../../ports/effect-store.js';
-import type { StepStub } from '../steps/step-plugins.js';
-import { readDefinitions, type DefinitionOrClass, type UninstantiatedWorkflow } from '../define/workflow-plans.js';
+import { permitsIdReuse } from '../define/id-reuse-policy.js';
 import type { ScheduleDefinition } from '../define/schedule-definition.js';
+import { unsupportedByStoreError } from '../define/workflow-errors.js';
+import { readDefinitions, type DefinitionOrClass, type UninstantiatedWorkflow } from '../define/workflow-plans.js';
+import type { StepCommand } from '../replay/commands/step.js';
+import type { StepStub } from '../steps/step-plugins.js';
 
 export interface WorkflowsOptions {
   /** A running runtime. Workflow processing stops with it, and `drain()` lets running steps finish. */

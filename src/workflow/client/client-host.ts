@@ -1,24 +1,24 @@
 // The services behind `WorkflowClient`. A worker has them too; `StandaloneClientHost` provides them without a worker.
-import type { WorkflowKey, WorkflowStore, WorkflowStoreCapabilities } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowStore, WorkflowChanges } from '../../ports/workflow-store.js';
 import { TimedCalls } from '../../runtime/base/timed-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../../runtime/extension.js';
 import { internalsOf, type Runtime } from '../../runtime/runtime.js';
-import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { withPayloadCodec } from '../records/encoded-store.js';
-import { WorkflowEndNotifier } from './workflow-end-notifier.js';
-import { WAKE_UP_TIME } from '../records/barrier-event.js';
-import { randomSeed } from '../events/workflow-ids.js';
-import { historyLimitsFor } from '../records/history-limits.js';
 import { openStore } from '../base/open-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { DEFAULT_WORKFLOWS_OPTIONS } from '../base/workflows-options.js';
+import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
+import { randomSeed } from '../events/workflow-ids.js';
 import { DirectEventWriter } from '../intake/direct-event-writer.js';
-import type { IntakeDependencies } from '../intake/event-intake.js';
-import { BarrierPublisher } from './barrier-publisher.js';
+import type { IntakeDependencies } from '../intake/intake-dependencies.js';
+import { WAKE_UP_TIME } from '../records/barrier-event.js';
+import { historyLimitsFor } from '../records/history-limits.js';
+import { WorkflowRecords } from '../records/workflow-records.js';
 import { ProgressFeed } from '../reporting/progress-feed.js';
 import { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
-import { DEFAULT_WORKFLOWS_OPTIONS } from '../base/workflows-options.js';
+import { BarrierPublisher } from './barrier-publisher.js';
+import { WorkflowEndNotifier } from './workflow-end-notifier.js';
 
-export interface ClientHost extends IntakeDependencies, Pick<ActivationDependencies, 'names' | 'changes'> {
+export interface ClientHost extends IntakeDependencies {
+  readonly changes: WorkflowChanges | undefined;
   /** The source of ids and seeds. */
   readonly idRandom: () => number;
   readonly endNotifier: WorkflowEndNotifier;
@@ -54,14 +54,14 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   readonly changes: ClientHost['changes'];
   readonly idRandom: () => number;
   readonly names: readonly string[];
-  readonly storeName: string;
-  readonly capabilities: WorkflowStoreCapabilities;
+  /** A client reports store errors to its caller, so they are never stalls. */
+  readonly records: WorkflowRecords;
   readonly telemetry: WorkflowTelemetry;
   readonly feed: ProgressFeed;
   readonly endNotifier: WorkflowEndNotifier;
   readonly directEventWriter: DirectEventWriter;
-  readonly outgoing: ActivationDependencies['outgoing'];
-  readonly #store: WorkflowStore;
+  readonly outgoing: ClientHost['outgoing'];
+
   readonly #declaredWorkflows: readonly DeclaredWorkflow[];
   readonly #timedStoreCalls: TimedCalls;
   readonly #barrierPublisher: BarrierPublisher;
@@ -74,16 +74,20 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
     this.changes = store.changes;
     this.idRandom = environment.randomForIds;
     this.names = [...new Set(declaredWorkflows.map(({ name }) => name))];
-    this.storeName = store.name;
-    this.capabilities = store.capabilities ?? {};
+
     this.telemetry = new WorkflowTelemetry(context.telemetry);
     this.feed = new ProgressFeed(this.telemetry);
     this.endNotifier = new WorkflowEndNotifier(store.changes);
     this.directEventWriter = new DirectEventWriter(this, context.publishers);
     const { audience } = context.publishers;
-    this.outgoing = { clock, audience, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
+    this.outgoing = { audience, fullName: context.fullName, maxMessageBytes: () => transport.maxMessageBytes };
     const { maxLoadedBytes } = historyLimitsFor(environment.heapLimitBytes());
-    this.#store = withPayloadCodec(store, context.options.workflowCodec, undefined, maxLoadedBytes);
+    this.records = WorkflowRecords.of(store, {
+      clock,
+      policy: ({ label }, attempt) => this.#timedStoreCalls.run(label, attempt, `the workflow store ${store.name}`),
+      codec: context.options.workflowCodec,
+      maxJournalBytes: maxLoadedBytes,
+    });
     this.#declaredWorkflows = declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);
     this.#timedStoreCalls = new TimedCalls(clock, callTimeoutMs, context.stalls);
     this.#barrierPublisher = new BarrierPublisher(context, `client-${this.newSeed()}`);
@@ -101,20 +105,11 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
     this.feed.close();
     this.endNotifier.close();
     this.#barrierPublisher.close();
-    await this.storeOnce('closing the workflow store', (store) => store.close()).finally(() => this.destroy());
+    await this.records.close().finally(() => this.destroy());
   }
 
   destroy(): void {
     this.#timedStoreCalls.close();
-  }
-
-  /** A client reports store errors to its caller, so they are not stalls. */
-  store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
-    return this.storeOnce(what, call);
-  }
-
-  storeOnce<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T> {
-    return this.#timedStoreCalls.run(what, () => call(this.#store), `the workflow store ${this.#store.name}`);
   }
 
   versions(name: string): readonly DeclaredWorkflow[] {

@@ -7,7 +7,7 @@ import { startIdOf } from '../events/run-identity.js';
 import { JournalProgressMapper } from '../reporting/progress.js';
 import type { ClientHost } from './client-host.js';
 import { watchForNextChange } from './next-change.js';
-import { rethrowIfPermanent } from './workflow-handle.js';
+import { rethrowIfPermanent } from './workflow-result.js';
 
 /**
  * Stops when the workflow ends, `signal` aborts or the runtime closes. `continueAsNew` may discard unread entries.
@@ -26,7 +26,7 @@ export async function* followProgress(
     try {
       if (changed.shouldStop()) return undefined;
       try {
-        snapshot = await host.storeOnce('reading a workflow', (store) => store.read(key));
+        snapshot = await host.records.quiet.runs.read(key);
       } catch (error) {
         rethrowIfPermanent(error);
         const about = { workflow: key.name, id: key.id, error };

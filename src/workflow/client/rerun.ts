@@ -1,11 +1,9 @@
 // Retries or forks a workflow: stores a new run whose journal begins with the results that it keeps.
-import { describeIdLimitViolation } from '../events/event-limits.js';
 import { assertValidOptions, checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { hasEnded, readRunOrigin } from '../../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { idReuseOf, startsNextRun, willPassOnAllSignals } from '../intake/id-reuse.js';
-import type { ClientHost } from './client-host.js';
+import { permitsIdReuse } from '../define/id-reuse-policy.js';
 import { validateStoredValue } from '../define/runnable-workflow.js';
 import {
   invalidValueError,
@@ -13,13 +11,15 @@ import {
   unsupportedByStoreError,
   wrongStateError,
 } from '../define/workflow-errors.js';
+import { describeIdLimitViolation } from '../events/event-limits.js';
+import { idReuseOf, willPassOnAllSignals } from '../intake/id-reuse.js';
+import { startsNextRun } from '../intake/next-run.js';
 import { withEventIdsOf } from '../records/event-ids.js';
-import { permitsIdReuse } from '../records/waiting-starts.js';
-import { getRecordOrOutline } from '../records/stored-records.js';
-import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../rerun/run-origin.js';
-import { awaitChildren, describeLeftChildren } from './unfinished-children.js';
-import { findCleanupOfKeptWork, findRepeatedWork } from '../rerun/repeated-work.js';
 import { withStartOptions } from '../records/start-options.js';
+import { findCleanupOfKeptWork, findRepeatedWork } from '../rerun/repeated-work.js';
+import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../rerun/run-origin.js';
+import type { ClientHost } from './client-host.js';
+import { awaitChildren, describeLeftChildren } from './unfinished-children.js';
 
 export interface RetryWorkflowOptions {
   /**
@@ -96,9 +96,7 @@ export async function forkWorkflow(host: ClientHost, key: WorkflowKey, options: 
 async function warnOfLeftChildren(host: ClientHost, source: WorkflowSnapshot, id: string): Promise<void> {
   const { name, id: original, status } = source.record;
   if (hasEnded(status) && status !== 'terminated') return;
-  const children = await describeLeftChildren(source, (key) =>
-    host.storeOnce('reading a workflow', (store) => getRecordOrOutline(store, key)),
-  );
+  const children = await describeLeftChildren(source, (key) => host.records.quiet.runs.getOrOutline(key));
   if (children.length > 0)
     host.logger.warn('workflow fork repeats the work of children that its original has not undone', {
       workflow: name,
@@ -111,7 +109,7 @@ async function warnOfLeftChildren(host: ClientHost, source: WorkflowSnapshot, id
 
 /** @throws WorkflowError WORKFLOW_NOT_FOUND */
 export async function readWorkflow(host: ClientHost, key: WorkflowKey): Promise<WorkflowSnapshot> {
-  const snapshot = await host.storeOnce('reading a workflow', (store) => store.read(key));
+  const snapshot = await host.records.quiet.runs.read(key);
   if (snapshot === undefined) throw workflowNotFoundError(key);
   return snapshot;
 }
@@ -147,12 +145,12 @@ async function storeRerunWorkflow(
   { from }: RetryWorkflowOptions,
 ): Promise<boolean> {
   const workflow = withEventIdsOf(source, withStartOptions(next, source.record), {
-    capabilities: host.capabilities,
+    capabilities: host.records.capabilities,
     permitsIdReuse: permitsIdReuse(idReuseOf(source, host.versions(source.record.name))),
     keepsAllSignals: from === undefined,
   });
-  const isStored = await host.storeOnce('starting a workflow', async (store) => store.restore?.(workflow));
-  if (isStored === undefined) throw unsupportedByStoreError(host.storeName, 'retry and fork', 'restore');
+  const isStored = await host.records.quiet.runs.restore(workflow);
+  if (isStored === undefined) throw unsupportedByStoreError(host.records.storeName, 'retry and fork', 'restore');
   if (!isStored) return false;
   const { name, id, run, version, runStartedMs } = next.record;
   const repeats = findRepeatedWork(source, from);

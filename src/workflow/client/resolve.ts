@@ -8,9 +8,9 @@ import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.j
 import { toStoredValue } from '../define/plain-value.js';
 import { WorkflowError, invalidValueError, notRegisteredError, wrongStateError } from '../define/workflow-errors.js';
 import { answerNameOf, workflowOfToken } from '../events/callback-tokens.js';
-import { storedEventId } from '../records/event-ids.js';
 import { startIdOf } from '../events/run-identity.js';
-import { signalNameForUpdate } from '../records/update-events.js';
+import { storedEventId } from '../records/event-ids.js';
+import { createUpdateEvent } from '../records/update-events.js';
 import type { ClientHost } from './client-host.js';
 import { pollWorkflow, storedAnswersIn, type RunSender } from './update.js';
 
@@ -44,11 +44,11 @@ export async function resolveCallback(
   if (!host.names.includes(key.name)) throw notRegisteredError(key.name, host.names);
   const name = answerNameOf(token);
   const call = { key, options, what: 'resolve() for a callback', startedMs: host.clock.elapsedMs() };
-  const event = { kind: 'signal', name: signalNameForUpdate(name), eventId: host.newSeed(), payload } as const;
+  const event = createUpdateEvent(name, host.newSeed(), payload);
   const decide = (snapshot: WorkflowSnapshot): ResolveOutcome | undefined =>
     findOutcome(snapshot, key, name, storedEventId(event));
 
-  const first = await host.storeOnce('reading a workflow', (store) => store.read(key));
+  const first = await host.records.quiet.runs.read(key);
   if (first === undefined) return 'gone';
   const known = decide(first);
   if (known !== undefined) return known;

@@ -2,17 +2,16 @@
 import { isUnreadableData } from '../../core/records/workflow-codec.js';
 import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import type { ClientHost } from './client-host.js';
 import { copyArgument } from '../define/plain-value.js';
 import { runReplacedError, workflowNotFoundError } from '../define/workflow-errors.js';
-import type { EventSender } from './event-sender.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
-import { withoutCodec } from '../records/stored-records.js';
-import { followProgress } from './follow.js';
 import { findAddressedRun, findStartsAfterStop } from '../intake/addressed-run.js';
-import { hasReceipt } from '../intake/call-receipts.js';
+import type { ClientHost } from './client-host.js';
+import type { EventSender } from './event-sender.js';
+import { followProgress } from './follow.js';
 import { readStream } from './stream-reader.js';
-import { awaitWorkflowResult, type ExtendedHandle } from './workflow-handle.js';
+import type { ExtendedHandle } from './workflow-handle.js';
+import { awaitWorkflowResult } from './workflow-result.js';
 
 /** Keeps track of the run that took a start. */
 export class RunTracker {
@@ -93,7 +92,7 @@ export class RunTracker {
 
   async #find(): Promise<WorkflowRecord | undefined> {
     await this.#sender.storePublishedEvents(this.#key);
-    if (this.#pendingCallId !== undefined && (await hasReceipt(this.#pendingCallId, this.#host)))
+    if (this.#pendingCallId !== undefined && (await this.#host.records.receipts.has(this.#pendingCallId)))
       this.#pendingCallId = undefined;
     const record = await findAddressedRun(this.#key, this.#address, this.#host);
     if (record === undefined) return undefined;
@@ -108,7 +107,7 @@ export class RunTracker {
       return (await this.#find()) !== undefined;
     } catch (error) {
       if (!isUnreadableData(error) || this.#address.startId === undefined) throw error;
-      const record = await this.#host.storeOnce('reading a workflow', (store) => withoutCodec(store).get(this.#key));
+      const record = await this.#host.records.quiet.runs.getOutline(this.#key);
       return record !== undefined && startIdOf(record) === this.#address.startId;
     }
   }

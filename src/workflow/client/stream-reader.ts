@@ -12,7 +12,8 @@ import { STREAM_PAGE_SIZE, itemsOf, undeclaredStreamProblem } from '../events/st
 import { findStartsAfterStop } from '../intake/addressed-run.js';
 import type { ClientHost } from './client-host.js';
 import { StreamWatcher } from './stream-watcher.js';
-import { rethrowIfPermanent, type StreamEvent, type StreamOptions } from './workflow-handle.js';
+import type { StreamEvent, StreamOptions } from './workflow-handle.js';
+import { rethrowIfPermanent } from './workflow-result.js';
 
 /** The position of a batch, the index of an item in it, and the id of the batch. An empty cursor is the beginning. */
 const CURSOR_PATTERN = /^(?:([1-9]\d{0,14})-(\d{1,9})-([0-9a-z]{1,32}))?$/;
@@ -37,7 +38,7 @@ interface StreamedRun {
 /** A reader without a cursor wants the latest run that was started. A cursor belongs to a run that has begun. */
 function runWithId(host: ClientHost, key: WorkflowKey, options: StreamOptions): StreamedRun {
   return {
-    find: () => host.storeOnce('reading a workflow', (store) => store.get(key)),
+    find: () => host.records.quiet.runs.get(key),
     awaitsStoppedRun: async () => (options.after ?? '') === '' && (await findStartsAfterStop(key, host)).length > 0,
   };
 }
@@ -146,10 +147,7 @@ class StreamReader {
   async #readPage(): Promise<readonly StoredStreamBatch[]> {
     const position = this.#position;
     const range = { fromSeq: position?.seq ?? 0, limit: STREAM_PAGE_SIZE };
-    const page = await this.#host.storeOnce(
-      'reading a workflow stream',
-      async (store) => store.readStream?.(this.#key, range) ?? [],
-    );
+    const page = await this.#host.records.quiet.streams.read(this.#key, range);
     if (position !== undefined && (page[0]?.seq !== position.seq || page[0].id !== position.id))
       throw this.#goneError();
     return page;

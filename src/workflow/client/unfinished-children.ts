@@ -88,7 +88,7 @@ async function awaitChildEnd(
   deadlineMs: number,
 ): Promise<WorkflowSnapshot | undefined> {
   for (;;) {
-    const child = await host.storeOnce('reading a workflow', (store) => store.read(key));
+    const child = await host.records.quiet.runs.read(key);
     const isLate = host.clock.elapsedMs() >= deadlineMs;
     if (child === undefined) {
       if (isLate || host.clock.now() >= creationDeadlineMs) return undefined;

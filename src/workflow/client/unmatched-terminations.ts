@@ -1,10 +1,8 @@
 // A termination that finds no workflow is published, because the workflow's start may still be on the topic. If the
 // caller then starts the workflow itself, the termination must not arrive afterwards and end that run.
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { withoutCodec } from '../records/stored-records.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
-import { writeReceipt } from '../intake/call-receipts.js';
-import type { IntakeDependencies } from '../intake/event-intake.js';
+import type { IntakeDependencies } from '../intake/intake-dependencies.js';
 
 /** Limits on memory. The oldest calls are forgotten first, and have normally left the topic by then. */
 const MAX_WORKFLOWS = 1_000;
@@ -29,8 +27,8 @@ export class UnmatchedTerminations {
     const text = workflowKeyString(key);
     const callIds = this.#callIdsByWorkflow.get(text);
     if (callIds === undefined) return;
-    if ((await deps.store('reading a workflow', (store) => withoutCodec(store).get(key))) === undefined)
-      for (const callId of callIds) await writeReceipt(callId, deps);
+    if ((await deps.records.runs.getOutline(key)) === undefined)
+      for (const callId of callIds) await deps.records.receipts.add(callId);
     this.#callIdsByWorkflow.delete(text);
   }
 }

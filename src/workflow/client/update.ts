@@ -4,12 +4,11 @@ import { assertValidOptions, option, type OptionTable } from '../../core/base/op
 import { seconds } from '../../core/base/options.js';
 import { hasEnded, type UpdateAnswer } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import type { ClientHost } from './client-host.js';
 import type { UpdateSchemas } from '../define/contract-types.js';
 import type { IdReusePolicy } from '../define/definition.js';
 import { toStoredValue } from '../define/plain-value.js';
-import { validateStoredValue, validateValue } from '../define/runnable-workflow.js';
 import { fromJournalError } from '../define/recorded-error.js';
+import { validateStoredValue, validateValue } from '../define/runnable-workflow.js';
 import {
   WorkflowError,
   invalidValueError,
@@ -17,12 +16,14 @@ import {
   workflowNotFoundError,
   wrongStateError,
 } from '../define/workflow-errors.js';
-import type { EventSender } from './event-sender.js';
+import { namesRun, startIdOf, type RunAddress } from '../events/run-identity.js';
+import { idReuseOf } from '../intake/id-reuse.js';
+import { requestsForNextRun, restartIfSignalsUnread } from '../intake/next-run.js';
 import { releasedEventId, storedEventId } from '../records/event-ids.js';
 import { decodeEvent, itemsOfKind } from '../records/inbox-item.js';
-import { namesRun, startIdOf, type RunAddress } from '../events/run-identity.js';
-import { updateAnswersIn, signalNameForUpdate } from '../records/update-events.js';
-import { idReuseOf, requestsForNextRun, restartIfSignalsUnread } from '../intake/id-reuse.js';
+import { updateAnswersIn, createUpdateEvent } from '../records/update-events.js';
+import type { ClientHost } from './client-host.js';
+import type { EventSender } from './event-sender.js';
 import { watchForNextChange } from './next-change.js';
 import { readWorkflow } from './rerun.js';
 
@@ -71,15 +72,7 @@ export async function executeUpdate(host: ClientHost, sender: RunSender, given: 
   if (answer === undefined) {
     const payload = toStoredValue(call.input, what);
     const startId = startIdOf(snapshot.record);
-    await sender.send(key, {
-      v: 1,
-      id: key.id,
-      kind: 'signal',
-      eventId,
-      name: signalNameForUpdate(name),
-      payload,
-      startId,
-    });
+    await sender.send(key, { v: 1, id: key.id, ...createUpdateEvent(name, eventId, payload), startId });
     answer = await awaitAnswer(host, call, eventId, startId);
   }
   const { error, rejected } = answer;
@@ -148,7 +141,7 @@ export function storedAnswersIn({ journal, inbox }: WorkflowSnapshot): readonly 
 }
 
 function storedAnswerOf(snapshot: WorkflowSnapshot, name: string, updateId: string): UpdateAnswer | undefined {
-  const event = { kind: 'signal', name: signalNameForUpdate(name), eventId: updateId } as const;
+  const event = createUpdateEvent(name, updateId);
   const ids = [storedEventId(event), releasedEventId(event)];
   return storedAnswersIn(snapshot).find((each) => each.name === name && ids.includes(each.id));
 }
@@ -191,7 +184,7 @@ export async function pollWorkflow<T>(
     try {
       if (change.shouldStop())
         throw new PulseworkError('ALREADY_CLOSED', `the runtime closed during ${what}; ${remedy}`);
-      const [read] = await Promise.allSettled([host.storeOnce('reading a workflow', (store) => store.read(key))]);
+      const [read] = await Promise.allSettled([host.records.quiet.runs.read(key)]);
       if (read.status === 'fulfilled') {
         if (read.value === undefined) throw workflowNotFoundError(key);
         const found = find(read.value);

@@ -1,7 +1,5 @@
 // The public workflow client. Changes are sent as events; reads go directly to the store.
 import { describeValue } from '../../core/base/errors.js';
-import { START_OPTIONS_EVENT_FORMAT, ignoreUnreadableData } from '../../core/records/workflow-codec.js';
-import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
 import {
   assertValidOptions,
   checkOptions,
@@ -10,7 +8,8 @@ import {
   type OptionTable,
 } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { Redact } from '../../core/outcome/redaction.js';
+import { START_OPTIONS_EVENT_FORMAT, ignoreUnreadableData } from '../../core/records/workflow-codec.js';
+import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
 import {
   WORKFLOW_STORE_METHODS,
   type WorkflowFilter,
@@ -18,6 +17,7 @@ import {
   type WorkflowRecord,
   type WorkflowStore,
 } from '../../ports/workflow-store.js';
+import { internalsOf, type Runtime } from '../../runtime/runtime.js';
 import type {
   OrUnknown,
   QueryName,
@@ -35,42 +35,9 @@ import {
   type WorkflowReference,
   type WorkflowResult,
 } from '../define/definition.js';
-import { getRecordOrOutline, withoutCodec } from '../records/stored-records.js';
-import { takesSignal } from '../intake/event-validation.js';
-import { anyVersionPermitsIdReuse, allowsReuse, beginRunForUnreadSignals, idReuseOf } from '../intake/id-reuse.js';
-import { withoutInputAcceptance } from '../values/accepted-values.js';
-import { purgeWorkflows } from './purge.js';
-import { createQueryCall, type QueryCall } from './query-call.js';
-import { isInternalRecord } from './record-names.js';
-import { runQueryOnWorker } from './remote-query.js';
-import { isStringMap, signalOfStartEvent, type StartEvent } from '../events/event-message.js';
-import { EventSender, type SendResult } from './event-sender.js';
-import { followProgress } from './follow.js';
+import { allowsReuse } from '../define/id-reuse-policy.js';
 import { copyArgument } from '../define/plain-value.js';
 import { toValidatedStoredValue } from '../define/runnable-workflow.js';
-import { generateUuid } from '../values/seeded-values.js';
-import { workflowTimeline } from './timeline.js';
-import {
-  awaitWorkflowResult,
-  type ResultOptions,
-  type SignalSendOptions,
-  type ClientHandle,
-  type ExtendedHandle,
-  type WorkflowHandle,
-  type WorkflowHistory,
-} from './workflow-handle.js';
-import { internalsOf, type Runtime } from '../../runtime/runtime.js';
-import { StandaloneClientHost, connectClientHost, type ClientHost } from './client-host.js';
-import { readContracts } from '../define/workflow-plans.js';
-import { forkWorkflow, readWorkflow, retryWorkflow, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
-import { storedEventId } from '../records/event-ids.js';
-import { startIdOf, type RunAddress } from '../events/run-identity.js';
-import { startRequestId } from '../records/waiting-starts.js';
-import { resolveCallback, type ResolveOptions, type ResolveOutcome } from './resolve.js';
-import { readStream } from './stream-reader.js';
-import { RunTracker } from './run-handle.js';
-import { Schedules } from '../schedules/schedules.js';
-import { executeUpdate, type RunSender, type UpdateCall, type UpdateOptions } from './update.js';
 import {
   invalidValueError,
   describeKey,
@@ -78,8 +45,41 @@ import {
   unsupportedByStoreError,
   wrongStateError,
 } from '../define/workflow-errors.js';
-import { pauseType, resumeType, sendOperatorSignal } from './operator-controls.js';
+import { readContracts } from '../define/workflow-plans.js';
+import { isStringMap, signalOfStartEvent, type StartEvent } from '../events/event-message.js';
+import { startIdOf, type RunAddress } from '../events/run-identity.js';
+import { takesSignal } from '../intake/event-validation.js';
+import { anyVersionPermitsIdReuse, idReuseOf } from '../intake/id-reuse.js';
+import { beginRunForUnreadSignals } from '../intake/next-run.js';
+import { storedEventId } from '../records/event-ids.js';
+import { isInternalRecord } from '../records/record-kinds.js';
+import { startRequestId } from '../records/waiting-starts.js';
 import { findRepeatedWork } from '../rerun/repeated-work.js';
+import { Schedules } from '../schedules/schedules.js';
+import { withoutInputAcceptance } from '../values/accepted-values.js';
+import { generateUuid } from '../values/seeded-values.js';
+import { StandaloneClientHost, connectClientHost, type ClientHost } from './client-host.js';
+import { EventSender, type SendResult } from './event-sender.js';
+import { followProgress } from './follow.js';
+import { resumeType, sendOperatorCommand } from './operator-controls.js';
+import { purgeWorkflows } from './purge.js';
+import { createQueryCall, type QueryCall } from './query-call.js';
+import { runQueryOnWorker } from './remote-query.js';
+import { forkWorkflow, readWorkflow, retryWorkflow, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
+import { resolveCallback, type ResolveOptions, type ResolveOutcome } from './resolve.js';
+import { RunTracker } from './run-handle.js';
+import { readStream } from './stream-reader.js';
+import { workflowTimeline } from './timeline.js';
+import { executeUpdate, type RunSender, type UpdateCall, type UpdateOptions } from './update.js';
+import type {
+  ResultOptions,
+  SignalSendOptions,
+  ClientHandle,
+  ExtendedHandle,
+  WorkflowHandle,
+  WorkflowHistory,
+} from './workflow-handle.js';
+import { awaitWorkflowResult } from './workflow-result.js';
 
 export interface StartOptions<In = unknown> {
   /** A business id, such as an order id. Only one workflow can exist for each name and id. */
@@ -129,8 +129,7 @@ const DEFAULT_LIST_LIMIT = 100;
 export class RuntimeClientRegistration {
   constructor(
     readonly client: WorkflowClient,
-    /** Only a worker has redaction rules. */
-    readonly host: ClientHost & { readonly redact?: Redact | undefined },
+    readonly host: ClientHost,
   ) {}
 }
 
@@ -211,7 +210,7 @@ export class WorkflowClient {
     this.#runQuery = query;
     internalsOf(runtime).registeredServices.add(new RuntimeClientRegistration(this, host));
     this.schedules = new Schedules({
-      store: (what, call) => host.storeOnce(what, call),
+      records: host.records.quiet,
       logger: host.logger,
       now: () => host.clock.now(),
       newId: () => host.newSeed(),
@@ -434,7 +433,7 @@ export class WorkflowClient {
   async delete(workflow: WorkflowReference, id: string): Promise<boolean> {
     const key = validateWorkflowKey(this.#host, workflow, id);
     await this.#catchUpWithEarlierCalls(key);
-    const record = await this.#host.storeOnce('reading a workflow', (store) => withoutCodec(store).get(key));
+    const record = await this.#host.records.quiet.runs.getOutline(key);
     if (record === undefined) return false;
     if (!hasEnded(record.status) && !(await this.#awaitTermination(record))) return true;
     // Signals that begin the next run were accepted, so they must not be deleted with this one.
@@ -445,8 +444,8 @@ export class WorkflowClient {
       this.#host.dispatch(key, false);
       return true;
     }
-    const isDeleted = await this.#host.storeOnce('deleting a workflow', async (store) => store.delete?.(key));
-    if (isDeleted === undefined) throw unsupportedByStoreError(this.#host.storeName, 'deletion', 'delete');
+    const isDeleted = await this.#host.records.quiet.runs.deleteEnded(key);
+    if (isDeleted === undefined) throw unsupportedByStoreError(this.#host.records.storeName, 'deletion', 'delete');
     this.#host.telemetry.contextOf({}, { workflow: key.name, id, kind: 'delete' });
     return isDeleted;
   }
@@ -471,9 +470,9 @@ export class WorkflowClient {
    * @returns whether the workflow had a termination
    */
   async #awaitPendingTermination(key: WorkflowKey): Promise<boolean> {
-    const record = await this.#host.storeOnce('reading a workflow', (store) => withoutCodec(store).get(key));
-    const inbox = await this.#host.storeOnce('reading workflow events', (store) => withoutCodec(store).inbox(key, 0));
-    if (record === undefined || !inbox.some(({ kind }) => kind === 'terminate')) return false;
+    const record = await this.#host.records.quiet.runs.getOutline(key);
+    const isTerminating = await this.#host.records.quiet.inboxes.hasUnread(key, 'terminate');
+    if (record === undefined || !isTerminating) return false;
     await this.handleOfRecord(record)
       .result({ timeoutMs: TERMINATION_TIMEOUT_MS })
       .catch(() => undefined);
@@ -516,12 +515,12 @@ export class WorkflowClient {
   async pause(workflow: WorkflowReference, id: string): Promise<void> {
     const key = validateWorkflowKey(this.#host, workflow, id);
     await this.#catchUpWithEarlierCalls(key);
-    return sendOperatorSignal(this.#host, key, 'pause');
+    return sendOperatorCommand(this.#host, key, 'pause');
   }
 
   /** Pauses all workflows of a type, including later ones. Workers obey within one scan interval. */
   async pauseType(workflow: WorkflowReference): Promise<void> {
-    return pauseType(this.#host, validateWorkflowKey(this.#host, workflow, 'all').name);
+    return this.#host.records.quiet.typePauses.add(validateWorkflowKey(this.#host, workflow, 'all').name);
   }
 
   /** Ends `pauseType`. A workflow that was paused on its own stays paused. */
@@ -531,7 +530,7 @@ export class WorkflowClient {
 
   /** Runs the steps that wait for their next attempt now. @throws WorkflowError if the workflow is missing or has ended */
   async retryNow(workflow: WorkflowReference, id: string): Promise<void> {
-    return sendOperatorSignal(this.#host, validateWorkflowKey(this.#host, workflow, id), 'retry-now');
+    return sendOperatorCommand(this.#host, validateWorkflowKey(this.#host, workflow, id), 'retry-now');
   }
 
   /** Names the finished work that `retry` or `fork` may do again, although it was not undone. */
@@ -551,7 +550,7 @@ export class WorkflowClient {
   /** Returns the current state, or undefined if the workflow does not exist. */
   async describe(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
     const key = validateWorkflowKey(this.#host, workflow, id);
-    return this.#host.storeOnce('reading a workflow', (store) => store.get(key));
+    return this.#host.records.quiet.runs.get(key);
   }
 
   /** Whether a start would replace this run. @internal */
@@ -562,7 +561,7 @@ export class WorkflowClient {
   /** Like `describe`, but also finds a workflow that cannot be decoded. @internal */
   async describeOrOutline(workflow: WorkflowReference, id: string): Promise<WorkflowRecord | undefined> {
     const key = validateWorkflowKey(this.#host, workflow, id);
-    return this.#host.storeOnce('reading a workflow', (store) => getRecordOrOutline(store, key));
+    return this.#host.records.quiet.runs.getOrOutline(key);
   }
 
   /** Returns the record and journal. @throws WorkflowError WORKFLOW_NOT_FOUND */
@@ -589,8 +588,12 @@ export class WorkflowClient {
     if (filter.attributes !== undefined && !isStringMap(filter.attributes))
       check.problem('"attributes" must be an object with string values');
     check.throwIfAny();
-    if (filter.order === 'newest' && this.#host.capabilities.listsNewestFirst !== true)
-      throw unsupportedByStoreError(this.#host.storeName, 'newest-first listing', 'capabilities.listsNewestFirst');
+    if (filter.order === 'newest' && this.#host.records.capabilities.listsNewestFirst !== true)
+      throw unsupportedByStoreError(
+        this.#host.records.storeName,
+        'newest-first listing',
+        'capabilities.listsNewestFirst',
+      );
     return this.#listPage({ ...filter, limit: filter.limit ?? DEFAULT_LIST_LIMIT });
   }
 
@@ -599,7 +602,7 @@ export class WorkflowClient {
     const page: WorkflowRecord[] = [];
     for (let { after } = filter; ;) {
       const request = { ...filter, after };
-      const records = await this.#host.storeOnce('listing workflows', (store) => store.list(request));
+      const records = await this.#host.records.quiet.runs.list(request);
       for (const record of records) if (!isInternalRecord(record)) page.push(record);
       if (records.length < filter.limit || page.length >= filter.limit) return page.slice(0, filter.limit);
       after = records.at(-1);

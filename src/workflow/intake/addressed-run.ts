@@ -1,26 +1,13 @@
 // Finds the run that a handle or an event names.
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { recordsEventIds, takenStartIds } from '../records/event-ids.js';
+import { allowsReuse } from '../define/id-reuse-policy.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
-import { createSeenIdEvent, isStartRequestId } from '../records/waiting-starts.js';
-import {
-  allowsReuse,
-  anyVersionPermitsIdReuse,
-  restartIfSignalsUnread,
-  requestsAwaitingStop,
-  requestsForNextRun,
-  idReuseOf,
-  type IdReuseDependencies,
-} from './id-reuse.js';
-
-export interface AddressingDependencies extends IdReuseDependencies {
-  /** Returns the registered versions of a workflow, newest first. */
-  versions(name: string): readonly DeclaredWorkflow[];
-  /** Queues the workflow on this worker, or lets the broker choose a worker if this one is busy. */
-  dispatch(key: WorkflowKey, terminates: boolean): void;
-}
+import { recordsEventIds, takenStartIds } from '../records/event-ids.js';
+import { isStartRequestId } from '../records/waiting-starts.js';
+import { anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
+import { restartIfSignalsUnread, requestsAwaitingStop, requestsForNextRun } from './next-run.js';
 
 /**
  * A start whose signal is left unread moves on to the next run, which this call begins if no worker has done so yet.
@@ -29,15 +16,15 @@ export interface AddressingDependencies extends IdReuseDependencies {
 export async function findAddressedRun(
   key: WorkflowKey,
   address: RunAddress,
-  deps: AddressingDependencies,
+  deps: IntakeDependencies,
 ): Promise<WorkflowRecord | undefined> {
   const { startId, requestId, requestMs = 0 } = address;
-  const record = await deps.store('reading a workflow', (store) => store.get(key));
+  const record = await deps.records.runs.get(key);
   if (record === undefined) return undefined;
   const isKnownRun = startIdOf(record) === startId;
   if (requestId === undefined) return isKnownRun ? record : undefined;
   if (record.startId === requestId || (isKnownRun && !hasEnded(record.status))) return record;
-  const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
+  const snapshot = await deps.records.runs.read(key);
   if (snapshot === undefined) return undefined;
   const policy = idReuseOf(snapshot, deps.versions(key.name));
   if (requestsForNextRun(snapshot, policy).some(({ eventId }) => eventId === requestId)) {
@@ -51,12 +38,12 @@ export async function findAddressedRun(
 }
 
 /** Returns the request ids of the starts that belong to the run that follows a cancelled or terminated one. */
-export async function findStartsAfterStop(key: WorkflowKey, deps: AddressingDependencies): Promise<readonly string[]> {
+export async function findStartsAfterStop(key: WorkflowKey, deps: IntakeDependencies): Promise<readonly string[]> {
   const versions = deps.versions(key.name);
   if (!anyVersionPermitsIdReuse(versions)) return [];
   // Most readers can do without the history, which may be large.
-  if ((await deps.store('reading workflow events', (store) => store.inbox(key, 0))).length === 0) return [];
-  const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
+  if ((await deps.records.inboxes.read(key)).length === 0) return [];
+  const snapshot = await deps.records.runs.read(key);
   if (snapshot === undefined) return [];
   const policy = idReuseOf(snapshot, versions);
   const { status } = snapshot.record;
@@ -69,15 +56,12 @@ async function standsForStart(
   { record, journal }: WorkflowSnapshot,
   requestId: string,
   requestMs: number,
-  deps: AddressingDependencies,
+  deps: IntakeDependencies,
 ): Promise<boolean> {
   const { name, id, status, createdMs } = record;
   if (!recordsEventIds(journal)) return true;
   if (createdMs >= requestMs) return false;
   const policy = idReuseOf({ record, journal }, deps.versions(name));
   if (!isStartRequestId(requestId) || status !== 'completed' || allowsReuse(policy, status)) return false;
-  const [probe, times] = [createSeenIdEvent(requestId), { nowMs: deps.clock.now(), keepMs: 0 }];
-  return (
-    (await deps.store('storing a workflow event', (store) => store.append({ name, id }, probe, times))) === 'ended'
-  );
+  return (await deps.records.inboxes.rememberId({ name, id }, requestId)) === 'ended';
 }

@@ -1,19 +1,18 @@
 // Adds an event to the inbox of the run that it is for, and reports an event that reaches none.
 import { hours } from '../../core/base/options.js';
-import type { StepDonePayload } from '../../core/records/step-address.js';
 import type { MessageProperties } from '../../core/message/properties.js';
-import { EARLY_CANCEL_SIGNAL_NAME } from '../../ports/workflow-state.js';
-import type { WorkflowEvent, WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
-import { mayHoldReleasedId, releasedEventId, storedEventId } from '../records/event-ids.js';
+import type { StepDonePayload } from '../../core/records/step-address.js';
+import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
 import type { InboxMessage } from '../events/event-message.js';
-import { decodeEvent } from '../records/inbox-item.js';
 import { isAnswerFor, namesRun, startIdOf } from '../events/run-identity.js';
-import { createSeenIdEvent } from '../records/waiting-starts.js';
-import { withoutCodec } from '../records/stored-records.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { findAddressedRun, type AddressingDependencies } from './addressed-run.js';
-import { anyVersionPermitsIdReuse, awaitsNextRun, beginRunForUnreadSignals } from './id-reuse.js';
+import { mayHoldReleasedId, releasedEventId, storedEventId } from '../records/event-ids.js';
+import { decodeEvent, toEarlyCancellation } from '../records/inbox-item.js';
+import type { AppendAnswer } from '../records/inboxes.js';
+import { findAddressedRun } from './addressed-run.js';
+import { anyVersionPermitsIdReuse } from './id-reuse.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
+import { awaitsNextRun, beginRunForUnreadSignals } from './next-run.js';
 import { isStartedBy, parentCommandOf } from './parent-replies.js';
 
 /** How long a signal or cancellation is kept if it arrives before its workflow starts. */
@@ -22,15 +21,12 @@ export const EARLY_EVENT_RETENTION_MS = hours(24);
 export const LATE_REPLY_WARNING =
   'workflow ignores a late result: a remote step succeeded after it had failed or was cancelled, and is not compensated';
 
-export type AppendDependencies = AddressingDependencies & Pick<ActivationDependencies, 'logger' | 'storeOnce'>;
-type AppendAnswer = Awaited<ReturnType<WorkflowStore['append']>>;
-
 /** @param precedesStart the event is part of a start, so it is expected to come early */
 export async function appendEvent(
   key: WorkflowKey,
   message: InboxMessage,
   context: MessageProperties | undefined,
-  deps: AppendDependencies,
+  deps: IntakeDependencies,
   precedesStart = false,
 ): Promise<IntakeResult> {
   const { kind, name, payload, accepted } = message;
@@ -51,7 +47,7 @@ export async function appendEvent(
   if (answer === 'added' || answer === 'known') {
     // A later run under this id looks for the current form.
     if (kind !== 'signal' && eventId !== storedEventId(message))
-      await append(key, createSeenIdEvent(storedEventId(message)), 0, deps);
+      await deps.records.inboxes.rememberId(key, storedEventId(message));
     return answer === 'known' ? { kind: 'stored', isRepeat: true } : STORED_RESULT;
   }
   await logIgnoredEvent(key, message, answer, deps);
@@ -62,7 +58,7 @@ async function logIgnoredEvent(
   key: WorkflowKey,
   event: WorkflowEvent,
   answer: string,
-  deps: AppendDependencies,
+  deps: IntakeDependencies,
 ): Promise<void> {
   const item = decodeEvent(event);
   const about = { workflow: key.name, id: key.id, event: event.kind, name: event.name, answer };
@@ -78,10 +74,10 @@ async function logIgnoredEvent(
 async function isUnrecordedSuccess(
   key: WorkflowKey,
   reply: StepDonePayload,
-  deps: AppendDependencies,
+  deps: IntakeDependencies,
 ): Promise<boolean> {
   if (reply.error !== undefined) return false;
-  const snapshot = await deps.storeOnce('reading a workflow', (store) => store.read(key)).catch(() => undefined);
+  const snapshot = await deps.records.quiet.runs.read(key).catch(() => undefined);
   if (snapshot === undefined || !isAnswerFor(snapshot.record, reply)) return false;
   return !snapshot.journal.some((entry) => (entry.kind === 'completed' || 'late' in entry) && entry.at === reply.at);
 }
@@ -90,15 +86,14 @@ async function isUnrecordedSuccess(
 export async function chooseStoredId(
   key: WorkflowKey,
   event: WorkflowEvent,
-  deps: Pick<AppendDependencies, 'store'>,
+  deps: Pick<IntakeDependencies, 'records'>,
 ): Promise<string> {
   const id = storedEventId(event);
   // A repeated reply finds its attempt closed, whatever its id.
   if (event.kind === 'step-done' || id === releasedEventId(event)) return id;
   // Only the ids of signals need decoding, so other events also reach a workflow whose key is missing here.
-  const snapshot = await deps.store('reading a workflow', (store) =>
-    (event.kind === 'signal' ? store : withoutCodec(store)).read(key),
-  );
+  const { runs } = deps.records;
+  const snapshot = await (event.kind === 'signal' ? runs.read(key) : runs.readOutline(key));
   return snapshot !== undefined && mayHoldReleasedId(snapshot, event) ? releasedEventId(event) : id;
 }
 
@@ -107,12 +102,10 @@ async function appendToNamedRun(
   key: WorkflowKey,
   message: InboxMessage,
   event: WorkflowEvent,
-  deps: AppendDependencies,
+  deps: IntakeDependencies,
 ): Promise<AppendAnswer | 'replaced' | 'of another parent'> {
   const command = parentCommandOf(message);
-  const record = await (command === undefined
-    ? findAddressedRun(key, message, deps)
-    : deps.store('reading a workflow', (store) => store.get(key)));
+  const record = await (command === undefined ? findAddressedRun(key, message, deps) : deps.records.runs.get(key));
   // A workflow that this worker does not register may belong to a service with another store.
   if (record === undefined) return command === undefined && deps.versions(key.name).length > 0 ? 'replaced' : 'unknown';
   if (command !== undefined && !isStartedBy(command, record)) return 'of another parent';
@@ -120,50 +113,38 @@ async function appendToNamedRun(
   const hasJoined = requestId !== undefined && requestId !== record.startId;
   if (hasJoined && mayReachNextRun(key, event, deps) && (await awaitsNextRun(key, requestId, deps)))
     return appendToCurrentOrNextRun(key, event, deps, false);
-  return append(key, { ...event, startId: startIdOf(record) }, 0, deps);
+  return deps.records.inboxes.append(key, { ...event, startId: startIdOf(record) });
 }
 
 async function appendToCurrentOrNextRun(
   key: WorkflowKey,
   event: WorkflowEvent,
-  deps: AppendDependencies,
+  deps: IntakeDependencies,
   precedesStart: boolean,
 ): Promise<AppendAnswer> {
-  const answer = await append(key, event, EARLY_EVENT_RETENTION_MS, deps);
-  if (answer === 'unknown' && event.kind === 'cancel') {
-    const early = { ...event, kind: 'signal', name: EARLY_CANCEL_SIGNAL_NAME } as const;
-    return appendToCurrentOrNextRun(key, early, deps, false);
-  }
+  const answer = await deps.records.inboxes.append(key, event, { keepMs: EARLY_EVENT_RETENTION_MS });
+  if (answer === 'unknown' && event.kind === 'cancel')
+    return appendToCurrentOrNextRun(key, toEarlyCancellation(event), deps, false);
   // A confirmed start may have waited for this end, and no worker has begun its run yet.
   if (answer === 'ended' && !precedesStart && mayReachNextRun(key, event, deps)) {
     await beginRunForUnreadSignals(key, undefined, deps);
-    return append(key, event, EARLY_EVENT_RETENTION_MS, deps);
+    return deps.records.inboxes.append(key, event, { keepMs: EARLY_EVENT_RETENTION_MS });
   }
   // A known event may come from a write whose answer was lost.
   if (answer !== 'ended' && event.kind === 'signal' && !precedesStart) void logIfEarly(key, event, deps);
   return answer;
 }
 
-function mayReachNextRun(key: WorkflowKey, event: WorkflowEvent, deps: AppendDependencies): boolean {
+function mayReachNextRun(key: WorkflowKey, event: WorkflowEvent, deps: IntakeDependencies): boolean {
   return anyVersionPermitsIdReuse(deps.versions(key.name)) && decodeEvent(event).kind === 'signal';
 }
 
-function append(
-  key: WorkflowKey,
-  event: WorkflowEvent,
-  keepMs: number,
-  deps: AppendDependencies,
-): Promise<AppendAnswer> {
-  const times = { nowMs: deps.clock.now(), keepMs };
-  return deps.store('storing a workflow event', (store) => store.append(key, event, times));
-}
-
 /** The answer of `append` does not tell whether it buffered the event. The caller need not wait for this read. */
-async function logIfEarly(key: WorkflowKey, event: WorkflowEvent, deps: AppendDependencies): Promise<void> {
+async function logIfEarly(key: WorkflowKey, event: WorkflowEvent, deps: IntakeDependencies): Promise<void> {
   const untilMs = deps.clock.now() + EARLY_EVENT_RETENTION_MS;
-  const [read] = await Promise.allSettled([deps.storeOnce('reading a workflow', (store) => store.get(key))]);
+  const [read] = await Promise.allSettled([deps.records.quiet.runs.get(key)]);
   if (read.status === 'rejected' || read.value !== undefined) return;
-  const what = event.name === EARLY_CANCEL_SIGNAL_NAME ? { event: 'cancel' } : { event: 'signal', name: event.name };
+  const what = decodeEvent(event).kind === 'cancel' ? { event: 'cancel' } : { event: 'signal', name: event.name };
   deps.logger.info('workflow event buffered: it is dropped unless its workflow starts within 24 hours', {
     workflow: key.name,
     id: key.id,

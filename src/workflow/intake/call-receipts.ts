@@ -1,15 +1,14 @@
 // During a store outage a client publishes its event, and later stores a second copy to keep its calls in order. The
 // workflow's event ids cannot match the two copies, because a deletion or retry between them forgets ids. The first
-// copy therefore leaves a receipt outside the workflow: a buffered signal, which every store keeps and then purges.
-import { hours, seconds } from '../../core/base/options.js';
+// copy therefore leaves a receipt outside the workflow.
+import { seconds } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { EventMessage } from '../events/event-message.js';
-import { withoutCodec } from '../records/stored-records.js';
-import { storeEvent, type IntakeDependencies } from './event-intake.js';
+import { storeEvent } from './event-intake.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
 
-const RECEIPT_RETENTION_MS = hours(24);
 /** Long enough for the replaced run to end, so that the next run is still delayed when it is created. */
 const OVERDUE_START_DELAY_MS = seconds(5);
 
@@ -22,10 +21,8 @@ export async function storePublishedEvent(
 ): Promise<IntakeResult> {
   const { pulseworkCallId: callId, id, kind } = event;
   // A caller withdraws a termination before it starts the workflow. If this read finds that run, the receipt exists.
-  const isUnmatched =
-    kind === 'terminate' &&
-    (await deps.store('reading a workflow', (store) => withoutCodec(store).get({ name, id }))) === undefined;
-  if (typeof callId === 'string' && (await hasReceipt(callId, deps))) return STORED_RESULT;
+  const isUnmatched = kind === 'terminate' && (await deps.records.runs.getOutline({ name, id })) === undefined;
+  if (typeof callId === 'string' && (await deps.records.receipts.has(callId))) return STORED_RESULT;
   const result: IntakeResult = isUnmatched
     ? { kind: 'unknown' }
     : await storeEvent(name, postponeIfOverdue(name, event, deps), context, deps);
@@ -33,7 +30,7 @@ export async function storePublishedEvent(
     deps.logger.info('workflow event ignored', { workflow: name, id, event: kind, answer: 'unknown' });
   // The copy on the topic must still become a dead letter, which a redrive can deliver.
   const isRejected = result.kind === 'invalid' || (kind === 'start' && hasComeAfterEnd(result));
-  if (typeof callId === 'string' && !isRejected) await writeReceipt(callId, deps);
+  if (typeof callId === 'string' && !isRejected) await deps.records.receipts.add(callId);
   return result;
 }
 
@@ -45,27 +42,6 @@ function postponeIfOverdue(name: string, event: EventMessage, deps: IntakeDepend
   return { ...event, options: { ...event.options, startAtMs: Math.ceil(nowMs) + OVERDUE_START_DELAY_MS } };
 }
 
-/** Makes workers ignore any further copy of the call. */
-export async function writeReceipt(callId: string, deps: IntakeDependencies): Promise<void> {
-  await appendReceipt(callId, { nowMs: deps.clock.now(), keepMs: RECEIPT_RETENTION_MS }, deps);
-}
-
-export function hasReceipt(callId: string, deps: IntakeDependencies): Promise<boolean> {
-  // A receipt that is dated 0 and expires at once finds an existing one, and counts for nothing itself.
-  return appendReceipt(callId, { nowMs: 0, keepMs: 0 }, deps);
-}
-
 function hasComeAfterEnd(result: IntakeResult): boolean {
   return result.kind === 'stored' && result.ignoreReason === 'ended';
-}
-
-/** @returns whether the call had a receipt already */
-async function appendReceipt(
-  callId: string,
-  times: { readonly nowMs: number; readonly keepMs: number },
-  deps: IntakeDependencies,
-): Promise<boolean> {
-  const key = { name: 'pulsework/receipt', id: callId };
-  const receipt = { kind: 'signal', name: 'receipt', eventId: 'stored' } as const;
-  return (await deps.store('storing a workflow event', (store) => store.append(key, receipt, times))) === 'known';
 }

@@ -10,10 +10,11 @@ import { toStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { asCallbackTrigger, type CallbackTrigger } from '../define/triggers.js';
 import { describeLimitViolation } from '../events/event-limits.js';
+import { MAX_BUFFERED_EVENTS, keyIdOf, type KeyEvent } from '../records/callback-keys.js';
 import { isChangedBySecondParse } from '../values/parsed-values.js';
 import { shortHash } from '../values/run-values.js';
-import { KeyLog, MAX_BUFFERED_EVENTS, keyIdOf, type KeyEvent } from './callback-keys.js';
-import { outcomeOfStoreError, type IntakeDependencies } from './event-intake.js';
+import { outcomeOfStoreError } from './event-intake.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import { messageIdentityOf, requireString } from './trigger-events.js';
 import type { TriggerLagTracker } from './trigger-lag-tracker.js';
 
@@ -91,9 +92,7 @@ async function handle(
   const { event, keyIds } = keyed;
   try {
     for (const keyId of keyIds) {
-      const ids = await deps.store('storing the answer to a callback', (store) =>
-        new KeyLog(store, name, keyId, deps.clock.now()).addEvent(event),
-      );
+      const ids = await deps.records.callbackKeys.addEvent(name, keyId, event);
       if (ids === 'full')
         return poison(
           `${MAX_BUFFERED_EVENTS} events with this key are already waiting for a callback; return undefined from "key" for events that no workflow needs`,

@@ -1,10 +1,8 @@
 // Creates the first run under an id.
-import { createInitialState } from '../../ports/workflow-state.js';
-import type { NewWorkflow, WorkflowEvent, WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { hasStartOptions, withStartOptions } from '../records/start-options.js';
+import type { NewWorkflow, WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 
-type Dependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'feed'>;
+type Dependencies = Pick<IntakeDependencies, 'records' | 'clock' | 'feed'>;
 
 /** How many workflows of each name a worker or client has started in its latest millisecond. */
 const START_COUNTS_IN_LATEST_MILLISECOND = new WeakMap<
@@ -25,13 +23,7 @@ export async function createWorkflow(
   const atMs = deps.clock.now();
   const startRank = nextStartOrderTiebreaker(key.name, atMs, deps);
   const ranked = startRank > 0 ? { ...workflow, startRank } : workflow;
-  const create = (store: WorkflowStore): Promise<boolean> => {
-    if (store.restore === undefined || (inbox.length === 0 && !hasStartOptions(workflow)))
-      return store.start(key, ranked, atMs);
-    const record = createInitialState(key, ranked, atMs);
-    return store.restore(withStartOptions({ record, journal: [], inbox, isStart: true }, workflow));
-  };
-  const isNew = await deps.store('starting a workflow', create);
+  const isNew = await deps.records.runs.create(key, ranked, atMs, inbox);
   if (!isNew || !deps.feed.hasListeners) return isNew;
   const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;
   deps.feed.emit(progress);

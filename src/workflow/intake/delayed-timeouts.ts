@@ -1,12 +1,12 @@
-// Delays the marker that lets a timeout fire, for as long as any worker may still have its signal on a trigger's topic.
+// Delays the barrier that lets a timeout fire, for as long as any worker may still have its signal on a trigger's topic.
 import { hours, minutes, seconds } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import type { TimerTimes } from '../records/barrier-event.js';
+import type { TroubleMonitor } from '../reporting/trouble-monitor.js';
 import type { TriggerLag } from './shared-lags.js';
 import { TriggerLagTracker, type TriggerLagDependencies } from './trigger-lag-tracker.js';
 
-const MAX_HOLD_MS: TimerTimes = { waitsMs: hours(24), deadlinesMs: minutes(1) };
+const MAX_DELAY_MS: TimerTimes = { waitsMs: hours(24), deadlinesMs: minutes(1) };
 const CHECK_INTERVAL_MS = seconds(1);
 const REPORT_AFTER_MS = seconds(10);
 const STALL_AFTER_MS = minutes(10);
@@ -14,19 +14,19 @@ const REPORT_INTERVAL_MS = minutes(1);
 /** A workflow beyond this limit asks again within a minute. */
 const MAX_WAITING_WORKFLOWS = 10_000;
 
-type Dependencies = TriggerLagDependencies & Pick<ActivationDependencies, 'trouble'>;
-type SendMarker = (id: string, readUpTo: TimerTimes) => void;
+type Dependencies = TriggerLagDependencies & { readonly trouble: TroubleMonitor };
+type SendBarrier = (id: string, readUpTo: TimerTimes) => void;
 
 export class DelayedTimeouts {
   readonly lag: TriggerLagTracker;
   readonly #workflow: string;
   readonly #deps: Dependencies;
-  readonly #send: SendMarker;
+  readonly #send: SendBarrier;
   readonly #dueById: Map<string, TimerTimes> = new Map();
   readonly #nextCheck: Alarm;
   #nextReportMs = -Infinity;
 
-  constructor(workflow: string, deps: Dependencies, send: SendMarker) {
+  constructor(workflow: string, deps: Dependencies, send: SendBarrier) {
     this.lag = new TriggerLagTracker(workflow, deps);
     this.#workflow = workflow;
     this.#deps = deps;
@@ -34,7 +34,7 @@ export class DelayedTimeouts {
     this.#nextCheck = new Alarm(deps.clock, () => void this.#check());
   }
 
-  /** Sends a marker once one of the workflow's expired timers may fire. */
+  /** Sends a barrier once one of the workflow's expired timers may fire. */
   request(id: string, due: TimerTimes): void {
     const [oldest = id] = this.#dueById.keys();
     if (this.#dueById.size >= MAX_WAITING_WORKFLOWS) this.#dueById.delete(oldest);
@@ -50,36 +50,36 @@ export class DelayedTimeouts {
   async #check(): Promise<void> {
     const nowMs = this.#deps.clock.now();
     // The scan reports an outage of the store.
-    const holds = await this.lag.readHolds().catch(() => undefined);
-    if (holds !== undefined) this.#release(holds, nowMs);
+    const lags = await this.lag.readLags().catch(() => undefined);
+    if (lags !== undefined) this.#release(lags, nowMs);
     if (this.#dueById.size > 0) this.#nextCheck.ensureSet(CHECK_INTERVAL_MS);
   }
 
-  #release(holds: readonly TriggerLag[], nowMs: number): void {
+  #release(lags: readonly TriggerLag[], nowMs: number): void {
     for (const [id, due] of this.#dueById) {
-      const own = holds.filter(({ ids }) => ids?.includes(id) ?? true);
-      const readUpToMs = (maxHoldMs: number): number =>
+      const own = lags.filter(({ ids }) => ids?.includes(id) ?? true);
+      const readUpToMs = (maxDelayMs: number): number =>
         own.reduce(
-          (ms, { sinceMs, publishedMs }) => (nowMs - sinceMs < maxHoldMs ? Math.min(ms, publishedMs) : ms),
+          (ms, { sinceMs, publishedMs }) => (nowMs - sinceMs < maxDelayMs ? Math.min(ms, publishedMs) : ms),
           nowMs,
         );
-      const readUpTo = { waitsMs: readUpToMs(MAX_HOLD_MS.waitsMs), deadlinesMs: readUpToMs(MAX_HOLD_MS.deadlinesMs) };
+      const readUpTo = { waitsMs: readUpToMs(MAX_DELAY_MS.waitsMs), deadlinesMs: readUpToMs(MAX_DELAY_MS.deadlinesMs) };
       if (readUpTo.waitsMs < due.waitsMs && readUpTo.deadlinesMs < due.deadlinesMs) this.#report(id, own, nowMs);
       else if (this.#dueById.delete(id)) this.#send(id, readUpTo);
     }
   }
 
-  #report(id: string, holds: readonly TriggerLag[], nowMs: number): void {
-    const hold = holds.find(({ sinceMs }) => nowMs - sinceMs >= REPORT_AFTER_MS);
-    if (hold === undefined || nowMs < this.#nextReportMs) return;
+  #report(id: string, lags: readonly TriggerLag[], nowMs: number): void {
+    const lag = lags.find(({ sinceMs }) => nowMs - sinceMs >= REPORT_AFTER_MS);
+    if (lag === undefined || nowMs < this.#nextReportMs) return;
     this.#nextReportMs = nowMs + REPORT_INTERVAL_MS;
-    if (nowMs - hold.sinceMs >= STALL_AFTER_MS) this.#deps.trouble.onTimeoutsHeld(this.#workflow, hold.reason);
+    if (nowMs - lag.sinceMs >= STALL_AFTER_MS) this.#deps.trouble.onTimeoutsHeld(this.#workflow, lag.reason);
     this.#deps.logger.warn('workflow timeouts are held, because a trigger may still have their signals', {
       workflow: this.#workflow,
       id,
       count: this.#dueById.size,
-      reason: hold.reason,
-      untilMs: hold.sinceMs + MAX_HOLD_MS.waitsMs,
+      reason: lag.reason,
+      untilMs: lag.sinceMs + MAX_DELAY_MS.waitsMs,
     });
   }
 }

@@ -9,7 +9,6 @@ import type { PublishFailure } from '../../runtime/base/publish-failure.js';
 import type { Publishers } from '../../runtime/publish/publishers.js';
 import { toPublishError } from '../../runtime/publish/topic-publisher.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
-import { decodeRow, isEncodedRow } from '../records/encoded-rows.js';
 import {
   EVENT_SUBSCRIPTION,
   eventTopicName,
@@ -18,11 +17,10 @@ import {
   type ChildResult,
   type EventMessage,
 } from '../events/event-message.js';
+import { decodeRow, isEncodedRow } from '../records/encoded-rows.js';
 import { traceOperationNameOf } from '../records/update-events.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { isStoreDown, storeEvent, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
-
-type Dependencies = IntakeDependencies & Pick<ActivationDependencies, 'names'>;
+import { storeEvent, wakesWorkflow } from './event-intake.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 
 interface AddressedEvent {
   readonly name: string;
@@ -35,11 +33,11 @@ function wasInputValidatedByParent({ version, parentSeed }: Extract<EventMessage
 }
 
 export class DirectEventWriter {
-  readonly #deps: Dependencies;
+  readonly #deps: IntakeDependencies;
   readonly #publishers: Publishers;
   readonly #codec: WorkflowCodec | undefined;
 
-  constructor(deps: Dependencies, publishers: Publishers) {
+  constructor(deps: IntakeDependencies, publishers: Publishers) {
     this.#publishers = publishers;
     this.#codec = publishers.audience?.workflowCodec;
     this.#deps = deps;
@@ -150,7 +148,7 @@ export class DirectEventWriter {
       return await this.store(name, event, context);
     } catch (error) {
       // If the store rejects only this event, publish it, so that the event handler retries and dead-letters it.
-      if (await isStoreDown(error, this.#deps)) throw error;
+      if (await this.#deps.records.isOutage(error, () => this.#deps.newSeed())) throw error;
       return false;
     }
   }

@@ -1,9 +1,9 @@
 // Consumes a workflow's event topic. Stores each event in the inbox and wakes the workflow; never runs steps.
-import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import { hours, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
 import { defer, poison, success, type Outcome } from '../../core/outcome/outcome.js';
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowCodec } from '../../core/records/workflow-codec.js';
 import {
   EVENT_SUBSCRIPTION,
@@ -15,7 +15,8 @@ import {
 } from '../events/event-message.js';
 import { WAKE_UP_TIME, barrierSentMs } from '../records/barrier-event.js';
 import { storePublishedEvent } from './call-receipts.js';
-import { deadLetterReason, outcomeOfStoreError, wakesWorkflow, type IntakeDependencies } from './event-intake.js';
+import { deadLetterReason, outcomeOfStoreError, wakesWorkflow } from './event-intake.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import { messageIdentityOf } from './trigger-events.js';
 
 const NEWER_FORMAT_RETRY_MS = seconds(30);

@@ -1,33 +1,22 @@
 // Validates an event and writes it to the store. Shared by the event topic, callers and the relay.
-import { PulseworkError, isPermanentError, toError, type ErrorCode } from '../../core/base/errors.js';
+import { PulseworkError, isPermanentError, toError } from '../../core/base/errors.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { dependencyDown, retry, type Outcome } from '../../core/outcome/outcome.js';
 import type { StepDonePayload } from '../../core/records/step-address.js';
 import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { describeKey, runReplacedError, workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
 import { describeLimitViolation } from '../events/event-limits.js';
 import type { ChildResult, EventMessage, InboxMessage } from '../events/event-message.js';
 import { namesRun } from '../events/run-identity.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { findAddressedRun } from './addressed-run.js';
 import { appendEvent } from './append-event.js';
 import { validateEvent } from './event-validation.js';
-import { beginRunForUnreadSignals } from './id-reuse.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
+import { beginRunForUnreadSignals } from './next-run.js';
 import { parentCommandOf, replyToParent } from './parent-replies.js';
-import type { PlainDataWarning } from '../records/plain-data-warning.js';
-import { rejectChildStart, storeStart, type StartDependencies } from './start-intake.js';
-
-/** Errors that no single event can cause. */
-const STORE_OUTAGE_CODES: readonly ErrorCode[] = ['STORE_FULL', 'STORE_NOT_WRITABLE', 'ALREADY_CLOSED'];
-
-export interface IntakeDependencies extends StartDependencies, Pick<ActivationDependencies, 'telemetry'> {
-  /** Only a worker with a workflow codec has this. */
-  readonly plainDataWarning?: PlainDataWarning | undefined;
-  /** Queues the workflow on this worker. */
-  wake(key: WorkflowKey, terminates: boolean): void;
-}
+import { rejectChildStart, storeStart } from './start-intake.js';
 
 /** @throws store errors */
 export async function storeEvent(
@@ -68,9 +57,7 @@ async function answerResultRequest(
   request: Extract<EventMessage, { kind: 'result' }>,
   deps: IntakeDependencies,
 ): Promise<IntakeResult> {
-  const record = await (namesRun(request)
-    ? findAddressedRun(key, request, deps)
-    : deps.store('reading a workflow', (store) => store.get(key)));
+  const record = await (namesRun(request) ? findAddressedRun(key, request, deps) : deps.records.runs.get(key));
   // A workflow that this worker does not register may belong to a service with another store.
   if (record === undefined && deps.versions(key.name).length === 0) return { kind: 'unknown' };
   if (record !== undefined && !hasEnded(record.status)) return STORED_RESULT;
@@ -89,25 +76,10 @@ export function deadLetterReason(name: string, { id }: EventMessage, result: Int
   return wrongStateError({ name, id }, `has ended, so the signal was not delivered; ${remedy}`);
 }
 
-/** Distinguishes an outage from an event that cannot be stored, by writing a signal that expires immediately. */
-export async function isStoreDown(error: unknown, deps: IntakeDependencies): Promise<boolean> {
-  if (error instanceof PulseworkError && STORE_OUTAGE_CODES.includes(error.code)) return true;
-  const probe: WorkflowEvent = { kind: 'signal', name: 'probe', eventId: deps.newSeed() };
-  const times = { nowMs: deps.clock.now(), keepMs: 0 };
-  try {
-    await deps.storeOnce('probing the workflow store', (store) =>
-      store.append({ name: 'pulsework/probe', id: 'probe' }, probe, times),
-    );
-    return false;
-  } catch {
-    return true;
-  }
-}
-
 /** The outcome for a message whose event could not be stored. */
 export async function outcomeOfStoreError(error: unknown, deps: IntakeDependencies): Promise<Outcome> {
-  if (!(await isStoreDown(error, deps))) return retry(toError(error));
-  return dependencyDown(`workflow store ${deps.storeName}`, { reason: toError(error) });
+  if (!(await deps.records.isOutage(error, () => deps.newSeed()))) return retry(toError(error));
+  return dependencyDown(`workflow store ${deps.records.storeName}`, { reason: toError(error) });
 }
 
 /** Replaces the unacceptable result of a child or remote step with a failure, because the workflow is waiting for it. */

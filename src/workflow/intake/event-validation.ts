@@ -4,12 +4,10 @@ import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { signalOfStartEvent, type EventMessage, type StartEvent, type InboxMessage } from '../events/event-message.js';
 import { updateNameOf } from '../records/update-events.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { acceptValue, type AcceptResult } from '../values/accepted-values.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 
-export interface ValidationDependencies extends Pick<ActivationDependencies, 'store'> {
-  versions(name: string): readonly DeclaredWorkflow[];
-}
+export type ValidationDependencies = Pick<IntakeDependencies, 'records' | 'versions'>;
 
 /** The event with the proof of its acceptance, or the reason why it is permanently invalid. */
 type Validated<Event> = { readonly event: Event } | { readonly problem: string };
@@ -69,7 +67,7 @@ async function validateSignal(
   const valid = { event: { ...event, accepted: accepted.length > 0 ? accepted : undefined } };
   if (results.every((result) => !('problem' in result))) return valid;
 
-  const record = await deps.store('reading a workflow', (store) => store.get(key));
+  const record = await deps.records.runs.get(key);
   const version = record === undefined || hasEnded(record.status) ? startVersion : record.version;
   const own = findVersion(versions, version);
   if (version !== undefined && own === undefined) return valid;

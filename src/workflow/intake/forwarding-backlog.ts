@@ -1,10 +1,9 @@
 // Follows the forwarded trigger messages that wait for a newer version. That version may have no worker, as after a
 // rollback, so their number is bounded.
 import { minutes } from '../../core/base/options.js';
-import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { withoutCodec } from '../records/stored-records.js';
-import type { IntakeDependencies } from './event-intake.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { ControllerOutline } from '../records/controllers.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 
 /** The version's first turn after its return loads all copies. */
 const MAX_COPIES = 10_000;
@@ -26,7 +25,7 @@ export interface BacklogStatus {
 
 interface Backlog {
   /** Changes with each turn of the controller, which empties its inbox. */
-  readonly run: number;
+  readonly pass: number;
   readonly unreadKeys: Set<string | undefined>;
   oldestMs: number;
   seq: number;
@@ -39,15 +38,15 @@ export class ForwardingBacklogs {
   readonly #backlogsByVersion: Map<number, Backlog> = new Map();
 
   /** Reads only the copies that have arrived since the previous call. Calls must not overlap. @throws store errors */
-  async statusOf(record: WorkflowRecord, deps: IntakeDependencies): Promise<BacklogStatus> {
-    const { name, version, run, runStartedMs } = record;
+  async statusOf(controller: ControllerOutline, deps: IntakeDependencies): Promise<BacklogStatus> {
+    const { name, version, pass, lastPassMs } = controller;
     const known = this.#backlogsByVersion.get(version);
     const backlog: Backlog =
-      known?.run === run ? known : { run, unreadKeys: new Set(), oldestMs: Infinity, seq: 0, copies: 0, bytes: 0 };
+      known?.pass === pass ? known : { pass, unreadKeys: new Set(), oldestMs: Infinity, seq: 0, copies: 0, bytes: 0 };
     this.#backlogsByVersion.set(version, backlog);
     if (backlog.isFull === true) return { isFull: true, unreadKeys: [] };
-    await readNewCopies(record, backlog, deps);
-    if (Math.max(backlog.oldestMs, runStartedMs) > deps.clock.now() - OVERDUE_THRESHOLD_MS)
+    await readNewCopies(controller, backlog, deps);
+    if (Math.max(backlog.oldestMs, lastPassMs) > deps.clock.now() - OVERDUE_THRESHOLD_MS)
       return { isFull: false, unreadKeys: backlog.unreadKeys };
     backlog.isFull = backlog.copies >= MAX_COPIES || backlog.bytes >= MAX_BYTES;
     if (backlog.isFull)
@@ -59,17 +58,14 @@ export class ForwardingBacklogs {
   }
 }
 
-async function readNewCopies({ name, id }: WorkflowRecord, backlog: Backlog, deps: IntakeDependencies): Promise<void> {
-  const added = await deps.store(
-    'reading workflow events',
-    async (store) =>
-      (await store.inbox({ name, id }, backlog.seq).catch(ignoreUnreadableData)) ??
-      withoutCodec(store).inbox({ name, id }, backlog.seq),
-  );
+async function readNewCopies({ name, id }: WorkflowKey, backlog: Backlog, deps: IntakeDependencies): Promise<void> {
+  const added = await deps.records
+    .controllers<unknown, CopySummary>('triggers')
+    .commandsAfter({ name, id }, backlog.seq);
   backlog.seq = added.at(-1)?.seq ?? backlog.seq;
   backlog.oldestMs = Math.min(backlog.oldestMs, added[0]?.atMs ?? Infinity);
   backlog.copies += added.length;
-  backlog.bytes += added.reduce((sum, event) => sum + JSON.stringify(event).length, 0);
-  for (const { key, isUnread } of added.map(({ payload }) => payload as CopySummary))
+  backlog.bytes += added.reduce((sum, { bytes }) => sum + bytes, 0);
+  for (const { key, isUnread } of added.map(({ command }) => command))
     if (isUnread === true) backlog.unreadKeys.add(key);
 }

@@ -1,39 +1,9 @@
-// Starts a new run under the id of an ended workflow, if the `idReuse` option of its definition allows that.
-import {
-  hasEnded,
-  type SignalWithStartRequest,
-  type UnreadSignal,
-  type WorkflowStatus,
-} from '../../core/records/workflow-journal.js';
-import type {
-  NewWorkflow,
-  WorkflowEvent,
-  WorkflowKey,
-  WorkflowRecord,
-  WorkflowSnapshot,
-} from '../../ports/workflow-store.js';
+// Finds the `idReuse` option that applies to a run, and what it means for the run's unread signals.
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { IdReusePolicy } from '../define/definition.js';
+import { permitsIdReuse, allowsReuse } from '../define/id-reuse-policy.js';
 import { findVersion, isRunnable, type DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { unsupportedByStoreError } from '../define/workflow-errors.js';
-import { createStartCarryOverEvent } from '../records/event-ids.js';
-import { decodeEvent } from '../records/inbox-item.js';
-import { withStartOptions } from '../records/start-options.js';
-import {
-  createSignalWithStartEvent,
-  permitsIdReuse,
-  createSeenIdEvent,
-  startRequestId,
-  type StartItem,
-} from '../records/waiting-starts.js';
-import { withStartsForCollected } from '../replay/collect.js';
-import { latestStopSeq, unreadSignals } from '../rerun/run-origin.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-
-export type IdReuseDependencies = Pick<ActivationDependencies, 'store' | 'clock' | 'newSeed' | 'feed'> & {
-  readonly storeName: string;
-};
-type UnreadSignalWithStart = UnreadSignal & { readonly start: SignalWithStartRequest };
-type StartRequest = Pick<UnreadSignalWithStart, 'eventId' | 'start' | 'seq'>;
 
 /** The policy of the run's version. If that version sets none, the newest version may allow reuse. */
 export function idReuseOf(
@@ -48,10 +18,6 @@ export function idReuseOf(
 /** Whether a start may meet a run whose id can be reused. */
 export function anyVersionPermitsIdReuse(versions: readonly DeclaredWorkflow[]): boolean {
   return versions.some(({ options }) => permitsIdReuse(options.idReuse));
-}
-
-export function allowsReuse(policy: IdReusePolicy | undefined, status: WorkflowStatus): boolean {
-  return hasEnded(status) && (policy === 'after-end' || (policy === 'after-failure' && status !== 'completed'));
 }
 
 /** Whether a new run receives all unread signals that came with a start, whenever they arrived. */
@@ -76,164 +42,4 @@ export function willPassOnAllSignals(
   );
   if (beginningOfEnd === undefined || !permitsIdReuse(policy)) return false;
   return beginningOfEnd.kind !== 'cancelled' || beginningOfEnd.timeoutMs !== undefined;
-}
-
-/** The signal that began a run cannot begin another one, so code that never reads it does not restart for ever. */
-export function startsNextRun(signal: UnreadSignal, { startId }: WorkflowRecord): signal is UnreadSignalWithStart {
-  return signal.start !== undefined && signal.eventId !== startId;
-}
-
-/**
- * Replaces the ended workflow. The new run first receives the signals that `previous` passes on, and then `events`.
- * @returns false if another start was faster
- */
-export async function startNextRun(
-  previous: WorkflowSnapshot,
-  policy: IdReusePolicy | undefined,
-  workflow: NewWorkflow,
-  events: readonly WorkflowEvent[],
-  deps: IdReuseDependencies,
-): Promise<boolean> {
-  // A start that waited for this end was confirmed before the one that `events` belong to.
-  if (events.length > 0 && startsAfterStop(previous, policy).length > 0) {
-    await restartIfSignalsUnread(previous, policy, undefined, deps);
-    return false;
-  }
-  const { name, id, run, seed, startEventId } = previous.record;
-  const nowMs = deps.clock.now();
-  const numbers = { run: run + 1, runOffset: run, createdMs: nowMs, runStartedMs: nowMs };
-  const record = { name, id, ...workflow, ...numbers, status: 'running', waits: [] } as const;
-  const inbox = [
-    ...(startEventId === undefined ? [] : [createSeenIdEvent(startRequestId(startEventId))]),
-    ...startsAfterStop(previous, policy).map(({ eventId, startIds }) => ({
-      ...createSeenIdEvent(eventId),
-      payload: { startIds },
-    })),
-    ...signalEventsForNextRun(previous, policy),
-    ...events,
-  ];
-  const next = withStartOptions({ record, journal: [], inbox, replacesSeed: seed, keepsEventIds: true }, workflow);
-  const isStored = await deps.store('starting a workflow', async (store) => store.restore?.(next));
-  if (isStored === undefined) throw unsupportedByStoreError(deps.storeName, 'id reuse', 'restore');
-  if (isStored)
-    deps.feed.emit({ workflow: name, id, run: record.run, atMs: nowMs, kind: 'started', version: record.version });
-  return isStored;
-}
-
-/** Begins the next run if the ended workflow has starts or signals to pass on. @returns whether it has */
-export async function restartIfSignalsUnread(
-  previous: WorkflowSnapshot,
-  policy: IdReusePolicy | undefined,
-  context: NewWorkflow['context'],
-  deps: IdReuseDependencies,
-): Promise<boolean> {
-  const requests = requestsForNextRun(previous, policy);
-  const first = requests.findLast(({ start }) => start.replaces) ?? requests[0];
-  if (first === undefined) return false;
-  const { replaces: _replaces, ...start } = first.start;
-  const workflow = {
-    ...start,
-    seed: first.start.seed ?? deps.newSeed(),
-    startId: first.eventId,
-    ...(context && { context }),
-  };
-  await startNextRun(previous, policy, workflow, [], deps);
-  return true;
-}
-
-/** @returns whether the workflow has ended with signals that begin its next run */
-export async function beginRunForUnreadSignals(
-  key: WorkflowKey,
-  context: NewWorkflow['context'],
-  deps: IdReuseDependencies & { versions(name: string): readonly DeclaredWorkflow[] },
-): Promise<boolean> {
-  const previous = await deps.store('reading a workflow', (store) => store.read(key));
-  const policy = previous && idReuseOf(previous, deps.versions(key.name));
-  return previous !== undefined && restartIfSignalsUnread(previous, policy, context, deps);
-}
-
-/** The starts, with or without a signal, that belong to the next run. The last replacement begins it, or else the first start. */
-export function requestsForNextRun(
-  previous: WorkflowSnapshot,
-  policy: IdReusePolicy | undefined,
-): readonly StartRequest[] {
-  const requests = [...signalsForNextRun(previous, policy), ...startsAfterStop(previous, policy)];
-  return requests.toSorted((one, other) => (one.seq ?? 0) - (other.seq ?? 0));
-}
-
-/** The starts that wait for an unfinished run to stop. */
-export function requestsAwaitingStop(
-  run: WorkflowSnapshot,
-  policy: IdReusePolicy | undefined,
-): readonly StartRequest[] {
-  return requestsForNextRun({ ...run, record: { ...run.record, status: 'cancelled' } }, policy);
-}
-
-/** A start that was confirmed after a cancellation or termination acts as if the run had ended at once. */
-function startsAfterStop(
-  previous: WorkflowSnapshot,
-  policy: IdReusePolicy | undefined,
-): readonly (StartRequest & StartItem)[] {
-  const { record, inbox } = previous;
-  const stopSeq = latestStopSeq(previous);
-  if (stopSeq === undefined || !allowsReuse(policy, record.status)) return [];
-  return inbox.flatMap((event) => {
-    const item = decodeEvent(event);
-    const isLater = event.seq > stopSeq && event.eventId !== record.startId;
-    return isLater && item.kind === 'start' && item.start !== undefined
-      ? { ...item, start: item.start, seq: event.seq }
-      : [];
-  });
-}
-
-function signalsForNextRun(
-  previous: WorkflowSnapshot,
-  policy: IdReusePolicy | undefined,
-): readonly UnreadSignalWithStart[] {
-  if (!allowsReuse(policy, previous.record.status)) return [];
-  const signals = withStartsForCollected(unreadSignals(previous), previous).filter((signal) =>
-    startsNextRun(signal, previous.record),
-  );
-  if (passesOnAllSignals(policy, previous.record)) return signals;
-  // A cancellation or termination applies to the signals before it. A later one begins a run, as it would after the end.
-  const stopSeq = latestStopSeq(previous) ?? Infinity;
-  return signals.filter(({ seq = 0 }) => seq > stopSeq);
-}
-
-/** Adds the signals that follow a start after a stop, unless the handle of the stopped run sent them. */
-function signalEventsForNextRun(previous: WorkflowSnapshot, policy: IdReusePolicy | undefined): WorkflowEvent[] {
-  const stopSeq = latestStopSeq(previous) ?? Infinity;
-  const startSeq = requestsForNextRun(previous, policy).find(({ seq = 0 }) => seq > stopSeq)?.seq ?? Infinity;
-  const following = previous.inbox.filter((event) => {
-    const item = decodeEvent(event);
-    return event.seq > startSeq && event.startId === undefined && item.kind === 'signal' && item.start === undefined;
-  });
-  return signalsForNextRun(previous, policy)
-    .map((signal) => ({ ...createSignalWithStartEvent(signal), seq: signal.seq ?? 0 }))
-    .concat(following)
-    .toSorted((one, other) => one.seq - other.seq)
-    .map(({ seq: _seq, ...event }) => event);
-}
-
-/** Whether a start follows a stop, and still waits for the stopped run to end. */
-export async function awaitsNextRun(key: WorkflowKey, requestId: string, deps: IdReuseDependencies): Promise<boolean> {
-  const inbox = await deps.store('reading workflow events', (store) => store.inbox(key, 0));
-  const request = inbox.find(({ eventId }) => eventId === requestId);
-  if (request === undefined) return false;
-  const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
-  if (snapshot === undefined) return false;
-  return snapshot.record.startId === requestId || request.seq > (latestStopSeq(snapshot) ?? Infinity);
-}
-
-/** Call before `continueAsNew` empties the journal, which tells handles whether their start joined this run. */
-export async function carryOverStarts(
-  key: WorkflowKey,
-  policy: IdReusePolicy | undefined,
-  deps: Pick<IdReuseDependencies, 'store' | 'clock' | 'newSeed'>,
-): Promise<void> {
-  if (!permitsIdReuse(policy)) return;
-  const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
-  const event = snapshot && createStartCarryOverEvent(snapshot, deps.newSeed());
-  const times = { nowMs: deps.clock.now(), keepMs: 0 };
-  if (event !== undefined) await deps.store('storing a workflow event', (store) => store.append(key, event, times));
 }

@@ -4,17 +4,20 @@ import { seconds } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { nextPollAtMs, type Controller } from '../records/controller-record.js';
-import { storeEvent, type IntakeDependencies } from './event-intake.js';
-import { idReuseOf, requestsAwaitingStop, restartIfSignalsUnread } from './id-reuse.js';
-import { NEXT_RUN_RECORD_PREFIX, type NextRunCommand, type NextRunState } from './next-run-commands.js';
+import { workflowOfRecord } from '../records/record-kinds.js';
+import { findUnfinishedReplacement, type NextRunCommand, type NextRunState } from '../records/waiting-starts.js';
+import { storeEvent } from './event-intake.js';
+import { idReuseOf } from './id-reuse.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
+import { requestsAwaitingStop, restartIfSignalsUnread } from './next-run.js';
 
 const MIN_POLL_INTERVAL_MS = seconds(5);
 
 export function createNextRunController(
-  { name, id }: WorkflowKey,
+  controller: WorkflowKey,
   deps: IntakeDependencies,
 ): Controller<NextRunState, NextRunCommand> {
-  const key = { name: name.slice(NEXT_RUN_RECORD_PREFIX.length), id };
+  const key = { name: workflowOfRecord(controller), id: controller.id };
   return async ({ sinceMs }, commands) => {
     await completeReplacement(key, commands, deps);
     const isAwaited = sinceMs !== undefined || commands.length > 0;
@@ -29,18 +32,13 @@ export function isNextRunControllerUnused({ sinceMs }: NextRunState): boolean {
   return sinceMs === undefined;
 }
 
-/** Only the latest one matters, because it would replace the others. */
 async function completeReplacement(
   key: WorkflowKey,
   commands: readonly NextRunCommand[],
   deps: IntakeDependencies,
 ): Promise<void> {
-  const latest = commands.findLast((command) => command.kind === 'replace');
-  if (
-    latest === undefined ||
-    commands.some(({ kind, requestId }) => kind === 'watch' && requestId === latest.requestId)
-  )
-    return;
+  const latest = findUnfinishedReplacement(commands);
+  if (latest === undefined) return;
   const result = await storeEvent(key.name, latest.event, latest.context, deps);
   if (result.kind === 'invalid')
     deps.logger.error('workflow could not be replaced', { workflow: key.name, id: key.id, error: result.error });
@@ -49,7 +47,7 @@ async function completeReplacement(
 
 /** Begins the next run if the stopped one has ended. */
 async function isStartStillWaiting(key: WorkflowKey, deps: IntakeDependencies): Promise<boolean> {
-  const snapshot = await deps.store('reading a workflow', (store) => store.read(key));
+  const snapshot = await deps.records.runs.read(key);
   if (snapshot === undefined) return false;
   const policy = idReuseOf(snapshot, deps.versions(key.name));
   if (!hasEnded(snapshot.record.status)) return requestsAwaitingStop(snapshot, policy).length > 0;

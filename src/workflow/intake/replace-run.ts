@@ -3,19 +3,20 @@
 import type { MessageProperties } from '../../core/message/properties.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { NewWorkflow, WorkflowEvent, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { allowsReuse } from '../define/id-reuse-policy.js';
 import { wrongStateError } from '../define/workflow-errors.js';
-import { storedEventId } from '../records/event-ids.js';
 import { signalOfStartEvent, type StartEvent } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
+import { storedEventId } from '../records/event-ids.js';
 import { createSeenIdEvent } from '../records/waiting-starts.js';
-import { withoutCodec } from '../records/stored-records.js';
-import { appendEvent, type AppendDependencies } from './append-event.js';
+import { appendEvent } from './append-event.js';
 import { createWorkflow } from './create-workflow.js';
-import { allowsReuse, idReuseOf, startNextRun } from './id-reuse.js';
+import { idReuseOf } from './id-reuse.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
-import { sendNextRunCommand } from './next-run-commands.js';
+import { startNextRun } from './next-run.js';
 
-interface Replacement {
+interface ReplacingStart {
   readonly key: WorkflowKey;
   readonly event: StartEvent;
   readonly context: MessageProperties | undefined;
@@ -27,25 +28,23 @@ interface Replacement {
  * @param storeRequest stores the start after the cancellation
  */
 export async function replaceRun(
-  start: Replacement,
+  start: ReplacingStart,
   requestId: string,
   storeRequest: () => Promise<IntakeResult>,
-  deps: AppendDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
   const { key, event, context } = start;
   const cancel = { kind: 'cancel', eventId: `/cancel/${requestId}`, ...(context && { context }) } as const;
   for (;;) {
-    const record = await deps.store('reading a workflow', (store) => withoutCodec(store).get(key));
+    const record = await deps.records.runs.getOutline(key);
     const isRunning = record !== undefined && !hasEnded(record.status);
     const isRepeat = record?.startId === requestId;
     if (isRunning && !isRepeat) {
       if (!allowsReuse(idReuseOf({ record }, deps.versions(key.name)), 'cancelled')) return rejectReplacement(record);
-      await sendNextRunCommand(key, { kind: 'replace', requestId, event, context }, deps);
+      await deps.records.waitingStarts.beginReplacement(key, { requestId, event, context });
     }
-    const times = { nowMs: deps.clock.now(), keepMs: 0 };
-    const answer = isRepeat
-      ? 'known'
-      : await deps.store('storing a workflow event', (store) => store.append(key, cancel, times));
+
+    const answer = isRepeat ? 'known' : await deps.records.inboxes.append(key, cancel);
     if (answer === 'added' || answer === 'known') return followCancellation(start, requestId, storeRequest, deps);
     const result = isRunning ? undefined : await beginRun(start, record, [cancel.eventId, requestId], deps);
     if (result !== undefined) return result;
@@ -58,15 +57,15 @@ function rejectReplacement({ name, id, version }: WorkflowRecord): IntakeResult 
 }
 
 async function followCancellation(
-  { key, event, context }: Replacement,
+  { key, event, context }: ReplacingStart,
   requestId: string,
   storeRequest: () => Promise<IntakeResult>,
-  deps: AppendDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
   const result = await storeRequest();
   const signal = signalOfStartEvent(event);
   const sent = signal && (await appendEvent(key, signal, context, deps));
-  await sendNextRunCommand(key, { kind: 'watch', requestId }, deps);
+  await deps.records.waitingStarts.watch(key, requestId);
   if (sent?.kind === 'stored' && sent.ignoreReason === 'ended') return sent;
   // The run that the start has found is not the one that takes it.
   return result.kind === 'stored' && result.ignoreReason === 'exists' ? { ...result, startId: undefined } : result;
@@ -78,14 +77,14 @@ async function followCancellation(
  * @returns undefined if another start was faster
  */
 async function beginRun(
-  start: Replacement,
+  start: ReplacingStart,
   record: WorkflowRecord | undefined,
   eventIds: readonly string[],
-  deps: AppendDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult | undefined> {
   const inbox = [...eventIds.map(createSeenIdEvent), ...signalEventsOf(start)];
   if (record === undefined) return (await createWorkflow(start, deps, inbox)) ? STORED_RESULT : undefined;
-  const previous = await deps.store('reading a workflow', (store) => store.read(start.key));
+  const previous = await deps.records.runs.read(start.key);
   if (previous?.record.seed !== record.seed) return undefined;
   const policy = idReuseOf(previous, deps.versions(record.name));
   if (!allowsReuse(policy, record.status))
@@ -93,7 +92,7 @@ async function beginRun(
   return (await startNextRun(previous, policy, start.workflow, inbox, deps)) ? STORED_RESULT : undefined;
 }
 
-function signalEventsOf({ event, context }: Replacement): readonly WorkflowEvent[] {
+function signalEventsOf({ event, context }: ReplacingStart): readonly WorkflowEvent[] {
   const signal = event.signal && ({ ...event.signal, kind: 'signal' } as const);
   return signal === undefined ? [] : [{ ...signal, eventId: storedEventId(signal), ...(context && { context }) }];
 }

@@ -1,8 +1,6 @@
-// Shares the reasons to hold timeouts between the workers of a workflow type, in one store record.
-import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
-import { readSharedRecord, updateSharedRecord } from '../records/shared-record.js';
-
-export const HOLDS_RECORD_PREFIX = 'pulsework/holds/';
+// Shares the trigger lags of a workflow type between its workers, in one store record.
+import type { SharedList } from '../records/shared-list.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
 
 /** A worker may not have stored the signals that were published after `publishedMs`. */
 export interface TriggerLag {
@@ -15,34 +13,36 @@ export interface TriggerLag {
   readonly ids?: readonly string[] | undefined;
 }
 
-type OwnedHold = TriggerLag & { readonly owner: string };
+type OwnedLag = TriggerLag & { readonly owner: string };
 
-export interface HoldOwner {
+export interface LagOwner {
   readonly workflow: string;
   readonly owner: string;
   readonly nowMs: number;
 }
 
-/** Holds contain no payloads, so pass the store without its codec. */
-export async function readOthersHolds(store: WorkflowStore, reader: HoldOwner): Promise<readonly TriggerLag[]> {
-  return othersHolds(await readSharedRecord(store, holdsKey(reader)), reader);
+export async function readOthersLags(records: WorkflowRecords, reader: LagOwner): Promise<readonly TriggerLag[]> {
+  return othersLags(await listOf(records, reader).read(), reader);
 }
 
-/** Replaces the holds of one worker. @returns false if another worker is writing */
-export async function writeHolds(
-  store: WorkflowStore,
-  writer: HoldOwner,
-  holds: readonly TriggerLag[],
+/** Replaces the lags of one worker. @returns false if another worker is writing */
+export async function writeLags(
+  records: WorkflowRecords,
+  writer: LagOwner,
+  lags: readonly TriggerLag[],
 ): Promise<boolean> {
-  const own = holds.map((hold) => ({ ...hold, owner: writer.owner }));
-  const replace = (stored: readonly OwnedHold[]): readonly OwnedHold[] => [...othersHolds(stored, writer), ...own];
-  return (await updateSharedRecord(store, holdsKey(writer), writer, replace)) !== undefined;
+  const own = lags.map((lag) => ({ ...lag, owner: writer.owner }));
+  const written = await listOf(records, writer).update(writer.owner, (stored) => [
+    ...othersLags(stored, writer),
+    ...own,
+  ]);
+  return written !== undefined;
 }
 
-function holdsKey({ workflow }: HoldOwner): WorkflowKey {
-  return { name: HOLDS_RECORD_PREFIX + workflow, id: 'holds' };
+function listOf(records: WorkflowRecords, { workflow }: LagOwner): SharedList<OwnedLag> {
+  return records.sharedList('triggerLags', workflow);
 }
 
-function othersHolds(stored: readonly OwnedHold[], { owner, nowMs }: HoldOwner): readonly OwnedHold[] {
-  return stored.filter((hold) => hold.owner !== owner && hold.expiresAtMs > nowMs);
+function othersLags(stored: readonly OwnedLag[], { owner, nowMs }: LagOwner): readonly OwnedLag[] {
+  return stored.filter((lag) => lag.owner !== owner && lag.expiresAtMs > nowMs);
 }

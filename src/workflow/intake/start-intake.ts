@@ -1,35 +1,28 @@
 // Stores a start: creates the workflow, joins its current run, or begins the next run under the same id.
 import type { MessageProperties } from '../../core/message/properties.js';
 import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
-import type {
-  NewWorkflow,
-  WorkflowEvent,
-  WorkflowKey,
-  WorkflowSnapshot,
-  WorkflowStoreCapabilities,
-} from '../../ports/workflow-store.js';
+import type { NewWorkflow, WorkflowEvent, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { permitsIdReuse, allowsReuse } from '../define/id-reuse-policy.js';
 import { findVersion, isRunnable } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, unsupportedByStoreError } from '../define/workflow-errors.js';
-import { withEventIdsOf } from '../records/event-ids.js';
 import { signalOfStartEvent, eventTopicName, optionsOfStartEvent, type StartEvent } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
+import { messageIdOf, derivedSeed } from '../events/workflow-ids.js';
+import { withEventIdsOf } from '../records/event-ids.js';
 import { hasStartOptions, remainingStartOptions } from '../records/start-options.js';
 import {
   createSeenIdEvent,
   createSignalWithStartEvent,
   createTakenStartsEvent,
-  permitsIdReuse,
   startRequestId,
 } from '../records/waiting-starts.js';
-import { withoutCodec } from '../records/stored-records.js';
-import { messageIdOf, derivedSeed } from '../events/workflow-ids.js';
 import { buildRetriedWorkflow } from '../rerun/run-origin.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { EARLY_EVENT_RETENTION_MS, appendEvent, chooseStoredId, type AppendDependencies } from './append-event.js';
+import { EARLY_EVENT_RETENTION_MS, appendEvent, chooseStoredId } from './append-event.js';
 import { createWorkflow } from './create-workflow.js';
-import { allowsReuse, awaitsNextRun, startNextRun, anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
+import { anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
-import { sendNextRunCommand } from './next-run-commands.js';
+import { awaitsNextRun, startNextRun } from './next-run.js';
 import {
   isChildBeforeRetry,
   isStartedBy,
@@ -41,12 +34,6 @@ import {
 } from './parent-replies.js';
 import { replaceRun } from './replace-run.js';
 import { ensureSeedSecret } from './seed-secret.js';
-
-export interface StartDependencies extends AppendDependencies, Pick<ActivationDependencies, 'outgoing'> {
-  readonly capabilities: WorkflowStoreCapabilities;
-  /** Only a worker has redaction rules. */
-  readonly redact?: ActivationDependencies['redact'];
-}
 
 interface Start {
   readonly key: WorkflowKey;
@@ -63,14 +50,14 @@ export async function storeStart(
   key: WorkflowKey,
   event: StartEvent,
   context: MessageProperties | undefined,
-  deps: StartDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
   const options = optionsOfStartEvent(event);
-  if (options !== undefined && deps.capabilities.keepsStartOptions !== true) {
+  if (options !== undefined && deps.records.capabilities.keepsStartOptions !== true) {
     const feature = 'the start options "startAt", "timeoutMs" and "ifRunning"';
     return {
       kind: 'invalid',
-      error: unsupportedByStoreError(deps.storeName, feature, 'capabilities.keepsStartOptions'),
+      error: unsupportedByStoreError(deps.records.storeName, feature, 'capabilities.keepsStartOptions'),
     };
   }
   if (event.pulseworkReplay !== undefined || options?.ifRunning === 'replace')
@@ -87,14 +74,14 @@ export async function storeStart(
 async function hasEndedWithReusableId(
   key: WorkflowKey,
   { eventId }: StartEvent,
-  deps: StartDependencies,
+  deps: IntakeDependencies,
 ): Promise<boolean> {
-  const record = await deps.store('reading a workflow', (store) => withoutCodec(store).get(key));
+  const record = await deps.records.runs.getOutline(key);
   if (record === undefined || !hasEnded(record.status)) return false;
   const versions = deps.versions(key.name);
   const isRepeat = eventId !== undefined && eventId === record.startEventId;
   if (isRepeat || findVersion(versions.filter(isRunnable), record.version) !== undefined) return false;
-  const run = await deps.store('reading a workflow', (store) => withoutCodec(store).read(key));
+  const run = await deps.records.runs.readOutline(key);
   return run !== undefined && allowsReuse(idReuseOf(run, versions), run.record.status);
 }
 
@@ -102,7 +89,7 @@ async function hasEndedWithReusableId(
 async function seedFromCause(
   { name, id }: WorkflowKey,
   { pulseworkCause, parent, parentSeed }: StartEvent,
-  deps: StartDependencies,
+  deps: IntakeDependencies,
 ): Promise<string | undefined> {
   const cause =
     parent && parentSeed !== undefined
@@ -124,7 +111,7 @@ function startFactsOf(
   };
 }
 
-async function createOrJoin(given: Omit<Start, 'workflow'>, deps: StartDependencies): Promise<IntakeResult> {
+async function createOrJoin(given: Omit<Start, 'workflow'>, deps: IntakeDependencies): Promise<IntakeResult> {
   const { key, event, context, mayReuseId } = given;
   const { version = 0, input, attributes = {}, parent, parentSeed } = event;
   const request = mayReuseId ? await toStartRequest(key, event, version, deps) : undefined;
@@ -161,7 +148,7 @@ export function rejectChildStart(
   key: WorkflowKey,
   command: ParentCommand,
   error: Error,
-  { logger, redact }: StartDependencies,
+  { logger, redact }: IntakeDependencies,
 ): IntakeResult {
   const about = { workflow: key.name, id: key.id, parent: describeKey(command.parent), error };
   logger.error('child workflow could not be started', about);
@@ -172,7 +159,7 @@ async function toStartRequest(
   key: WorkflowKey,
   event: StartEvent,
   version: number,
-  deps: StartDependencies,
+  deps: IntakeDependencies,
 ): Promise<WorkflowEvent> {
   const { parent, parentSeed, input, attributes = {} } = event;
   if (parent !== undefined)
@@ -205,7 +192,7 @@ async function toStartRequest(
   });
 }
 
-async function startWithoutIdReuse(start: Start, deps: StartDependencies): Promise<IntakeResult> {
+async function startWithoutIdReuse(start: Start, deps: IntakeDependencies): Promise<IntakeResult> {
   // The store buffers an early signal, so the workflow never runs without it.
   const signal = signalOfStartEvent(start.event);
   const sent = signal && (await appendEvent(start.key, signal, start.context, deps, true));
@@ -217,7 +204,7 @@ async function startWithoutIdReuse(start: Start, deps: StartDependencies): Promi
 function reusePolicyFor(
   { event, workflow }: Start,
   previous: Parameters<typeof idReuseOf>[0],
-  versions: ReturnType<StartDependencies['versions']>,
+  versions: ReturnType<IntakeDependencies['versions']>,
 ): ReturnType<typeof idReuseOf> {
   const { startId = '' } = previous.record;
   const { pulseworkReplay } = event;
@@ -227,15 +214,19 @@ function reusePolicyFor(
 }
 
 /** Such a start must not join the run. The store would remember it, and suppress it when the replay is repeated. */
-async function isReplayOfUnfinishedRun(start: Start, deps: StartDependencies): Promise<boolean> {
+async function isReplayOfUnfinishedRun(start: Start, deps: IntakeDependencies): Promise<boolean> {
   const { key, event } = start;
   if (event.pulseworkReplay === undefined || event.signal !== undefined) return false;
-  const record = await deps.store('reading a workflow', (store) => store.get(key));
+  const record = await deps.records.runs.get(key);
   if (record === undefined || hasEnded(record.status)) return false;
   return permitsIdReuse(reusePolicyFor(start, { record }, deps.versions(key.name)));
 }
 
-async function storeStartRequest(start: Start, request: WorkflowEvent, deps: StartDependencies): Promise<IntakeResult> {
+async function storeStartRequest(
+  start: Start,
+  request: WorkflowEvent,
+  deps: IntakeDependencies,
+): Promise<IntakeResult> {
   const { key, event, workflow } = start;
   const { eventId: requestId } = request;
   if (optionsOfStartEvent(event)?.ifRunning === 'replace') {
@@ -244,11 +235,11 @@ async function storeStartRequest(start: Start, request: WorkflowEvent, deps: Sta
   }
   const result = await startWithIdReuse(start, request, deps);
   if (result !== STORED_RESULT && hasStartOptions(workflow) && (await awaitsNextRun(key, requestId, deps)))
-    await sendNextRunCommand(key, { kind: 'watch', requestId }, deps);
+    await deps.records.waitingStarts.watch(key, requestId);
   return result;
 }
 
-async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: StartDependencies): Promise<IntakeResult> {
+async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: IntakeDependencies): Promise<IntakeResult> {
   if (await isReplayOfUnfinishedRun(start, deps)) return { kind: 'stored', ignoreReason: 'unfinished' };
   const { key, event, workflow } = start;
   const versions = deps.versions(key.name);
@@ -256,9 +247,7 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Star
   // `previous` is read before the append that finds the request new, so two copies of a request cannot begin two runs.
   let previous: WorkflowSnapshot | undefined;
   let answer: string;
-  while (
-    (answer = await deps.store('storing a workflow event', (store) => store.append(key, request, times))) === 'ended'
-  ) {
+  while ((answer = await deps.records.inboxes.append(key, request, times)) === 'ended') {
     if (previous !== undefined && hasEnded(previous.record.status)) {
       const policy = reusePolicyFor(start, previous, versions);
       if (event.hasHandle === true && event.signal === undefined && !allowsReuse(policy, previous.record.status))
@@ -267,7 +256,7 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Star
         return startWithoutIdReuse(start, deps);
       if (await startNextRun(previous, policy, workflow, [request], deps)) return STORED_RESULT;
     }
-    previous = await deps.store('reading a workflow', (store) => store.read(key));
+    previous = await deps.records.runs.read(key);
   }
   return (await createWorkflow(start, deps)) ? STORED_RESULT : joinExistingRun(start, answer, times.nowMs, deps);
 }
@@ -277,24 +266,24 @@ async function joinExistingRun(
   start: Start,
   answer: string,
   requestMs: number,
-  deps: StartDependencies,
+  deps: IntakeDependencies,
 ): Promise<IntakeResult> {
   const { key, event } = start;
   if (answer === 'known' && event.parent === undefined)
     return { kind: 'stored', ignoreReason: 'exists', isRepeat: true };
   if (event.hasHandle !== true || answer !== 'added') return handleExistingWorkflow(start, deps);
   // The start has joined a run. One that is older than the request must be that run.
-  const record = await deps.store('reading a workflow', (store) => store.get(key));
+  const record = await deps.records.runs.get(key);
   const startId = record !== undefined && record.createdMs < requestMs ? startIdOf(record) : undefined;
   return { kind: 'stored', ignoreReason: 'exists', startId };
 }
 
 /** Usually a duplicate start. If this parent did not start the workflow, fail the child: it would never report back. */
-async function handleExistingWorkflow(start: Start, deps: StartDependencies): Promise<IntakeResult> {
+async function handleExistingWorkflow(start: Start, deps: IntakeDependencies): Promise<IntakeResult> {
   const { key, event } = start;
   const command = parentCommandOf(event);
   if (command === undefined) return EXISTS_RESULT;
-  const existing = await deps.store('reading a workflow', (store) => store.get(key));
+  const existing = await deps.records.runs.get(key);
   if (existing === undefined) return STORED_RESULT;
   if (isStartedBy(command, existing)) {
     const isAnswered = hasEnded(existing.status) && event.detached !== true;
@@ -317,14 +306,14 @@ async function handleExistingWorkflow(start: Start, deps: StartDependencies): Pr
 }
 
 /** A late copy of an earlier parent's start must not take over the child of the current parent. */
-async function hasParentMovedOn({ parent, parentSeed }: ParentCommand, deps: StartDependencies): Promise<boolean> {
-  const record = await deps.store('reading a workflow', (store) => store.get({ name: parent.name, id: parent.id }));
+async function hasParentMovedOn({ parent, parentSeed }: ParentCommand, deps: IntakeDependencies): Promise<boolean> {
+  const record = await deps.records.runs.get({ name: parent.name, id: parent.id });
   return record !== undefined && parentSeed !== undefined && record.seed !== parentSeed;
 }
 
 /** Runs a left-over child again. @returns false if the store cannot do that */
-async function restartChild(start: Start, deps: StartDependencies): Promise<boolean> {
-  const source = await deps.store('reading a workflow', (store) => store.read(start.key));
+async function restartChild(start: Start, deps: IntakeDependencies): Promise<boolean> {
+  const source = await deps.records.runs.read(start.key);
   if (source === undefined) return createWorkflow(start, deps);
   const { input, attributes, version, parent, parentSeed, seed, startId } = start.workflow;
   const { record } = source;
@@ -341,8 +330,8 @@ async function restartChild(start: Start, deps: StartDependencies): Promise<bool
     nowMs: deps.clock.now(),
     recordOverrides,
   });
-  const rules = { capabilities: deps.capabilities, permitsIdReuse: isReusable, keepsAllSignals: true };
+  const rules = { capabilities: deps.records.capabilities, permitsIdReuse: isReusable, keepsAllSignals: true };
   const workflow = resumes ? withEventIdsOf(source, retried, rules) : { ...retried, keepsEventIds: isReusable };
   // If the store returns false, a duplicate of this event was faster.
-  return (await deps.store('starting a workflow', async (store) => store.restore?.(workflow))) !== undefined;
+  return (await deps.records.runs.restore(workflow)) !== undefined;
 }

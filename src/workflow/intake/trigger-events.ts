@@ -2,13 +2,14 @@
 import { describeValue } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { FIRST_PUBLISH_TIME_PROPERTY } from '../../core/message/origin.js';
+import { replaySuffix, reportSuppressed } from '../../runtime/base/replay-marks.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, type WorkflowTrigger } from '../define/triggers.js';
 import { isStringMap, type EventMessage } from '../events/event-message.js';
-import { storeEvent, deadLetterReason, type IntakeDependencies } from './event-intake.js';
+import { storeEvent, deadLetterReason } from './event-intake.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import type { IntakeResult } from './intake-result.js';
-import { replaySuffix, reportSuppressed } from '../../runtime/base/replay-marks.js';
 
 /** Stores the events of one message. @returns why one of them was rejected. @throws store errors */
 export async function storeTriggerEvents(

@@ -5,17 +5,19 @@ import { toError } from '../../core/base/errors.js';
 import { hours, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { DeadLetterPublisher } from '../../runtime/settle/dead-letter-publisher.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
 import { findVersion, isRunnable, type DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { sendCommand } from '../records/controller-commands.js';
-import type { Controller } from '../records/controller-record.js';
 import type { EventMessage } from '../events/event-message.js';
+import type { Controller } from '../records/controller-record.js';
+import type { ControllerOutline, Controllers } from '../records/controllers.js';
+import { recordKeyOf, workflowOfRecord } from '../records/record-kinds.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
 import { shortHash } from '../values/run-values.js';
-import type { IntakeDependencies } from './event-intake.js';
 import type { CopySummary, ForwardingBacklogs } from './forwarding-backlog.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import { messageIdentityOf, applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import {
   triggerSubscriptionsOf,
@@ -28,8 +30,6 @@ import {
   type VersionEvents,
 } from './trigger-versions.js';
 
-/** Followed by the workflow name. The id is the version. */
-export const TRIGGER_RECORD_PREFIX = 'pulsework/triggers/';
 /** The turns of an idle controller show that its version still has a worker. */
 export const TRIGGER_IDLE_PASS_MS: number = hours(1);
 const MAX_LISTED_VERSIONS = 1_000;
@@ -40,7 +40,7 @@ export interface TriggerControllerDependencies extends IntakeDependencies {
   deadLettersOf(handler: string): DeadLetterPublisher | undefined;
 }
 
-export type DeadLetterDependencies = Pick<TriggerControllerDependencies, 'storeOnce' | 'logger' | 'deadLettersOf'>;
+export type DeadLetterDependencies = Pick<TriggerControllerDependencies, 'records' | 'logger' | 'deadLettersOf'>;
 
 export interface TriggerState {
   /** A hash of the triggers, by the name of their handler. */
@@ -83,19 +83,22 @@ export function hasTriggerRecord({ options: { version, triggers = [] } }: Declar
   return version > 1 && triggers.length > 0;
 }
 
+export function triggerControllersOf(records: WorkflowRecords): Controllers<TriggerState, MessageCopy> {
+  return records.controllers('triggers');
+}
+
 export function triggerRecordKey(name: string, version: number): WorkflowKey {
-  return { name: TRIGGER_RECORD_PREFIX + name, id: String(version) };
+  return recordKeyOf('triggers', name, String(version));
 }
 
 /** Tells older workers about the triggers. @throws store errors */
 export async function registerTriggers(
   workflow: DeclaredWorkflow,
-  deps: Pick<IntakeDependencies, 'storeOnce' | 'clock' | 'wake'>,
+  deps: Pick<IntakeDependencies, 'records' | 'wake'>,
 ): Promise<void> {
   const { version } = workflow.options;
   const key = triggerRecordKey(workflow.name, version);
-  const record = { version, input: stateOf(workflow), seed: 'controller', attributes: {} };
-  await deps.storeOnce('registering triggers', (store) => store.start(key, record, deps.clock.now()));
+  await triggerControllersOf(deps.records.quiet).registerForVersion(key, version, stateOf(workflow));
   deps.wake(key, false);
 }
 
@@ -125,7 +128,7 @@ export async function planForwarding(
   backlogs: ForwardingBacklogs,
   deps: IntakeDependencies,
 ): Promise<ForwardingPlan> {
-  const filter = { name: TRIGGER_RECORD_PREFIX + name, limit: MAX_LISTED_VERSIONS };
+  const controllers = triggerControllersOf(deps.records);
   const versions = deps.versions(name);
   const plan = {
     targets: [] as number[],
@@ -134,7 +137,7 @@ export async function planForwarding(
     withOtherIds: new Set<number>(),
     waitingKeys: new Set<string | undefined>(),
   };
-  const addNewerVersion = async (record: WorkflowRecord, state: TriggerState): Promise<void> => {
+  const addNewerVersion = async (record: ControllerOutline, state: TriggerState): Promise<void> => {
     const { version, wakeMs } = record;
     plan.newest = Math.max(plan.newest ?? 0, version);
     if (state.fingerprints[subscription.name] !== fingerprintOf(subscription)) plan.targets.push(version);
@@ -146,21 +149,21 @@ export async function planForwarding(
     if (isFull) plan.full.add(version);
     for (const key of unreadKeys) plan.waitingKeys.add(key);
   };
-  const records = await deps.store('reading triggers', (store) => store.list(filter));
+  const records = await controllers.list(name, MAX_LISTED_VERSIONS);
   // Older workers must know a version's triggers before this worker starts a run with it.
   for (const workflow of versions.filter(isRunnable).filter(hasTriggerRecord))
     if (!records.some(({ version }) => version === workflow.options.version)) await registerTriggers(workflow, deps);
   for (const record of records) {
-    const { version, input, wakeMs } = record;
-    // A record that this process cannot decode has none of these fields.
-    const { fingerprints, idFunctions = {}, idleUntilMs } = input as Partial<TriggerState>;
+    const { version, state, wakeMs } = record;
+
+    const { fingerprints, idFunctions = {}, idleUntilMs } = state;
     if (fingerprints?.[subscription.name] === undefined) continue;
     if (versions.every(({ options }) => options.version < version))
       await addNewerVersion(record, { fingerprints, idFunctions, idleUntilMs });
     if (wakeMs === idleUntilMs || findVersion(versions.filter(isRunnable), version) === undefined) continue;
     const key = triggerRecordKey(name, version);
-    const copies = await deps.store('reading workflow events', (store) => store.inbox(key, 0));
-    for (const { payload } of copies) plan.waitingKeys.add((payload as MessageCopy).key);
+    const copies = await controllers.commands(key);
+    for (const copy of copies) plan.waitingKeys.add(copy.key);
     if (copies.length > 0) deps.wake(key, false);
   }
   return plan;
@@ -185,21 +188,19 @@ export async function forwardMessage(
     ...(ownEvents === undefined && { isUnread: true }),
   };
   const eventId = `${message.handler}/${messageIdentityOf(message)}/${message.publishTimeMs}`;
-  await deps.store('storing a trigger message', (store) =>
-    sendCommand(store, key, { eventId, command, nowMs: deps.clock.now() }),
-  );
+  await triggerControllersOf(deps.records).send(key, { eventId, command, nowMs: deps.clock.now() });
 }
 
 /** Returns the publish time of the oldest copy that waits for a version of this worker. @throws store errors */
 export async function oldestForwardedMs(
   name: string,
-  deps: Pick<IntakeDependencies, 'storeOnce' | 'versions'>,
+  deps: Pick<IntakeDependencies, 'records' | 'versions'>,
 ): Promise<number | undefined> {
   let oldestMs: number | undefined;
   for (const { options } of deps.versions(name).filter(hasTriggerRecord)) {
     const key = triggerRecordKey(name, options.version);
-    for (const { payload } of await deps.storeOnce('reading workflow events', (store) => store.inbox(key, 0)))
-      oldestMs = Math.min(oldestMs ?? Infinity, (payload as MessageCopy).publishedMs);
+    for (const { publishedMs } of await triggerControllersOf(deps.records.quiet).commands(key))
+      oldestMs = Math.min(oldestMs ?? Infinity, publishedMs);
   }
   return oldestMs;
 }
@@ -208,7 +209,7 @@ export function createTriggerController(
   key: WorkflowKey,
   deps: TriggerControllerDependencies,
 ): Controller<TriggerState, MessageCopy> {
-  const name = key.name.slice(TRIGGER_RECORD_PREFIX.length);
+  const name = workflowOfRecord(key);
   const workflow = findVersion(deps.versions(name), Number(key.id));
   return async (_state, copies) => {
     // Only a custom store that ignores the version filter grants this lease.
@@ -228,11 +229,9 @@ export function createTriggerController(
 
 /** Dead-letters the copies that no worker has read. @returns whether all may be deleted. @throws store errors */
 export async function deadLetterUnreadCopies(key: WorkflowKey, deps: DeadLetterDependencies): Promise<boolean> {
-  const copies = await deps.storeOnce('reading workflow events', (store) =>
-    store.inbox(key, 0).catch(ignoreUnreadableData),
-  );
+  const copies = await triggerControllersOf(deps.records.quiet).commands(key).catch(ignoreUnreadableData);
   const error = new Error(`an older version cannot read the message, and version ${key.id} has no worker`);
-  for (const copy of copies?.map(({ payload }) => payload as MessageCopy) ?? [])
+  for (const copy of copies ?? [])
     if (copy.isUnread === true && !(await deadLetterCopy(copy, error, deps))) return false;
   return copies !== undefined;
 }

@@ -1,21 +1,20 @@
 // Consumes the topics in a workflow's `triggers`. A message is acknowledged once its events are stored.
-import type { Redact } from '../../core/outcome/redaction.js';
 import { toError } from '../../core/base/errors.js';
+import { shareReads } from '../../core/base/share-reads.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
 import { poison, skip, success, defer, type Outcome } from '../../core/outcome/outcome.js';
+import type { Redact } from '../../core/outcome/redaction.js';
 import { undecodableFallbacks } from '../../runtime/base/undecodable-fallbacks.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { triggerSignalsByHandler } from '../../runtime/status/handler-identity.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { shareReads } from '../../core/base/share-reads.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { eventTopicName } from '../events/event-message.js';
-import { withoutCodec } from '../records/stored-records.js';
 import { createCallbackHandlers } from './callback-triggers.js';
-import { outcomeOfStoreError, type IntakeDependencies } from './event-intake.js';
+import { outcomeOfStoreError } from './event-intake.js';
 import { ForwardingBacklogs } from './forwarding-backlog.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import { applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import { withAddedInputFields } from './trigger-fields.js';
 import { planForwarding, forwardMessage, triggerRecordKey, type ForwardingPlan } from './trigger-forwarding.js';
@@ -32,13 +31,11 @@ import {
 /** How long a message waits for the forwarded messages with its key. */
 const FORWARDED_KEY_RETRY_MS = 100;
 
-type Dependencies = IntakeDependencies & Partial<Pick<ActivationDependencies, 'presenceOf'>>;
-
 /** Returns one handler for each subscription in the triggers. @param versions newest first */
 export function createTriggerHandlers(
   name: string,
   versions: readonly DeclaredWorkflow[],
-  deps: () => Dependencies,
+  deps: () => IntakeDependencies,
   redact: Redact | undefined,
   lag?: TriggerLagTracker,
 ): HandlerDefinition[] {
@@ -93,7 +90,7 @@ async function handle(
   subscription: TriggerSubscription,
   readPlan: () => Promise<ForwardingPlan>,
   { message, ids }: { readonly message: Delivery; readonly ids: string[] },
-  deps: Dependencies,
+  deps: IntakeDependencies,
 ): Promise<Outcome> {
   const encoded = (): ArrivedMessage => encodedOf(message);
   let versions: readonly VersionEvents[];
@@ -134,7 +131,7 @@ async function forwardUnread(
   readPlan: () => Promise<ForwardingPlan>,
   message: Delivery,
   rejection: Outcome,
-  deps: Dependencies,
+  deps: IntakeDependencies,
 ): Promise<Outcome> {
   try {
     const { newest, full } = await readPlan();
@@ -149,7 +146,12 @@ async function forwardUnread(
   }
 }
 
-async function deferUnread(name: string, message: Delivery, rejection: Outcome, deps: Dependencies): Promise<Outcome> {
+async function deferUnread(
+  name: string,
+  message: Delivery,
+  rejection: Outcome,
+  deps: IntakeDependencies,
+): Promise<Outcome> {
   try {
     return (await deferToOtherRelease(name, message, publishedMsOf(message), deps)) ?? rejection;
   } catch (error) {
@@ -159,7 +161,7 @@ async function deferUnread(name: string, message: Delivery, rejection: Outcome, 
 
 async function areOwnRuns(name: string, ids: readonly string[], deps: IntakeDependencies): Promise<boolean> {
   for (const id of new Set(ids)) {
-    const record = await deps.store('reading a workflow', (store) => withoutCodec(store).get({ name, id }));
+    const record = await deps.records.runs.getOutline({ name, id });
     if (record === undefined || findVersion(deps.versions(name), record.version) === undefined) return false;
   }
   return true;

@@ -1,4 +1,4 @@
-// Tracks why this worker is behind on the topics that signal a workflow type, and tells the other workers. No marker
+// Tracks why this worker is behind on the topics that signal a workflow type, and tells the other workers. No barrier
 // can be published to those topics, so their progress is estimated from the publish times of the messages that arrive.
 import { minutes, seconds } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
@@ -6,27 +6,25 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { SHARED_RECORD_RETRY_MS } from '../records/shared-record.js';
-import { withoutCodec } from '../records/stored-records.js';
-import { readOthersHolds, writeHolds, type HoldOwner, type TriggerLag } from './shared-lags.js';
+import { SHARED_LIST_RETRY_MS } from '../records/shared-list.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
+import { readOthersLags, writeLags, type LagOwner, type TriggerLag } from './shared-lags.js';
 import { oldestForwardedMs } from './trigger-forwarding.js';
 
 /** A backlog counts as read once no late message has arrived for this long. */
 const QUIET_TIME_UNTIL_CAUGHT_UP_MS = seconds(2);
-const LATE_MESSAGE_THRESHOLD_MS = seconds(1);
+const LATE_MESSAGE_THRESLAG_MS = seconds(1);
 /** Longer than the pause of a subscription between two probes of a store that is down. */
 const RETRYING_MESSAGE_TTL_MS = minutes(2);
 /** Longer than any deferral of a trigger message. */
 const DEFERRED_MESSAGE_TTL_MS = seconds(15);
 const SHARE_INTERVAL_MS = seconds(1);
-const SHARED_HOLD_TTL_MS = seconds(10);
-const MAX_HOLDS = 1_000;
+const SHARED_LAG_TTL_MS = seconds(10);
+const MAX_LAGS = 1_000;
 
-export type TriggerLagDependencies = Pick<
-  ActivationDependencies,
-  'clock' | 'logger' | 'owner' | 'storeOnce' | 'versions'
->;
+export type TriggerLagDependencies = Pick<IntakeDependencies, 'records' | 'clock' | 'logger' | 'versions'> & {
+  readonly owner: string;
+};
 
 /** A delayed message counts from its delivery time. */
 export function publishedMsOf(message: Delivery): number {
@@ -39,7 +37,7 @@ export class TriggerLagTracker {
   readonly #workflow: string;
   readonly #deps: TriggerLagDependencies;
   /** By paused handler, by partition with late messages, and by message that waits for a retry. */
-  readonly #holds: Map<string, TriggerLag> = new Map();
+  readonly #lags: Map<string, TriggerLag> = new Map();
   readonly #nextShare: Alarm;
   #isSharing = false;
   #startedMs = Infinity;
@@ -55,16 +53,16 @@ export class TriggerLagTracker {
     this.#startedMs = this.#deps.clock.now();
   }
 
-  /** The other workers need a moment to write their holds. A call that keeps failing must not cause a constant hold. */
+  /** The other workers need a moment to write their lags. A call that keeps failing must not cause a constant lag. */
   onStoreRecovered(): void {
     if (this.#deps.clock.now() - this.#startedMs > 2 * QUIET_TIME_UNTIL_CAUGHT_UP_MS) this.start();
   }
 
   onPauseChanged(handler: string, isPaused: boolean): void {
     if (!this.handlers.has(handler)) return;
-    const behindMs = this.#ownHolds().flatMap(({ ids, publishedMs }) => (ids === undefined ? publishedMs : []));
+    const behindMs = this.#ownLags().flatMap(({ ids, publishedMs }) => (ids === undefined ? publishedMs : []));
     const publishedMs = Math.min(this.#deps.clock.now(), ...behindMs);
-    this.#hold(handler, { reason: 'paused', publishedMs }, isPaused ? Infinity : QUIET_TIME_UNTIL_CAUGHT_UP_MS);
+    this.#setLag(handler, { reason: 'paused', publishedMs }, isPaused ? Infinity : QUIET_TIME_UNTIL_CAUGHT_UP_MS);
   }
 
   /** @param ids the workflows that the message addresses */
@@ -75,63 +73,59 @@ export class TriggerLagTracker {
     // The default policy is the upper bound, so that one bad message cannot delay timeouts forever.
     const { maxDeliveries: limit, backoff } = DEFAULT_REDELIVERY_POLICY;
     const retrying = { reason: 'retrying a message', publishedMs, ids } as const;
-    if (kind === 'dependency-down') this.#hold(key, { reason: 'store outage', publishedMs }, RETRYING_MESSAGE_TTL_MS);
-    else if (kind === 'defer') this.#hold(key, { reason: 'forwarding', publishedMs }, DEFERRED_MESSAGE_TTL_MS);
+    if (kind === 'dependency-down') this.#setLag(key, { reason: 'store outage', publishedMs }, RETRYING_MESSAGE_TTL_MS);
+    else if (kind === 'defer') this.#setLag(key, { reason: 'forwarding', publishedMs }, DEFERRED_MESSAGE_TTL_MS);
     else if (kind === 'retry' && attempt < Math.min(limit, maxDeliveries))
-      this.#hold(key, retrying, backoff(attempt - 1, () => 1) + RETRYING_MESSAGE_TTL_MS);
+      this.#setLag(key, retrying, backoff(attempt - 1, () => 1) + RETRYING_MESSAGE_TTL_MS);
     // The messages that waited behind this one follow now.
-    else if (attempt > 1) this.#hold(key, retrying, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
-    else if (this.#holds.delete(key) || this.#deps.clock.now() - publishedMs >= LATE_MESSAGE_THRESHOLD_MS)
-      this.#hold(id.topic, { reason: 'catching up', publishedMs }, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
+    else if (attempt > 1) this.#setLag(key, retrying, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
+    else if (this.#lags.delete(key) || this.#deps.clock.now() - publishedMs >= LATE_MESSAGE_THRESLAG_MS)
+      this.#setLag(id.topic, { reason: 'catching up', publishedMs }, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
   }
 
-  /** Returns the holds of all workers. @throws store errors */
-  async readHolds(): Promise<readonly TriggerLag[]> {
+  /** Returns the lags of all workers. @throws store errors */
+  async readLags(): Promise<readonly TriggerLag[]> {
     const [sinceMs, expiresAtMs] = [this.#startedMs, this.#startedMs + QUIET_TIME_UNTIL_CAUGHT_UP_MS];
     if (this.#deps.clock.now() < expiresAtMs) return [{ reason: 'starting', publishedMs: 0, sinceMs, expiresAtMs }];
-    const others = await this.#deps.storeOnce('reading timeout holds', (store) =>
-      readOthersHolds(withoutCodec(store), this.#owner),
-    );
-    const holds = [...others, ...this.#ownHolds()];
-    // Read last, because a worker ends its hold once it has forwarded the message.
+    const others = await readOthersLags(this.#deps.records.quiet, this.#owner);
+    const lags = [...others, ...this.#ownLags()];
+    // Read last, because a worker ends its lag once it has forwarded the message.
     const publishedMs = await oldestForwardedMs(this.#workflow, this.#deps);
     if (publishedMs !== undefined)
-      holds.push({ reason: 'forwarding', publishedMs, sinceMs: Math.max(sinceMs, publishedMs), expiresAtMs: Infinity });
-    return holds;
+      lags.push({ reason: 'forwarding', publishedMs, sinceMs: Math.max(sinceMs, publishedMs), expiresAtMs: Infinity });
+    return lags;
   }
 
   close(): void {
     this.#nextShare.close();
   }
 
-  get #owner(): HoldOwner {
+  get #owner(): LagOwner {
     return { workflow: this.#workflow, owner: this.#deps.owner, nowMs: this.#deps.clock.now() };
   }
 
-  #hold(key: string, hold: Omit<TriggerLag, 'sinceMs' | 'expiresAtMs'>, forMs: number): void {
+  #setLag(key: string, lag: Omit<TriggerLag, 'sinceMs' | 'expiresAtMs'>, forMs: number): void {
     const nowMs = this.#deps.clock.now();
-    const earlier = this.#holds.get(key);
-    if (earlier === undefined && hold.ids !== undefined && this.#holds.size >= MAX_HOLDS) return;
-    this.#holds.set(key, { ...hold, sinceMs: earlier?.sinceMs ?? nowMs, expiresAtMs: nowMs + forMs });
+    const earlier = this.#lags.get(key);
+    if (earlier === undefined && lag.ids !== undefined && this.#lags.size >= MAX_LAGS) return;
+    this.#lags.set(key, { ...lag, sinceMs: earlier?.sinceMs ?? nowMs, expiresAtMs: nowMs + forMs });
     if (!this.#isSharing) this.#nextShare.set(0);
     this.#isSharing = true;
   }
 
-  #ownHolds(): readonly TriggerLag[] {
+  #ownLags(): readonly TriggerLag[] {
     const nowMs = this.#deps.clock.now();
-    for (const [key, { expiresAtMs }] of this.#holds) if (expiresAtMs <= nowMs) this.#holds.delete(key);
-    return [...this.#holds.values()];
+    for (const [key, { expiresAtMs }] of this.#lags) if (expiresAtMs <= nowMs) this.#lags.delete(key);
+    return [...this.#lags.values()];
   }
 
-  /** Repeats until the store says that this worker has no holds. */
+  /** Repeats until the store says that this worker has no lags. */
   async #share(): Promise<void> {
     const owner = this.#owner;
-    const holds = this.#ownHolds().map((hold) => ({ ...hold, expiresAtMs: owner.nowMs + SHARED_HOLD_TTL_MS }));
+    const lags = this.#ownLags().map((lag) => ({ ...lag, expiresAtMs: owner.nowMs + SHARED_LAG_TTL_MS }));
     // The scan reports an outage of the store.
-    const isWritten = await this.#deps
-      .storeOnce('sharing timeout holds', (store) => writeHolds(withoutCodec(store), owner, holds))
-      .catch(() => undefined);
-    this.#isSharing = holds.length + this.#holds.size > 0;
-    if (this.#isSharing) this.#nextShare.set(isWritten === false ? SHARED_RECORD_RETRY_MS : SHARE_INTERVAL_MS);
+    const isWritten = await writeLags(this.#deps.records.quiet, owner, lags).catch(() => undefined);
+    this.#isSharing = lags.length + this.#lags.size > 0;
+    if (this.#isSharing) this.#nextShare.set(isWritten === false ? SHARED_LIST_RETRY_MS : SHARE_INTERVAL_MS);
   }
 }

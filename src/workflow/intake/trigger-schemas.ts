@@ -4,13 +4,13 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { minutes, seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defer, type Outcome } from '../../core/outcome/outcome.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import type { ReleaseTrait } from '../releases/presence-entries.js';
-import { shapeOf } from '../values/schema-shape.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { WorkflowTrigger } from '../define/triggers.js';
+import type { ReleaseTrait } from '../releases/presence-entries.js';
 import { shortHash } from '../values/run-values.js';
+import { shapeOf } from '../values/schema-shape.js';
 import { callbackSubscriptionsOf } from './callback-triggers.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import { triggerSubscriptionsOf } from './trigger-versions.js';
 
 const RETRY_MS = seconds(5);
@@ -46,7 +46,7 @@ export async function deferToOtherRelease(
   name: string,
   message: Delivery,
   publishedMs: number,
-  deps: Pick<ActivationDependencies, 'clock' | 'logger'> & Partial<Pick<ActivationDependencies, 'presenceOf'>>,
+  deps: Pick<IntakeDependencies, 'clock' | 'logger' | 'presenceOf'>,
 ): Promise<Outcome | undefined> {
   const presence = deps.presenceOf?.(name);
   if (presence === undefined || deps.clock.now() >= publishedMs + MAX_WAIT_MS) return undefined;

@@ -5,12 +5,12 @@ import type { EncodedPayload } from '../../core/message/codec.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { decodePayload, DecodeFailure } from '../../runtime/base/payload.js';
 import { PayloadWithRoundedIntegers } from '../../runtime/base/rounded-integers.js';
+import { allowsReuse } from '../define/id-reuse-policy.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { asCallbackTrigger, type WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, type EventMessage, type InboxMessage } from '../events/event-message.js';
-import { withoutCodec } from '../records/stored-records.js';
 import { takesSignal, type ValidationDependencies } from './event-validation.js';
-import { allowsReuse, idReuseOf } from './id-reuse.js';
+import { idReuseOf } from './id-reuse.js';
 import { eventOf } from './trigger-events.js';
 import { withoutRepeatedTransform } from './trigger-transforms.js';
 
@@ -141,7 +141,7 @@ export async function selectEvents(
 
 /** Returns undefined if a start would begin a new run under the id. */
 export async function versionOfRun(key: WorkflowKey, deps: ValidationDependencies): Promise<number | undefined> {
-  const record = await deps.store('reading a workflow', (store) => withoutCodec(store).get(key));
+  const record = await deps.records.runs.getOutline(key);
   return record === undefined || allowsReuse(idReuseOf({ record }, deps.versions(key.name)), record.status)
     ? undefined
     : record.version;

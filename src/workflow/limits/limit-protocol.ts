@@ -1,31 +1,30 @@
 // The messages between a workflow and its limiters. A workflow asks the limiter of its key first and that of its type
-// second, so a busy key holds no permit of the type. A permit is a signal that stays unconsumed in the workflow's
-// inbox: it survives `continueAsNew` and ends with the workflow.
+// second, so a busy key holds no permit of the type. `records/permits.ts` stores the permits.
 import { describeValue, toError } from '../../core/base/errors.js';
-import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import type { LiveTrait } from '../releases/release-presence.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { isLimited } from '../define/limit-options.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { replayDivergedError } from '../define/workflow-errors.js';
 import { MAX_COMMANDS_PER_PASS } from '../records/controller-record.js';
-import { sendCommand } from '../records/controller-commands.js';
-import { LIMITER_PERMIT_SIGNAL_NAME, type PermitGrant } from '../records/inbox-item.js';
+import type { Controllers } from '../records/controllers.js';
+import type { PermitGrant } from '../records/inbox-item.js';
+import { heldPermits, permitRunIdOf, roundOf } from '../records/permits.js';
+import { recordKeyOf } from '../records/record-kinds.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { LiveTrait } from '../releases/release-presence.js';
 import { readAcceptedInput } from '../values/accepted-values.js';
 import { SeededRandomValues } from '../values/seeded-values.js';
+import type { LimitDependencies } from './limit-dependencies.js';
 import {
   newLimiterState,
   type LimiterCommand,
   type PermitWaiter,
   type DeclaredLimit,
   type RequestDetails,
+  type LimiterState,
 } from './limiter-state.js';
 import { lacksKeyFunction, strictestLimit, type LimitScope } from './live-limits.js';
 
-/** Followed by the workflow name. */
-export const LIMITER_RECORD_PREFIX = 'pulsework/limiter/';
-/** Followed by the workflow name. A workflow sends its first request through this controller. */
-export const START_ORDER_RECORD_PREFIX = 'pulsework/arrivals/';
 /** The id of the limiter for a whole workflow type. */
 export const WORKFLOW_TYPE_LIMITER_ID = 'type';
 /** Keys share this many limiters, which bounds the number of records. Part of the stored format. */
@@ -60,8 +59,16 @@ export interface RunDefinitions {
   readonly live: readonly LiveTrait[];
 }
 
+export function limitersOf(records: WorkflowRecords): Controllers<LimiterState, LimiterCommand> {
+  return records.controllers('limiter');
+}
+
+export function arrivalsOf(records: WorkflowRecords): Controllers<StartOrderState, PermitRequest> {
+  return records.controllers('arrivals');
+}
+
 export function startOrderKey(workflow: string): WorkflowKey {
-  return { name: START_ORDER_RECORD_PREFIX + workflow, id: 'arrivals' };
+  return recordKeyOf('arrivals', workflow, 'arrivals');
 }
 
 export function compareByStartOrder(one: PermitRequest, other: PermitRequest): number {
@@ -69,7 +76,7 @@ export function compareByStartOrder(one: PermitRequest, other: PermitRequest): n
 }
 
 export function limiterKey(workflow: string, limiter: string): WorkflowKey {
-  return { name: LIMITER_RECORD_PREFIX + workflow, id: limiter };
+  return recordKeyOf('limiter', workflow, limiter);
 }
 
 export function scopeOf(limiter: string): LimitScope {
@@ -79,16 +86,6 @@ export function scopeOf(limiter: string): LimitScope {
 export function declaredLimitOf({ options: { version, limits } }: RunnableWorkflow, limiter: string): DeclaredLimit {
   const { concurrency, rate } = (limiter === WORKFLOW_TYPE_LIMITER_ID ? limits : limits?.perKey) ?? {};
   return { version, concurrency, rate };
-}
-
-/** @param events the permit events of an inbox, in order */
-export function heldPermits<T extends PermitGrant>(events: readonly T[]): readonly T[] {
-  return [...new Map(events.map((event) => [event.limiter, event])).values()].filter(({ isRevoked }) => !isRevoked);
-}
-
-/** Part of event ids, because the store drops an id that it has seen. */
-export function roundOf(events: readonly PermitGrant[]): number | undefined {
-  return events.filter(({ isRevoked }) => isRevoked).length || undefined;
 }
 
 /** Whether the workflow's code has run. False while it waits for its start time or a permit. */
@@ -108,7 +105,7 @@ export function awaitsAdmission({ waits }: WorkflowRecord): boolean {
 
 export function definitionsOf(
   record: WorkflowRecord,
-  deps: Pick<ActivationDependencies, 'workflowFor' | 'newest' | 'presenceOf'>,
+  deps: Pick<LimitDependencies, 'workflowFor' | 'newest' | 'presenceOf'>,
 ): RunDefinitions {
   const live = deps.presenceOf(record.name)?.traits ?? [];
   return { own: deps.workflowFor(record), newest: deps.newest(record.name), live };
@@ -165,27 +162,43 @@ export function isRequest(answer: PermitRequest | Error | undefined): answer is 
   return answer !== undefined && !(answer instanceof Error);
 }
 
+/** Sends a workflow's first request, through the `arrivals` controller. */
+export function sendInStartOrder(
+  records: WorkflowRecords,
+  workflow: string,
+  request: PermitRequest,
+  nowMs: number,
+): Promise<void> {
+  const { limiter, round = '', ticket, id } = request;
+  const command = { eventId: `${limiter}/${round}/${ticket}/${id}`, command: request, nowMs };
+  return arrivalsOf(records).send(startOrderKey(workflow), command, { queuedBeforeMs: 0 });
+}
+
 export function sendPermitRequest(
-  store: WorkflowStore,
+  records: WorkflowRecords,
   workflow: string,
   request: PermitRequest,
   atMs: number,
 ): Promise<void> {
   const { limiter, startRank: _startRank, ...details } = request;
   const occasion = request.isRunning === true ? atMs : request.round;
-  return sendToLimiter(store, limiterKey(workflow, limiter), { ...details, kind: 'request', atMs }, occasion);
+  return sendToLimiter(records, limiterKey(workflow, limiter), { ...details, kind: 'request', atMs }, occasion);
 }
 
 /** @param occasion distinguishes the command from earlier ones of its kind for the same run */
 export function sendToLimiter(
-  store: WorkflowStore,
+  records: WorkflowRecords,
   limiter: WorkflowKey,
   command: LimiterCommand,
   occasion: number | string = '',
 ): Promise<void> {
   const { kind, ticket, id, atMs: nowMs } = command;
-  const create = kind === 'request' ? { state: newLimiterState(nowMs) } : undefined;
-  return sendCommand(store, limiter, { eventId: `${kind}${occasion}/${ticket}/${id}`, command, nowMs }, create);
+  const initialState = kind === 'request' ? newLimiterState(nowMs) : undefined;
+  return limitersOf(records).send(
+    limiter,
+    { eventId: `${kind}${occasion}/${ticket}/${id}`, command, nowMs },
+    initialState,
+  );
 }
 
 /** Sends commands to one limiter, without waiting for each if the store keeps their order. */
@@ -217,21 +230,6 @@ async function computeLimitKey(workflow: RunnableWorkflow, record: WorkflowRecor
   }
 }
 
-/** Distinguishes a run from a retry, and from a later workflow with the same id. */
-export function permitRunIdOf({ seed, run, runStartedMs }: WorkflowRecord): string {
-  return `${seed}/${run}/${runStartedMs}`;
-}
-
 function limiterIdForKey(key: string): string {
   return `keys-${new SeededRandomValues(key).next(0) % PER_KEY_LIMITER_SHARD_COUNT}`;
-}
-
-export function createPermitGrantEvent(grant: PermitGrant, ticket: string, round: number | undefined): WorkflowEvent {
-  const occasion = `${grant.isRevoked === true ? '-revoked' : ''}${round ?? ''}`;
-  return {
-    kind: 'signal',
-    name: LIMITER_PERMIT_SIGNAL_NAME,
-    eventId: `${LIMITER_PERMIT_SIGNAL_NAME}/${grant.limiter}${occasion}/${ticket}`,
-    payload: grant,
-  };
 }

@@ -1,32 +1,28 @@
 // The controller that grants permits, for a workflow type or for a share of its keys.
 import { hours, minutes } from '../../core/base/options.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowLimit } from '../define/limit-options.js';
 import {
   MAX_COMMANDS_PER_PASS,
   nextPollAtMs,
   type Controller,
   type ControllerResult,
 } from '../records/controller-record.js';
-import type { WorkflowLimit } from '../define/limit-options.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import type { IntakeDependencies } from '../intake/event-intake.js';
+import { heldPermits, permitRunIdOf, roundOf, type PermitEvent } from '../records/permits.js';
+import { workflowOfRecord } from '../records/record-kinds.js';
+import type { LimitDependencies } from './limit-dependencies.js';
 import {
-  LIMITER_RECORD_PREFIX,
   WORKFLOW_TYPE_LIMITER_ID,
   buildPermitRequest,
-  createPermitGrantEvent,
   declaredLimitOf,
   definitionsOf,
   hasBegun,
-  heldPermits,
   needsOthersKeyFunction,
-  permitRunIdOf,
-  roundOf,
   scopeOf,
   sendInOrder,
   sendToLimiter,
 } from './limit-protocol.js';
-import { LimitedRuns, STRANDED_AFTER_MS, type PermitEvent } from './limited-runs.js';
+import { LimitedRuns, STRANDED_AFTER_MS } from './limited-runs.js';
 import { LimiterPages } from './limiter-pages.js';
 import {
   BEGUN_LONG_AGO_MS,
@@ -62,11 +58,9 @@ const OLDER_RELEASE_MEMORY_MS = minutes(10);
  */
 const HOLDER_MEMORY_MS = hours(26);
 
-type Dependencies = ActivationDependencies & Pick<IntakeDependencies, 'dispatch'>;
-
 export function createLimiterController(
   key: WorkflowKey,
-  deps: Dependencies,
+  deps: LimitDependencies,
 ): Controller<LimiterState, LimiterCommand> {
   return (state, commands) => new LimiterPass(key, state, deps).run(commands);
 }
@@ -78,7 +72,7 @@ export function isLimiterUnused({ permits, starts = [], queues, ending, usedPage
 class LimiterPass {
   readonly #key: WorkflowKey;
   readonly #state: LimiterState;
-  readonly #deps: Dependencies;
+  readonly #deps: LimitDependencies;
   readonly #nowMs: number;
   readonly #runs: LimitedRuns;
   readonly #pages: LimiterPages;
@@ -86,12 +80,12 @@ class LimiterPass {
   #parked: readonly ParkedRequest[] = [];
   #appliesOthersLimit = false;
 
-  constructor(key: WorkflowKey, state: LimiterState, deps: Dependencies) {
+  constructor(key: WorkflowKey, state: LimiterState, deps: LimitDependencies) {
     this.#key = key;
     this.#state = state;
     this.#deps = deps;
     this.#nowMs = deps.clock.now();
-    this.#runs = new LimitedRuns(key.name.slice(LIMITER_RECORD_PREFIX.length), deps);
+    this.#runs = new LimitedRuns(workflowOfRecord(key), deps);
     this.#pages = new LimiterPages(this.#runs.name, deps);
     this.#pagedHolders = new PagedHolders(state, this.#pages);
   }
@@ -240,9 +234,7 @@ class LimiterPass {
       return;
     }
     const grant = { limiter: this.#key.id, isTimed: this.#limit.rate !== undefined };
-    const event = createPermitGrantEvent(grant, permit.ticket, roundOf(events ?? []));
-    const times = { nowMs: this.#deps.clock.now(), keepMs: 0 };
-    const answer = await this.#deps.store('granting a workflow permit', (store) => store.append(key, event, times));
+    const answer = await this.#deps.records.permits.grant(key, grant, permit.ticket, roundOf(events ?? []));
     if (hasBegun(record)) permit.begunMs ??= this.#nowMs;
     if (answer === 'ended') permit.status = 'returned';
     else this.#deps.dispatch(key, false);
@@ -326,11 +318,8 @@ class LimiterPass {
       // These requests keep the lease from being released, so the next turn follows at once.
       await sendInOrder(
         takeInactiveKeys(state, this.#limit.concurrency ?? Infinity, this.#nowMs),
-        deps.capabilities,
-        (request) =>
-          deps.store('updating a workflow limiter', (store) =>
-            sendToLimiter(store, this.#key, request, deps.newSeed()),
-          ),
+        deps.records.capabilities,
+        (request) => sendToLimiter(deps.records, this.#key, request, deps.newSeed()),
       );
     }
     state.queues = state.queues.filter((queue) => !isEmpty(queue));

@@ -2,23 +2,23 @@
 // Workers pick up workflows in any order, so a request also queues the earlier workflows that have not asked yet.
 // After a deploy has added `concurrency`, the running workflows go first. A turn without requests counts those that a
 // worker without the limit has begun since the latest request.
-import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { MAX_COMMANDS_PER_PASS, type Controller } from '../records/controller-record.js';
 import type { PermitGrant } from '../records/inbox-item.js';
+import { heldPermits, roundOf } from '../records/permits.js';
+import { workflowOfRecord } from '../records/record-kinds.js';
+import type { LimitDependencies } from './limit-dependencies.js';
 import {
-  START_ORDER_RECORD_PREFIX,
   WORKFLOW_TYPE_LIMITER_ID,
   awaitsAdmission,
   buildPermitRequest,
   compareByStartOrder,
   definitionsOf,
   hasBegun,
-  heldPermits,
   isRequest,
   limiterKey,
   needsOthersKeyFunction,
   nextPermitRequest,
-  roundOf,
   sendInOrder,
   sendPermitRequest,
   type CountedLimits,
@@ -27,16 +27,14 @@ import {
 } from './limit-protocol.js';
 import { LimitedRuns } from './limited-runs.js';
 import { strictestLimit, type LimitScope } from './live-limits.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
 
-const PAGE_SIZE = 100;
 const SCOPES: readonly LimitScope[] = ['perKey', 'type'];
 
 export function createStartOrderController(
-  { name }: WorkflowKey,
-  deps: ActivationDependencies,
+  key: WorkflowKey,
+  deps: LimitDependencies,
 ): Controller<StartOrderState, PermitRequest> {
-  const workflow = name.slice(START_ORDER_RECORD_PREFIX.length);
+  const workflow = workflowOfRecord(key);
   return async (state, inbox) => {
     const requests = inbox.toSorted(compareByStartOrder);
     const keptCommands = requests.splice(MAX_COMMANDS_PER_PASS);
@@ -75,21 +73,19 @@ export function createStartOrderController(
 }
 
 /** A new controller would look at every running workflow again, and repeat their requests. */
-export async function hasNoRunningWorkflow({ name }: WorkflowKey, deps: ActivationDependencies): Promise<boolean> {
-  const filter = { name: name.slice(START_ORDER_RECORD_PREFIX.length), status: 'running', limit: 1 } as const;
-  return (await deps.store('listing workflows', (store) => store.list(filter))).length === 0;
+export async function hasNoRunningWorkflow(key: WorkflowKey, deps: LimitDependencies): Promise<boolean> {
+  const filter = { name: workflowOfRecord(key), status: 'running', limit: 1 } as const;
+  return (await deps.records.runs.list(filter)).length === 0;
 }
 
 /** A limiter drops a repeated request, so the turn may be repeated. No limiter waits for the requests of another. */
 async function forwardRequests(
   workflow: string,
   requests: readonly PermitRequest[],
-  deps: ActivationDependencies,
+  deps: LimitDependencies,
 ): Promise<void> {
   const send = async (request: PermitRequest): Promise<void> => {
-    await deps.store('updating a workflow limiter', (store) =>
-      sendPermitRequest(store, workflow, request, deps.clock.now()),
-    );
+    await sendPermitRequest(deps.records, workflow, request, deps.clock.now());
     deps.wake(limiterKey(workflow, request.limiter), false);
   };
   const limiters = [...new Set(requests.map(({ limiter }) => limiter))];
@@ -97,7 +93,7 @@ async function forwardRequests(
     limiters.map((id) =>
       sendInOrder(
         requests.filter(({ limiter }) => limiter === id),
-        deps.capabilities,
+        deps.records.capabilities,
         send,
       ),
     ),
@@ -109,7 +105,7 @@ function limitsToCount(
   name: string,
   stored: CountedLimits | undefined,
   requests: readonly PermitRequest[],
-  deps: ActivationDependencies,
+  deps: LimitDependencies,
 ): CountedLimits {
   const { version = 0, limits = {} } = deps.newest(name)?.options ?? {};
   const live = deps.presenceOf(name)?.traits ?? [];
@@ -153,7 +149,7 @@ async function countEarlierWorkflows(
   name: string,
   scope: LimitScope,
   createdFromMs: number,
-  deps: ActivationDependencies,
+  deps: LimitDependencies,
 ): Promise<void> {
   const runs = new LimitedRuns(name, deps);
   const permitsOf = async ({ id }: WorkflowRecord): Promise<readonly PermitGrant[]> =>
@@ -167,7 +163,7 @@ async function countEarlierWorkflows(
       return isRequest(request) ? select(record, request) : [];
     };
     const filter = { name, status, createdFromMs, createdBeforeMs: deps.clock.now() + 1 };
-    for await (const page of listWorkflows(filter, deps))
+    for await (const page of deps.records.runs.pages(filter))
       await forwardRequests(name, (await Promise.all(page.map(requestsOf))).flat().toSorted(compareByStartOrder), deps);
   };
   for (const status of ['running', 'blocked', 'stuck'] as const)
@@ -196,12 +192,12 @@ async function findMissingPermitRequests(
   period: { readonly createdFromMs: number; readonly createdBeforeMs: number },
   countedScopes: readonly LimitScope[],
   received: readonly PermitRequest[],
-  deps: ActivationDependencies,
+  deps: LimitDependencies,
 ): Promise<Readonly<Record<'running' | 'waiting', readonly PermitRequest[]>>> {
   const missing = { running: [] as PermitRequest[], waiting: [] as PermitRequest[] };
   if (period.createdFromMs === period.createdBeforeMs) return missing;
   const known = new Set(received.map(({ id }) => id));
-  for await (const page of listWorkflows({ name, status: 'running', ...period }, deps))
+  for await (const page of deps.records.runs.pages({ name, status: 'running', ...period }))
     for (const record of page.filter(({ id }) => !known.has(id))) {
       const definitions = definitionsOf(record, deps);
       // The first turn has just counted all running workflows.
@@ -216,17 +212,4 @@ async function findMissingPermitRequests(
       if (isRequest(request)) missing.waiting.push(request);
     }
   return missing;
-}
-
-async function* listWorkflows(
-  filter: Omit<WorkflowFilter, 'limit'>,
-  deps: ActivationDependencies,
-): AsyncGenerator<readonly WorkflowRecord[]> {
-  let after: WorkflowRecord | undefined;
-  do {
-    const request = { ...filter, after, limit: PAGE_SIZE };
-    const page = await deps.store('listing workflows', (store) => store.list(request));
-    yield page;
-    after = page[PAGE_SIZE - 1];
-  } while (after !== undefined);
 }

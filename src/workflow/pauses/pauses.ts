@@ -1,9 +1,7 @@
 // The pause of one workflow is an event that stays in its inbox. The pause of a whole type is a store record.
 import type { WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
-import { listStoredRecords, type CallStore } from '../records/stored-records.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
 
-/** The id of such a record is the name of the paused type. */
-export const TYPE_PAUSE_RECORD_NAME = 'pulsework/paused';
 const PAUSED_ERROR_NAME = 'WorkflowPaused';
 
 /** Whether a worker has put the workflow aside because of a pause. */
@@ -22,14 +20,14 @@ export function pausedStatus(
 
 /** A worker's view of the paused types. An idle worker reads it only while it knows of a pause. */
 export class PausedTypes {
-  readonly #callStore: CallStore;
+  readonly #records: WorkflowRecords;
   readonly #onRead: () => void;
   #names: ReadonlySet<string> = new Set();
   #isStale = true;
   #reading: Promise<void> | undefined;
 
-  constructor(callStore: CallStore, onRead: () => void) {
-    this.#callStore = callStore;
+  constructor(records: WorkflowRecords, onRead: () => void) {
+    this.#records = records;
     this.#onRead = onRead;
   }
 
@@ -51,10 +49,7 @@ export class PausedTypes {
   }
 
   async #read(): Promise<void> {
-    const names = new Set<string>();
-    for await (const page of listStoredRecords(this.#callStore, { name: TYPE_PAUSE_RECORD_NAME }))
-      for (const { id } of page) names.add(id);
-    this.#names = names;
+    this.#names = await this.#records.typePauses.list();
     this.#isStale = false;
     this.#onRead();
   }

@@ -1,9 +1,12 @@
-// A controller is state that workers share, such as a schedule. It is a store record with a reserved name: `input`
-// holds the state, signals carry commands, and the lease admits one writer. It therefore works on every store.
-import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
+// A controller is state that workers share, such as a schedule. Workers scan and lease it like a workflow. A *pass* is
+// one call of the controller: it reads the state and the commands, decides, and its result is written.
+import type { InboxEvent, WorkflowRecord, WorkflowWrite, WorkflowSnapshot } from '../../ports/workflow-store.js';
 
-/** The format of the state and the commands. */
-export const CONTROLLER_FORMAT_VERSION = 1;
+/**
+ * Marks a record that a release with deletion has written. Release 1.0.0 loses a command that it sends during a deletion,
+ * so its records first get this mark and one more idle period, by when a rolling upgrade is over.
+ */
+const DELETABLE_SEED = 'deletable controller';
 
 /** Bounds the write that ends a turn, however many commands a burst has left in the inbox. */
 export const MAX_COMMANDS_PER_PASS = 500;
@@ -25,18 +28,40 @@ export type Controller<State, Command> = (
   commands: readonly Command[],
 ) => Promise<ControllerResult<State>>;
 
-/** Has no effect if the record exists. */
-export async function createRecordIfAbsent(
-  store: WorkflowStore,
-  key: WorkflowKey,
-  state: unknown,
-  nowMs: number,
-  attributes: Readonly<Record<string, string>> = {},
-): Promise<void> {
-  await store.start(key, { version: CONTROLLER_FORMAT_VERSION, input: state, seed: 'controller', attributes }, nowMs);
-}
-
 /** When to check again for something that has been awaited since `sinceMs`. Long waits are checked less often. */
 export function nextPollAtMs(sinceMs: number, nowMs: number): number {
   return nowMs + Math.min(60_000, Math.max(250, Math.ceil((nowMs - sinceMs) / 10)));
+}
+
+
+export interface ControllerSnapshot<State, Command> {
+  readonly state: State;
+  /** Those that no pass has consumed, oldest first. */
+  readonly commands: readonly Command[];
+}
+
+export function decodeController<State, Command>({ record, inbox }: Pick<WorkflowSnapshot, 'record' | 'inbox'>): ControllerSnapshot<State, Command> {
+  return { state: record.input as State, commands: commandsOf(inbox) };
+}
+
+export function commandsOf<Command>(events: readonly InboxEvent[]): Command[] {
+  return events.map(({ payload }) => payload as Command);
+}
+
+export function isDeletableController({ seed }: WorkflowRecord): boolean {
+  return seed === DELETABLE_SEED;
+}
+
+/** The write that ends a pass over `events`, and the events that stay in the inbox. */
+export function encodePass(
+  { version }: WorkflowRecord,
+  events: readonly InboxEvent[],
+  { state, keptCommands }: ControllerResult<unknown>,
+): Pick<WorkflowWrite, 'change' | 'consumed'> & { readonly kept: readonly InboxEvent[] } {
+  const kept = new Set(keptCommands);
+  return {
+    change: { status: 'continued', input: state, seed: DELETABLE_SEED, version },
+    consumed: events.filter(({ payload }) => !kept.has(payload)).map(({ seq }) => seq),
+    kept: events.filter(({ payload }) => kept.has(payload)),
+  };
 }

@@ -12,13 +12,12 @@ import type {
   WorkflowStore,
   WorkflowWrite,
 } from '../../ports/workflow-store.js';
-import { encodeRow } from './encoded-rows.js';
-import { withNotedStarts } from './noted-starts.js';
-import { withoutFence } from './start-options.js';
-import { storeBehindCodec } from './stored-records.js';
 import { inputAcceptanceOf, withoutInputAcceptance } from '../values/accepted-values.js';
+import { encodeRow } from './encoded-rows.js';
 import { historyTooLargeError } from './history-limits.js';
 import type { PlainDataWarning } from './plain-data-warning.js';
+import { withoutFence } from './start-options.js';
+import { withNotedStarts } from './waiting-starts.js';
 
 /** The fields with user data that records, new workflows and changes share. */
 interface RecordPayloads {
@@ -41,7 +40,7 @@ export function withPayloadCodec(
   const restore = store.restore?.bind(store);
   const remove = store.delete?.bind(store);
   const readStream = store.readStream?.bind(store);
-  const wrapped: WorkflowStore = {
+  return {
     name: store.name,
     open: () => store.open(),
     close: () => store.close(),
@@ -86,8 +85,6 @@ export function withPayloadCodec(
       restore: (workflow) => restore(encoder?.encodeSnapshot(workflow) ?? workflow),
     }),
   };
-  storeBehindCodec.set(wrapped, store);
-  return wrapped;
 }
 
 /** Another service can send any JSON. If this were stored, no worker could read the workflow again. */

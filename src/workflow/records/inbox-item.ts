@@ -1,19 +1,19 @@
-// Decodes stored events. Updates, answers, permits and early cancellations are stored as signals with reserved names, and markers as the
-// result of a child, so that every store can hold them.
+// Decodes stored events. A store knows six kinds of event, so updates, answers, permits, starts, operator commands and
+// early cancellations are stored as signals with reserved names, and barriers as the result of a child.
+import { ENGINE_SIGNAL_NAMES } from '../../core/records/engine-signals.js';
 import type { StepDonePayload } from '../../core/records/step-address.js';
 import type { UnreadSignal, UpdateRequest } from '../../core/records/workflow-journal.js';
-import { EARLY_CANCEL_SIGNAL_NAME } from '../../ports/workflow-state.js';
 import type { WorkflowEvent, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ChildResult } from '../events/event-message.js';
-import { barrierSentMs } from './barrier-event.js';
 import { isEventFor } from '../events/run-identity.js';
+import { barrierSentMs } from './barrier-event.js';
+import { updateNameOf, type CarriedUpdateAnswers } from './update-events.js';
 import { decodeStartRequest, type StartItem } from './waiting-starts.js';
-import { CARRIED_ANSWERS_SIGNAL_NAME, updateNameOf, type CarriedUpdateAnswers } from './update-events.js';
 
-export const LIMITER_PERMIT_SIGNAL_NAME = 'pulsework/permit';
+/** Older workers leave these unread. */
+const OPERATOR_SIGNAL_NAMES = { pause: ENGINE_SIGNAL_NAMES.pause, 'retry-now': ENGINE_SIGNAL_NAMES.retryNow } as const;
 
-/** The commands of an operator. Older workers leave them unread. */
-export const OPERATOR_SIGNAL_NAMES = { pause: 'pulsework/pause', 'retry-now': 'pulsework/retry-now' } as const;
+export type OperatorCommand = keyof typeof OPERATOR_SIGNAL_NAMES;
 
 export interface PermitGrant {
   readonly limiter: string;
@@ -34,7 +34,7 @@ export type InboxItem =
   | StartItem
   /** The event was meant for a run that was replaced just before it was stored. */
   | { readonly kind: 'misaddressed'; readonly eventId: string }
-  | { readonly kind: 'cancel' | 'terminate' | 'resume' | keyof typeof OPERATOR_SIGNAL_NAMES };
+  | { readonly kind: 'cancel' | 'terminate' | 'resume' | OperatorCommand };
 
 export function decodeEvent(event: WorkflowEvent): InboxItem {
   const { kind, eventId, payload } = event;
@@ -60,12 +60,12 @@ function decodeSignal(event: WorkflowEvent): InboxItem {
   const { eventId, name = '', payload } = event;
   const update = updateNameOf(event);
   if (update !== undefined) return { kind: 'update', id: eventId, name: update, value: payload };
-  if (name === EARLY_CANCEL_SIGNAL_NAME) return { kind: 'cancel' };
+  if (name === ENGINE_SIGNAL_NAMES.earlyCancel) return { kind: 'cancel' };
   if (name === OPERATOR_SIGNAL_NAMES.pause) return { kind: 'pause' };
   if (name === OPERATOR_SIGNAL_NAMES['retry-now']) return { kind: 'retry-now' };
-  if (name === LIMITER_PERMIT_SIGNAL_NAME) return { ...(payload as PermitGrant), kind: 'permit' };
+  if (name === ENGINE_SIGNAL_NAMES.permit) return { ...(payload as PermitGrant), kind: 'permit' };
   // The ids of callers' signals contain a slash, so a caller cannot send answers.
-  if (name === CARRIED_ANSWERS_SIGNAL_NAME && !eventId.includes('/'))
+  if (name === ENGINE_SIGNAL_NAMES.answers && !eventId.includes('/'))
     return { ...(payload as CarriedUpdateAnswers), kind: 'answers' };
   return (
     decodeStartRequest(event) ?? {
@@ -76,6 +76,15 @@ function decodeSignal(event: WorkflowEvent): InboxItem {
       ...(event.accepted && { accepted: event.accepted }),
     }
   );
+}
+
+export function createOperatorEvent(command: OperatorCommand, eventId: string): WorkflowEvent {
+  return { kind: 'signal', name: OPERATOR_SIGNAL_NAMES[command], eventId };
+}
+
+/** The form in which a store buffers a cancellation for a workflow that has not started. */
+export function toEarlyCancellation(cancel: WorkflowEvent): WorkflowEvent {
+  return { ...cancel, kind: 'signal', name: ENGINE_SIGNAL_NAMES.earlyCancel };
 }
 
 /** Like `decodeEvent`, for the run that reads the event. */

@@ -1,64 +1,78 @@
-// Lists and deletes store records without decoding them, so that it also works for a record whose key is lost.
+// The store calls that several kinds of record share.
 import { days } from '../../core/base/options.js';
-import { isUnreadableData } from '../../core/records/workflow-codec.js';
-import type { WorkflowFilter, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type {
+  AcquiredWorkflow,
+  WorkflowEvent,
+  WorkflowFilter,
+  WorkflowKey,
+  WorkflowRecord,
+  WorkflowStore,
+  WorkflowWrite,
+} from '../../ports/workflow-store.js';
 import { unsupportedByStoreError } from '../define/workflow-errors.js';
+import { RECORD_FORMAT_VERSION } from './record-kinds.js';
+import type { StoreConnection } from './store-calls.js';
 
 const PAGE_SIZE = 100;
 /** Longer than any lease. */
 const LEASE_OVERRIDE_MS = days(365);
 
-/** Maps the result of `withPayloadCodec` to the store that it wraps. */
-export const storeBehindCodec: WeakMap<WorkflowStore, WorkflowStore> = new WeakMap();
+/** The seed of an internal record has no meaning. */
+export const INTERNAL_RECORD_SEED = 'controller';
 
-export type CallStore = <T>(what: string, call: (store: WorkflowStore) => Promise<T>) => Promise<T>;
-
-export function withoutCodec(store: WorkflowStore): WorkflowStore {
-  return storeBehindCodec.get(store) ?? store;
+/** Has no effect if the record exists. */
+export async function createRecordIfAbsent(
+  store: WorkflowStore,
+  key: WorkflowKey,
+  state: unknown,
+  nowMs: number,
+  attributes: Readonly<Record<string, string>> = {},
+): Promise<void> {
+  await store.start(
+    key,
+    { version: RECORD_FORMAT_VERSION, input: state, seed: INTERNAL_RECORD_SEED, attributes },
+    nowMs,
+  );
 }
 
-/** Like `store.get`, but an unreadable record comes without its values, and its `error` says why. */
-export async function getRecordOrOutline(store: WorkflowStore, key: WorkflowKey): Promise<WorkflowRecord | undefined> {
-  try {
-    return await store.get(key);
-  } catch (error) {
-    if (!isUnreadableData(error)) throw error;
-    const record = await withoutCodec(store).get(key);
-    if (record === undefined) return undefined;
-    const { input: _input, result: _result, ...outline } = record;
-    return { ...outline, waits: [], error: { name: 'Error', message: error.message } };
-  }
-}
-
-/** Yields pages of undecoded records, oldest first. */
-export async function* listStoredRecords(
-  callStore: CallStore,
-  filter: Omit<WorkflowFilter, 'after' | 'limit' | 'order'>,
-): AsyncGenerator<readonly WorkflowRecord[]> {
-  let after: WorkflowRecord | undefined;
-  do {
-    const request = { ...filter, after, limit: PAGE_SIZE };
-    const page = await callStore('listing workflows', (store) => withoutCodec(store).list(request));
-    yield page;
-    after = page[PAGE_SIZE - 1];
-  } while (after !== undefined);
+/** A write that changes only the record, under a lease that was just acquired. */
+export function createRecordWrite(
+  { epoch, writeVersion }: AcquiredWorkflow,
+  nowMs: number,
+  write: Pick<WorkflowWrite, 'change' | 'release'>,
+): WorkflowWrite {
+  return { epoch, expectedVersion: writeVersion, nowMs, entries: [], consumed: [], outgoing: [], ...write };
 }
 
 /**
- * Deletes a record in any state. A worker that runs it loses its lease.
+ * Deletes a record in any state, without decoding it. A worker that runs it loses its lease.
  * @returns false if it does not exist
  * @throws PulseworkError NOT_SUPPORTED if the store cannot delete
  */
-export async function removeRecord(given: WorkflowStore, key: WorkflowKey, nowMs: number): Promise<boolean> {
-  const store = withoutCodec(given);
-  if (store.delete === undefined) throw unsupportedByStoreError(store.name, 'deletion', 'delete');
-  if (await store.delete(key)) return true;
+export async function removeRecord({ plain, now }: StoreConnection, key: WorkflowKey): Promise<boolean> {
+  if (plain.delete === undefined) throw unsupportedByStoreError(plain.name, 'deletion', 'delete');
+  if (await plain.delete(key)) return true;
+  const nowMs = now();
   // The negative duration makes the lease end now, in case this process goes no further.
   const lease = { owner: 'removal', nowMs: nowMs + LEASE_OVERRIDE_MS, leaseMs: -LEASE_OVERRIDE_MS };
-  const held = await store.acquire(key, lease);
-  if (held !== undefined) {
-    const fence = { epoch: held.epoch, expectedVersion: held.writeVersion, nowMs };
-    await store.write(key, { ...fence, entries: [], consumed: [], outgoing: [], change: { status: 'terminated' } });
-  }
-  return store.delete(key);
+  const held = await plain.acquire(key, lease);
+  if (held !== undefined) await plain.write(key, createRecordWrite(held, nowMs, { change: { status: 'terminated' } }));
+  return plain.delete(key);
+}
+
+/** Whether the store has buffered this signal. A copy that is dated 0 and expires at once counts for nothing itself. */
+export async function isBuffered(store: WorkflowStore, key: WorkflowKey, signal: WorkflowEvent): Promise<boolean> {
+  return (await store.append(key, signal, { nowMs: 0, keepMs: 0 })) === 'known';
+}
+
+export async function* pagesOf(
+  filter: Omit<WorkflowFilter, 'after' | 'limit'>,
+  list: (request: WorkflowFilter) => Promise<readonly WorkflowRecord[]>,
+): AsyncGenerator<readonly WorkflowRecord[]> {
+  let after: WorkflowRecord | undefined;
+  do {
+    const page = await list({ ...filter, after, limit: PAGE_SIZE });
+    yield page;
+    after = page[PAGE_SIZE - 1];
+  } while (after !== undefined);
 }

@@ -1,12 +1,11 @@
 // Updates travel as signals with reserved names, so every store can hold them.
 import { hours, minutes } from '../../core/base/options.js';
+import { ENGINE_SIGNAL_NAMES, ENGINE_SIGNAL_PREFIXES } from '../../core/records/engine-signals.js';
 import { noteOf, type JournalEntry, type UpdateAnswer } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
 import { isAnswerName } from '../events/callback-tokens.js';
 
-const UPDATE_SIGNAL_PREFIX = 'pulsework/update/';
-/** `continueAsNew` empties the journal. This signal takes recent answers to the next run, for callers that still wait. */
-export const CARRIED_ANSWERS_SIGNAL_NAME = 'pulsework/answers';
+const UPDATE_SIGNAL_PREFIX = ENGINE_SIGNAL_PREFIXES.update;
 const MAX_CARRIED_ANSWER_AGE_MS = minutes(10);
 /** The sender of a webhook may repeat it hours later. */
 const MAX_CARRIED_CALLBACK_AGE_MS = hours(24);
@@ -26,6 +25,15 @@ export function signalNameForUpdate(name: string): string {
   return `${UPDATE_SIGNAL_PREFIX}${name}`;
 }
 
+export function createUpdateEvent(name: string, eventId: string, payload?: unknown): WorkflowEvent {
+  return { kind: 'signal', eventId, name: signalNameForUpdate(name), payload };
+}
+
+/** The id under which the journal records an answer by key, as if an update had brought it. */
+export function keyAnswerIdOf(answerName: string, eventId: string): string {
+  return `${signalNameForUpdate(answerName)}/${eventId}`;
+}
+
 /** Returns undefined unless the event is an update. */
 export function updateNameOf({ kind, name }: NamedEvent): string | undefined {
   return kind === 'signal' && name?.startsWith(UPDATE_SIGNAL_PREFIX) === true
@@ -38,7 +46,16 @@ export function traceOperationNameOf(event: NamedEvent): string {
   return updateNameOf(event) === undefined ? event.kind : 'update';
 }
 
-/** Returns undefined if there is nothing to carry. */
+/** @param uniqueId must not contain a slash */
+export function createRejectionEvent(answer: UpdateAnswer, run: number, uniqueId: string): WorkflowEvent {
+  const payload = { run, answers: [answer] };
+  return { kind: 'signal', name: ENGINE_SIGNAL_NAMES.answers, eventId: `rejected-${uniqueId}`, payload };
+}
+
+/**
+ * `continueAsNew` empties the journal. This event takes recent answers to the next run, for callers that still wait.
+ * Returns undefined if there is nothing to carry.
+ */
 export function createAnswerCarryOverEvent(
   all: readonly UpdateAnswer[],
   run: number,
@@ -48,7 +65,7 @@ export function createAnswerCarryOverEvent(
     atMs > nowMs - (isAnswerName(name) ? MAX_CARRIED_CALLBACK_AGE_MS : MAX_CARRIED_ANSWER_AGE_MS);
   const answers = all.filter(isRecent).slice(-MAX_CARRIED_ANSWERS);
   if (answers.length === 0) return undefined;
-  return { kind: 'signal', name: CARRIED_ANSWERS_SIGNAL_NAME, eventId: `answers-${run}`, payload: { run, answers } };
+  return { kind: 'signal', name: ENGINE_SIGNAL_NAMES.answers, eventId: `answers-${run}`, payload: { run, answers } };
 }
 
 /** The result of a callback stands for the answer to the update that brought it. */

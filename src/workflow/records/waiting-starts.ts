@@ -1,17 +1,31 @@
-// For a workflow whose id can be reused, each start is also an event in the inbox. The store then recognizes a repeated
-// start by its event id, like a repeated signal, even after later runs.
-import type { SignalWithStartRequest, UnreadSignal } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent } from '../../ports/workflow-store.js';
-import type { IdReusePolicy } from '../define/definition.js';
+// A *waiting start* is a confirmed start that cannot begin its run yet, because an earlier run still has the id. This
+// file reads and writes the three places in which one is stored, and `intake/next-run.ts` decides what it does.
+//
+// 1. The inbox. If a workflow's id can be reused, each start is also an event there. The store then recognizes a repeated
+//    start by its event id, like a repeated signal, even after later runs.
+// 2. A journal note. The last write of a run moves its unread signals there, each with the start that it came with.
+//    Release 1.1.0 does that too, and reads such notes, so the starts in them need translating.
+// 3. The `nextRun` controller. It contains both halves of a replacement before either reaches the inbox, and watches a
+//    start with options until its run has begun.
+import type { MessageProperties } from '../../core/message/properties.js';
+import { ENGINE_SIGNAL_NAMES, ENGINE_SIGNAL_PREFIXES } from '../../core/records/engine-signals.js';
+import {
+  hasEnded,
+  noteOf,
+  type SignalWithStartRequest,
+  type UnreadSignal,
+} from '../../core/records/workflow-journal.js';
+import type { WorkflowEvent, InboxEvent, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type { StartEvent } from '../events/event-message.js';
+import { Controllers } from './controllers.js';
+import { recordKeyOf } from './record-kinds.js';
 import { hasStartOptions } from './start-options.js';
+import type { StoreCalls } from './store-calls.js';
 
-const START_REQUEST_SIGNAL_NAME = 'pulsework/start';
-const SIGNAL_WITH_START_PREFIX = `${START_REQUEST_SIGNAL_NAME}/`;
-/**
- * Release 1.1.0 consumes a start that follows a cancellation. It keeps a signal, so a start with options is stored as a
- * signal of this name.
- */
-export const NEXT_START_SIGNAL_NAME = 'pulsework/next';
+/** Release 1.1.0 notes no position for an ordinary signal. */
+const SEQ_STEP = 1e-6;
+
+// 1. In the inbox
 
 /** Release 1.1.0 would begin a run from `start` at once, and without its timeout. */
 interface StoredStart {
@@ -19,16 +33,12 @@ interface StoredStart {
   readonly startWithOptions?: SignalWithStartRequest | undefined;
 }
 
-export function toStoredStart(start: SignalWithStartRequest | undefined): StoredStart {
+function toStoredStart(start: SignalWithStartRequest | undefined): StoredStart {
   return hasStartOptions(start) ? { startWithOptions: start } : { start };
 }
 
-export function fromStoredStart({ start, startWithOptions }: StoredStart): SignalWithStartRequest | undefined {
+function fromStoredStart({ start, startWithOptions }: StoredStart): SignalWithStartRequest | undefined {
   return start ?? startWithOptions;
-}
-
-export function permitsIdReuse(policy: IdReusePolicy | undefined): boolean {
-  return policy !== undefined && policy !== 'never';
 }
 
 /** An event that the workflow's code never sees. The run records `startIds` as starts that it has taken. */
@@ -42,7 +52,7 @@ export interface StartItem {
 
 /** The stored id of a start without a signal. */
 export function startRequestId(eventId: string): string {
-  return `${START_REQUEST_SIGNAL_NAME}/${eventId}`;
+  return `${ENGINE_SIGNAL_NAMES.start}/${eventId}`;
 }
 
 export function isStartRequestId(storedId: string): boolean {
@@ -51,9 +61,15 @@ export function isStartRequestId(storedId: string): boolean {
 
 /** An event whose only effect is that the store remembers its id. */
 export function createSeenIdEvent(storedId: string): WorkflowEvent {
-  return { kind: 'signal', name: START_REQUEST_SIGNAL_NAME, eventId: storedId };
+  return { kind: 'signal', name: ENGINE_SIGNAL_NAMES.start, eventId: storedId };
 }
 
+/** Tells a new run about a start that waited for it. The start keeps its id, and can begin no further run. */
+export function createJoinedStartEvent({ eventId, startIds }: StartItem): WorkflowEvent {
+  return { ...createSeenIdEvent(eventId), payload: { startIds } };
+}
+
+/** @param start without it, the event only lists the starts that have joined the run */
 export function createTakenStartsEvent(
   eventId: string,
   startIds: readonly string[],
@@ -61,14 +77,14 @@ export function createTakenStartsEvent(
 ): WorkflowEvent {
   const request = { ...createSeenIdEvent(startRequestId(eventId)), payload: { startIds, ...(start && { start }) } };
   if (start?.replaces !== true && !hasStartOptions(start)) return request;
-  return createSignalWithStartEvent({ ...request, kind: 'signal', name: NEXT_START_SIGNAL_NAME });
+  return createSignalWithStartEvent({ ...request, kind: 'signal', name: ENGINE_SIGNAL_NAMES.nextStart });
 }
 
 /** The start stays with the signal, so that the signal can begin the next run if this one ends without reading it. */
 export function createSignalWithStartEvent({ eventId, name, payload, start, accepted }: UnreadSignal): WorkflowEvent {
   return {
     kind: 'signal',
-    name: SIGNAL_WITH_START_PREFIX + name,
+    name: ENGINE_SIGNAL_PREFIXES.signalWithStart + name,
     eventId,
     payload: { payload, ...toStoredStart(start) },
     ...(accepted && { accepted }),
@@ -83,11 +99,11 @@ export function decodeStartRequest({
   seq,
   accepted,
 }: WorkflowEvent & { readonly seq?: number }): UnreadSignal | StartItem | undefined {
-  if (name === START_REQUEST_SIGNAL_NAME) return toStartItem(eventId, payload);
-  if (!name.startsWith(SIGNAL_WITH_START_PREFIX)) return undefined;
+  if (name === ENGINE_SIGNAL_NAMES.start) return toStartItem(eventId, payload);
+  if (!name.startsWith(ENGINE_SIGNAL_PREFIXES.signalWithStart)) return undefined;
   const given = (payload ?? {}) as { readonly payload?: unknown } & StoredStart;
-  const signal = name.slice(SIGNAL_WITH_START_PREFIX.length);
-  if (signal === NEXT_START_SIGNAL_NAME) return toStartItem(eventId, given.payload);
+  const signal = name.slice(ENGINE_SIGNAL_PREFIXES.signalWithStart.length);
+  if (signal === ENGINE_SIGNAL_NAMES.nextStart) return toStartItem(eventId, given.payload);
   return {
     kind: 'signal',
     eventId,
@@ -102,4 +118,84 @@ export function decodeStartRequest({
 function toStartItem(eventId: string, payload: unknown): StartItem {
   const { startIds, start } = (payload ?? {}) as Partial<StartItem>;
   return { kind: 'start', startIds: Array.isArray(startIds) ? startIds : [], start, eventId };
+}
+
+// 2. In a journal note
+
+export function toNotedSignal(signal: UnreadSignal): UnreadSignal {
+  const { start, ...rest } = signal;
+  return start === undefined ? signal : { ...rest, ...toStoredStart(start) };
+}
+
+/** Reverses `toNotedSignal`. Returns a start that release 1.1.0 took for a signal to the inbox, with the signals after it. */
+export function withNotedStarts<T extends WorkflowSnapshot>(snapshot: T): T {
+  const { record, journal } = snapshot;
+  const entry = hasEnded(record.status) ? journal.findLast((each) => noteOf(each)?.kind === 'unread') : undefined;
+  const note = noteOf(entry);
+  if (entry === undefined || note?.kind !== 'unread') return snapshot;
+  const signals: UnreadSignal[] = [];
+  const events: InboxEvent[] = [];
+  for (const signal of note.signals) {
+    const { atMs } = entry;
+    const { seq = (events.at(-1)?.seq ?? 0) + SEQ_STEP } = signal;
+    const start = fromStoredStart(signal);
+    if (signal.name === ENGINE_SIGNAL_NAMES.nextStart)
+      events.push({ ...createSignalWithStartEvent(signal), seq, atMs });
+    else if (start === undefined && events.length > 0) events.push({ ...signal, seq, atMs });
+    else signals.push(start === undefined ? signal : { ...signal, start });
+  }
+  return {
+    ...snapshot,
+    journal: journal.map((each) => (each === entry ? { ...entry, note: { ...note, signals } } : each)),
+    inbox: [...events, ...snapshot.inbox].toSorted((one, other) => one.seq - other.seq),
+  };
+}
+
+// 3. In the `nextRun` controller
+
+export interface Replacement {
+  readonly requestId: string;
+  readonly event: StartEvent;
+  readonly context: MessageProperties | undefined;
+}
+
+export type NextRunCommand =
+  | ({ readonly kind: 'replace' } & Replacement)
+  /** The start is in the workflow's inbox. */
+  | { readonly kind: 'watch'; readonly requestId: string };
+
+export interface NextRunState {
+  /** Set while a start waits for the end of a run. */
+  readonly sinceMs?: number | undefined;
+}
+
+export class WaitingStarts {
+  readonly #calls: StoreCalls;
+
+  constructor(calls: StoreCalls) {
+    this.#calls = calls;
+  }
+
+  /** Call before the cancellation. If `watch` does not follow, the controller completes the replacement. */
+  beginReplacement(key: WorkflowKey, replacement: Replacement): Promise<void> {
+    return this.#send(key, { kind: 'replace', ...replacement });
+  }
+
+  /** Call once the start is in the inbox. The controller begins its run if no worker does. */
+  watch(key: WorkflowKey, requestId: string): Promise<void> {
+    return this.#send(key, { kind: 'watch', requestId });
+  }
+
+  #send({ name, id }: WorkflowKey, command: NextRunCommand): Promise<void> {
+    const event = { eventId: `${command.kind}/${command.requestId}`, command, nowMs: this.#calls.now() };
+    const controllers = new Controllers<NextRunState, NextRunCommand>(this.#calls, 'nextRun');
+    return controllers.send(recordKeyOf('nextRun', name, id), event, {});
+  }
+}
+
+/** The replacement whose start may not have reached the inbox. Only the latest matters, because it replaces the others. */
+export function findUnfinishedReplacement(commands: readonly NextRunCommand[]): Replacement | undefined {
+  const latest = commands.findLast((command) => command.kind === 'replace');
+  const isFinished = commands.some(({ kind, requestId }) => kind === 'watch' && requestId === latest?.requestId);
+  return isFinished ? undefined : latest;
 }

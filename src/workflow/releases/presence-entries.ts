@@ -4,7 +4,6 @@
 import type { WorkflowLimit } from '../define/limit-options.js';
 import type { FieldTree } from '../values/schema-shape.js';
 
-export const PRESENCE_RECORD_PREFIX = 'pulsework/presence/';
 const MAX_UNANSWERED_QUESTIONS = 4;
 
 /** Something that a release can change without a new workflow version. */

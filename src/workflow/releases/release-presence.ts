@@ -1,20 +1,18 @@
 // Tells a worker what the other live workers of a workflow type have in their code, and tells them what it has. The
 // workflow version cannot say this for an undeclared patch, a limit or a trigger's schema.
 import { minutes, seconds } from '../../core/base/options.js';
+import { shareReads } from '../../core/base/share-reads.js';
 import { Alarm } from '../../core/base/timers.js';
 import type { Clock } from '../../ports/clock.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { SHARED_RECORD_RETRY_MS, readSharedRecord, updateSharedRecord } from '../records/shared-record.js';
-import { withoutCodec, type CallStore } from '../records/stored-records.js';
+import { SHARED_LIST_RETRY_MS, type SharedList } from '../records/shared-list.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
 import {
-  PRESENCE_RECORD_PREFIX,
   nextQuestionMs,
   reviseEntries,
   type PresenceEntry,
   type PresenceReader,
   type ReleaseTrait,
 } from './presence-entries.js';
-import { shareReads } from '../../core/base/share-reads.js';
 
 /** How long a busy worker relies on what it has read. */
 const MAX_VIEW_AGE_MS = seconds(5);
@@ -28,7 +26,7 @@ export interface PresenceDependencies {
   readonly clock: Clock;
   readonly owner: string;
   readonly scanIntervalMs: number;
-  readonly storeOnce: CallStore;
+  readonly records: WorkflowRecords;
 }
 
 export type LiveTrait = ReleaseTrait & {
@@ -38,7 +36,7 @@ export type LiveTrait = ReleaseTrait & {
 };
 
 export class ReleasePresence {
-  readonly #workflow: string;
+  readonly #stored: SharedList<PresenceEntry>;
   readonly #deps: PresenceDependencies;
   readonly #ownTraits: Set<string> = new Set();
   readonly #nextRead: Alarm;
@@ -50,7 +48,7 @@ export class ReleasePresence {
 
   /** @param traits what is known of this worker's code before it runs */
   constructor(workflow: string, traits: readonly ReleaseTrait[], deps: PresenceDependencies) {
-    this.#workflow = workflow;
+    this.#stored = deps.records.quiet.sharedList('releases', workflow);
     this.#deps = deps;
     this.#isEnabled = deps.scanIntervalMs <= MAX_SCAN_INTERVAL_MS;
     this.#nextRead = new Alarm(deps.clock, () => this.#readInBackground());
@@ -99,26 +97,21 @@ export class ReleasePresence {
 
   async #readAndRevise(): Promise<void> {
     const { clock, scanIntervalMs } = this.#deps;
-    const key = { name: PRESENCE_RECORD_PREFIX + this.#workflow, id: 'presence' };
+
     const nowMs = clock.now();
     const answersWithinMs = Math.max(MIN_ANSWER_TIME_MS, 2 * scanIntervalMs);
     const reader: PresenceReader = { ownTraits: this.#ownTraits, answersWithinMs, nowMs, isStarting: this.#isStarting };
-    const stored = await this.#deps.storeOnce('reading the live releases', (store) =>
-      readSharedRecord<PresenceEntry>(withoutCodec(store), key),
-    );
-    const revised = reviseEntries(stored, reader) === stored ? stored : await this.#write(key, reader);
+    const stored = await this.#stored.read();
+    const revised = reviseEntries(stored, reader) === stored ? stored : await this.#write(reader);
     this.#show(revised ?? stored, nowMs);
     if (revised !== undefined) this.#onRevised(revised);
   }
 
   /** Returns undefined if nothing was written. The next scan repeats a write that has failed. */
-  async #write(key: WorkflowKey, reader: PresenceReader): Promise<readonly PresenceEntry[] | undefined> {
-    const writer = { owner: this.#deps.owner, nowMs: this.#deps.clock.now() };
+  async #write(reader: PresenceReader): Promise<readonly PresenceEntry[] | undefined> {
     try {
-      const revised = await this.#deps.storeOnce('updating the live releases', (store) =>
-        updateSharedRecord<PresenceEntry>(withoutCodec(store), key, writer, (each) => reviseEntries(each, reader)),
-      );
-      if (revised === undefined) this.#nextRead.set(SHARED_RECORD_RETRY_MS);
+      const revised = await this.#stored.update(this.#deps.owner, (entries) => reviseEntries(entries, reader));
+      if (revised === undefined) this.#nextRead.set(SHARED_LIST_RETRY_MS);
       return revised;
     } catch {
       return undefined;

@@ -1,14 +1,14 @@
 // Reports hanging steps, failing steps, missed ticks, held timeouts, long queues and paused types as `workflow` stalls.
 import { minutes } from '../../core/base/options.js';
+import { Alarm } from '../../core/base/timers.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import { OperationStalls, type OperationStallsOptions } from '../../ports/operation-stalls.js';
 import type { WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
-import { withoutCodec, type CallStore } from '../records/stored-records.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
 import { describeCommand } from '../replay/command.js';
 import type { StepCommand } from '../replay/commands/step.js';
-import { Alarm } from '../../core/base/timers.js';
 
 const HANGING_AFTER_MINUTES = 10;
 const QUEUED_FOR_MINUTES = 15;
@@ -89,11 +89,11 @@ export class TroubleMonitor {
   }
 
   /** Call with each scan. @param names the types that have limits. @throws store errors */
-  async checkQueues(names: readonly string[], order: WorkflowFilter['order'], callStore: CallStore): Promise<void> {
+  async checkQueues(names: readonly string[], order: WorkflowFilter['order'], records: WorkflowRecords): Promise<void> {
     if (this.#clock.elapsedMs() < this.#nextQueueCheckMs) return;
     this.#nextQueueCheckMs = this.#clock.elapsedMs() + QUEUE_CHECK_INTERVAL_MS;
     for (const name of names)
-      if (await this.#hasLongQueue(name, order, callStore))
+      if (await this.#hasLongQueue(name, order, records))
         this.#report(
           `queue ${name}`,
           `"${name}" workflows have waited for their limit for over ${QUEUED_FOR_MINUTES} minutes`,
@@ -101,16 +101,20 @@ export class TroubleMonitor {
   }
 
   /** Running workflows of other keys may hide a queue, so a search that is cut short continues in the next check. */
-  async #hasLongQueue(name: string, order: WorkflowFilter['order'], callStore: CallStore): Promise<boolean> {
+  async #hasLongQueue(name: string, order: WorkflowFilter['order'], records: WorkflowRecords): Promise<boolean> {
     const createdBeforeMs = this.#clock.now() - minutes(QUEUED_FOR_MINUTES);
     for (let page = 0; page < QUEUE_PAGES_PER_CHECK; page++) {
       const after = this.#queueSearchEndByName.get(name);
-      const records = await callStore('listing queued workflows', (store) =>
-        withoutCodec(store).list({ name, status: 'running', createdBeforeMs, order, after, limit: QUEUE_PAGE_SIZE }),
-      );
-      if (records.some(({ waits, runStartedMs }) => waits[0]?.limiter !== undefined && runStartedMs < createdBeforeMs))
+      const running = await records.runs.listPossiblyQueued({
+        name,
+        createdBeforeMs,
+        order,
+        after,
+        limit: QUEUE_PAGE_SIZE,
+      });
+      if (running.some(({ waits, runStartedMs }) => waits[0]?.limiter !== undefined && runStartedMs < createdBeforeMs))
         return true;
-      const last = records[QUEUE_PAGE_SIZE - 1];
+      const last = running[QUEUE_PAGE_SIZE - 1];
       this.#queueSearchEndByName.set(name, last && { name, id: last.id, createdMs: last.createdMs });
       // A search that began in the middle has yet to see the first pages.
       if (last === undefined && (after === undefined || page > 0)) break;

@@ -2,7 +2,7 @@
 // counts as the newest. The schedule follows the newest config that a live worker has, and stops when none has it.
 import { days, hours, minutes, seconds } from '../../core/base/options.js';
 import { sha256 } from '../../system/sha256.js';
-import type { PresenceSubject } from './config-presence.js';
+import type { AnnouncedConfig } from '../records/schedule-configs.js';
 import { applyCommand, type ConfigClaim, type ScheduleState } from './schedule-state.js';
 
 /** How often a worker announces the schedules of its config, and compares them with the store. */
@@ -17,11 +17,11 @@ const CHECK_INTERVAL_IN_GRACE_MS = seconds(5);
 const MAX_REMEMBERED_CONFIGS = 20;
 
 /** The id is not encoded in the store, so the salt keeps it from revealing the input. */
-export function presenceOf({ salt, hash }: Pick<ConfigClaim, 'salt' | 'hash'>): PresenceSubject {
-  return { name: 'pulsework/schedule-config', id: sha256(`${salt}/${hash}`), periodMs: CLAIM_PERIOD_MS };
+export function announcedConfigOf({ salt, hash }: Pick<ConfigClaim, 'salt' | 'hash'>): AnnouncedConfig {
+  return { id: sha256(`${salt}/${hash}`), periodMs: CLAIM_PERIOD_MS };
 }
 
-/** The earliest time for which `isPresent` ignores the announcements before `sinceMs`. */
+/** The earliest time for which `scheduleConfigs.isLive` ignores the announcements before `sinceMs`. */
 export function firstCheckOfAnnouncementsSince(sinceMs: number): number {
   return (Math.ceil(sinceMs / CLAIM_PERIOD_MS) + 1) * CLAIM_PERIOD_MS;
 }

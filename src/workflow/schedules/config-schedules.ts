@@ -1,14 +1,13 @@
 // Keeps the schedules of a worker's config in the store. It sends only `set` commands, which every release can apply.
 import { toError } from '../../core/base/errors.js';
 import { PollingLoop } from '../../core/base/timers.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { announcePresence, isPresent } from './config-presence.js';
-import { CLAIM_PERIOD_MS, claimFor, isNewerClaim, presenceOf } from './config-claim.js';
+import type { IntakeDependencies } from '../intake/intake-dependencies.js';
+import { CLAIM_PERIOD_MS, claimFor, isNewerClaim, announcedConfigOf } from './config-claim.js';
 import type { ConfiguredSchedule } from './schedule-definitions.js';
-import { scheduleStateOf, sendScheduleCommand } from './schedule-record.js';
+import { scheduleStateOf, sendScheduleCommand, schedulesOf } from './schedule-record.js';
 import type { ConfigClaim, ScheduleState } from './schedule-state.js';
 
-type Dependencies = Pick<ActivationDependencies, 'storeOnce' | 'clock' | 'logger' | 'newSeed' | 'wake'>;
+type Dependencies = Pick<IntakeDependencies, 'records' | 'clock' | 'logger' | 'newSeed' | 'wake'>;
 
 export class ConfigSchedules {
   readonly #deps: Dependencies;
@@ -50,14 +49,15 @@ export class ConfigSchedules {
   async #check(schedule: ConfiguredSchedule): Promise<void> {
     const { key, hash } = schedule;
     const deps = this.#deps;
-    const state = scheduleStateOf(await deps.storeOnce('reading a schedule', (store) => store.read(key)));
+    const records = deps.records.quiet;
+    const stored = await schedulesOf(records).read(key);
+    if (stored instanceof Error) throw stored;
+    const state = scheduleStateOf(stored);
     const config = claimFor(hash, state.options?.config, () => deps.newSeed());
-    await deps.storeOnce('announcing a schedule', (store) =>
-      announcePresence(store, presenceOf(config), deps.clock.now()),
-    );
+    await records.scheduleConfigs.announce(announcedConfigOf(config));
     if (!(await this.#mustSet(schedule, config, state)) || !this.#loop.isRunning) return;
     const command = { kind: 'set', options: { ...schedule.options, config }, atMs: deps.clock.now() } as const;
-    await deps.storeOnce('changing a schedule', (store) => sendScheduleCommand(store, key, command, deps.newSeed()));
+    await sendScheduleCommand(records, key, command, deps.newSeed());
     deps.logger.info('schedule set from the config', logFieldsOf(schedule));
     deps.wake(key, false);
   }
@@ -67,9 +67,7 @@ export class ConfigSchedules {
     const stored = state.options?.config;
     if (stored === undefined || state.isRemoved === true || isNewerClaim(own, stored)) return true;
     if (stored.hash === own.hash) return false;
-    const deps = this.#deps;
-    if (await deps.storeOnce('reading a schedule', (store) => isPresent(store, presenceOf(stored), deps.clock.now())))
-      return false;
+    if (await this.#deps.records.quiet.scheduleConfigs.isLive(announcedConfigOf(stored))) return false;
     // After an outage of the store, the other workers get a period to announce themselves.
     if (!wasAbandoned) this.#abandoned.add(schedule);
     return wasAbandoned;

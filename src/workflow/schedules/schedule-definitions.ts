@@ -5,9 +5,9 @@ import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { sha256 } from '../../system/sha256.js';
 import { workflowNameOf } from '../define/definition.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { toStoredScheduleOptions, type StoredScheduleOptions } from './schedule-options.js';
-import { SCHEDULE_RECORD_PREFIX } from './schedule-state.js';
 import type { ScheduleDefinition } from '../define/schedule-definition.js';
+import { recordKeyOf } from '../records/record-kinds.js';
+import { toStoredScheduleOptions, type StoredScheduleOptions } from './schedule-options.js';
 
 export interface ConfiguredSchedule {
   readonly workflow: string;
@@ -30,7 +30,7 @@ export async function readScheduleDefinitions(
     if (!check.object(path, definition, '{ workflow, id, cron, input }')) continue;
     const { workflow, id, ...given } = definition;
     const newest = newestFirst.find(({ name }) => name === workflowNameOf(workflow));
-    const key = { name: SCHEDULE_RECORD_PREFIX + (newest?.name ?? ''), id };
+    const key = recordKeyOf('schedule', newest?.name ?? '', id);
     check.required(definition, { id: 'a string' }, `${path}.`);
     check.nonEmptyString(`${path}.id`, id);
     if (newest === undefined) check.problem(`"${path}.workflow" must be one of the workflows in "definitions"`);

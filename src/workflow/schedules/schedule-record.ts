@@ -1,25 +1,27 @@
-// Reads and changes the store record of a schedule.
-import type { WorkflowKey, WorkflowSnapshot, WorkflowStore } from '../../ports/workflow-store.js';
-import { sendCommand } from '../records/controller-commands.js';
+// Reads and changes the controller of a schedule.
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { ControllerSnapshot } from '../records/controller-record.js';
+import type { Controllers } from '../records/controllers.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
 import { EMPTY_SCHEDULE_STATE, applyCommand, type ScheduleCommand, type ScheduleState } from './schedule-state.js';
 
-export const SCHEDULE_RECORD_ATTRIBUTES: Readonly<Record<string, string>> = { 'pulsework.controller': 'schedule' };
-const NEW_SCHEDULE = { state: EMPTY_SCHEDULE_STATE, attributes: SCHEDULE_RECORD_ATTRIBUTES };
+export type ScheduleSnapshot = ControllerSnapshot<ScheduleState, ScheduleCommand>;
+
+export function schedulesOf(records: WorkflowRecords): Controllers<ScheduleState, ScheduleCommand> {
+  return records.controllers('schedule');
+}
 
 /** Includes the commands that no worker has applied yet. */
-export function scheduleStateOf(snapshot: WorkflowSnapshot | undefined): ScheduleState {
-  if (snapshot?.record.status !== 'running') return EMPTY_SCHEDULE_STATE;
-  return snapshot.inbox
-    .map(({ payload }) => payload as ScheduleCommand)
-    .reduce(applyCommand, snapshot.record.input as ScheduleState);
+export function scheduleStateOf(snapshot: ScheduleSnapshot | undefined): ScheduleState {
+  return snapshot?.commands.reduce(applyCommand, snapshot.state) ?? EMPTY_SCHEDULE_STATE;
 }
 
 export function sendScheduleCommand(
-  store: WorkflowStore,
+  records: WorkflowRecords,
   key: WorkflowKey,
   command: ScheduleCommand,
   unique: string,
 ): Promise<void> {
   const event = { eventId: `${command.atMs}/${unique}`, command, nowMs: command.atMs };
-  return sendCommand(store, key, event, command.kind === 'set' ? NEW_SCHEDULE : undefined);
+  return schedulesOf(records).send(key, event, command.kind === 'set' ? EMPTY_SCHEDULE_STATE : undefined);
 }

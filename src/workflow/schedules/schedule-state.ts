@@ -4,8 +4,6 @@ import type { ScheduleOptions } from '../define/schedule-definition.js';
 import type { StoredScheduleOptions } from './schedule-options.js';
 import { findLastTickUpTo, createNextTickFunction, type NextTick, type ScheduleTiming } from './ticks.js';
 
-/** Followed by the workflow name. */
-export const SCHEDULE_RECORD_PREFIX = 'pulsework/schedule/';
 /** The search attribute that holds the id of the schedule that started a workflow. */
 export const SCHEDULE_ID_SEARCH_ATTRIBUTE = 'pulsework.schedule';
 /** Further ticks stay due until there is room, and are then subject to the catch-up policy. */

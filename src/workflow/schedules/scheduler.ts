@@ -3,16 +3,24 @@ import { minutes, seconds } from '../../core/base/options.js';
 import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { nextPollAtMs, type Controller, type ControllerResult } from '../records/controller-record.js';
 import type { EventMessage } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
-import { withoutCodec } from '../records/stored-records.js';
-import { storeEvent, type IntakeDependencies } from '../intake/event-intake.js';
+import { storeEvent } from '../intake/event-intake.js';
+import type { IntakeDependencies } from '../intake/intake-dependencies.js';
 import { ensureSeedSecret } from '../intake/seed-secret.js';
+import { nextPollAtMs, type Controller, type ControllerResult } from '../records/controller-record.js';
+import { workflowOfRecord } from '../records/record-kinds.js';
+import type { TroubleMonitor } from '../reporting/trouble-monitor.js';
+import {
+  CLAIM_GRACE_MS,
+  advanceClaim,
+  firstCheckOfAnnouncementsSince,
+  nextClaimCheckMs,
+  announcedConfigOf,
+} from './config-claim.js';
 import {
   MAX_QUEUED_TICKS,
   SCHEDULE_ID_SEARCH_ATTRIBUTE,
-  SCHEDULE_RECORD_PREFIX,
   applyCommand,
   firstTickAfterCatchUp,
   queueDueTicks,
@@ -23,15 +31,6 @@ import {
   type ScheduleCommand,
   type ScheduleState,
 } from './schedule-state.js';
-import type { TroubleMonitor } from '../reporting/trouble-monitor.js';
-import { isPresent } from './config-presence.js';
-import {
-  CLAIM_GRACE_MS,
-  advanceClaim,
-  firstCheckOfAnnouncementsSince,
-  nextClaimCheckMs,
-  presenceOf,
-} from './config-claim.js';
 
 /** `running` is listed twice, so that a workflow that is resumed between two queries is not missed. */
 const UNFINISHED_STATUSES_TO_LIST = ['running', 'blocked', 'stuck', 'running'] as const;
@@ -46,7 +45,7 @@ export function createScheduleController(
   deps: Dependencies,
 ): Controller<ScheduleState, ScheduleCommand> {
   const own = new Scheduler(key, deps);
-  return (state, commands) => own.runIteration(state, commands);
+  return (state, commands) => own.runPass(state, commands);
 }
 
 class Scheduler {
@@ -54,16 +53,13 @@ class Scheduler {
   readonly #scheduleId: string;
   readonly #deps: Dependencies;
 
-  constructor({ name, id }: WorkflowKey, deps: Dependencies) {
-    this.#workflowName = name.slice(SCHEDULE_RECORD_PREFIX.length);
-    this.#scheduleId = id;
+  constructor(key: WorkflowKey, deps: Dependencies) {
+    this.#workflowName = workflowOfRecord(key);
+    this.#scheduleId = key.id;
     this.#deps = deps;
   }
 
-  async runIteration(
-    stored: ScheduleState,
-    commands: readonly ScheduleCommand[],
-  ): Promise<ControllerResult<ScheduleState>> {
+  async runPass(stored: ScheduleState, commands: readonly ScheduleCommand[]): Promise<ControllerResult<ScheduleState>> {
     // Read the time first: a pause that arrives during the starts must still prevent later ticks.
     const nowMs = this.#deps.clock.now();
     const commanded = commands.reduce(
@@ -77,8 +73,8 @@ class Scheduler {
     const { unclaimedSinceMs = nowMs } = stored;
     // A tick that has only waited for the next release to take over was not missed.
     const handledMs = nowMs - unclaimedSinceMs < CLAIM_GRACE_MS ? unclaimedSinceMs : nowMs;
-    const isHeld = claimed.options?.config !== undefined && claimed.unclaimedSinceMs !== undefined;
-    const { state, nextRunAt } = isHeld
+    const isSuspended = claimed.options?.config !== undefined && claimed.unclaimedSinceMs !== undefined;
+    const { state, nextRunAt } = isSuspended
       ? { state: claimed, nextRunAt: claimed.starting.length > 0 ? ('now' as const) : undefined }
       : await this.#handleTicks(this.#applyCatchUpPolicy(claimed, handledMs, nowMs), nowMs);
     const checkMs = nextClaimCheckMs(state, nowMs);
@@ -89,7 +85,7 @@ class Scheduler {
   async #checkConfigClaim(state: ScheduleState, nowMs: number): Promise<ScheduleState> {
     const config = state.options?.config;
     if (config === undefined) return state;
-    const isLive = await this.#deps.store('reading a schedule', (store) => isPresent(store, presenceOf(config), nowMs));
+    const isLive = await this.#deps.records.scheduleConfigs.isLive(announcedConfigOf(config), nowMs);
     const next = advanceClaim(state, isLive, nowMs);
     if (next.isRemoved === true && state.isRemoved !== true)
       this.#deps.logger.warn('schedule stopped: no running worker has it in its config', this.#logFields);
@@ -105,7 +101,7 @@ class Scheduler {
     if (config === undefined || unclaimedSinceMs !== undefined || nextMs > nowMs || version <= this.#newestVersion)
       return false;
     const atMs = Math.max(nowMs, firstCheckOfAnnouncementsSince(nextMs));
-    return !(await this.#deps.store('reading a schedule', (store) => isPresent(store, presenceOf(config), atMs)));
+    return !(await this.#deps.records.scheduleConfigs.isLive(announcedConfigOf(config), atMs));
   }
 
   get #newestVersion(): number {
@@ -207,12 +203,9 @@ class Scheduler {
       attributes: { [SCHEDULE_ID_SEARCH_ATTRIBUTE]: this.#scheduleId },
       limit: MAX_LISTED_WORKFLOWS,
     };
-    const found = await this.#deps.store('listing workflows', async (decoding) => {
-      const store = withoutCodec(decoding);
-      const records = lastId === undefined ? [] : [await store.get({ name: this.#workflowName, id: lastId })];
-      for (const status of UNFINISHED_STATUSES_TO_LIST) records.push(...(await store.list({ ...filter, status })));
-      return records;
-    });
+    const { runs } = this.#deps.records;
+    const found = lastId === undefined ? [] : [await runs.getOutline({ name: this.#workflowName, id: lastId })];
+    for (const status of UNFINISHED_STATUSES_TO_LIST) found.push(...(await runs.listOutlines({ ...filter, status })));
     const unfinished = found.flatMap((record) => (record === undefined || hasEnded(record.status) ? [] : record));
     return [...new Map(unfinished.map((record) => [record.id, record])).values()];
   }

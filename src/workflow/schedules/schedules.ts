@@ -1,20 +1,19 @@
 // The public API for schedules. Changes are stored as commands, and reads include those that no worker has applied yet.
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { ignoreUnreadableData, isUnreadableData } from '../../core/records/workflow-codec.js';
 import type { Logger } from '../../ports/logger.js';
-import type { WorkflowKey, WorkflowSnapshot, WorkflowStore } from '../../ports/workflow-store.js';
-import { listStoredRecords, removeRecord } from '../records/stored-records.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { WorkflowError } from '../define/workflow-errors.js';
-import { isPresent } from './config-presence.js';
-import { presenceOf } from './config-claim.js';
-import { describeSchedule, toStoredScheduleOptions } from './schedule-options.js';
-import { SCHEDULE_RECORD_ATTRIBUTES, scheduleStateOf, sendScheduleCommand } from './schedule-record.js';
-import { SCHEDULE_RECORD_PREFIX, workflowIdForTick, type ScheduleAction } from './schedule-state.js';
 import type { ScheduleOptions } from '../define/schedule-definition.js';
+import { WorkflowError } from '../define/workflow-errors.js';
+import { recordKeyOf, workflowOfRecord } from '../records/record-kinds.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
+import { announcedConfigOf } from './config-claim.js';
+import { describeSchedule, toStoredScheduleOptions } from './schedule-options.js';
+import { scheduleStateOf, sendScheduleCommand, schedulesOf, type ScheduleSnapshot } from './schedule-record.js';
+import { workflowIdForTick, type ScheduleAction } from './schedule-state.js';
 
 const REMOVED_ERROR = 'no running worker has this schedule in its config';
 
@@ -34,7 +33,7 @@ export interface ScheduleDescription extends ScheduleOptions {
 }
 
 export interface SchedulesDependencies {
-  store<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
+  readonly records: WorkflowRecords;
   readonly logger: Pick<Logger, 'warn'>;
   now(): number;
   /** Returns random letters and digits. */
@@ -66,7 +65,7 @@ export class Schedules {
     options: ScheduleOptions<WorkflowInput<W>>,
   ): Promise<void> {
     const key = scheduleKey(workflow, id);
-    const schedule = { name: workflowOf(key), id };
+    const schedule = { name: workflowOfRecord(key), id };
     const stored = await toStoredScheduleOptions(
       schedule,
       options,
@@ -113,11 +112,10 @@ export class Schedules {
     const found = await this.#tryRead(key);
     if (found === undefined) return false;
     // No worker may be able to apply a command either.
-    if (found instanceof Error)
-      return this.#deps.store('deleting a schedule', (store) => removeRecord(store, key, this.#deps.now()));
+    if (found instanceof Error) return schedulesOf(this.#deps.records).remove(key);
     if (await this.#isInLiveConfig(key)) {
       const problem = 'is in the config of running workers; pause it, or remove it from the config';
-      throw new WorkflowError('ILLEGAL_STATE', `${describeSchedule({ name: workflowOf(key), id })} ${problem}`);
+      throw new WorkflowError('ILLEGAL_STATE', `${describeSchedule({ name: workflowOfRecord(key), id })} ${problem}`);
     }
     await this.#sendCommand(key, { kind: 'delete' });
     return true;
@@ -130,15 +128,21 @@ export class Schedules {
 
   /** Lists the schedules of one workflow, or of all, in creation order. An unreadable schedule has only an `error`. */
   async list(workflow?: WorkflowReference): Promise<readonly ScheduleDescription[]> {
-    const name = workflow === undefined ? undefined : scheduleKey(workflow, 'any').name;
+    const name = workflow === undefined ? undefined : workflowOfRecord(scheduleKey(workflow, 'any'));
     const found: (ScheduleDescription | undefined)[] = [];
     const describe = async (key: WorkflowKey): Promise<ScheduleDescription | undefined> => {
       const read = await this.#tryRead(key);
       if (!(read instanceof Error)) return read;
-      return { workflow: workflowOf(key), id: key.id, input: undefined, paused: false, queued: 0, error: read.message };
+      return {
+        workflow: workflowOfRecord(key),
+        id: key.id,
+        input: undefined,
+        paused: false,
+        queued: 0,
+        error: read.message,
+      };
     };
-    const filter = { name, attributes: SCHEDULE_RECORD_ATTRIBUTES };
-    for await (const page of listStoredRecords((what, call) => this.#deps.store(what, call), filter))
+    for await (const page of schedulesOf(this.#deps.records).outlinePages(name))
       found.push(...(await Promise.all(page.map((record) => describe({ name: record.name, id: record.id })))));
     return found.filter((schedule) => schedule !== undefined);
   }
@@ -150,45 +154,37 @@ export class Schedules {
   }
 
   /** Returns the error of an unreadable record. @throws the errors of the store */
-  #tryRead(key: WorkflowKey): Promise<ScheduleDescription | Error | undefined> {
-    return this.#deps.store('reading a schedule', (store) =>
-      store.read(key).then(
-        (snapshot) => snapshot && describeSnapshot(key, snapshot),
-        (error: unknown) => {
-          if (isUnreadableData(error)) return error;
-          throw error;
-        },
-      ),
-    );
+  async #tryRead(key: WorkflowKey): Promise<ScheduleDescription | Error | undefined> {
+    const stored = await schedulesOf(this.#deps.records).read(key);
+    return stored === undefined || stored instanceof Error ? stored : describeSnapshot(key, stored);
   }
 
   /** False for an unreadable schedule, which `set` may be about to repair. */
-  #isInLiveConfig(key: WorkflowKey): Promise<boolean> {
-    return this.#deps.store('reading a schedule', async (store) => {
-      const snapshot = await store.read(key).catch(ignoreUnreadableData);
-      if (snapshot === undefined || describeSnapshot(key, snapshot) instanceof Error) return false;
-      const config = scheduleStateOf(snapshot).options?.config;
-      return config !== undefined && isPresent(store, presenceOf(config), this.#deps.now());
-    });
+  async #isInLiveConfig(key: WorkflowKey): Promise<boolean> {
+    const { records } = this.#deps;
+    const stored = await schedulesOf(records).read(key);
+    if (stored === undefined || stored instanceof Error || describeSnapshot(key, stored) instanceof Error) return false;
+    const config = scheduleStateOf(stored).options?.config;
+    return config !== undefined && records.scheduleConfigs.isLive(announcedConfigOf(config));
   }
 
   async #sendCommandIfExists(key: WorkflowKey, action: ScheduleAction): Promise<void> {
     if ((await this.#read(key)) === undefined)
       throw new WorkflowError(
         'WORKFLOW_NOT_FOUND',
-        `${describeSchedule({ ...key, name: workflowOf(key) })} was not found`,
+        `${describeSchedule({ ...key, name: workflowOfRecord(key) })} was not found`,
       );
     await this.#sendCommand(key, action);
   }
 
   async #sendCommand(key: WorkflowKey, action: ScheduleAction): Promise<void> {
     const [command, unique] = [{ ...action, atMs: this.#deps.now() }, this.#deps.newId()];
-    await this.#deps.store('changing a schedule', (store) => sendScheduleCommand(store, key, command, unique));
+    await sendScheduleCommand(this.#deps.records, key, command, unique);
     this.#deps.wake(key);
   }
 }
 
-function describeSnapshot(key: WorkflowKey, snapshot: WorkflowSnapshot): ScheduleDescription | Error | undefined {
+function describeSnapshot(key: WorkflowKey, snapshot: ScheduleSnapshot): ScheduleDescription | Error | undefined {
   try {
     const { options, paused, nextMs, queued, lastId, error, isRemoved } = scheduleStateOf(snapshot);
     if (options === undefined) return undefined;
@@ -196,7 +192,7 @@ function describeSnapshot(key: WorkflowKey, snapshot: WorkflowSnapshot): Schedul
     const status = { paused, nextMs, queued: queued.length, lastWorkflowId: lastId, error };
     const source = config && (isRemoved ? { nextMs: undefined, error: REMOVED_ERROR } : { isInConfig: true as const });
     return {
-      workflow: workflowOf(key),
+      workflow: workflowOfRecord(key),
       id: key.id,
       ...given,
       input: fromStoredValue(options.input),
@@ -208,10 +204,6 @@ function describeSnapshot(key: WorkflowKey, snapshot: WorkflowSnapshot): Schedul
   }
 }
 
-function workflowOf({ name }: WorkflowKey): string {
-  return name.slice(SCHEDULE_RECORD_PREFIX.length);
-}
-
 function scheduleKey(workflow: WorkflowReference, id: string): WorkflowKey {
   const name = workflowNameOf(workflow);
   const check = new OptionChecker('schedule');
@@ -219,5 +211,5 @@ function scheduleKey(workflow: WorkflowReference, id: string): WorkflowKey {
   check.nonEmptyString('id', id);
   if (name === undefined) check.problem('expected a workflow name, definition or class');
   check.throwIfAny();
-  return { name: `${SCHEDULE_RECORD_PREFIX}${name}`, id };
+  return recordKeyOf('schedule', name ?? '', id);
 }

@@ -242,7 +242,7 @@ export class ActivationScheduler {
       limit: Math.min(MAX_DUE_WORKFLOWS_PER_SCAN, claims ? concurrency : Infinity) + skippedRecords.size,
       ...(claims && { claim: { nowMs, forMs: OTHER_WORKER_PICKUP_TIMEOUT_MS } }),
     };
-    const due = await deps.store('scanning for due workflows', (store) => store.due(question));
+    const due = await deps.records.runs.scanDue(question);
     for (const { name, id, wakeMs } of due) {
       if (skippedRecords.has({ name, id })) continue;
       if (wakeMs > nowMs) this.#wakeAt({ name, id }, wakeMs);

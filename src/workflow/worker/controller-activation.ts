@@ -1,24 +1,13 @@
 // Runs a controller under its lease until it is idle. It is scheduled like the activation of a workflow.
 import { days } from '../../core/base/options.js';
-import type {
-  AcquiredWorkflow,
-  InboxEvent,
-  WorkflowKey,
-  WorkflowStoreCapabilities,
-} from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { Lease } from '../base/lease.js';
-import type { Controller } from '../records/controller-record.js';
+import type { AcquiredWorkflow, InboxEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import { Lease, type LeaseDependencies } from '../base/lease.js';
+import { commandsOf, encodePass, isDeletableController, decodeController, type Controller } from '../records/controller-record.js';
+import type { ControllerKind } from '../records/record-kinds.js';
 
-/**
- * Marks a record that a release with deletion has written. Release 1.0.0 loses a command that it sends during a deletion,
- * so its records first get this mark and one more idle period, by when a rolling upgrade is over.
- */
-const DELETABLE_SEED = 'deletable controller';
-
-export interface ControllerDependencies extends ActivationDependencies {
+export interface ControllerDependencies extends LeaseDependencies {
   readonly retentionMs: number;
-  readonly capabilities: WorkflowStoreCapabilities;
+  yieldToEventLoop(): Promise<void>;
 }
 
 /** A controller without a turn for this long is deleted or written again, so none needs a key for `retentionMs`. */
@@ -26,9 +15,16 @@ export function controllerIdleLimitMs(retentionMs: number): number {
   return Math.min(days(1), retentionMs / 4);
 }
 
+export interface ControllerCode<State, Command> {
+  readonly controller: Controller<State, Command>;
+  /** Whether a new controller could take the place of one with this state. */
+  readonly isUnused: (state: State) => boolean | Promise<boolean>;
+}
+
 export class ControllerActivation<State, Command> {
   wasAcquired = false;
   wasWoken = false;
+  readonly #kind: ControllerKind;
   readonly #key: WorkflowKey;
   readonly #deps: ControllerDependencies;
   readonly #isUnused: (state: State) => boolean | Promise<boolean>;
@@ -36,13 +32,13 @@ export class ControllerActivation<State, Command> {
   readonly #lease: Lease;
   #isDraining = false;
 
-  /** @param isUnused whether a new controller could take the place of one with this state */
   constructor(
+    kind: ControllerKind,
     key: WorkflowKey,
     deps: ControllerDependencies,
-    controller: Controller<State, Command>,
-    isUnused: (state: State) => boolean | Promise<boolean>,
+    { controller, isUnused }: ControllerCode<State, Command>,
   ) {
+    this.#kind = kind;
     this.#key = key;
     this.#isUnused = isUnused;
     this.#deps = deps;
@@ -79,29 +75,26 @@ export class ControllerActivation<State, Command> {
   }
 
   async #runUntilIdle({ record, inbox }: AcquiredWorkflow): Promise<number | undefined> {
-    const { input, seed, version, runStartedMs } = record;
-    const wasIdle = this.#deps.clock.now() - runStartedMs >= controllerIdleLimitMs(this.#deps.retentionMs);
-    let state = input as State;
+    const wasIdle = this.#deps.clock.now() - record.runStartedMs >= controllerIdleLimitMs(this.#deps.retentionMs);
+    let { state } = decodeController<State, Command>({ record, inbox });
     let seen = 0;
     let kept: readonly InboxEvent[] = [];
     for (let arrived = inbox; ; arrived = await this.#lease.readInbox(seen)) {
       this.wasWoken = false;
       seen = arrived.at(-1)?.seq ?? seen;
       const events = kept.concat(arrived);
-      const commands = events.map(({ payload }) => payload as Command);
-      const turn = await this.#controller(state, commands);
-      state = turn.state;
-      const keptCommands = new Set(turn.keptCommands);
-      kept = events.filter(({ payload }) => keptCommands.has(payload));
-      const mayEnd = seed === DELETABLE_SEED && wasIdle && seen === 0 && turn.nextRunAt === undefined;
+      const result = await this.#controller(state, commandsOf(events));
+      const { change, consumed, kept: stillKept } = encodePass(record, events, result);
+      [state, kept] = [result.state, stillKept];
+      const mayEnd = isDeletableController(record) && wasIdle && seen === 0 && result.nextRunAt === undefined;
       if (mayEnd && (await this.#isUnused(state)) && (await this.#deleteUnlessCommanded())) return undefined;
-      const release = this.#planLeaseRelease(turn.nextRunAt, seen);
+      const release = this.#planLeaseRelease(result.nextRunAt, seen);
       const { released } = await this.#lease.write({
         entries: [],
         outgoing: [],
-        consumed: events.filter(({ payload }) => !keptCommands.has(payload)).map(({ seq }) => seq),
-        change: { status: 'continued', input: state, seed: DELETABLE_SEED, version },
-        ...(release !== undefined && { release }),
+        consumed,
+        change,
+        ...(release && { release }),
       });
       if (released) return release?.wakeMs;
       await this.#deps.yieldToEventLoop();
@@ -110,13 +103,12 @@ export class ControllerActivation<State, Command> {
 
   /** @returns false if a command has arrived, or if the store cannot do this safely */
   async #deleteUnlessCommanded(): Promise<boolean> {
-    const deps = this.#deps;
-    if (deps.capabilities.guardsLastWrite !== true) return false;
-    if (await deps.storeOnce('deleting a record', async (store) => store.delete === undefined)) return false;
+    const records = this.#deps.records.quiet;
+    if (records.capabilities.guardsLastWrite !== true || !records.canDelete) return false;
     const end = { change: { status: 'completed' }, release: { seen: 0 }, unlessNewEvent: true } as const;
     const { released } = await this.#lease.write({ entries: [], outgoing: [], consumed: [], ...end });
     // After a crash at this point, the next command or purge deletes the record.
-    if (released) await deps.storeOnce('deleting a record', async (store) => store.delete?.(this.#key));
+    if (released) await records.controllers(this.#kind).deleteEnded(this.#key);
     return released;
   }
 

@@ -1,41 +1,64 @@
-// The controllers that a worker runs for each of its workflow types.
+// Connects each kind of internal record in `records/record-kinds.ts` with the code that a worker runs for it.
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { CALLBACK_KEY_RECORD_PREFIX, createKeyLogController } from '../intake/callback-keys.js';
-import {
-  TRIGGER_RECORD_PREFIX,
-  createTriggerController,
-  type TriggerControllerDependencies,
-} from '../intake/trigger-forwarding.js';
-import { START_ORDER_RECORD_PREFIX, LIMITER_RECORD_PREFIX } from '../limits/limit-protocol.js';
-import { createStartOrderController, hasNoRunningWorkflow } from '../limits/start-order.js';
-import { createLimiterController, isLimiterUnused } from '../limits/limiter.js';
-import { SCHEDULE_RECORD_PREFIX, isScheduleDeleted } from '../schedules/schedule-state.js';
-import { createScheduleController } from '../schedules/scheduler.js';
-import { ControllerActivation, type ControllerDependencies } from './controller-activation.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { NEXT_RUN_RECORD_PREFIX } from '../intake/next-run-commands.js';
+import { createKeyLogController } from '../intake/callback-key-controller.js';
 import { createNextRunController, isNextRunControllerUnused } from '../intake/next-run-controller.js';
+import { createTriggerController, type TriggerControllerDependencies } from '../intake/trigger-forwarding.js';
+import type { LimitDependencies } from '../limits/limit-dependencies.js';
+import { createLimiterController, isLimiterUnused } from '../limits/limiter.js';
+import { createStartOrderController, hasNoRunningWorkflow } from '../limits/start-order.js';
+import { recordKindOf } from '../records/record-kinds.js';
+import type { TroubleMonitor } from '../reporting/trouble-monitor.js';
+import { isScheduleDeleted } from '../schedules/schedule-state.js';
+import { createScheduleController } from '../schedules/scheduler.js';
+import type { ActivationTask } from './activation-scheduler.js';
+import { ControllerActivation, type ControllerDependencies } from './controller-activation.js';
+import { createQueryTask, type QueryTaskDependencies } from './query-task.js';
 
-type AnyControllerActivation = Pick<ControllerActivation<never, never>, keyof ControllerActivation<never, never>>;
+type Dependencies = ControllerDependencies &
+  TriggerControllerDependencies &
+  LimitDependencies &
+  QueryTaskDependencies & { readonly trouble: TroubleMonitor };
 
 /** Returns undefined if the key belongs to a workflow. */
-export function createControllerActivation(
-  key: WorkflowKey,
-  deps: ControllerDependencies & TriggerControllerDependencies & Pick<ActivationDependencies, 'trouble'>,
-): AnyControllerActivation | undefined {
-  if (key.name.startsWith(TRIGGER_RECORD_PREFIX))
-    return new ControllerActivation(key, deps, createTriggerController(key, deps), () => false);
-  if (key.name.startsWith(CALLBACK_KEY_RECORD_PREFIX))
-    return new ControllerActivation(key, deps, createKeyLogController(key, deps), () => true);
-  if (key.name.startsWith(SCHEDULE_RECORD_PREFIX))
-    return new ControllerActivation(key, deps, createScheduleController(key, deps), isScheduleDeleted);
-  if (key.name.startsWith(NEXT_RUN_RECORD_PREFIX))
-    return new ControllerActivation(key, deps, createNextRunController(key, deps), isNextRunControllerUnused);
-  if (key.name.startsWith(LIMITER_RECORD_PREFIX))
-    return new ControllerActivation(key, deps, createLimiterController(key, deps), isLimiterUnused);
-  if (key.name.startsWith(START_ORDER_RECORD_PREFIX))
-    return new ControllerActivation(key, deps, createStartOrderController(key, deps), () =>
-      hasNoRunningWorkflow(key, deps),
-    );
-  return undefined;
+export function createInternalTask(key: WorkflowKey, deps: Dependencies): ActivationTask | undefined {
+  const kind = recordKindOf(key);
+  switch (kind) {
+    case 'schedule':
+      return new ControllerActivation(kind, key, deps, {
+        controller: createScheduleController(key, deps),
+        isUnused: isScheduleDeleted,
+      });
+    case 'limiter':
+      return new ControllerActivation(kind, key, deps, {
+        controller: createLimiterController(key, deps),
+        isUnused: isLimiterUnused,
+      });
+    case 'arrivals':
+      return new ControllerActivation(kind, key, deps, {
+        controller: createStartOrderController(key, deps),
+        isUnused: () => hasNoRunningWorkflow(key, deps),
+      });
+    case 'callbackKey':
+      return new ControllerActivation(kind, key, deps, {
+        controller: createKeyLogController(key, deps),
+        isUnused: () => true,
+      });
+    case 'nextRun':
+      return new ControllerActivation(kind, key, deps, {
+        controller: createNextRunController(key, deps),
+        isUnused: isNextRunControllerUnused,
+      });
+    case 'triggers':
+      return new ControllerActivation(kind, key, deps, {
+        controller: createTriggerController(key, deps),
+        isUnused: () => false,
+      });
+    case 'query':
+      return createQueryTask(key, deps);
+    case 'triggerLags':
+    case 'releases':
+    case 'seedSecret':
+    case undefined:
+      return undefined;
+  }
 }

@@ -3,18 +3,23 @@ import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { sleep } from '../../core/base/waits.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import { Lease } from '../base/lease.js';
-import { QUERY_RECORD_PREFIX, deleteRequest, type QueryReply, type QueryRequest } from '../client/remote-query.js';
-import { rethrowIfPermanent } from '../client/workflow-handle.js';
+import { Lease, type LeaseDependencies } from '../base/lease.js';
+import { rethrowIfPermanent } from '../client/workflow-result.js';
+import { createQueryEnd, queryRequestOf, type QueryReply, type QueryRequest } from '../records/queries.js';
+import type { CallPolicy } from '../records/store-calls.js';
+import type { SkippedRecords } from '../releases/handover.js';
 import type { ActivationTask } from './activation-scheduler.js';
-import { computeStoredQueryAnswer, MissingReleaseError } from './query.js';
+import { computeStoredQueryAnswer, MissingReleaseError, type QueryDependencies } from './query.js';
 
 const READ_RETRY_MS = seconds(1);
 
-/** Returns undefined unless the key is that of a request. */
-export function createQueryTask(key: WorkflowKey, deps: ActivationDependencies): ActivationTask | undefined {
-  if (!key.name.startsWith(QUERY_RECORD_PREFIX)) return undefined;
+export type QueryTaskDependencies = QueryDependencies &
+  LeaseDependencies & {
+    readonly skippedRecords: SkippedRecords;
+    onEnded(key: WorkflowKey): void;
+  };
+
+export function createQueryTask(key: WorkflowKey, deps: QueryTaskDependencies): ActivationTask {
   const ignore = (): void => undefined;
   const lease = new Lease(key, deps, ignore);
   const activity = {
@@ -28,11 +33,11 @@ export function createQueryTask(key: WorkflowKey, deps: ActivationDependencies):
       const acquired = await lease.acquire(undefined, false);
       if (acquired === undefined) return;
       activity.wasAcquired = true;
-      const request = acquired.record.input as QueryRequest;
+      const request = queryRequestOf(acquired.record);
       const isExpired = (): boolean => deps.clock.now() > request.expiresMs;
       try {
-        const result = isExpired() ? undefined : JSON.stringify(await buildQueryReply(request, lease, deps));
-        await lease.write({ entries: [], outgoing: [], consumed: [], change: { status: 'completed', result } });
+        const reply = isExpired() ? undefined : await buildQueryReply(request, lease, deps);
+        await lease.write({ entries: [], outgoing: [], consumed: [], change: createQueryEnd(reply) });
       } catch (error) {
         if (!(error instanceof MissingReleaseError)) throw error;
         const nowMs = deps.clock.now();
@@ -44,19 +49,19 @@ export function createQueryTask(key: WorkflowKey, deps: ActivationDependencies):
         lease.stopRenewing();
       }
       deps.onEnded(key);
-      if (isExpired()) await deleteRequest(deps, key);
+      if (isExpired()) await deps.records.quiet.queries.delete(key);
     },
   };
   return activity;
 }
 
-async function buildQueryReply(request: QueryRequest, lease: Lease, deps: ActivationDependencies): Promise<QueryReply> {
+async function buildQueryReply(request: QueryRequest, lease: Lease, deps: QueryTaskDependencies): Promise<QueryReply> {
   // An outage of the worker's store is not an answer, so the read is repeated while the client waits.
-  const retrying: ActivationDependencies['storeOnce'] = async (what, call) => {
+  const retrying: CallPolicy = async (_operation, attempt) => {
     for (;;) {
       lease.assertHeld();
       try {
-        return await deps.storeOnce(what, call);
+        return await attempt();
       } catch (error) {
         rethrowIfPermanent(error);
         if (deps.clock.now() > request.expiresMs) throw error;
@@ -66,7 +71,8 @@ async function buildQueryReply(request: QueryRequest, lease: Lease, deps: Activa
   };
   try {
     const timeoutMs = request.expiresMs - deps.clock.now();
-    return { value: (await computeStoredQueryAnswer(deps, { ...request, timeoutMs }, retrying)).value };
+    const records = deps.records.quiet.through(retrying);
+    return { value: (await computeStoredQueryAnswer(deps, { ...request, timeoutMs }, records)).value };
   } catch (error) {
     if (error instanceof MissingReleaseError) throw error;
     const code = error instanceof PulseworkError ? error.code : 'WORKFLOW_DIVERGED';

@@ -2,17 +2,18 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { findMissingForReplay, type HandoverDependencies } from '../releases/handover.js';
+import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { parseQueryResult, queryError, type QueryCall } from '../client/query-call.js';
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type RunnableWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, workflowNotFoundError } from '../define/workflow-errors.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
+import { findMissingForReplay, type HandoverDependencies } from '../releases/handover.js';
 import { applyPendingEvents, replaySnapshot } from './dry-replay.js';
 
 export type QueryDependencies = HandoverDependencies &
-  Pick<ActivationDependencies, 'storeOnce' | 'workflowFor' | 'clock' | 'random'>;
+  Pick<ActivationDependencies, 'records' | 'workflowFor' | 'clock' | 'random'>;
 
 /** Only a worker of another release can answer. */
 export class MissingReleaseError extends WorkflowError {}
@@ -26,10 +27,10 @@ export async function runQuery(machine: QueryDependencies, call: QueryCall): Pro
 export async function computeStoredQueryAnswer(
   machine: QueryDependencies,
   call: QueryCall,
-  storeCall: QueryDependencies['storeOnce'] = (what, read) => machine.storeOnce(what, read),
+  records: WorkflowRecords = machine.records.quiet,
 ): Promise<{ readonly workflow: DeclaredWorkflow; readonly value: unknown }> {
   const { key, name, timeoutMs = Infinity } = call;
-  const snapshot = await storeCall('reading a workflow', (store) => store.read(key));
+  const snapshot = await records.runs.read(key);
   const about = { workflow: key };
   if (snapshot === undefined) throw workflowNotFoundError(key);
   const workflow = machine.workflowFor(snapshot.record);

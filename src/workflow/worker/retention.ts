@@ -1,13 +1,13 @@
 // Deletes finished workflows after their retention, except for children whose parent can still ask for their result.
 import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { withoutCodec, listStoredRecords, type CallStore } from '../records/stored-records.js';
+import type { Runs } from '../records/runs.js';
 
 const PURGE_BATCH_SIZE = 1_000;
 const END_STATUSES = WORKFLOW_STATUSES.filter(hasEnded);
 
 export interface RetentionPass {
-  readonly callStore: CallStore;
+  readonly runs: Runs;
   readonly nowMs: number;
   readonly endedBeforeMs: number;
   yieldToEventLoop(): Promise<void>;
@@ -15,8 +15,7 @@ export interface RetentionPass {
 
 export async function purgeRecords(names: readonly string[], pass: RetentionPass): Promise<void> {
   const request = { names, nowMs: pass.nowMs, endedBeforeMs: pass.endedBeforeMs, limit: PURGE_BATCH_SIZE };
-  while ((await pass.callStore('purging finished workflows', (store) => store.purge(request))) >= PURGE_BATCH_SIZE)
-    await pass.yieldToEventLoop();
+  while ((await pass.runs.purge(request)) >= PURGE_BATCH_SIZE) await pass.yieldToEventLoop();
 }
 
 /** A store purges by age alone, so the workflows that ended after a kept child are deleted one by one. */
@@ -28,25 +27,22 @@ export async function purgeExpiredWorkflows(name: string, pass: RetentionPass): 
   if (oldestKeptMs === pass.endedBeforeMs) return;
   for await (const { id, endedMs, isNeeded } of expiredWorkflows(name, pass)) {
     if (isNeeded) continue;
-    await pass.callStore('deleting a workflow', async (store) => {
-      // A new run may have taken the id since it was listed.
-      if ((await withoutCodec(store).get({ name, id }))?.endedMs === endedMs) await store.delete?.({ name, id });
-    });
+    // A new run may have taken the id since it was listed.
+    if ((await pass.runs.getOutline({ name, id }))?.endedMs === endedMs) await pass.runs.deleteEnded({ name, id });
   }
 }
 
 async function* expiredWorkflows(
   name: string,
-  { callStore, endedBeforeMs }: RetentionPass,
+  { runs, endedBeforeMs }: RetentionPass,
 ): AsyncGenerator<{ id: string; endedMs: number; isNeeded: boolean }> {
   let parent: WorkflowRecord | undefined;
   for (const status of END_STATUSES)
-    for await (const page of listStoredRecords(callStore, { name, status, createdBeforeMs: endedBeforeMs }))
+    for await (const page of runs.outlinePages({ name, status, createdBeforeMs: endedBeforeMs }))
       for (const child of page) {
         const { id, endedMs = Infinity, parent: key } = child;
         if (endedMs >= endedBeforeMs) continue;
-        if (key?.name !== parent?.name || key?.id !== parent?.id)
-          parent = key && (await callStore('reading a workflow', (store) => withoutCodec(store).get(key)));
+        if (key?.name !== parent?.name || key?.id !== parent?.id) parent = key && (await runs.getOutline(key));
         yield { id, endedMs, isNeeded: parent !== undefined && canAskFor(parent, child, endedBeforeMs) };
       }
 }

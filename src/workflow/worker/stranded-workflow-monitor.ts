@@ -8,7 +8,6 @@ import { OperationStalls } from '../../ports/operation-stalls.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { describeKey } from '../define/workflow-errors.js';
-import { withoutCodec } from '../records/stored-records.js';
 
 const PAGE_SIZE = 100;
 /** A workflow that stays due for this long probably has no worker. */
@@ -22,8 +21,10 @@ function wasBlockedByOlderRelease(message: string): boolean {
   return match !== null && Number(match[1] ?? 0) < JOURNAL_FORMAT_VERSION;
 }
 
+type Dependencies = Pick<ActivationDependencies, 'records' | 'clock' | 'logger' | 'wake' | 'workflowFor' | 'ownNames'>;
+
 export class StrandedWorkflowMonitor {
-  readonly #deps: ActivationDependencies;
+  readonly #deps: Dependencies;
   readonly #stalls: OperationStalls<string>;
   #isFirstCheck = true;
   #isChecking = false;
@@ -31,7 +32,7 @@ export class StrandedWorkflowMonitor {
   #checksToSkipCount = 0;
   #nextOverdueCheckMs = -Infinity;
 
-  constructor(deps: ActivationDependencies, stalls: StallReporter<RuntimeStall>) {
+  constructor(deps: Dependencies, stalls: StallReporter<RuntimeStall>) {
     this.#deps = deps;
     this.#stalls = new OperationStalls({ clock: deps.clock, stalls, scope: { kind: 'missing-release' } });
   }
@@ -60,8 +61,10 @@ export class StrandedWorkflowMonitor {
   async #retryBlocked(): Promise<void> {
     let after: WorkflowRecord | undefined;
     do {
-      const filter = { status: 'blocked', after, limit: PAGE_SIZE } as const;
-      const page = await this.#deps.storeOnce('listing blocked workflows', (store) => store.list(filter));
+      const page: readonly WorkflowRecord[] = await this.#deps.records.quiet.runs.listBlocked({
+        after,
+        limit: PAGE_SIZE,
+      });
       for (const { name, id, version, error } of page) {
         const mayRun = this.#isFirstCheck || wasBlockedByOlderRelease(error?.message ?? '');
         if (mayRun && this.#deps.workflowFor({ name, version }) !== undefined) this.#deps.wake({ name, id }, false);
@@ -79,7 +82,7 @@ export class StrandedWorkflowMonitor {
     const stranded = new Set<string>();
     for (const name of deps.ownNames) {
       const question = { names: [name], beforeMs: nowMs - OVERDUE_THRESHOLD_MS, limit: PAGE_SIZE };
-      for (const { id } of await deps.storeOnce('listing overdue workflows', (store) => store.due(question))) {
+      for (const { id } of await deps.records.quiet.runs.listOverdue(question)) {
         const needed = await this.#findNeededWorker({ name, id });
         if (needed === undefined || stranded.has(name)) continue;
         stranded.add(name);
@@ -95,11 +98,10 @@ export class StrandedWorkflowMonitor {
   /** Describes the worker that an overdue workflow waits for. A termination needs no particular worker. */
   async #findNeededWorker(key: WorkflowKey): Promise<string | undefined> {
     const deps = this.#deps;
-    const record = await deps.storeOnce('reading a workflow', (store) => withoutCodec(store).get(key));
+    const record = await deps.records.quiet.runs.getOutline(key);
     const wait = record?.waits.find(({ handover }) => handover !== undefined);
     if (record === undefined || (wait === undefined && deps.workflowFor(record) !== undefined)) return undefined;
-    const inbox = await deps.storeOnce('reading workflow events', (store) => withoutCodec(store).inbox(key, 0));
-    if (inbox.some(({ kind }) => kind === 'terminate')) {
+    if (await deps.records.quiet.inboxes.hasUnread(key, 'terminate')) {
       deps.wake(key, true);
       return undefined;
     }

@@ -1,17 +1,21 @@
 // Polls workflow counts for gauges, so that collecting metrics puts no load on the store.
 import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
 
 /** Often enough for a gauge: metrics are collected every 15 to 60 seconds. */
 const REFRESH_INTERVAL_MS = seconds(15);
 /** Polls a slow store less often, so that counting uses at most 1% of its time. */
 const INTERVAL_TO_QUERY_TIME_RATIO = 100;
 
-export interface WorkflowCountPollerDependencies extends Pick<
-  ActivationDependencies,
-  'store' | 'clock' | 'logger' | 'telemetry'
-> {
+export interface WorkflowCountPollerDependencies {
+  readonly records: WorkflowRecords;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly telemetry: WorkflowTelemetry;
   readonly names: readonly string[];
 }
 
@@ -42,7 +46,7 @@ export class WorkflowCountPoller {
   async #refreshCounts(startedMs: number): Promise<void> {
     const { clock, logger, telemetry, names } = this.#deps;
     try {
-      const counts = await this.#deps.store('counting workflows', (store) => store.count(names));
+      const counts = await this.#deps.records.runs.countUnfinished(names);
       // Report zero for unused workflow names, so that their series exist from the start.
       const missing = names.filter((name) => !counts.some((count) => count.name === name));
       const none = missing.map((name) => ({ name, status: 'running', count: 0 }) as const);

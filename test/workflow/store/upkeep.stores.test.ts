@@ -12,12 +12,11 @@ import { expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { workflowKeyFindings } from '../../../src/operations/doctor/workflow-key-findings.js';
 import { withPayloadCodec } from '../../../src/workflow/records/encoded-store.js';
-import { sendCommand } from '../../../src/workflow/records/controller-commands.js';
-import { removeRecord } from '../../../src/workflow/records/stored-records.js';
+import { isPostgresRun } from '../../support/workflow/every-store.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { storedRecord } from '../../support/workflow/stored-workflows.js';
-import { isPostgresRun } from '../../support/workflow/every-store.js';
 import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual-fleet.js';
+import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
 
 const base = { version: 1, input: z.string() };
 const payment = defineWorkflow({ ...base, name: 'payment', run: async () => 'paid' });
@@ -253,10 +252,11 @@ if (!isPostgresRun())
 inVirtualTime('a record can be removed while a worker holds its lease', async (fleet) => {
   const store = await openStore(fleet);
   const [key, nowMs] = [{ name: 'pulsework/schedule/payment', id: 'held' }, fleet.clock.now()];
-  await sendCommand(store, key, { eventId: 'first', command: {}, nowMs }, { state: {} });
+  const schedules = WorkflowRecords.of(store, { clock: fleet.clock }).controllers('schedule');
+  await schedules.send(key, { eventId: 'first', command: {}, nowMs }, {});
   await store.acquire(key, { owner: 'worker', nowMs, leaseMs: hours(1) });
 
-  expect([await removeRecord(store, key, nowMs), await removeRecord(store, key, nowMs)]).toEqual([true, false]);
+  expect([await schedules.remove(key), await schedules.remove(key)]).toEqual([true, false]);
 });
 
 inVirtualTime('a schedule with a date and a time zone fires once, at that local time', async (fleet) => {

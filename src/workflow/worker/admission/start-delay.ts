@@ -1,20 +1,14 @@
 // What an activation does with a delayed run whose code has not begun.
 import { seconds } from '../../../core/base/options.js';
-import type { WorkflowChange, WorkflowKey, WorkflowRecord } from '../../../ports/workflow-store.js';
-import { itemsOfKind } from '../../records/inbox-item.js';
-import { createStartDelayWait } from '../../records/start-options.js';
-import { anyVersionPermitsIdReuse } from '../../intake/id-reuse.js';
-import {
-  createPermitGrantEvent,
-  heldPermits,
-  limiterKey,
-  permitRunIdOf,
-  roundOf,
-  sendToLimiter,
-} from '../../limits/limit-protocol.js';
-import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { Clock } from '../../../ports/clock.js';
+import type { WorkflowChange, WorkflowKey, WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
+import { anyVersionPermitsIdReuse } from '../../intake/id-reuse.js';
+import { limiterKey, sendToLimiter } from '../../limits/limit-protocol.js';
+import { itemsOfKind } from '../../records/inbox-item.js';
+import { createPermitGrantEvent, heldPermits, permitRunIdOf, roundOf } from '../../records/permits.js';
+import { createStartDelayWait } from '../../records/start-options.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 
 /** Outlasts the pause of the event handler after a store outage. No marker arrives while the broker is down. */
 const MAX_MARKER_WAIT_MS = seconds(90);
@@ -57,9 +51,7 @@ export async function returnEarlyPermits(
     const key = limiterKey(name, limiter);
     await writer.appendToOwnInbox(createPermitGrantEvent({ limiter, isTimed: false, isRevoked: true }, ticket, round));
     const command = { kind: 'ending', id, ticket, atMs: deps.clock.now() } as const;
-    await lease.withRetries('updating a workflow limiter', (store) =>
-      sendToLimiter(store, key, command, `-early${round ?? ''}`),
-    );
+    await sendToLimiter(lease.records, key, command, `-early${round ?? ''}`);
     deps.wake(key, false);
   }
 }

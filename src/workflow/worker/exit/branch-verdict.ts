@@ -7,7 +7,7 @@ import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { WorkflowEndWrite } from '../leased/workflow-end.js';
 
-export type BranchVerdictDependencies = ExecutionDependencies & Pick<ActivationDependencies, 'storeOnce'>;
+export type BranchVerdictDependencies = ExecutionDependencies & Pick<ActivationDependencies, 'records'>;
 
 export async function withBranchVerdict(
   end: WorkflowEndWrite,
@@ -18,7 +18,7 @@ export async function withBranchVerdict(
   const { change, entries } = end;
   if ((change.status !== 'failed' && change.status !== 'cancelled') || !mayHavePool(commands)) return end;
   // The run must end even if its history is too large to read. Without a verdict, a retry assumes a pool and warns.
-  const stored = await deps.storeOnce('reading a workflow', (store) => store.read(lease.key)).catch(() => undefined);
+  const stored = await deps.records.quiet.runs.read(lease.key).catch(() => undefined);
   if (stored === undefined) return end;
   const run = {
     record: { ...stored.record, status: change.status, error: change.error },

@@ -2,30 +2,32 @@
 import { toError } from '../../../core/base/errors.js';
 import { createNoteEntry, type UnreadSignal } from '../../../core/records/workflow-journal.js';
 import type { WorkflowChange } from '../../../ports/workflow-store.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { IdReusePolicy } from '../../define/definition.js';
-import { decodeEvent, itemsOfKind, type InboxItem } from '../../records/inbox-item.js';
+import { allowsReuse } from '../../define/id-reuse-policy.js';
+import { passesOnAllSignals, idReuseOf } from '../../intake/id-reuse.js';
+import { carryOverStarts, startsNextRun } from '../../intake/next-run.js';
+import { itemsOfKind, type InboxItem } from '../../records/inbox-item.js';
+import { createFence, hasStartOptions } from '../../records/start-options.js';
 import { createAnswerCarryOverEvent } from '../../records/update-events.js';
+import { toNotedSignal } from '../../records/waiting-starts.js';
 import { mayCollectAgain } from '../../replay/collect.js';
 import { isCollect } from '../../replay/commands/collect.js';
 import type { Execution } from '../../replay/execution.js';
+import { workflowTimeoutMs } from '../commands/workflow-timeout.js';
+import { KEPT_SIGNAL_ID_PREFIX, type Inbox } from '../inbox/inbox.js';
 import type { ActivationLog } from '../leased/activation-log.js';
 import type { ActivationWriter } from '../leased/activation-writer.js';
-import { allowsReuse, carryOverStarts, passesOnAllSignals, startsNextRun, idReuseOf } from '../../intake/id-reuse.js';
-import { KEPT_SIGNAL_ID_PREFIX, type Inbox } from '../inbox/inbox.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { Released } from '../leased/exit.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { PendingWrite } from '../leased/pending-write.js';
 import type { WorkflowEndWrite } from '../leased/workflow-end.js';
-import { toNotedSignal } from '../../records/noted-starts.js';
-import { createFence, hasStartOptions } from '../../records/start-options.js';
-import { workflowTimeoutMs } from '../commands/workflow-timeout.js';
 
 /** How often new events may reject the last write. Signals that nothing reads must not keep a workflow alive. */
 const MAX_FINAL_WRITE_RETRIES = 3;
 
 export type RunEndWriterDependencies = Parameters<typeof carryOverStarts>[2] &
-  Pick<ActivationDependencies, 'clock' | 'versions' | 'storeOnce' | 'onEnded'>;
+  Pick<ActivationDependencies, 'clock' | 'versions' | 'records' | 'onEnded'>;
 
 export class RunEndWriter {
   readonly #writer: ActivationWriter;
@@ -177,8 +179,7 @@ export class RunEndWriter {
     const deps = this.#deps;
     const { lease } = this.#leased;
     try {
-      const events = await deps.storeOnce('reading workflow events', (store) => store.inbox(lease.key, seen));
-      return events.map(decodeEvent);
+      return await deps.records.quiet.inboxes.items(lease.key, seen);
     } catch (error) {
       this.#log.logLateEventReadFailure(toError(error));
       return [];

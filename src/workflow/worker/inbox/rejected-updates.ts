@@ -2,9 +2,7 @@
 // reads it, until later rejections displace it.
 import { minutes } from '../../../core/base/options.js';
 import type { UpdateAnswer } from '../../../core/records/workflow-journal.js';
-import type { WorkflowEvent } from '../../../ports/workflow-store.js';
 import type { InboxItem } from '../../records/inbox-item.js';
-import { CARRIED_ANSWERS_SIGNAL_NAME } from '../../records/update-events.js';
 
 const MIN_KEPT_REJECTIONS = 100;
 /** Up to this many are kept while their callers may still be waiting. */
@@ -43,10 +41,4 @@ export class RejectedUpdates {
 
 function rejectionsIn(item: InboxItem): readonly UpdateAnswer[] {
   return item.kind === 'answers' && item.answers.every(({ rejected }) => rejected) ? item.answers : [];
-}
-
-/** @param uniqueId must not contain a slash */
-export function createRejectionEvent(answer: UpdateAnswer, run: number, uniqueId: string): WorkflowEvent {
-  const payload = { run, answers: [answer] };
-  return { kind: 'signal', name: CARRIED_ANSWERS_SIGNAL_NAME, eventId: `rejected-${uniqueId}`, payload };
 }

@@ -1,6 +1,4 @@
 // Writes an activation's pending changes under its lease, and tells the relay and the listeners of each write.
-import { toStreamBatches } from '../../events/stream-items.js';
-import { updateAnswersIn } from '../../records/update-events.js';
 import type {
   WorkflowChange,
   WorkflowChanges,
@@ -8,16 +6,17 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import type { Lease } from '../../base/lease.js';
+import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
+import { toStreamBatches } from '../../events/stream-items.js';
+import { updateAnswersIn } from '../../records/update-events.js';
 import type { ActivationReporter } from './activation-reporter.js';
 import { FailingWrite, type FailingWriteDependencies } from './failing-write.js';
-import type { Waker } from './waker.js';
-import type { Lease } from '../../base/lease.js';
 import type { LimiterClient } from './limiter-client.js';
-import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import { PendingWrite } from './pending-write.js';
+import type { Waker } from './waker.js';
 
-export interface WriterDependencies extends FailingWriteDependencies, Pick<ActivationDependencies, 'store'> {
+export interface WriterDependencies extends FailingWriteDependencies {
   readonly changes: WorkflowChanges | undefined;
   newSeed(): string;
   /** Wakes the relay. */
@@ -92,8 +91,8 @@ export class ActivationWriter {
   async appendToOwnInbox(event: WorkflowEvent): Promise<void> {
     const deps = this.#deps;
     const { lease } = this.#context;
-    const times = { nowMs: deps.clock.now(), keepMs: 0 };
-    await deps.store('storing a workflow event', (store) => store.append(lease.key, event, times));
+
+    await deps.records.inboxes.append(lease.key, event);
     // The event may answer an update.
     deps.changes?.announce?.(lease.key);
   }

@@ -3,11 +3,12 @@
 import { redactText } from '../../../core/outcome/redaction.js';
 import type { WorkflowChange } from '../../../ports/workflow-store.js';
 import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import { allowsReuse, idReuseOf } from '../../intake/id-reuse.js';
-import { Inbox } from '../inbox/inbox.js';
 import type { Lease } from '../../base/lease.js';
-import type { LimiterClient } from './limiter-client.js';
 import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
+import { allowsReuse } from '../../define/id-reuse-policy.js';
+import { idReuseOf } from '../../intake/id-reuse.js';
+import { Inbox } from '../inbox/inbox.js';
+import type { LimiterClient } from './limiter-client.js';
 import {
   BLOCKED_RETRY_MS,
   buildEndWithoutRunningCode,
@@ -20,7 +21,7 @@ const FAILURES_BEFORE_TERMINATING = 3;
 const FAILURES_BEFORE_BLOCKING = 20;
 const MAX_REASON_LENGTH = 500;
 
-export interface FailingWriteDependencies extends RunEndDependencies, Pick<ActivationDependencies, 'storeOnce'> {}
+export type FailingWriteDependencies = RunEndDependencies & Pick<ActivationDependencies, 'records'>;
 
 /** Thrown in place of the write that a small one has replaced. The lease is released. */
 export class WriteReplaced extends Error {
@@ -78,12 +79,10 @@ export class FailingWrite {
   /** Returns undefined if the store does not answer. */
   #isTerminateRequested(): Promise<boolean | undefined> {
     const { record } = this.#lease;
-    return this.#deps
-      .storeOnce('reading workflow events', (store) => store.inbox({ name: record.name, id: record.id }, 0))
-      .then(
-        (events) => new Inbox(record, events).has('terminate'),
-        () => undefined,
-      );
+    return this.#deps.records.quiet.inboxes.read({ name: record.name, id: record.id }).then(
+      (events) => new Inbox(record, events).has('terminate'),
+      () => undefined,
+    );
   }
 
   #buildTermination(nowMs: number): WorkflowEndWrite {

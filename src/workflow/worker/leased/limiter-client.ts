@@ -1,10 +1,10 @@
 // The workflow's side of its limits, for one activation: requests permits and announces their return.
 import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
-import type { WorkflowRecord, WorkflowStore } from '../../../ports/workflow-store.js';
+import type { WorkflowRecord } from '../../../ports/workflow-store.js';
+import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import type { Lease } from '../../base/lease.js';
 import { isLimited } from '../../define/limit-options.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
-import { sendCommand } from '../../records/controller-commands.js';
-import { itemsOfKind, type InboxItem, type PermitGrant } from '../../records/inbox-item.js';
 import {
   WORKFLOW_TYPE_LIMITER_ID,
   awaitsAdmission,
@@ -12,19 +12,17 @@ import {
   definitionsOf,
   hasBegun,
   hasLiveLimits,
-  heldPermits,
-  roundOf,
   limiterKey,
   needsOthersKeyFunction,
   nextPermitRequest,
   sendPermitRequest,
   sendToLimiter,
   startOrderKey,
-  permitRunIdOf,
-  type StartOrderState,
+  sendInStartOrder,
   type PermitRequest,
 } from '../../limits/limit-protocol.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import { itemsOfKind, type InboxItem, type PermitGrant } from '../../records/inbox-item.js';
+import { heldPermits, roundOf, permitRunIdOf } from '../../records/permits.js';
 
 export type LimiterClientDependencies = Pick<
   ActivationDependencies,
@@ -34,13 +32,9 @@ export type LimiterClientDependencies = Pick<
 /** What to wait for, why the workflow is blocked, or that only another worker can request its permit. */
 export type MissingPermit = WorkflowWait | Error | 'lacks key function';
 
-interface RetryingStore {
-  withRetries<T>(what: string, call: (store: WorkflowStore) => Promise<T>): Promise<T>;
-}
-
 export class LimiterClient {
   readonly #record: WorkflowRecord;
-  readonly #lease: RetryingStore;
+  readonly #lease: Pick<Lease, 'records'>;
   readonly #deps: LimiterClientDependencies;
   /** The limiters that have granted a permit or may do so. */
   readonly #limiterIds: Set<string>;
@@ -51,7 +45,7 @@ export class LimiterClient {
     record: WorkflowRecord,
     inbox: readonly InboxItem[],
     workflow: RunnableWorkflow | undefined,
-    lease: RetryingStore,
+    lease: Pick<Lease, 'records'>,
     deps: LimiterClientDependencies,
   ): LimiterClient | undefined {
     const limiters = itemsOfKind(inbox, 'permit').map(({ limiter }) => limiter);
@@ -65,7 +59,7 @@ export class LimiterClient {
   private constructor(
     record: WorkflowRecord,
     limiterIds: readonly string[],
-    lease: RetryingStore,
+    lease: Pick<Lease, 'records'>,
     deps: LimiterClientDependencies,
   ) {
     this.#record = record;
@@ -152,32 +146,23 @@ export class LimiterClient {
   }
 
   async #sendInStartOrder(request: PermitRequest): Promise<void> {
-    const { limiter, round = '', ticket, id } = request;
-    this.#limiterIds.add(limiter);
-    const arrivals = startOrderKey(this.#record.name);
-    const event = { eventId: `${limiter}/${round}/${ticket}/${id}`, command: request, nowMs: this.#deps.clock.now() };
-    const state: StartOrderState = { queuedBeforeMs: 0 };
-    await this.#lease.withRetries('updating a workflow limiter', (store) =>
-      sendCommand(store, arrivals, event, { state }),
-    );
-    this.#deps.wake(arrivals, false);
+    const { name } = this.#record;
+    this.#limiterIds.add(request.limiter);
+    await sendInStartOrder(this.#lease.records, name, request, this.#deps.clock.now());
+    this.#deps.wake(startOrderKey(name), false);
   }
 
   async #sendRequest(request: PermitRequest): Promise<void> {
     this.#limiterIds.add(request.limiter);
     const nowMs = this.#deps.clock.now();
-    await this.#lease.withRetries('updating a workflow limiter', (store) =>
-      sendPermitRequest(store, this.#record.name, request, nowMs),
-    );
+    await sendPermitRequest(this.#lease.records, this.#record.name, request, nowMs);
     this.#wakeLimiter(request.limiter);
   }
 
   #sendToLimiter(limiter: string, kind: 'begun' | 'ending', round?: number): Promise<void> {
     const { name, id } = this.#record;
     const command = { kind, id, ticket: permitRunIdOf(this.#record), atMs: this.#deps.clock.now() };
-    return this.#lease.withRetries('updating a workflow limiter', (store) =>
-      sendToLimiter(store, limiterKey(name, limiter), command, round),
-    );
+    return sendToLimiter(this.#lease.records, limiterKey(name, limiter), command, round);
   }
 
   #wakeLimiter(limiter: string): void {

@@ -3,16 +3,17 @@
 import { toError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
 import { Alarm } from '../../../core/base/timers.js';
-import { OperationStalls } from '../../../ports/operation-stalls.js';
 import { fromRecordedMessage } from '../../../core/records/recorded-outcome.js';
 import type { StallReporter } from '../../../ports/operation-stall-tracker.js';
+import { OperationStalls } from '../../../ports/operation-stalls.js';
 import type { TakenOutgoing, WorkflowKey } from '../../../ports/workflow-store.js';
-import type { PendingPublish } from '../../../runtime/state/pending-settlement.js';
 import { stallOfTopic, isOutage, type PublishFailure } from '../../../runtime/base/publish-failure.js';
 import type { BrokerProbe } from '../../../runtime/publish/broker-probe.js';
-import { RelaySends, type SendOnce } from './relay-sends.js';
-import type { ActivationDependencies, PublishOutage } from '../../base/activation-dependencies.js';
+import type { PendingPublish } from '../../../runtime/state/pending-settlement.js';
+import type { PublishOutage } from '../../base/activation-dependencies.js';
+import type { LeaseDependencies } from '../../base/lease.js';
 import { workflowKeyString } from '../../events/workflow-ids.js';
+import { RelaySends, type SendOnce } from './relay-sends.js';
 
 /** Rows claimed per round. */
 const MAX_ROWS_PER_CLAIM = 100;
@@ -25,7 +26,7 @@ const OUTAGE_GAP_MS = seconds(60);
 const MAX_REMEMBERED_OUTAGES = 1_000;
 
 export interface RelayOptions {
-  readonly deps: Pick<ActivationDependencies, 'store' | 'clock' | 'logger' | 'owner' | 'leaseMs'>;
+  readonly deps: Pick<LeaseDependencies, 'records' | 'clock' | 'logger' | 'owner' | 'leaseMs'>;
   readonly stalls?: StallReporter;
   readonly probe?: BrokerProbe;
   readonly publish: (pending: PendingPublish) => Promise<PublishFailure | undefined>;
@@ -120,19 +121,15 @@ export class WorkflowOutboxRelay {
       limit: MAX_ROWS_PER_CLAIM,
       exceptWorkflows: [...this.#workflowsAwaitingRetry.values()],
     };
-    const claimed = await deps.store('claiming outgoing workflow messages', (store) => store.takeOutgoing(request));
+    const claimed = await deps.records.outbox.claim(request);
     const untilMs = lease.nowMs + lease.leaseMs;
     const sendAll = (send: SendOnce): Promise<PublishResult[]> =>
       Promise.all([...groupByWorkflow(claimed)].map(([text, rows]) => this.#send(text, rows, untilMs, send)));
     const results = claimed.length === 0 ? [] : await this.#sends.runRound(sendAll);
     const sent = results.flatMap((result) => result.rows.slice(0, result.sentCount)).map(({ messageId }) => messageId);
-    if (sent.length > 0) await deps.store('deleting published workflow messages', (store) => store.sent(sent));
+    if (sent.length > 0) await deps.records.outbox.deletePublished(sent);
     for (const id of sent) this.#publishedUndeletedIds.delete(id);
-    if (await this.#mayOthersSucceed(results)) {
-      // A lease of no duration frees the rows.
-      const release = { ...request, nowMs: deps.clock.now(), leaseMs: 0, limit: claimed.length - sent.length };
-      await deps.store('releasing outgoing workflow messages', (store) => store.takeOutgoing(release));
-    }
+    if (await this.#mayOthersSucceed(results)) await deps.records.outbox.release(request, claimed.length - sent.length);
     this.#trackUnavailableTopics(results);
     if (this.#workflowsAwaitingRetry.size > 0) this.#retryAlarm.ensureSet(PUBLISH_RETRY_DELAY_MS);
     const isLate = results.some(

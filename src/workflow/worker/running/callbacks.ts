@@ -1,15 +1,15 @@
 // Gives callbacks their tokens, and the events that a topic has for their keys.
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
-import { createToken, workflowOfToken } from '../../events/callback-tokens.js';
-import { signalNameForUpdate } from '../../records/update-events.js';
-import { KeyLog, keyIdOf, type KeyWaiter } from '../../intake/callback-keys.js';
-import { callbackSubscriptionsOf } from '../../intake/callback-triggers.js';
-import { isOpenCallback, type CallbackCommand } from '../../replay/commands/waits.js';
-import type { Execution } from '../../replay/execution.js';
-import type { Lease } from '../../base/lease.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
+import type { Lease } from '../../base/lease.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
+import { createToken, workflowOfToken } from '../../events/callback-tokens.js';
+import { callbackSubscriptionsOf } from '../../intake/callback-triggers.js';
+import { keyIdOf, type KeyWaiter, type CallbackKey } from '../../records/callback-keys.js';
+import { keyAnswerIdOf } from '../../records/update-events.js';
+import { isOpenCallback, type CallbackCommand } from '../../replay/commands/waits.js';
+import type { Execution } from '../../replay/execution.js';
 
 export interface CallbackDependencies {
   readonly clock: Clock;
@@ -41,7 +41,7 @@ export async function registerCallbacks(
     if (resultsFromEarlierRun?.wasRunning(wait) === true) continue;
     const { token, key } = wait.work.callback;
     if (key !== undefined)
-      hasEvents = (await withLog(wait, lease, deps, (log, waiter) => log.addWaiter(waiter))) || hasEvents;
+      hasEvents = (await withLog(wait, lease, (log, waiter) => log.addWaiter(waiter))) || hasEvents;
     else if (workflowOfToken(token)?.id !== id)
       deps.logger.warn(
         'workflow fork has copied the token of a callback, which answers only the original; fork again with "from" set to the callback',
@@ -58,7 +58,7 @@ export async function takeKeyEvent(
   lease: Lease,
   deps: CallbackDependencies,
 ): Promise<JournalEntry | undefined> {
-  for (const event of await withLog(wait, lease, deps, (log, waiter) => log.eventsFor(waiter))) {
+  for (const event of await withLog(wait, lease, (log, waiter) => log.eventsFor(waiter))) {
     const { value } = event;
     const isParsed = event.isTransformed === true && hasSchemaOfTopic(wait, lease, deps);
     const checked = await execution.parse(isParsed ? undefined : wait.resultSchema, value);
@@ -67,8 +67,8 @@ export async function takeKeyEvent(
       deps.logger.warn('workflow callback ignores an event with its key: it does not match the schema', fields);
       continue;
     }
-    await withLog(wait, lease, deps, (log, waiter) => log.take(event, waiter));
-    const eventId = `${signalNameForUpdate(wait.work.callback.answerName)}/${event.eventId}`;
+    await withLog(wait, lease, (log, waiter) => log.take(event, waiter));
+    const eventId = keyAnswerIdOf(wait.work.callback.answerName, event.eventId);
     const answer = { eventId, ...(value !== undefined && { value }), ...checked };
     return { kind: 'completed', at: wait.at, atMs: deps.clock.now(), ...answer };
   }
@@ -92,12 +92,9 @@ function keyIdOfWait({ name, work: { callback } }: CallbackCommand): string | un
 function withLog<T>(
   wait: CallbackCommand,
   lease: Lease,
-  deps: CallbackDependencies,
-  call: (log: KeyLog, waiter: KeyWaiter) => Promise<T>,
+  call: (log: CallbackKey, waiter: KeyWaiter) => Promise<T>,
 ): Promise<T> {
   const { name, id, seed } = lease.record;
   const waiter = { id, seed, answerName: wait.work.callback.answerName };
-  return lease.withRetries('matching a callback with its events', (store) =>
-    call(new KeyLog(store, name, keyIdOfWait(wait) ?? '', deps.clock.now()), waiter),
-  );
+  return call(lease.records.callbackKeys.of(name, keyIdOfWait(wait) ?? ''), waiter);
 }

@@ -32,10 +32,7 @@ export class KeptChunks {
     const chunksBySource = new Map<string, StreamItem[]>();
     for (let fromSeq = 0; ;) {
       const range = { fromSeq, limit: STREAM_PAGE_SIZE };
-      const page = await this.#lease.withRetries(
-        'reading a workflow stream',
-        async (store) => store.readStream?.(key, range) ?? [],
-      );
+      const page = await this.#lease.records.streams.read(key, range);
       // The resets of a later retry are in the batches of its own run, so these are the resets of repeated attempts.
       for (const item of page.filter((batch) => batch.start === start && batch.run === run).flatMap(itemsOf)) {
         const chunks = chunksBySource.get(item.source) ?? [];

@@ -1,5 +1,6 @@
 // Gives the code its next input, which `takeNextInput` chooses, and does whatever else the event behind it asks for.
 import type { UpdateAnswer } from '../../../core/records/workflow-journal.js';
+import { createRejectionEvent } from '../../records/update-events.js';
 import { isStep } from '../../replay/commands/step.js';
 import { isOpenCallback } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
@@ -7,7 +8,6 @@ import type { TimeAndRandom } from '../../replay/step-end.js';
 import { isBoundDue, nextDeadlineMs } from '../commands/workflow-timeout.js';
 import type { AppliedItem } from '../inbox/inbox.js';
 import { takeNextInput } from '../inbox/next-input.js';
-import { createRejectionEvent } from '../inbox/rejected-updates.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import { callbacksWithKey, takeKeyEvent, type CallbackDependencies } from './callbacks.js';
 import type { CommandStarter } from './command-starter.js';

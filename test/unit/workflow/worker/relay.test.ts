@@ -7,6 +7,7 @@ import type { PendingPublish } from '../../../../src/runtime/state/pending-settl
 import type { PublishFailure } from '../../../../src/runtime/base/publish-failure.js';
 import { WorkflowOutboxRelay } from '../../../../src/workflow/worker/publish/relay.js';
 import { storeWith } from '../../../support/workflow/store-with.js';
+import { WorkflowRecords } from '../../../../src/workflow/records/workflow-records.js';
 
 const RECEIPT: MessageId = { ledgerId: 1n, entryId: 1n, partition: -1, batchIndex: -1 } as unknown as MessageId;
 const nothing = (): void => undefined;
@@ -38,7 +39,7 @@ beforeEach(async () => {
   };
   const counted = storeWith(store, { takeOutgoing });
   relay = new WorkflowOutboxRelay({
-    deps: { store: (_what, call) => call(counted), clock, logger, owner: 'one', leaseMs: 30_000 },
+    deps: { records: WorkflowRecords.of(counted, { clock }), clock, logger, owner: 'one', leaseMs: 30_000 },
     publish,
     stalls: {
       stalled: () => {

@@ -1,0 +1,146 @@
+// Waits for the end of a workflow, and turns it into the caller's result or error.
+import { PulseworkError } from '../../core/base/errors.js';
+import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
+import { seconds } from '../../core/base/options.js';
+import { errorCodeOfEnd } from '../../core/outcome/stop-reason.js';
+import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { fromJournalError } from '../define/recorded-error.js';
+import { validateStoredValue } from '../define/runnable-workflow.js';
+import { WorkflowError, describeKey } from '../define/workflow-errors.js';
+import type { ClientHost } from './client-host.js';
+import type { ResultOptions } from './workflow-handle.js';
+
+/** The shortest interval between reads after a store error, or if the store does not report changes. */
+const MIN_POLL_INTERVAL_MS = 50;
+/** A trigger or a schedule may still start a missing workflow, so `result` warns instead of failing. */
+const WARN_IF_MISSING_AFTER_MS = seconds(5);
+
+const RESULT_OPTIONS = {
+  timeoutMs: option.durationMs(),
+} satisfies OptionTable<ResultOptions>;
+
+/** Implements `WorkflowHandle.result`. @param read returns the record of the run that the handle addresses */
+export async function awaitWorkflowResult(
+  host: ClientHost,
+  key: WorkflowKey,
+  options: ResultOptions,
+  read?: () => Promise<WorkflowRecord | undefined>,
+): Promise<unknown> {
+  return resultOfEndedWorkflow(host, await awaitEnd(host, key, options, read));
+}
+
+/** Returns the record once it has ended. Keeps waiting while the store is down. */
+export async function awaitEnd(
+  host: ClientHost,
+  key: WorkflowKey,
+  options: ResultOptions,
+  read = (): Promise<WorkflowRecord | undefined> => host.records.quiet.runs.get(key),
+): Promise<WorkflowRecord> {
+  assertValidOptions('result', RESULT_OPTIONS, options);
+  const { clock } = host;
+  let hasExisted = false;
+  let warnAfterMs = WARN_IF_MISSING_AFTER_MS;
+  const startedMs = clock.elapsedMs();
+  const untilMs = startedMs + (options.timeoutMs ?? Infinity);
+  let cause: unknown;
+  let isAwake = false;
+  let resume: (() => void) | undefined;
+  const wake = (): void => {
+    isAwake = true;
+    resume?.();
+  };
+  const pause = async (delayMs: number): Promise<void> => {
+    const timer = clock.setTimer(Math.max(0, Math.min(delayMs, untilMs - clock.elapsedMs())), wake);
+    if (!isAwake) await new Promise<void>((resolve) => (resume = resolve));
+    isAwake = false;
+    timer.cancel();
+  };
+  // Watch before reading, so that a concurrent completion is not missed.
+  const unwatch = host.endNotifier.watch(key, wake);
+  try {
+    while (!host.endNotifier.isClosed) {
+      cause = undefined;
+      const record = await read().catch((error: unknown) => void (cause = rethrowIfPermanent(error)));
+      if (record !== undefined && hasEnded(record.status)) return record;
+      if (record !== undefined) hasExisted = true;
+      else if (hasExisted && cause === undefined) throw purgedError(key);
+      if (clock.elapsedMs() >= untilMs) throw timedOutError(key, options, record, cause);
+      const waitedMs = clock.elapsedMs() - startedMs;
+      const isMissing = record === undefined && cause === undefined;
+      if (isMissing && waitedMs >= warnAfterMs) {
+        const about = { workflow: key.name, id: key.id, waitedMs };
+        host.logger.warn('result() is waiting for a workflow that does not exist; check its name and id', about);
+        warnAfterMs = 10 * waitedMs;
+      }
+      const intervalMs = resultPollIntervalMs(host, waitedMs, cause !== undefined);
+      await pause(isMissing ? Math.min(intervalMs, warnAfterMs - waitedMs) : intervalMs);
+    }
+  } finally {
+    unwatch();
+  }
+  throw new PulseworkError(
+    'ALREADY_CLOSED',
+    `stopped waiting for workflow ${describeKey(key)}: the runtime is closed; the workflow can continue on another worker`,
+  );
+}
+
+/** Waiting does not help if this process cannot decode or hold the workflow, or if the run was replaced. */
+export function rethrowIfPermanent(error: unknown): unknown {
+  if (
+    error instanceof PulseworkError &&
+    ['STORE_FORMAT_UNKNOWN', 'WORKFLOW_NOT_FOUND', 'WORKFLOW_VALUE_INVALID'].includes(error.code)
+  )
+    throw error;
+  return error;
+}
+
+/** @param cause the error of the latest read, if it failed */
+function timedOutError(
+  key: WorkflowKey,
+  { timeoutMs }: ResultOptions,
+  record: WorkflowRecord | undefined,
+  cause: unknown,
+): PulseworkError {
+  const reason = cause === undefined ? describeTimeoutReason(record) : '';
+  const message = `workflow ${describeKey(key)} did not end within ${timeoutMs} ms${reason}`;
+  return new PulseworkError('CALL_TIMED_OUT', message, { cause });
+}
+
+function describeTimeoutReason(record: WorkflowRecord | undefined): string {
+  if (record === undefined) return ': it has not started; check its name and id';
+  if (record.status === 'running') return '';
+  return `: it is ${record.status}${record.error === undefined ? '' : `: ${record.error.message}`}`;
+}
+
+/** Without notifications, polling adds at most a tenth to the time waited. */
+function resultPollIntervalMs({ changes, scanIntervalMs }: ClientHost, waitedMs: number, hasFailed: boolean): number {
+  if (changes !== undefined && !hasFailed) return scanIntervalMs;
+  return Math.min(scanIntervalMs, Math.max(MIN_POLL_INTERVAL_MS, waitedMs / 10));
+}
+
+function purgedError(workflow: WorkflowKey): WorkflowError {
+  const message = `workflow ${describeKey(workflow)} was purged: it ended more than \`retentionMs\` ago, or was deleted`;
+  return new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow });
+}
+
+async function resultOfEndedWorkflow(host: ClientHost, record: WorkflowRecord): Promise<unknown> {
+  const { name, id, status, result, error = { name: 'Error', message: status } } = record;
+  if (status === 'completed') {
+    const declared = host.versions(name).find(({ options }) => options.version === record.version);
+    const checked = await validateStoredValue(declared?.options.result, result);
+    if ('value' in checked) return checked.value;
+    const message = `workflow ${describeKey(record)}: its result no longer matches the schema: ${checked.problem}`;
+    throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: { name, id } });
+  }
+  const about = { workflow: { name, id }, cause: fromJournalError(error) };
+  throw new WorkflowError(
+    errorCodeOfEnd(status),
+    `workflow ${describeKey(record)} ${describeEndStatus(status)}: ${error.message}`,
+    about,
+  );
+}
+
+function describeEndStatus(status: WorkflowStatus): string {
+  return status === 'failed' ? 'failed' : `was ${status}`;
+}

@@ -1,0 +1,41 @@
+// The services that storing an event needs. A worker and a client both provide them.
+import type { Redact } from '../../core/outcome/redaction.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { EncodingContext } from '../../runtime/base/payload-encoder.js';
+import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
+import type { PlainDataWarning } from '../records/plain-data-warning.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { ReleasePresence } from '../releases/release-presence.js';
+import type { ProgressFeed } from '../reporting/progress-feed.js';
+import type { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
+
+export interface IntakeDependencies {
+  readonly records: WorkflowRecords;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly feed: ProgressFeed;
+  readonly telemetry: WorkflowTelemetry;
+  readonly outgoing: {
+    readonly audience?: EncodingContext | undefined;
+    /** Resolves a full topic name. */
+    readonly fullName: (name: string) => string;
+    readonly maxMessageBytes: () => number;
+  };
+  /** Every workflow type of the application. */
+  readonly names: readonly string[];
+  /** Only a worker has redaction rules. */
+  readonly redact?: Redact | undefined;
+  /** Only a worker with a workflow codec has this. */
+  readonly plainDataWarning?: PlainDataWarning | undefined;
+  /** Returns the registered versions of a workflow, newest first. */
+  versions(name: string): readonly DeclaredWorkflow[];
+  /** Only a worker that runs the workflow type knows its live releases. */
+  presenceOf?(name: string): ReleasePresence | undefined;
+  newSeed(): string;
+  /** Queues the workflow on this worker. */
+  wake(key: WorkflowKey, terminates: boolean): void;
+  /** Queues the workflow on this worker, or lets the broker choose a worker if this one is busy. */
+  dispatch(key: WorkflowKey, terminates: boolean): void;
+}

@@ -1,0 +1,56 @@
+// Adds events to the inboxes of workflows, and reads them.
+import type { InboxEvent, WorkflowEvent, WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
+import { createOperatorEvent, decodeEvent, type InboxItem, type OperatorCommand } from './inbox-item.js';
+import type { StoreCalls } from './store-calls.js';
+import { createSeenIdEvent } from './waiting-starts.js';
+
+export type AppendAnswer = Awaited<ReturnType<WorkflowStore['append']>>;
+
+export interface AppendOptions {
+  /** How long a signal is buffered if the workflow does not exist. @default 0 */
+  readonly keepMs?: number | undefined;
+  /** @default now */
+  readonly nowMs?: number | undefined;
+}
+
+export class Inboxes {
+  readonly #calls: StoreCalls;
+
+  constructor(calls: StoreCalls) {
+    this.#calls = calls;
+  }
+
+  append(key: WorkflowKey, event: WorkflowEvent, options: AppendOptions = {}): Promise<AppendAnswer> {
+    const { nowMs = this.#calls.now(), keepMs = 0 } = options;
+    return this.#calls.write('storing a workflow event', ({ store }) => store.append(key, event, { nowMs, keepMs }));
+  }
+
+  /** Makes the workflow drop any later event with this id. The workflow's code sees nothing. */
+  rememberId(key: WorkflowKey, storedId: string): Promise<AppendAnswer> {
+    return this.append(key, createSeenIdEvent(storedId));
+  }
+
+  /** Makes the workflow due, as any event does. */
+  async makeDue(key: WorkflowKey, uniqueId: string): Promise<void> {
+    await this.rememberId(key, uniqueId);
+  }
+
+  appendOperatorCommand(key: WorkflowKey, command: OperatorCommand, uniqueId: string): Promise<AppendAnswer> {
+    return this.append(key, createOperatorEvent(command, uniqueId));
+  }
+
+  /** Returns the unconsumed events in their stored form, for a reader that also needs their positions. */
+  read(key: WorkflowKey, afterSeq = 0): Promise<readonly InboxEvent[]> {
+    return this.#calls.read('reading workflow events', ({ store }) => store.inbox(key, afterSeq));
+  }
+
+  async items(key: WorkflowKey, afterSeq = 0): Promise<readonly InboxItem[]> {
+    return (await this.read(key, afterSeq)).map(decodeEvent);
+  }
+
+  /** Whether a request is unread. These kinds have no values, so this works without the codec's key. */
+  async hasUnread(key: WorkflowKey, kind: 'cancel' | 'terminate' | 'resume'): Promise<boolean> {
+    const events = await this.#calls.read('reading workflow events', ({ plain }) => plain.inbox(key, 0));
+    return events.some((event) => event.kind === kind);
+  }
+}

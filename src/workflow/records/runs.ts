@@ -1,0 +1,152 @@
+// Creates, reads, lists and deletes workflows. An *outline* is a record or snapshot whose values are not decoded. Use it
+// wherever the status, ids and times are enough, so that the work goes on when this process lacks the codec's key.
+import { isUnreadableData } from '../../core/records/workflow-codec.js';
+import type { WorkflowCount } from '../../ports/workflow-progress.js';
+import { createInitialState } from '../../ports/workflow-state.js';
+import type {
+  DueQuestion,
+  DueWorkflow,
+  NewWorkflow,
+  RestoredWorkflow,
+  WorkflowEvent,
+  WorkflowFilter,
+  WorkflowKey,
+  WorkflowRecord,
+  WorkflowSnapshot,
+  WorkflowStore,
+} from '../../ports/workflow-store.js';
+import { hasStartOptions, withStartOptions } from './start-options.js';
+import type { StoreCalls } from './store-calls.js';
+import { pagesOf, removeRecord } from './stored-records.js';
+
+export type RunFilter = Omit<WorkflowFilter, 'after' | 'limit' | 'order'>;
+
+export class Runs {
+  readonly #calls: StoreCalls;
+
+  constructor(calls: StoreCalls) {
+    this.#calls = calls;
+  }
+
+  /**
+   * @param inbox the first events. These and start options need a store with the `keepsStartOptions` capability.
+   * @returns false if the id is taken
+   */
+  create(key: WorkflowKey, workflow: NewWorkflow, atMs: number, inbox: readonly WorkflowEvent[]): Promise<boolean> {
+    return this.#calls.write('starting a workflow', ({ store }) => {
+      if (store.restore === undefined || (inbox.length === 0 && !hasStartOptions(workflow)))
+        return store.start(key, workflow, atMs);
+      const record = createInitialState(key, workflow, atMs);
+      return store.restore(withStartOptions({ record, journal: [], inbox, isStart: true }, workflow));
+    });
+  }
+
+  /** Stores a retry, a fork or the next run of an id. @returns false if another call was faster, or undefined if the store cannot do this */
+  restore(workflow: RestoredWorkflow): Promise<boolean | undefined> {
+    return this.#calls.write('starting a workflow', async ({ store }) => store.restore?.(workflow));
+  }
+
+  get(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
+    return this.#calls.read('reading a workflow', ({ store }) => store.get(key));
+  }
+
+  getOutline(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
+    return this.#calls.read('reading a workflow', ({ plain }) => plain.get(key));
+  }
+
+  /** Like `get`, but an unreadable record comes without its values, and its `error` says why. */
+  async getOrOutline(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
+    try {
+      return await this.get(key);
+    } catch (error) {
+      if (!isUnreadableData(error)) throw error;
+      const record = await this.getOutline(key);
+      if (record === undefined) return undefined;
+      const { input: _input, result: _result, ...outline } = record;
+      return { ...outline, waits: [], error: { name: 'Error', message: error.message } };
+    }
+  }
+
+  /** Returns the record with its journal and inbox. */
+  read(key: WorkflowKey, limits?: { readonly maxJournalBytes: number }): Promise<WorkflowSnapshot | undefined> {
+    return this.#calls.read('reading a workflow', ({ store }) => store.read(key, limits));
+  }
+
+  readOutline(key: WorkflowKey, limits?: { readonly maxJournalBytes: number }): Promise<WorkflowSnapshot | undefined> {
+    return this.#calls.read('reading a workflow', ({ plain }) => plain.read(key, limits));
+  }
+
+  /** Reads workflows concurrently, under one timeout. Each succeeds or fails on its own. */
+  readAll(
+    keys: readonly WorkflowKey[],
+    limits: { readonly maxJournalBytes: number },
+  ): Promise<readonly PromiseSettledResult<WorkflowSnapshot | undefined>[]> {
+    return this.#calls.read('reading workflows', ({ store }) =>
+      Promise.allSettled(keys.map((key) => store.read(key, limits))),
+    );
+  }
+
+  /** Without `name`, the page includes internal records. */
+  list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
+    return this.#calls.read('listing workflows', ({ store }) => store.list(filter));
+  }
+
+  listOutlines(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
+    return this.#calls.read('listing workflows', ({ plain }) => plain.list(filter));
+  }
+
+  /** Yields every match, oldest first. */
+  pages(filter: RunFilter): AsyncGenerator<readonly WorkflowRecord[]> {
+    return pagesOf(filter, (request) => this.list(request));
+  }
+
+  outlinePages(filter: RunFilter): AsyncGenerator<readonly WorkflowRecord[]> {
+    return pagesOf(filter, (request) => this.listOutlines(request));
+  }
+
+  listBlocked(page: Pick<WorkflowFilter, 'after' | 'limit'>): Promise<readonly WorkflowRecord[]> {
+    return this.#calls.read('listing blocked workflows', ({ store }) => store.list({ status: 'blocked', ...page }));
+  }
+
+  /** Returns the outlines of running workflows, whose `waits` show which are queued for a permit. */
+  listPossiblyQueued(filter: Omit<WorkflowFilter, 'status'>): Promise<readonly WorkflowRecord[]> {
+    return this.#calls.read('listing queued workflows', ({ plain }) => plain.list({ ...filter, status: 'running' }));
+  }
+
+  /** Returns the workflows and controllers that a worker should activate. */
+  scanDue(question: DueQuestion): Promise<readonly DueWorkflow[]> {
+    const access = question.claim === undefined ? 'read' : 'write';
+    return this.#calls[access]('scanning for due workflows', ({ store }) => store.due(question));
+  }
+
+  listOverdue(question: Omit<DueQuestion, 'claim'>): Promise<readonly DueWorkflow[]> {
+    return this.#calls.read('listing overdue workflows', ({ store }) => store.due(question));
+  }
+
+  countUnfinished(names: readonly string[]): Promise<readonly WorkflowCount[]> {
+    return this.#calls.read('counting workflows', ({ store }) => store.count(names));
+  }
+
+  /** @returns false if it is unfinished or missing, or undefined if the store cannot delete */
+  deleteEnded(key: WorkflowKey): Promise<boolean | undefined> {
+    return this.#calls.write('deleting a workflow', async ({ store }) => store.delete?.(key));
+  }
+
+  /** Deletes a workflow or an internal record in any state. @throws PulseworkError NOT_SUPPORTED */
+  remove(key: WorkflowKey): Promise<boolean> {
+    return this.#calls.write('deleting a workflow', (connection) => removeRecord(connection, key));
+  }
+
+  /** Like `remove`, for an internal record that a crash has left. Does nothing if the store cannot delete. */
+  async removeAbandoned(key: WorkflowKey): Promise<void> {
+    await this.#calls.write(
+      'deleting a record',
+      async (connection) => connection.store.delete && removeRecord(connection, key),
+    );
+  }
+
+  /** Also deletes the buffered signals that have expired. @returns the number of workflows */
+  purge(request: Parameters<WorkflowStore['purge']>[0]): Promise<number> {
+    return this.#calls.write('purging finished workflows', ({ store }) => store.purge(request));
+  }
+}

@@ -1,0 +1,51 @@
+// The one way from this folder to the store. Each call is described by an operation, and passes through the policies
+// that add a timeout, report a stall or retry it.
+import type { WorkflowStore } from '../../ports/workflow-store.js';
+
+export interface StoreOperation {
+  /** Names the call in errors, logs and stalls. */
+  readonly label: string;
+  /** What the store does. Some questions, such as `receipts.has`, are answered by a write. */
+  readonly access: 'read' | 'write';
+}
+
+/** Decides how a call is made. It may make any number of attempts. */
+export type CallPolicy = <T>(operation: StoreOperation, attempt: () => Promise<T>) => Promise<T>;
+
+export interface StoreConnection {
+  /** Encodes and decodes values with the workflow codec. */
+  readonly store: WorkflowStore;
+  /** The user's store. Its reads leave values encoded, so they also work when the codec's key is lost. */
+  readonly plain: WorkflowStore;
+  readonly now: () => number;
+}
+
+type Call<T> = (connection: StoreConnection) => Promise<T>;
+
+export class StoreCalls {
+  readonly #connection: StoreConnection;
+  readonly #policy: CallPolicy;
+
+  constructor(connection: StoreConnection, policy: CallPolicy) {
+    this.#connection = connection;
+    this.#policy = policy;
+  }
+
+  now(): number {
+    return this.#connection.now();
+  }
+
+  read<T>(label: string, call: Call<T>): Promise<T> {
+    return this.#policy({ label, access: 'read' }, () => call(this.#connection));
+  }
+
+  write<T>(label: string, call: Call<T>): Promise<T> {
+    return this.#policy({ label, access: 'write' }, () => call(this.#connection));
+  }
+
+  through(outer: CallPolicy): StoreCalls {
+    return new StoreCalls(this.#connection, (operation, attempt) =>
+      outer(operation, () => this.#policy(operation, attempt)),
+    );
+  }
+}

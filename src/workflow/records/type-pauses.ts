@@ -1,0 +1,43 @@
+// A workflow type is paused for as long as its pause record exists.
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { unsupportedByStoreError } from '../define/workflow-errors.js';
+import { RECORD_KINDS } from './record-kinds.js';
+import { Runs } from './runs.js';
+import type { StoreCalls } from './store-calls.js';
+import { createRecordIfAbsent, removeRecord } from './stored-records.js';
+
+export class TypePauses {
+  readonly #calls: StoreCalls;
+
+  constructor(calls: StoreCalls) {
+    this.#calls = calls;
+  }
+
+  /** @throws PulseworkError NOT_SUPPORTED if the store could not remove the pause again */
+  add(workflow: string): Promise<void> {
+    return this.#calls.write('pausing a workflow type', async ({ plain, now }) => {
+      if (plain.delete === undefined) throw unsupportedByStoreError(plain.name, 'pausing a type', 'delete');
+      await createRecordIfAbsent(plain, keyOf(workflow), null, now());
+    });
+  }
+
+  async remove(workflow: string): Promise<void> {
+    await this.#calls.write('resuming a workflow type', (connection) => removeRecord(connection, keyOf(workflow)));
+  }
+
+  async has(workflow: string): Promise<boolean> {
+    return (await this.#calls.read('reading a pause', ({ plain }) => plain.get(keyOf(workflow)))) !== undefined;
+  }
+
+  /** Returns the names of the paused types. */
+  async list(): Promise<ReadonlySet<string>> {
+    const names = new Set<string>();
+    for await (const page of new Runs(this.#calls).outlinePages({ name: RECORD_KINDS.typePause.prefix }))
+      for (const { id } of page) names.add(id);
+    return names;
+  }
+}
+
+function keyOf(workflow: string): WorkflowKey {
+  return { name: RECORD_KINDS.typePause.prefix, id: workflow };
+}
