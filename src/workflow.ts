@@ -57,12 +57,9 @@ export { Workflows } from './workflow/workflows.js';
 export { remoteStep, stepFailure, stepResult, workflowEvents } from './workflow/events/step-answers.js';
 export type { RemoteStepCall, StepFailureOptions } from './workflow/events/step-answers.js';
 export { WorkflowClient } from './workflow/client/workflow-client.js';
-export type {
-  ListOptions,
-  SignalWithStartOptions,
-  StartOptions,
-  WorkflowClientOptions,
-} from './workflow/client/workflow-client.js';
+export type { WorkflowClientOptions } from './workflow/client/workflow-client.js';
+export type { ListOptions } from './workflow/client/list-workflows.js';
+export type { SignalWithStartOptions, StartOptions } from './workflow/client/start-call.js';
 export type { ForkOptions, RetryWorkflowOptions } from './workflow/client/rerun.js';
 export type { ResolveOptions, ResolveOutcome } from './workflow/client/resolve.js';
 export type { UpdateOptions } from './workflow/client/update.js';

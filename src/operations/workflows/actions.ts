@@ -1,11 +1,12 @@
 // The actions that an operator takes on a workflow. The CLI and the dashboard both offer all of them.
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { StartOptions } from '../../workflow/client/start-call.js';
+import { describeLeftChildren } from '../../workflow/client/unfinished-children.js';
+import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
+import type { HandleOf } from '../../workflow/client/workflow-handle.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
 import { runReplacedError, workflowNotFoundError, wrongStateError } from '../../workflow/define/workflow-errors.js';
-import { describeLeftChildren } from '../../workflow/client/unfinished-children.js';
-import type { StartOptions, WorkflowClient } from '../../workflow/client/workflow-client.js';
-import type { HandleOf } from '../../workflow/client/workflow-handle.js';
 import { findCleanupOfKeptWork } from '../../workflow/rerun/repeated-work.js';
 import { parseExactJson } from './exact-json.js';
 

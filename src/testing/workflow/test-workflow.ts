@@ -1,6 +1,5 @@
 // The workflow test kit, with an embedded broker, an in-memory store and virtual time. Tests can skip long sleeps, stub
 // steps, and crash and restart the worker with different code.
-import { withConstructorFallback } from './handler-fallback.js';
 import { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { checkOptions, option, type OptionTable } from '../../core/base/option-table.js';
@@ -20,46 +19,32 @@ import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.j
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { embedded } from '../../transports/embedded/embedded-transport.js';
-import type {
-  OrUnknown,
-  QueryName,
-  NamedQueryTypes,
-  SignalInput,
-  SignalName,
-  UpdateInput,
-  UpdateName,
-  UpdateResult,
-} from '../../workflow/define/contract-types.js';
-import {
-  workflowNameOf,
-  type RunningStep,
-  type WorkflowInput,
-  type WorkflowReference,
-  type WorkflowResult,
-} from '../../workflow/define/definition.js';
-import type { ExtendedStep } from '../../workflow/define/flow-of.js';
-import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
-import type { DeterminismGuard } from '../../workflow/define/determinism.js';
-import { SeededRandomValues } from '../../workflow/values/seeded-values.js';
-import type { SignalSendOptions, ClientHandle, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
-import { readDefinitions, type DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
+import { DETERMINISM_GUARD_TEST_HOOK, EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/client/rerun.js';
 import type { ResolveOptions, ResolveOutcome } from '../../workflow/client/resolve.js';
+import type { SignalWithStartOptions, StartOptions } from '../../workflow/client/start-call.js';
 import type { UpdateOptions } from '../../workflow/client/update.js';
-import type { SignalWithStartOptions, StartOptions } from '../../workflow/client/workflow-client.js';
+import type { SignalSendOptions, ClientHandle, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
+import type { OrUnknown, QueryName, NamedQueryTypes, SignalInput, SignalName, UpdateInput, UpdateName, UpdateResult } from '../../workflow/define/contract-types.js';
+import { workflowNameOf, type RunningStep, type WorkflowInput, type WorkflowReference, type WorkflowResult } from '../../workflow/define/definition.js';
+import type { DeterminismGuard } from '../../workflow/define/determinism.js';
+import type { ExtendedStep } from '../../workflow/define/flow-of.js';
+import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
+import { readDefinitions, type DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
+import { SeededRandomValues } from '../../workflow/values/seeded-values.js';
 import type { Workflows } from '../../workflow/workflows.js';
-import { DETERMINISM_GUARD_TEST_HOOK, EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js';
-import { deadLetterReasons } from './dead-letter-reasons.js';
-import { hasMessageInProgress, hasPendingTimer, hasPromisingPoll, onlyRepeatsRequests } from './pending-work.js';
-import { findNextDueWorkflow } from './next-due.js';
-import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
+import { FakeClock } from '../faults/fake-clock.js';
 import { SimulatedDatabase } from '../faults/simulated-database.js';
-import { LastWarningRecorder, describeUnfinishedWorkflow } from './unfinished-workflow.js';
 import { readTopic } from '../runtime/read-topic.js';
 import { advanceForStalledCalls, settleDuringQueriesAndUpdates } from '../runtime/workflow-calls.js';
+import { deadLetterReasons } from './dead-letter-reasons.js';
+import { withConstructorFallback } from './handler-fallback.js';
+import { findNextDueWorkflow } from './next-due.js';
+import { hasMessageInProgress, hasPendingTimer, hasPromisingPoll, onlyRepeatsRequests } from './pending-work.js';
 import { StepRunTracker, type StepRunRecord } from './step-run-tracker.js';
 import { withStepStubs } from './stubbed-workflows.js';
+import { LastWarningRecorder, describeUnfinishedWorkflow } from './unfinished-workflow.js';
 
 /**
  * Step stubs by step name. Name a compensation `undo NAME`. `undefined` is a valid result. Declare stubs that write to a

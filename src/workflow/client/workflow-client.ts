@@ -1,66 +1,28 @@
-// The public workflow client. Changes are sent as events; reads go directly to the store.
-import { describeValue } from '../../core/base/errors.js';
-import {
-  assertValidOptions,
-  checkOptions,
-  checkOptionsArgument,
-  option,
-  type OptionTable,
-} from '../../core/base/option-table.js';
+// The public workflow client. Changes are sent as events, and reads go directly to the store. This file has the documented
+// methods and builds the handles. The work of each longer call is in a file of its own, such as `start-call.ts`.
+import { assertValidOptions, checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { START_OPTIONS_EVENT_FORMAT, ignoreUnreadableData } from '../../core/records/workflow-codec.js';
-import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
-import {
-  WORKFLOW_STORE_METHODS,
-  type WorkflowFilter,
-  type WorkflowKey,
-  type WorkflowRecord,
-  type WorkflowStore,
-} from '../../ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowRecord, type WorkflowStore } from '../../ports/workflow-store.js';
 import { internalsOf, type Runtime } from '../../runtime/runtime.js';
-import type {
-  OrUnknown,
-  QueryName,
-  NamedQueryTypes,
-  QueryOptions,
-  SignalInput,
-  SignalName,
-  UpdateInput,
-  UpdateName,
-  UpdateResult,
-} from '../define/contract-types.js';
-import {
-  workflowNameOf,
-  type WorkflowInput,
-  type WorkflowReference,
-  type WorkflowResult,
-} from '../define/definition.js';
+import type { OrUnknown, QueryName, NamedQueryTypes, QueryOptions, SignalInput, SignalName, UpdateInput, UpdateName, UpdateResult } from '../define/contract-types.js';
+import type { WorkflowInput, WorkflowReference, WorkflowResult } from '../define/definition.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
 import { copyArgument } from '../define/plain-value.js';
-import { toValidatedStoredValue } from '../define/runnable-workflow.js';
-import {
-  invalidValueError,
-  describeKey,
-  notRegisteredError,
-  unsupportedByStoreError,
-  wrongStateError,
-} from '../define/workflow-errors.js';
+import { wrongStateError } from '../define/workflow-errors.js';
 import { readContracts } from '../define/workflow-plans.js';
-import { isStringMap, signalOfStartEvent, type StartEvent } from '../events/event-message.js';
+import type { StartEvent } from '../events/event-message.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
-import { takesSignal } from '../intake/event-validation.js';
-import { anyVersionPermitsIdReuse, idReuseOf } from '../intake/id-reuse.js';
-import { beginRunForUnreadSignals } from '../intake/next-run.js';
+import { idReuseOf } from '../intake/id-reuse.js';
 import { storedEventId } from '../records/event-ids.js';
-import { isInternalRecord } from '../records/record-kinds.js';
-import { startRequestId } from '../records/waiting-starts.js';
 import { findRepeatedWork } from '../rerun/repeated-work.js';
 import { Schedules } from '../schedules/schedules.js';
 import { withoutInputAcceptance } from '../values/accepted-values.js';
-import { generateUuid } from '../values/seeded-values.js';
+import { awaitPendingTermination, beginRunAfterTermination, deleteWorkflow, type RunHandles } from './after-termination.js';
+import { newEventId, validateWorkflowKey } from './call-arguments.js';
 import { StandaloneClientHost, connectClientHost, type ClientHost } from './client-host.js';
 import { EventSender, type SendResult } from './event-sender.js';
 import { followProgress } from './follow.js';
+import { listWorkflows, type ListOptions } from './list-workflows.js';
 import { resumeType, sendOperatorCommand } from './operator-controls.js';
 import { purgeWorkflows } from './purge.js';
 import { createQueryCall, type QueryCall } from './query-call.js';
@@ -68,44 +30,15 @@ import { runQueryOnWorker } from './remote-query.js';
 import { forkWorkflow, readWorkflow, retryWorkflow, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
 import { resolveCallback, type ResolveOptions, type ResolveOutcome } from './resolve.js';
 import { RunTracker } from './run-handle.js';
+import { buildSignal } from './signal-call.js';
+import { SIGNAL_WITH_START_OPTIONS, buildStartEvent, requestIdOf, validateStart, type SignalWithStartOptions, type StartOptions } from './start-call.js';
 import { readStream } from './stream-reader.js';
 import { workflowTimeline } from './timeline.js';
 import { executeUpdate, type RunSender, type UpdateCall, type UpdateOptions } from './update.js';
-import type {
-  ResultOptions,
-  SignalSendOptions,
-  ClientHandle,
-  ExtendedHandle,
-  WorkflowHandle,
-  WorkflowHistory,
-} from './workflow-handle.js';
+import type { ResultOptions, SignalSendOptions, ClientHandle, ExtendedHandle, WorkflowHandle, WorkflowHistory } from './workflow-handle.js';
 import { awaitWorkflowResult } from './workflow-result.js';
 
-export interface StartOptions<In = unknown> {
-  /** A business id, such as an order id. Only one workflow can exist for each name and id. */
-  readonly id: string;
-  readonly input: In;
-  /** Search attributes for `list`. @default none */
-  readonly attributes?: Readonly<Record<string, string>> | undefined;
-  /** Identifies this call. A repeat never begins another run, even if `idReuse` allows one. @default a random id */
-  readonly eventId?: string | undefined;
-  /** Delays the workflow's code until this time. The workflow exists at once, and keeps its signals. @default now */
-  readonly startAt?: Date | undefined;
-  /** Replaces the `timeoutMs` of the definition for this workflow. It counts from `startAt`. @default that of the definition */
-  readonly timeoutMs?: number | undefined;
-  /**
-   * What happens to an unfinished workflow with this id. `replace` cancels it, and begins a new run after its cleanup.
-   * That needs the `idReuse` option.
-   * @default 'keep'
-   */
-  readonly ifRunning?: 'keep' | 'replace' | undefined;
-}
 
-export interface SignalWithStartOptions<In = unknown, Name = string, Payload = unknown> extends StartOptions<In> {
-  /** The name of the signal. */
-  readonly signal: Name;
-  readonly payload?: Payload;
-}
 
 export interface WorkflowClientOptions {
   /** A running runtime, which needs no handlers. The client uses it to wake workers, and closes with it. */
@@ -118,13 +51,11 @@ export interface WorkflowClientOptions {
 
 export type RunQuery = (call: QueryCall) => Promise<unknown>;
 
-export type ListOptions = Partial<WorkflowFilter>;
 
-/** How long a call waits for a worker to apply a termination. */
-const TERMINATION_TIMEOUT_MS = 10_000;
 
-/** Default page size of `list`. */
-const DEFAULT_LIST_LIMIT = 100;
+
+
+
 
 export class RuntimeClientRegistration {
   constructor(
@@ -146,36 +77,13 @@ const CLIENT_OPTIONS = {
   contracts: option.checkedSeparately(),
 } satisfies OptionTable<WorkflowClientOptions>;
 
-const START_OPTIONS = {
-  id: option.checkedSeparately(),
-  input: option.checkedSeparately(),
-  attributes: option.checkedSeparately(),
-  eventId: option.checkedSeparately(),
-  startAt: option.satisfying('a valid Date', (time) => time instanceof Date && !Number.isNaN(time.getTime())),
-  timeoutMs: option.durationMs({ minMs: 1 }),
-  ifRunning: option.oneOf(['keep', 'replace']),
-} satisfies OptionTable<StartOptions>;
 
-const SIGNAL_WITH_START_OPTIONS = {
-  ...START_OPTIONS,
-  signal: option.checkedSeparately(),
-  payload: option.checkedSeparately(),
-} satisfies OptionTable<SignalWithStartOptions>;
 
-const SIGNAL_OPTIONS = {
-  eventId: option.nonEmptyString(),
-} satisfies OptionTable<SignalSendOptions>;
 
-const LIST_OPTIONS = {
-  name: option.checkedSeparately(),
-  status: option.checkedSeparately(),
-  attributes: option.checkedSeparately(),
-  createdFromMs: option.checkedSeparately(),
-  createdBeforeMs: option.checkedSeparately(),
-  after: option.checkedSeparately(),
-  order: option.checkedSeparately(),
-  limit: option.checkedSeparately(),
-} satisfies OptionTable<ListOptions>;
+
+
+
+
 
 /** Controls and inspects workflows without running them. Create an instance with `WorkflowClient.connect`. */
 export class WorkflowClient {
@@ -202,12 +110,14 @@ export class WorkflowClient {
   readonly schedules: Schedules;
   readonly #sender: EventSender;
   readonly #host: ClientHost;
-  readonly #runQuery: RunQuery;
+  readonly #runs: RunHandles;
+readonly #runQuery: RunQuery;
 
   protected constructor(runtime: Runtime, host: ClientHost, query: RunQuery) {
     this.#sender = new EventSender(runtime, host);
     this.#host = host;
-    this.#runQuery = query;
+    this.#runs = { host, handleOf: (record) => this.handleOfRecord(record) };
+this.#runQuery = query;
     internalsOf(runtime).registeredServices.add(new RuntimeClientRegistration(this, host));
     this.schedules = new Schedules({
       records: host.records.quiet,
@@ -235,11 +145,11 @@ export class WorkflowClient {
     workflow: W,
     options: StartOptions<WorkflowInput<W>>,
   ): Promise<ClientHandle<W>> {
-    const key = this.#resolveKeyForStart(workflow, options);
-    const event = await this.#buildStartEvent(key, options);
+    const key = validateStart(this.#host, workflow, options);
+    const event = await buildStartEvent(this.#host, key, options);
     const sent = await this.#sender.send(key, event);
     if (sent.ignoreReason !== undefined && event.hasHandle === true)
-      await this.#beginRunAfterTermination(key).catch(() => undefined);
+      await beginRunAfterTermination(this.#runs, key).catch(() => undefined);
     if (sent.ignoreReason !== undefined) await this.#warnIfWorkflowFailed(key, 'start');
     return this.#handleOfStart<W>(key, event, sent);
   }
@@ -254,10 +164,10 @@ export class WorkflowClient {
     workflow: W,
     options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
   ): Promise<ClientHandle<W>> {
-    const key = this.#resolveKeyForStart(workflow, options, SIGNAL_WITH_START_OPTIONS);
+    const key = validateStart(this.#host, workflow, options, SIGNAL_WITH_START_OPTIONS);
     const [start, signal] = await Promise.all([
-      this.#buildStartEvent(key, options),
-      this.#createSignal(key, options.signal, options.payload, { eventId: options.eventId }),
+      buildStartEvent(this.#host, key, options),
+      buildSignal(this.#host, key, options.signal, options.payload, { eventId: options.eventId }),
     ]);
     const event = { ...start, signal };
     const sent = await this.#sender.send(key, event);
@@ -278,8 +188,7 @@ export class WorkflowClient {
 
   #handleOfStart<W>(key: WorkflowKey, event: StartEvent, { startId, publishedCallId }: SendResult): ExtendedHandle<W> {
     if (event.hasHandle !== true) return this.#createHandle(key, this.#sender);
-    const signal = event.options?.ifRunning === 'replace' ? undefined : signalOfStartEvent(event);
-    const requestId = signal === undefined ? startRequestId(event.eventId ?? '') : storedEventId(signal);
+    const requestId = requestIdOf(event);
     return this.#handleOfRun(key, { startId, requestId, requestMs: this.#host.clock.now() }, publishedCallId);
   }
 
@@ -343,7 +252,7 @@ export class WorkflowClient {
       v: 1,
       id: key.id,
       kind: 'signal',
-      ...(await this.#createSignal(key, name, payload, options)),
+      ...(await buildSignal(this.#host, key, name, payload, options)),
     });
   }
 
@@ -411,7 +320,7 @@ export class WorkflowClient {
     const key = validateWorkflowKey(this.#host, workflow, id);
     const copy = copyArgument(options);
     await this.#catchUpWithEarlierCalls(key);
-    await this.#awaitPendingTermination(key);
+    await awaitPendingTermination(this.#runs, key);
     return retryWorkflow(this.#host, key, copy);
   }
 
@@ -433,22 +342,8 @@ export class WorkflowClient {
   async delete(workflow: WorkflowReference, id: string): Promise<boolean> {
     const key = validateWorkflowKey(this.#host, workflow, id);
     await this.#catchUpWithEarlierCalls(key);
-    const record = await this.#host.records.quiet.runs.getOutline(key);
-    if (record === undefined) return false;
-    if (!hasEnded(record.status) && !(await this.#awaitTermination(record))) return true;
-    // Signals that begin the next run were accepted, so they must not be deleted with this one.
-    if (
-      this.#permitsIdReuse(key) &&
-      (await beginRunForUnreadSignals(key, undefined, this.#host).catch(ignoreUnreadableData))
-    ) {
-      this.#host.dispatch(key, false);
-      return true;
-    }
-    const isDeleted = await this.#host.records.quiet.runs.deleteEnded(key);
-    if (isDeleted === undefined) throw unsupportedByStoreError(this.#host.records.storeName, 'deletion', 'delete');
-    this.#host.telemetry.contextOf({}, { workflow: key.name, id, kind: 'delete' });
-    return isDeleted;
-  }
+return deleteWorkflow(this.#runs, key);
+}
 
   /**
    * Deletes what no worker can finish: everything of a workflow type that was removed, or with `id`, one workflow in any
@@ -465,38 +360,8 @@ export class WorkflowClient {
     await this.#sender.storePublishedEvents(key).catch(() => undefined);
   }
 
-  /**
-   * `terminate` resolves once its event is stored, and a worker ends the workflow afterwards.
-   * @returns whether the workflow had a termination
-   */
-  async #awaitPendingTermination(key: WorkflowKey): Promise<boolean> {
-    const record = await this.#host.records.quiet.runs.getOutline(key);
-    const isTerminating = await this.#host.records.quiet.inboxes.hasUnread(key, 'terminate');
-    if (record === undefined || !isTerminating) return false;
-    await this.handleOfRecord(record)
-      .result({ timeoutMs: TERMINATION_TIMEOUT_MS })
-      .catch(() => undefined);
-    return true;
-  }
 
-  /** Lets the calls that follow a start reach its run. If this fails, a worker begins the run. */
-  async #beginRunAfterTermination(key: WorkflowKey): Promise<void> {
-    if ((await this.#awaitPendingTermination(key)) && (await beginRunForUnreadSignals(key, undefined, this.#host)))
-      this.#host.dispatch(key, false);
-  }
 
-  /** @returns false if another run has replaced it since */
-  async #awaitTermination(terminated: WorkflowRecord): Promise<boolean> {
-    const key = { name: terminated.name, id: terminated.id };
-    const handle = this.handleOfRecord(terminated);
-    const isTerminating = await this.#awaitPendingTermination(key);
-    const record = await handle.describe();
-    if (record === undefined || hasEnded(record.status)) return record !== undefined;
-    const remedy = isTerminating
-      ? 'no worker has applied its termination yet'
-      : 'cancel or terminate it, and wait for it to end, before you delete it';
-    throw wrongStateError(key, `is ${record.status}; ${remedy}`);
-  }
 
   /**
    * Requests cancellation: pending waits reject, and completed steps are compensated. Has no effect on a finished
@@ -573,45 +438,13 @@ export class WorkflowClient {
 
   /** Lists workflows by creation time, 100 by default. Pass the last record as `after` to get the next page. */
   async list(filter: ListOptions = {}): Promise<readonly WorkflowRecord[]> {
-    const check = new OptionChecker('list');
-    if (check.object('filter', filter)) checkOptions(LIST_OPTIONS, filter, check);
-    check.throwIfAny();
-    check.positiveInteger('limit', filter.limit);
-    check.nonEmptyString('name', filter.name);
-    check.oneOf('order', filter.order, ['oldest', 'newest']);
-    check.oneOf('status', filter.status, WORKFLOW_STATUSES);
-    for (const name of ['createdFromMs', 'createdBeforeMs'] as const)
-      if (filter[name] !== undefined && !Number.isFinite(filter[name]))
-        check.problem(`"${name}" must be epoch milliseconds, got ${describeValue(filter[name])}`);
-    if (filter.after !== undefined && !isListCursor(filter.after))
-      check.problem('"after" must be a record returned by list(), or its { createdMs, name, id }');
-    if (filter.attributes !== undefined && !isStringMap(filter.attributes))
-      check.problem('"attributes" must be an object with string values');
-    check.throwIfAny();
-    if (filter.order === 'newest' && this.#host.records.capabilities.listsNewestFirst !== true)
-      throw unsupportedByStoreError(
-        this.#host.records.storeName,
-        'newest-first listing',
-        'capabilities.listsNewestFirst',
-      );
-    return this.#listPage({ ...filter, limit: filter.limit ?? DEFAULT_LIST_LIMIT });
-  }
+return listWorkflows(this.#host, filter);
+}
 
-  /** Skips the internal records of schedules and limits. */
-  async #listPage(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
-    const page: WorkflowRecord[] = [];
-    for (let { after } = filter; ;) {
-      const request = { ...filter, after };
-      const records = await this.#host.records.quiet.runs.list(request);
-      for (const record of records) if (!isInternalRecord(record)) page.push(record);
-      if (records.length < filter.limit || page.length >= filter.limit) return page.slice(0, filter.limit);
-      after = records.at(-1);
-    }
-  }
 
   async #sendControlEvent(sender: RunSender, key: WorkflowKey, kind: 'cancel' | 'terminate' | 'resume'): Promise<void> {
     // Workers of earlier releases store the id as it is, so it has its stored form already.
-    const eventId = storedEventId({ kind, eventId: this.#newId() });
+    const eventId = storedEventId({ kind, eventId: newEventId(this.#host) });
     const { ignoreReason } = await sender.send(key, { v: 1, id: key.id, kind, eventId });
     if (ignoreReason !== undefined && kind === 'resume') await this.#warnIfWorkflowFailed(key, kind);
   }
@@ -622,116 +455,16 @@ export class WorkflowClient {
       this.#host.logger.warn(`${call}() has no effect on a failed workflow; use retry()`, { workflow: name, id });
   }
 
-  async #buildStartEvent(key: WorkflowKey, options: StartOptions): Promise<StartEvent> {
-    const newest = this.#host.versions(key.name)[0];
-    const hasHandle = this.#permitsIdReuse(key) || undefined;
-    const attributes = options.attributes && { ...options.attributes };
-    const { eventId = hasHandle && this.#newId() } = options;
-    const format = eventFormatFor(options);
-    const what = `the input of workflow ${describeKey(key)}`;
-    const checked = await toValidatedStoredValue(newest?.options.input, options.input, what);
-    if ('problem' in checked) throw invalidValueError(key, `its input does not match the schema: ${checked.problem}`);
-    const input = checked.value;
-    return {
-      ...format,
-      id: key.id,
-      kind: 'start',
-      version: newest?.options.version,
-      input,
-      attributes,
-      eventId,
-      hasHandle,
-    };
-  }
 
-  #permitsIdReuse({ name }: WorkflowKey): boolean {
-    return anyVersionPermitsIdReuse(this.#host.versions(name));
-  }
 
-  async #createSignal(
-    key: WorkflowKey,
-    name: string,
-    payload: unknown,
-    options: SignalSendOptions,
-  ): Promise<NonNullable<StartEvent['signal']>> {
-    const check = new OptionChecker('signal');
-    check.required({ name }, { name: 'a string' });
-    check.nonEmptyString('name', name);
-    checkOptionsArgument(SIGNAL_OPTIONS, options, check);
-    check.throwIfAny();
-    const versions = this.#host.versions(key.name);
-    const eventId = options.eventId ?? this.#newId();
-    // The version of the run decides when the event is stored. Here any version may accept it.
-    const results = await Promise.all(
-      versions
-        .filter((workflow) => takesSignal(workflow, name))
-        .map((workflow) =>
-          toValidatedStoredValue(workflow.options.signals?.[name], payload, `signal ${JSON.stringify(name)}`),
-        ),
-    );
-    const checked = results.find((result) => 'value' in result) ?? results[0];
-    if (checked === undefined) {
-      const declared = new Set(versions.flatMap((workflow) => Object.keys(workflow.options.signals ?? {})));
-      throw invalidValueError(
-        key,
-        `its definition does not declare the signal ${JSON.stringify(name)}; declared signals: ${[...declared].join(', ')}`,
-      );
-    }
-    if ('problem' in checked) throw invalidValueError(key, `signal ${JSON.stringify(name)}: ${checked.problem}`);
-    return { eventId, name, payload: checked.value };
-  }
 
-  #resolveKeyForStart(
-    workflow: WorkflowReference,
-    options: StartOptions,
-    table: typeof START_OPTIONS = START_OPTIONS,
-  ): WorkflowKey {
-    const check = new OptionChecker('start');
-    checkOptionsArgument(table, options, check, '{ id, input }');
-    check.throwIfAny();
-    check.nonEmptyString('eventId', options.eventId);
-    if (options.attributes !== undefined && !isStringMap(options.attributes))
-      check.problem('"attributes" must be an object with string values');
-    check.throwIfAny();
-    const key = validateWorkflowKey(this.#host, workflow, options.id);
-    if (options.ifRunning === 'replace' && !this.#permitsIdReuse(key))
-      check.problem(
-        `"ifRunning" begins a new run under the same id, so set "idReuse" in the definition and contract of "${key.name}"`,
-      );
-    check.throwIfAny();
-    return key;
-  }
 
-  #newId(): string {
-    return generateUuid(() => Math.floor(this.#host.idRandom() * 2 ** 32));
-  }
 }
 
-/** A start without these options keeps the format that every release reads. */
-function eventFormatFor({ startAt, timeoutMs, ifRunning }: StartOptions): Pick<StartEvent, 'v' | 'options'> {
-  if (startAt === undefined && timeoutMs === undefined && ifRunning !== 'replace') return { v: 1 };
-  const options = { startAtMs: startAt?.getTime(), timeoutMs, ...(ifRunning === 'replace' && { ifRunning }) };
-  return { v: START_OPTIONS_EVENT_FORMAT, options };
-}
 
 function validateEventsOptions(options: { readonly signal?: AbortSignal | undefined }): typeof options {
   assertValidOptions('events', { signal: option.checkedSeparately() }, options);
   return options;
 }
 
-function isListCursor(after: unknown): boolean {
-  const { createdMs, name, id } = (after ?? {}) as Readonly<Record<string, unknown>>;
-  return Number.isFinite(createdMs) && typeof name === 'string' && typeof id === 'string';
-}
 
-/** @throws ConfigurationError; WorkflowError WORKFLOW_NOT_FOUND if the name is not registered */
-function validateWorkflowKey(host: ClientHost, workflow: WorkflowReference, id: string): WorkflowKey {
-  const name = workflowNameOf(workflow);
-  const check = new OptionChecker('workflow');
-  check.required({ id }, { id: 'a string' });
-  check.nonEmptyString('id', id);
-  if (name === undefined) check.problem('expected a workflow name, definition or class');
-  check.throwIfAny();
-  if (host.names.includes(name ?? '')) return { name: name ?? '', id };
-  throw notRegisteredError(name ?? '', host.names);
-}
