@@ -354,7 +354,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.configSchedules.close();
     this.#strandedMonitor.close();
     this.#uninstallDeterminismGuard?.();
-    for (const held of this.#delayedTimeoutsByWorkflow.values()) held.close();
+    for (const delayed of this.#delayedTimeoutsByWorkflow.values()) delayed.close();
     this.#barrierPublisher.close();
     this.endNotifier.close();
   }
@@ -452,9 +452,9 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   }
 
   requestBarrier(key: WorkflowKey, due: TimerTimes): void {
-    const held = this.#delayedTimeoutsByWorkflow.get(key.name);
-    if (held === undefined) void this.#barrierPublisher.send(key, this.clock.now());
-    else held.request(key.id, due);
+    const delayed = this.#delayedTimeoutsByWorkflow.get(key.name);
+    if (delayed === undefined) void this.#barrierPublisher.send(key, this.clock.now());
+    else delayed.request(key.id, due);
   }
 
   lastPublishOutage(topic: string): PublishOutage | undefined {

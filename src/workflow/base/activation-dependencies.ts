@@ -67,7 +67,7 @@ export interface ActivationDependencies extends ExecutionDependencies {
   readonly reportStatus?: ((report: WorkflowStatusReport) => void) | undefined;
   /** Called when a child workflow is started. */
   onChild(name: string): void;
-  /** Sends a marker once no trigger holds one of the timers that expired at these times. */
+  /** Sends a barrier once no trigger lag delays one of the timers that expired at these times. */
   requestBarrier(key: WorkflowKey, due: TimerTimes): void;
   /** The latest period in which this worker could not publish workflow messages to a topic. */
   lastPublishOutage(topic: string): PublishOutage | undefined;

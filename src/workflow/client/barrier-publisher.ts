@@ -1,4 +1,4 @@
-// Publishes markers in the background. The timeout barrier repeats a marker that does not arrive.
+// Publishes barriers in the background. The timeout barrier repeats a barrier that does not arrive.
 import { minutes } from '../../core/base/options.js';
 import { jsonCodec } from '../../core/message/codec.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
@@ -8,7 +8,7 @@ import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import { eventTopicName } from '../events/event-message.js';
 import { createBarrierEvent } from '../records/barrier-event.js';
 
-/** Bounds memory while the broker is unreachable. Further markers are dropped. */
+/** Bounds memory while the broker is unreachable. Further barriers are dropped. */
 const MAX_PENDING_PUBLISHES = 10_000;
 
 export class BarrierPublisher {

@@ -1,4 +1,6 @@
 // Tells the reader of a stream when to read the store again.
+//
+// Chunks travel in a workflow's ordinary writes, so this watches the workflow's write version.
 import { seconds } from '../../core/base/options.js';
 import type { WorkflowKey, WorkflowNews } from '../../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';

@@ -2,6 +2,8 @@
 // because a run's seed is part of its idempotency keys.
 //
 // An answer travels as an update whose name holds a hash of the token, so every store and release can carry it.
+//
+// A callback is two commands: the first records the token, and the second waits for the answer.
 import { SECRET_LENGTH, randomSecret } from '../../system/random-secret.js';
 import { sha256 } from '../../system/sha256.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';

@@ -1,4 +1,6 @@
 // Delays the barrier that lets a timeout fire, for as long as any worker may still have its signal on a trigger's topic.
+//
+// A trigger's topic cannot carry a barrier. Each worker therefore stores a *trigger lag* while it is behind on that topic.
 import { hours, minutes, seconds } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
 import type { TimerTimes } from '../records/barrier-event.js';

@@ -1,4 +1,8 @@
 // Validates an event and writes it to the store. Shared by the event topic, callers and the relay.
+//
+// An event reaches the store directly (`direct-event-writer.ts`, `client/event-sender.ts`) or through an ordinary handler
+// of the event topic (`event-handler.ts`). Both routes end here. A start goes on to `start-intake.ts`, and most other
+// events to `append-event.ts`.
 import { PulseworkError, isPermanentError, toError } from '../../core/base/errors.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { dependencyDown, retry, type Outcome } from '../../core/outcome/outcome.js';

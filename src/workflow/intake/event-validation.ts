@@ -1,4 +1,6 @@
 // Checks an event against the schemas of its workflow.
+//
+// The schema's output is stored with each accepted input and signal, so a later schema cannot reject or change it.
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';

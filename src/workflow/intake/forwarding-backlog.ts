@@ -5,7 +5,7 @@ import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { ControllerOutline } from '../records/controllers.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 
-/** The version's first turn after its return loads all copies. */
+/** The version's first pass after its return loads all copies. */
 const MAX_COPIES = 10_000;
 const MAX_BYTES = 32 * 2 ** 20;
 /** Copies that wait for this long probably have no worker. */
@@ -24,7 +24,7 @@ export interface BacklogStatus {
 }
 
 interface Backlog {
-  /** Changes with each turn of the controller, which empties its inbox. */
+  /** Changes with each pass of the controller, which empties its inbox. */
   readonly pass: number;
   readonly unreadKeys: Set<string | undefined>;
   oldestMs: number;

@@ -1,5 +1,7 @@
 // Stores a start with `ifRunning: 'replace'`. The workflow receives a cancellation and then a start, as from two calls,
-// so that a worker of any release cancels it. One write to a controller holds both before either is sent.
+// so that a worker of any release cancels it. One write to a controller contains both before either is sent.
+//
+// The controller finishes the work of a caller that crashed in between (`next-run-controller.ts`).
 import type { MessageProperties } from '../../core/message/properties.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { NewWorkflow, WorkflowEvent, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';

@@ -30,7 +30,7 @@ import {
   type VersionEvents,
 } from './trigger-versions.js';
 
-/** The turns of an idle controller show that its version still has a worker. */
+/** The passes of an idle controller show that its version still has a worker. */
 export const TRIGGER_IDLE_PASS_MS: number = hours(1);
 const MAX_LISTED_VERSIONS = 1_000;
 const DEAD_LETTER_RETRY_MS = seconds(10);

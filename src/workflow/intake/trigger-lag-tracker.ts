@@ -13,7 +13,7 @@ import { oldestForwardedMs } from './trigger-forwarding.js';
 
 /** A backlog counts as read once no late message has arrived for this long. */
 const QUIET_TIME_UNTIL_CAUGHT_UP_MS = seconds(2);
-const LATE_MESSAGE_THRESLAG_MS = seconds(1);
+const LATE_MESSAGE_THRESHOLD_MS = seconds(1);
 /** Longer than the pause of a subscription between two probes of a store that is down. */
 const RETRYING_MESSAGE_TTL_MS = minutes(2);
 /** Longer than any deferral of a trigger message. */
@@ -79,7 +79,7 @@ export class TriggerLagTracker {
       this.#setLag(key, retrying, backoff(attempt - 1, () => 1) + RETRYING_MESSAGE_TTL_MS);
     // The messages that waited behind this one follow now.
     else if (attempt > 1) this.#setLag(key, retrying, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
-    else if (this.#lags.delete(key) || this.#deps.clock.now() - publishedMs >= LATE_MESSAGE_THRESLAG_MS)
+    else if (this.#lags.delete(key) || this.#deps.clock.now() - publishedMs >= LATE_MESSAGE_THRESHOLD_MS)
       this.#setLag(id.topic, { reason: 'catching up', publishedMs }, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
   }
 

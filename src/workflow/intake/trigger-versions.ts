@@ -1,5 +1,7 @@
 // All versions of a workflow share their trigger subscriptions. The newest version starts runs, and each run receives
 // the signals that its own version describes.
+//
+// `trigger-forwarding.ts` passes messages to the versions that a worker lacks.
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';

@@ -1,4 +1,4 @@
-// Immutable records that list waiters or holders, so that a limiter's turn neither reads nor writes all of them.
+// Immutable records that list waiters or holders, so that a limiter's pass neither reads nor writes all of them.
 import type { LimitDependencies } from './limit-dependencies.js';
 import type { Permit, PermitWaiter } from './limiter-state.js';
 

@@ -1,4 +1,4 @@
-// The stored state of a limiter, and the arithmetic of its limits. A worker of release 1.1.0 may take any turn. It keeps
+// The stored state of a limiter, and the arithmetic of its limits. A worker of release 1.1.0 may take any pass. It keeps
 // the fields that it does not know, and must never find more free permits than there are.
 import type { WorkflowLimit } from '../define/limit-options.js';
 
@@ -92,11 +92,11 @@ export interface LimiterState {
   stranded?: { readonly checkedMs: number; readonly versions: readonly number[] } | undefined;
   /** A permit has been revoked. Release 1.1.0 counts a second grant to such a workflow, but cannot deliver it. */
   hasRevoked?: true | undefined;
-  /** When a turn of an older release was last noticed. */
+  /** When a pass of an older release was last noticed. */
   olderReleaseMs?: number | undefined;
   /** The passing of time alone frees no permit. */
   isDormant?: boolean;
-  /** Older releases set this instead of `isDormant`, which reveals their turns. */
+  /** Older releases set this instead of `isDormant`, which reveals their passes. */
   isIdle?: boolean | undefined;
 }
 
@@ -104,7 +104,7 @@ export function newLimiterState(nowMs: number): LimiterState {
   return { permits: [], queues: [], ending: [], usedPages: [], auditedMs: nowMs };
 }
 
-/** Whether the latest turn, by release 1.1.0, may have left a workflow without the permit that it granted. */
+/** Whether the latest pass, by release 1.1.0, may have left a workflow without the permit that it granted. */
 export function mayHaveUndeliveredPermits({ isIdle, hasRevoked }: LimiterState): boolean {
   return isIdle !== undefined && hasRevoked === true;
 }

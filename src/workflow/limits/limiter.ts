@@ -1,4 +1,9 @@
 // The controller that grants permits, for a workflow type or for a share of its keys.
+//
+// Every pass writes the whole state, so the state must stay small. Long queues and many holders live in immutable pages
+// (`waiter-queue.ts`, `paged-holders.ts`), and inactive keys live as requests in the inbox (`parked-keys.ts`). A worker of
+// release 1.1.0 reads both as the front of the queue, and grants those permits again before any other. The limiter
+// therefore remains the one authority in a mixed fleet. A pass consumes at most 500 new commands.
 import { hours, minutes } from '../../core/base/options.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { WorkflowLimit } from '../define/limit-options.js';
@@ -48,13 +53,13 @@ import { isEmpty, moveTailToPage, takeWaiters } from './waiter-queue.js';
 const PERMIT_AUDIT_INTERVAL_MS = minutes(10);
 /** How often a limiter with waiters checks whether the workers with a stricter limit are still alive. */
 const OTHERS_LIMIT_CHECK_MS = minutes(1);
-/** Bounds the parallel store calls, and the grants per key in a turn. */
+/** Bounds the parallel store calls, and the grants per key in a pass. */
 const PERMIT_BATCH_SIZE = 50;
-/** An older release counts as part of the fleet for this long after its turn. Each of its turns unpacks all holders. */
+/** An older release counts as part of the fleet for this long after its pass. Each of its passes unpacks all holders. */
 const OLDER_RELEASE_MEMORY_MS = minutes(10);
 /**
  * Holders outlast `concurrency` by this much, because the workers may disagree about it during a deploy. By then the
- * `arrivals` controller has had a turn, and will count them again if the limit returns.
+ * `arrivals` controller has had a pass, and will count them again if the limit returns.
  */
 const HOLDER_MEMORY_MS = hours(26);
 
@@ -162,7 +167,7 @@ class LimiterPass {
       this.#state.countedMs = this.#nowMs;
     for (const command of commands) {
       const permit = this.#findPermit(command.id);
-      // The turn that revoked the permit may not have been stored.
+      // The pass that revoked the permit may not have been stored.
       if (permit !== undefined && command.kind === 'request' && command.round !== undefined)
         await this.#reclaimIfStale(permit);
       applyCommand(this.#state, command);
@@ -315,7 +320,7 @@ class LimiterPass {
     if (!keepsHolders) this.#pagedHolders.discardAll();
     else if (!this.#hasOlderWorkers) {
       await this.#pagedHolders.reorganize();
-      // These requests keep the lease from being released, so the next turn follows at once.
+      // These requests keep the lease from being released, so the next pass follows at once.
       await sendInOrder(
         takeInactiveKeys(state, this.#limit.concurrency ?? Infinity, this.#nowMs),
         deps.records.capabilities,

@@ -25,7 +25,7 @@ export class PagedHolders {
     this.#pages = pages;
   }
 
-  /** Begins a turn: takes the pages out of the queues. */
+  /** Begins a pass: takes the pages out of the queues. */
   async load(): Promise<void> {
     for (const page of this.#state.holderPages ?? []) {
       const queue = queueOf(this.#state, page.key);
@@ -37,7 +37,7 @@ export class PagedHolders {
     }
   }
 
-  /** Ends a turn. */
+  /** Ends a pass. */
   listInQueues(): void {
     for (const { id, key } of this.#state.holderPages ?? []) queueOf(this.#state, key).pages.unshift(id);
   }

@@ -1,4 +1,4 @@
-// Keeps inactive keys out of a limiter's state, which every turn writes. Each holder and waiter of such a key is a
+// Keeps inactive keys out of a limiter's state, which every pass writes. Each holder and waiter of such a key is a
 // request that stays in the limiter's inbox. Release 1.1.0 rebuilds the key from these requests, holders first.
 import {
   findActivePermit,
@@ -26,7 +26,7 @@ export function restoreKeys(
   parked: readonly ParkedRequest[],
   isNeeded: (request: ParkedRequest) => boolean,
 ): readonly ParkedRequest[] {
-  // After a turn that was not stored, a key can be in both places.
+  // After a pass that was not stored, a key can be in both places.
   const keys = new Set([...state.permits, ...state.queues, ...parked.filter(isNeeded)].map(({ key }) => key));
   for (const { id, ticket, key, parked: role } of parked.filter((request) => keys.has(request.key))) {
     const { tail } = queueOf(state, key);

@@ -1,6 +1,6 @@
 // The controller that passes the requests of new workflows to their first limiter, in the order of their starts.
 // Workers pick up workflows in any order, so a request also queues the earlier workflows that have not asked yet.
-// After a deploy has added `concurrency`, the running workflows go first. A turn without requests counts those that a
+// After a deploy has added `concurrency`, the running workflows go first. A pass without requests counts those that a
 // worker without the limit has begun since the latest request.
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { MAX_COMMANDS_PER_PASS, type Controller } from '../records/controller-record.js';
@@ -78,7 +78,7 @@ export async function hasNoRunningWorkflow(key: WorkflowKey, deps: LimitDependen
   return (await deps.records.runs.list(filter)).length === 0;
 }
 
-/** A limiter drops a repeated request, so the turn may be repeated. No limiter waits for the requests of another. */
+/** A limiter drops a repeated request, so the pass may be repeated. No limiter waits for the requests of another. */
 async function forwardRequests(
   workflow: string,
   requests: readonly PermitRequest[],
@@ -200,12 +200,12 @@ async function findMissingPermitRequests(
   for await (const page of deps.records.runs.pages({ name, status: 'running', ...period }))
     for (const record of page.filter(({ id }) => !known.has(id))) {
       const definitions = definitionsOf(record, deps);
-      // The first turn has just counted all running workflows.
+      // The first pass has just counted all running workflows.
       for (const scope of hasBegun(record) && period.createdFromMs > 0 ? countedScopes : []) {
         const request = await buildPermitRequest(definitions, record, scope);
         if (isRequest(request)) missing.running.push({ ...request, isRunning: true });
       }
-      // A workflow that already waits for a limiter may have asked after this turn began.
+      // A workflow that already waits for a limiter may have asked after this pass began.
       const isNew = record.createdMs === record.runStartedMs && awaitsAdmission(record);
       const canAsk = definitions.own !== undefined && !needsOthersKeyFunction(definitions, []);
       const request = isNew && canAsk ? await nextPermitRequest(definitions, record, []) : undefined;

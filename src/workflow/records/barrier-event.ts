@@ -1,14 +1,14 @@
-// A marker is an event that a worker publishes to a workflow's own topic. Events of one id are stored in order, so its
+// A barrier is an event that a worker publishes to a workflow's own topic. Events of one id are stored in order, so its
 // arrival proves that all events published before it are in the inbox. It has the form of a child's result for run 0,
 // which older releases store and then ignore.
 import type { EventMessage } from '../events/event-message.js';
 import { BARRIER_EVENT_ID_PREFIX } from '../../ports/workflow-state.js';
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
 
-/** The time of a marker that only wakes the workflow on the worker that receives it. It is not stored. */
+/** The time of a barrier that only wakes the workflow on the worker that receives it. It is not stored. */
 export const WAKE_UP_TIME = -1;
 
-/** One time for each class of timer, because a trigger that is behind may hold them for different lengths of time. */
+/** One time for each class of timer, because a trigger that is behind may delay them for different lengths of time. */
 export interface TimerTimes {
   /** Sleeps, and the timeouts of signal waits and conditions. */
   readonly waitsMs: number;
@@ -33,7 +33,7 @@ export function createCallbackWakeUp(callbackKey: string, unique: string): Workf
   return { kind: 'child-ended', eventId: BARRIER_EVENT_ID_PREFIX + unique, payload };
 }
 
-/** Returns when a marker was sent, or undefined for any other event. */
+/** Returns when a barrier was sent, or undefined for any other event. */
 export function barrierSentMs({
   kind,
   payload,

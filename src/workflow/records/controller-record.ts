@@ -1,5 +1,8 @@
 // A controller is state that workers share, such as a schedule. Workers scan and lease it like a workflow. A *pass* is
 // one call of the controller: it reads the state and the commands, decides, and its result is written.
+//
+// A controller stores each decision before it acts on it, so a crash only repeats an idempotent action. `store-upkeep.ts`
+// wakes idle controllers, which then delete or rewrite their records.
 import type { InboxEvent, WorkflowRecord, WorkflowWrite, WorkflowSnapshot } from '../../ports/workflow-store.js';
 
 /**
@@ -8,20 +11,20 @@ import type { InboxEvent, WorkflowRecord, WorkflowWrite, WorkflowSnapshot } from
  */
 const DELETABLE_SEED = 'deletable controller';
 
-/** Bounds the write that ends a turn, however many commands a burst has left in the inbox. */
+/** Bounds the write that ends a pass, however many commands a burst has left in the inbox. */
 export const MAX_COMMANDS_PER_PASS = 500;
 
 export interface ControllerResult<State> {
   readonly state: State;
-  /** Commands that stay in the inbox. The next turn receives them again. @default none */
+  /** Commands that stay in the inbox. The next pass receives them again. @default none */
   readonly keptCommands?: readonly unknown[] | undefined;
-  /** When the next turn is due without a command. `now` keeps the lease. */
+  /** When the next pass is due without a command. `now` keeps the lease. */
   readonly nextRunAt: 'now' | number | undefined;
 }
 
 /**
- * Computes the next state. A turn may be repeated, or run on a worker that has lost the lease. It must therefore store
- * a decision first, and carry it out idempotently in the next turn.
+ * Computes the next state. A pass may be repeated, or run on a worker that has lost the lease. It must therefore store
+ * a decision first, and carry it out idempotently in the next pass.
  */
 export type Controller<State, Command> = (
   state: State,

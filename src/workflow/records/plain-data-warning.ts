@@ -35,7 +35,7 @@ export class PlainDataWarning {
     for (const { payload, atMs, kind } of events) if (isPlainData(payload)) this.#warn(key, atMs, kind, 'store');
   }
 
-  /** @param event was plain on the topic. Markers always are, because they hold no user data. */
+  /** @param event was plain on the topic. Barriers always are, because they hold no user data. */
   checkTopicEvent(name: string, event: EventMessage, publishTimeMs: number): void {
     const values =
       event.kind === 'start' ? [event.input, event.signal?.payload] : ['payload' in event ? event.payload : undefined];

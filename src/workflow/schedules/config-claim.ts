@@ -1,5 +1,7 @@
 // Decides whose config a schedule follows. Releases have no order of their own, so the one that the store saw last
 // counts as the newest. The schedule follows the newest config that a live worker has, and stops when none has it.
+//
+// The ticks are suspended while no live worker has the current config.
 import { days, hours, minutes, seconds } from '../../core/base/options.js';
 import { sha256 } from '../../system/sha256.js';
 import type { AnnouncedConfig } from '../records/schedule-configs.js';
@@ -7,7 +9,7 @@ import { applyCommand, type ConfigClaim, type ScheduleState } from './schedule-s
 
 /** How often a worker announces the schedules of its config, and compares them with the store. */
 export const CLAIM_PERIOD_MS: number = seconds(20);
-/** Longer than a worker needs to take a schedule back. Ticks that are held for this long do not count as missed. */
+/** Longer than a worker needs to take a schedule back. Ticks that are suspended for this long do not count as missed. */
 export const CLAIM_GRACE_MS: number = minutes(2);
 /** Longer than a rollout. A later removal from the config must not bring back the options of an old `set` call. */
 const DEFERRED_SET_LIFETIME_MS = hours(1);

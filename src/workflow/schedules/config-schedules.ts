@@ -1,4 +1,6 @@
 // Keeps the schedules of a worker's config in the store. It sends only `set` commands, which every release can apply.
+//
+// The worker announces its schedules in each period, and sets those that follow an older or abandoned config.
 import { toError } from '../../core/base/errors.js';
 import { PollingLoop } from '../../core/base/timers.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';

@@ -16,7 +16,7 @@ export interface StoredScheduleOptions extends ScheduleOptions {
   readonly version?: number | undefined;
 }
 
-/** The input is stored once for each start in a turn. */
+/** The input is stored once for each start in a pass. */
 const MAX_OPTIONS_JSON_LENGTH = 64 * 1024;
 
 const SCHEDULE_OPTIONS = {

@@ -32,7 +32,7 @@ export interface ScheduleState {
   readonly earlier?: readonly (ScheduleTiming & { readonly untilMs: number })[] | undefined;
   /** Ticks that wait for the overlap policy. */
   readonly queued: readonly number[];
-  /** Workflows that the next turn starts. */
+  /** Workflows that the next pass starts. */
   readonly starting: readonly ScheduledStart[];
   /** The id of the latest workflow. */
   readonly lastId?: string | undefined;

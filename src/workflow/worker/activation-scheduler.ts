@@ -1,6 +1,8 @@
 // Schedules activations, with bounded concurrency, for workflows that are due or have new events. A periodic scan finds
 // due workflows. Those that become due before the next scan get a timer. If the store can, the scan claims them, so that
 // only one worker tries to run each.
+//
+// A claim is only a hint that lets one worker set each timer. The lease decides who runs the workflow.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { Alarm, type Timers } from '../../core/base/timers.js';

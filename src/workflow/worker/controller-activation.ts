@@ -10,7 +10,7 @@ export interface ControllerDependencies extends LeaseDependencies {
   yieldToEventLoop(): Promise<void>;
 }
 
-/** A controller without a turn for this long is deleted or written again, so none needs a key for `retentionMs`. */
+/** A controller without a pass for this long is deleted or written again, so none needs a key for `retentionMs`. */
 export function controllerIdleLimitMs(retentionMs: number): number {
   return Math.min(days(1), retentionMs / 4);
 }

@@ -139,7 +139,7 @@ export class StoreUpkeep {
     if (unseen.length > 0) this.#deps.wake(startOrderKey(name), false);
   }
 
-  /** A turn deletes an unused controller, and encodes the state of any other with the current key. */
+  /** A pass deletes an unused controller, and encodes the state of any other with the current key. */
   async #wakeIdleControllers(workflow: string, nowMs: number): Promise<void> {
     const beforeMs = nowMs - controllerIdleLimitMs(this.#deps.retentionMs);
     for (const name of selfDeletingControllerNamesOf(workflow))
