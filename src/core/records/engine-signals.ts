@@ -18,3 +18,15 @@ export const ENGINE_SIGNAL_PREFIXES = {
   signalWithStart: 'pulsework/start/',
   update: 'pulsework/update/',
 } as const;
+
+/**
+ * Says why a caller cannot send a signal of this name, if the engine would read it as its own event. `answers` is free,
+ * because the engine also checks the form of its id, which no caller's signal has.
+ */
+export function describeReservedSignalName(name: unknown): string | undefined {
+  if (typeof name !== 'string' || name === ENGINE_SIGNAL_NAMES.answers) return undefined;
+  const isReserved =
+    Object.values<string>(ENGINE_SIGNAL_NAMES).includes(name) ||
+    Object.values(ENGINE_SIGNAL_PREFIXES).some((prefix) => name.startsWith(prefix));
+  return isReserved ? `the signal name ${JSON.stringify(name)} is reserved for the workflow engine; choose another name` : undefined;
+}

@@ -1,5 +1,6 @@
 // Builds outgoing rows for the relay. Rejects messages that the broker would never accept, while the error can still
 // reach the workflow.
+import { describeReservedSignalName } from '../../core/records/engine-signals.js';
 import { START_OPTIONS_EVENT_FORMAT, encodeEventPayload } from '../../core/records/workflow-codec.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { estimateMessageBytes } from '../../core/message/message-bytes.js';
@@ -76,7 +77,10 @@ export class OutboxRowBuilder {
   /** An event for the workflow `name`. @throws PulseworkError PUBLISH_REFUSED */
   buildEventRow(name: string, given: EventMessage, messageId: string): OutgoingRow {
     const event = this.#options.audience?.creationHooks?.applyToEvent(name, given, this.#currentAttributes()) ?? given;
-    const properties = { 'pulsework-message-id': messageId };
+    // The failure is recorded, so a history in which an earlier release sent such a signal still replays.
+const reserved = event.kind === 'signal' ? describeReservedSignalName(event.name) : undefined;
+if (reserved !== undefined) throw new PulseworkError('PUBLISH_REFUSED', reserved);
+const properties = { 'pulsework-message-id': messageId };
     const message = {
       payload: encodeEventPayload(event, this.#options.audience?.workflowCodec),
       key: event.id,

@@ -1,4 +1,5 @@
 // Checks the name and payload of a caller's signal.
+import { describeReservedSignalName } from '../../core/records/engine-signals.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
@@ -24,7 +25,9 @@ export async function buildSignal(host: ClientHost,
     const check = new OptionChecker('signal');
     check.required({ name }, { name: 'a string' });
     check.nonEmptyString('name', name);
-    checkOptionsArgument(SIGNAL_OPTIONS, options, check);
+    const reserved = describeReservedSignalName(name);
+if (reserved !== undefined) check.problem(reserved);
+checkOptionsArgument(SIGNAL_OPTIONS, options, check);
     check.throwIfAny();
     const versions = host.versions(key.name);
     const eventId = options.eventId ?? newEventId(host);

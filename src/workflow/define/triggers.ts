@@ -1,4 +1,5 @@
 // Declares the topics whose messages start or signal a workflow, or answer its callbacks.
+import { describeReservedSignalName } from '../../core/records/engine-signals.js';
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -92,6 +93,7 @@ export function signalOn<S extends Topic<never> | string>(
   const check = checkTrigger('signalOn', source, options, ['payload', 'eventId'], ['signal']);
   check.required(options, { signal: 'the name of a signal' });
   check.nonEmptyString('signal', options.signal);
+checkSignalName(options.signal, check);
   check.throwIfAny();
   return { ...(options as SignalOnOptions<unknown>), kind: 'signal', topic: topicOf(source) };
 }
@@ -130,7 +132,8 @@ export function checkTriggers(triggers: unknown, signals: unknown, check: Option
     const about = `the trigger on topic ${JSON.stringify(trigger.topic.name)}`;
     if (trigger.kind === 'signal' && signals !== undefined && !Object.hasOwn(Object(signals) as object, trigger.signal))
       check.problem(`${about} sends the signal ${JSON.stringify(trigger.signal)}; declare it in "signals"`);
-    const first = triggers.find((other) => sharesSubscription(trigger, other)) ?? trigger;
+    if (trigger.kind === 'signal') checkSignalName(trigger.signal, check);
+const first = triggers.find((other) => sharesSubscription(trigger, other)) ?? trigger;
     if (callbackOf(first) !== callbackOf(trigger))
       check.problem(`${about} shares a subscription with another trigger; give each callback its own "subscription"`);
     else if (first.topic.schema !== trigger.topic.schema || first.initialPosition !== trigger.initialPosition)
@@ -138,6 +141,11 @@ export function checkTriggers(triggers: unknown, signals: unknown, check: Option
         `${about} shares a subscription with another trigger; give both the same topic() and "initialPosition", or set "subscription"`,
       );
   }
+}
+
+function checkSignalName(name: string, check: OptionChecker): void {
+const reserved = describeReservedSignalName(name);
+if (reserved !== undefined) check.problem(reserved);
 }
 
 export function sharesSubscription(a: WorkflowTrigger, b: WorkflowTrigger): boolean {
