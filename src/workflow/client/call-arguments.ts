@@ -1,7 +1,8 @@
-// What every call of a client needs: the key of its workflow, and an id for its event.
+// What every call of a client needs: the key and the declaration of its workflow, and an id for its event.
 import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { workflowNameOf, type WorkflowReference } from '../define/definition.js';
+import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { notRegisteredError } from '../define/workflow-errors.js';
 import { anyVersionPermitsIdReuse } from '../intake/id-reuse.js';
 import { generateUuid } from '../values/seeded-values.js';
@@ -27,3 +28,8 @@ export function mayReuseId(host: ClientHost, { name }: WorkflowKey): boolean {
     return anyVersionPermitsIdReuse(host.versions(name));
   }
 
+/** The declaration whose schemas check a run's values for a caller. The newest stands in for a version that it lacks. */
+export function declarationFor(host: ClientHost, name: string, version: number): DeclaredWorkflow | undefined {
+  const versions = host.versions(name);
+  return findVersion(versions, version) ?? versions[0];
+}

@@ -3,6 +3,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { WorkflowError, describeKey, workflowNotFoundError } from '../define/workflow-errors.js';
 import { queryReplyOf, wakeUpKeyOfQuery } from '../records/queries.js';
+import { declarationFor } from './call-arguments.js';
 import type { ClientHost } from './client-host.js';
 import { parseQueryResult, type QueryCall } from './query-call.js';
 import { awaitEnd } from './workflow-result.js';
@@ -36,10 +37,5 @@ export async function runQueryOnWorker(host: ClientHost, call: QueryCall): Promi
   if (reply === undefined) throw timedOutError();
 
   if ('code' in reply) throw new WorkflowError(reply.code, reply.message, { workflow: key });
-  const versions = host.versions(key.name);
-  return parseQueryResult(
-    versions.find(({ options }) => options.version === version) ?? versions[0],
-    call,
-    reply.value,
-  );
+  return parseQueryResult(declarationFor(host, key.name, version), call, reply.value);
 }

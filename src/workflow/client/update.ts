@@ -9,19 +9,14 @@ import type { IdReusePolicy } from '../define/definition.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { fromJournalError } from '../define/recorded-error.js';
 import { validateStoredValue, validateValue } from '../define/runnable-workflow.js';
-import {
-  WorkflowError,
-  invalidValueError,
-  describeKey,
-  workflowNotFoundError,
-  wrongStateError,
-} from '../define/workflow-errors.js';
+import { WorkflowError, invalidValueError, describeKey, workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
 import { namesRun, startIdOf, type RunAddress } from '../events/run-identity.js';
 import { idReuseOf } from '../intake/id-reuse.js';
 import { requestsForNextRun, restartIfSignalsUnread } from '../intake/next-run.js';
 import { releasedEventId, storedEventId } from '../records/event-ids.js';
 import { decodeEvent, itemsOfKind } from '../records/inbox-item.js';
 import { updateAnswersIn, createUpdateEvent } from '../records/update-events.js';
+import { declarationFor } from './call-arguments.js';
 import type { ClientHost } from './client-host.js';
 import type { EventSender } from './event-sender.js';
 import { watchForNextChange } from './next-change.js';
@@ -88,8 +83,7 @@ export async function executeUpdate(host: ClientHost, sender: RunSender, given: 
 }
 
 function schemasOf(host: ClientHost, { key, name }: UpdateCall, version: number): UpdateSchemas {
-  const versions = host.versions(key.name);
-  const updates = (versions.find(({ options }) => options.version === version) ?? versions[0])?.options.updates ?? {};
+  const updates = declarationFor(host, key.name, version)?.options.updates ?? {};
   const schemas = Object.hasOwn(updates, name) ? updates[name] : undefined;
   if (schemas !== undefined) return schemas;
   const known = Object.keys(updates).join(', ') || 'none';

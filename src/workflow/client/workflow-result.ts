@@ -5,9 +5,11 @@ import { seconds } from '../../core/base/options.js';
 import { errorCodeOfEnd } from '../../core/outcome/stop-reason.js';
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { fromStoredValue } from '../define/plain-value.js';
 import { fromJournalError } from '../define/recorded-error.js';
 import { validateStoredValue } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
+import { declarationFor } from './call-arguments.js';
 import type { ClientHost } from './client-host.js';
 import type { ResultOptions } from './workflow-handle.js';
 
@@ -125,20 +127,31 @@ function purgedError(workflow: WorkflowKey): WorkflowError {
 }
 
 async function resultOfEndedWorkflow(host: ClientHost, record: WorkflowRecord): Promise<unknown> {
-  const { name, id, status, result, error = { name: 'Error', message: status } } = record;
-  if (status === 'completed') {
-    const declared = host.versions(name).find(({ options }) => options.version === record.version);
-    const checked = await validateStoredValue(declared?.options.result, result);
-    if ('value' in checked) return checked.value;
-    const message = `workflow ${describeKey(record)}: its result no longer matches the schema: ${checked.problem}`;
-    throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: { name, id } });
-  }
+  const { name, id, status, error = { name: 'Error', message: status } } = record;
+  if (status === 'completed') return parseResult(host, record);
   const about = { workflow: { name, id }, cause: fromJournalError(error) };
   throw new WorkflowError(
     errorCodeOfEnd(status),
     `workflow ${describeKey(record)} ${describeEndStatus(status)}: ${error.message}`,
     about,
   );
+}
+
+async function parseResult(host: ClientHost, record: WorkflowRecord): Promise<unknown> {
+  const { name, id, version, result } = record;
+  const declared = declarationFor(host, name, version)?.options;
+  const checked = await validateStoredValue(declared?.result, result);
+  if ('value' in checked) return checked.value;
+  if (declared?.version === version) {
+    const message = `workflow ${describeKey(record)}: its result no longer matches the schema: ${checked.problem}`;
+    throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: { name, id } });
+  }
+  // Another version may have another form of result. That result is still right, so the call must not fail.
+  host.logger.warn(
+    "result() returns an unparsed value, which does not match the schema of this process's version; register the version of the run",
+    { workflow: name, id, version },
+  );
+  return fromStoredValue(result);
 }
 
 function describeEndStatus(status: WorkflowStatus): string {
