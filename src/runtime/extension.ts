@@ -9,6 +9,8 @@ import { normalizeResolver, type HandlerResolver } from './plan/handler-classes.
 
 export interface RuntimeExtension {
   readonly handlers: RuntimeOptions['handlers'];
+  /** Called when one of its subscriptions cannot be opened. @returns true to start without that handler */
+  canStartWithout?(handler: string, error: Error): boolean;
   /** Called once its subscriptions are open, unless the runtime has begun to drain. */
   start(): void;
   /** Called when the subscription of one of its handlers pauses or resumes, for any reason. */

@@ -2,12 +2,7 @@
 import { PulseworkError, toError } from '../core/base/errors.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
 import { pollTimersByStore } from '../ports/poll-timers.js';
-import type {
-  WorkflowKey,
-  WorkflowVersion,
-  WorkflowRecord,
-  WorkflowStoreCapabilities,
-} from '../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStoreCapabilities } from '../ports/workflow-store.js';
 import { TimedCalls } from '../runtime/base/timed-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { RedactingLogger } from '../runtime/hooks/handler-log.js';
@@ -27,6 +22,7 @@ import type { InstantiatedWorkflows } from './define/workflow-plans.js';
 import { randomSeed } from './events/workflow-ids.js';
 import { DelayedTimeouts } from './intake/delayed-timeouts.js';
 import { DirectEventWriter } from './intake/direct-event-writer.js';
+import { isDroppedTrigger, isTopicRetired } from './intake/dropped-triggers.js';
 import { createEventHandler } from './intake/event-handler.js';
 import type { IntakeDependencies } from './intake/intake-dependencies.js';
 import { hasTriggerRecord } from './intake/trigger-forwarding.js';
@@ -305,7 +301,17 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     return this.#options.scanIntervalMs;
   }
 
-  start(): void {
+  canStartWithout(handler: string, error: Error): boolean {
+const workflow = this.names.find((name) => isDroppedTrigger(handler, name, this.versions(name)));
+if (workflow === undefined || !isTopicRetired(error)) return false;
+this.logger.warn(
+"the trigger of an older workflow version is not running, because its topic is missing or forbidden; remove the trigger, or restore the topic and restart the worker",
+{ workflow, handler, error },
+);
+return true;
+}
+
+start(): void {
     if (this.#isClientOnly) return;
     this.logger.info('workflows started; workflows held by a stopped worker resume when their leases expire', {
       workflows: this.ownNames,
