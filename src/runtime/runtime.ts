@@ -460,18 +460,18 @@ export class Runtime {
     try {
       this.#lifecycle.requireState(START_EXTENSION_OPERATION_NAME, 'running');
       const { plan, added } = planAdditionalHandlers(this.#startPlan, extension.handlers);
-      const skipped: typeof added[number][] = [];
-for (const each of added) {
-try {
-runners.push(await this.#openSubscriptionRunner(each, { isInternal: true }));
-} catch (error) {
-if (extension.canStartWithout?.(each.name, toError(error)) !== true) throw error;
-skipped.push(each);
-}
+      const skipped: (typeof added)[number][] = [];
+      for (const each of added) {
+        try {
+          runners.push(await this.#openSubscriptionRunner(each, { isInternal: true }));
+        } catch (error) {
+          if (extension.canStartWithout?.(each.name, toError(error)) !== true) throw error;
+          skipped.push(each);
+        }
         this.#lifecycle.requireState(START_EXTENSION_OPERATION_NAME, 'running');
-}
-const plans = plan.plans.filter((each) => !skipped.includes(each));
-this.#startPlan = { ...plan, plans, otherPlans: [...plan.otherPlans, ...skipped] };
+      }
+      const plans = plan.plans.filter((each) => !skipped.includes(each));
+      this.#startPlan = { ...plan, plans, otherPlans: [...plan.otherPlans, ...skipped] };
     } catch (error) {
       const { clock, logger } = this.#startPlan.options;
       await closeHandlers(new Shutdown(clock, logger, Infinity), runners, [extension]);

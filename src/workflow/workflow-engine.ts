@@ -2,7 +2,12 @@
 import { PulseworkError, toError } from '../core/base/errors.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
 import { pollTimersByStore } from '../ports/poll-timers.js';
-import type { WorkflowKey, WorkflowVersion, WorkflowRecord, WorkflowStoreCapabilities } from '../ports/workflow-store.js';
+import type {
+  WorkflowKey,
+  WorkflowVersion,
+  WorkflowRecord,
+  WorkflowStoreCapabilities,
+} from '../ports/workflow-store.js';
 import { TimedCalls } from '../runtime/base/timed-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../runtime/extension.js';
 import { RedactingLogger } from '../runtime/hooks/handler-log.js';
@@ -302,16 +307,16 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   }
 
   canStartWithout(handler: string, error: Error): boolean {
-const workflow = this.names.find((name) => isDroppedTrigger(handler, name, this.versions(name)));
-if (workflow === undefined || !isTopicRetired(error)) return false;
-this.logger.warn(
-"the trigger of an older workflow version is not running, because its topic is missing or forbidden; remove the trigger, or restore the topic and restart the worker",
-{ workflow, handler, error },
-);
-return true;
-}
+    const workflow = this.names.find((name) => isDroppedTrigger(handler, name, this.versions(name)));
+    if (workflow === undefined || !isTopicRetired(error)) return false;
+    this.logger.warn(
+      'the trigger of an older workflow version is not running, because its topic is missing or forbidden; remove the trigger, or restore the topic and restart the worker',
+      { workflow, handler, error },
+    );
+    return true;
+  }
 
-start(): void {
+  start(): void {
     if (this.#isClientOnly) return;
     this.logger.info('workflows started; workflows held by a stopped worker resume when their leases expire', {
       workflows: this.ownNames,

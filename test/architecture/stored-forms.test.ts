@@ -14,9 +14,16 @@ const outside = filesUnder('src/workflow', 'src/operations', 'src/testing', 'src
 /** The files that offer the store itself, or its raw calls. */
 const PRIVATE_FILES = ['encoded-store', 'stored-records'].map((name) => `${LAYER}/${name}.ts`);
 /** The exports that reveal a stored name or form. */
-const PRIVATE_NAMES = ['RECORD_KINDS', 'ENGINE_SIGNAL_NAMES', 'ENGINE_SIGNAL_PREFIXES', 'signalNameForUpdate', 'StoreCalls'];
+const PRIVATE_NAMES = [
+  'RECORD_KINDS',
+  'ENGINE_SIGNAL_NAMES',
+  'ENGINE_SIGNAL_PREFIXES',
+  'signalNameForUpdate',
+  'StoreCalls',
+];
 const STORED_NAME = /^pulsework\/(cancel|pause|retry-now|permit|start|next|answers|update)(\/|$)/;
-const STORE_METHODS = /^(start|append|acquire|renew|inbox|write|due|takeOutgoing|sent|get|read|list|count|purge|restore|delete|readStream)$/;
+const STORE_METHODS =
+  /^(start|append|acquire|renew|inbox|write|due|takeOutgoing|sent|get|read|list|count|purge|restore|delete|readStream)$/;
 
 function leaksIn(source: ts.SourceFile, mayCallStore: boolean): string[] {
   const leaks: string[] = [];
@@ -24,7 +31,8 @@ function leaksIn(source: ts.SourceFile, mayCallStore: boolean): string[] {
     if ((ts.isStringLiteralLike(node) || ts.isTemplateHead(node)) && isStoredName(node.text)) leaks.push(node.text);
     if (ts.isImportSpecifier(node) && PRIVATE_NAMES.includes((node.propertyName ?? node.name).text))
       leaks.push(node.getText());
-    if (!mayCallStore && ts.isCallExpression(node) && isStoreMethod(node.expression)) leaks.push(node.expression.getText());
+    if (!mayCallStore && ts.isCallExpression(node) && isStoreMethod(node.expression))
+      leaks.push(node.expression.getText());
     ts.forEachChild(node, visit);
   };
   visit(source);
@@ -36,7 +44,11 @@ function isStoredName(text: string): boolean {
 }
 
 function isStoreMethod(callee: ts.Expression): boolean {
-  return ts.isPropertyAccessExpression(callee) && /store$/i.test(callee.expression.getText()) && STORE_METHODS.test(callee.name.text);
+  return (
+    ts.isPropertyAccessExpression(callee) &&
+    /store$/i.test(callee.expression.getText()) &&
+    STORE_METHODS.test(callee.name.text)
+  );
 }
 
 /** The start of a worker tries the store before the layer exists, and other folders also have other kinds of store. */
@@ -45,7 +57,9 @@ function mayCallStore(path: string): boolean {
 }
 
 it('no other code names an internal record or event, and the engine calls the store only through the layer', () => {
-  const leaks = outside.flatMap((path) => leaksIn(syntaxOf(path), mayCallStore(path)).map((leak) => `${path}: ${leak}`));
+  const leaks = outside.flatMap((path) =>
+    leaksIn(syntaxOf(path), mayCallStore(path)).map((leak) => `${path}: ${leak}`),
+  );
 
   expect(leaks).toEqual([]);
 });
@@ -56,7 +70,9 @@ it('no other code imports the raw store calls of the layer', () => {
 });
 
 it('each controller in the table of record kinds is a source file', () => {
-  const files = Object.values(RECORD_KINDS).flatMap((row) => ('controller' in row ? `src/workflow/${row.controller}` : []));
+  const files = Object.values(RECORD_KINDS).flatMap((row) =>
+    'controller' in row ? `src/workflow/${row.controller}` : [],
+  );
 
   expect(files.filter((path) => !repositoryFiles.includes(path))).toEqual([]);
 });
@@ -70,5 +86,10 @@ it('the check finds stored names, private imports and store calls, and accepts e
     await records.inboxes.append(key, event);
   `);
 
-  expect(leaksIn(source, false)).toEqual(['RECORD_KINDS as kinds', 'pulsework/permit', 'pulsework/limiter/', 'this.#store.append']);
+  expect(leaksIn(source, false)).toEqual([
+    'RECORD_KINDS as kinds',
+    'pulsework/permit',
+    'pulsework/limiter/',
+    'this.#store.append',
+  ]);
 });

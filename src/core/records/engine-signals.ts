@@ -28,5 +28,7 @@ export function describeReservedSignalName(name: unknown): string | undefined {
   const isReserved =
     Object.values<string>(ENGINE_SIGNAL_NAMES).includes(name) ||
     Object.values(ENGINE_SIGNAL_PREFIXES).some((prefix) => name.startsWith(prefix));
-  return isReserved ? `the signal name ${JSON.stringify(name)} is reserved for the workflow engine; choose another name` : undefined;
+  return isReserved
+    ? `the signal name ${JSON.stringify(name)} is reserved for the workflow engine; choose another name`
+    : undefined;
 }

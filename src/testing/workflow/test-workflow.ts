@@ -25,8 +25,23 @@ import type { ResolveOptions, ResolveOutcome } from '../../workflow/client/resol
 import type { SignalWithStartOptions, StartOptions } from '../../workflow/client/start-call.js';
 import type { UpdateOptions } from '../../workflow/client/update.js';
 import type { SignalSendOptions, ClientHandle, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
-import type { OrUnknown, QueryName, NamedQueryTypes, SignalInput, SignalName, UpdateInput, UpdateName, UpdateResult } from '../../workflow/define/contract-types.js';
-import { workflowNameOf, type RunningStep, type WorkflowInput, type WorkflowReference, type WorkflowResult } from '../../workflow/define/definition.js';
+import type {
+  OrUnknown,
+  QueryName,
+  NamedQueryTypes,
+  SignalInput,
+  SignalName,
+  UpdateInput,
+  UpdateName,
+  UpdateResult,
+} from '../../workflow/define/contract-types.js';
+import {
+  workflowNameOf,
+  type RunningStep,
+  type WorkflowInput,
+  type WorkflowReference,
+  type WorkflowResult,
+} from '../../workflow/define/definition.js';
 import type { DeterminismGuard } from '../../workflow/define/determinism.js';
 import type { ExtendedStep } from '../../workflow/define/flow-of.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';

@@ -78,9 +78,9 @@ export class OutboxRowBuilder {
   buildEventRow(name: string, given: EventMessage, messageId: string): OutgoingRow {
     const event = this.#options.audience?.creationHooks?.applyToEvent(name, given, this.#currentAttributes()) ?? given;
     // The failure is recorded, so a history in which an earlier release sent such a signal still replays.
-const reserved = event.kind === 'signal' ? describeReservedSignalName(event.name) : undefined;
-if (reserved !== undefined) throw new PulseworkError('PUBLISH_REFUSED', reserved);
-const properties = { 'pulsework-message-id': messageId };
+    const reserved = event.kind === 'signal' ? describeReservedSignalName(event.name) : undefined;
+    if (reserved !== undefined) throw new PulseworkError('PUBLISH_REFUSED', reserved);
+    const properties = { 'pulsework-message-id': messageId };
     const message = {
       payload: encodeEventPayload(event, this.#options.audience?.workflowCodec),
       key: event.id,

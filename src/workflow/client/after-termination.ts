@@ -19,51 +19,48 @@ export interface RunHandles {
 
 /** Implements `WorkflowClient.delete`. */
 export async function deleteWorkflow(runs: RunHandles, key: WorkflowKey): Promise<boolean> {
-const { host } = runs;
-const record = await host.records.quiet.runs.getOutline(key);
-    if (record === undefined) return false;
-    if (!hasEnded(record.status) && !(await awaitTermination(runs, record))) return true;
-    // Signals that begin the next run were accepted, so they must not be deleted with this one.
-    if (
-      mayReuseId(host, key) &&
-      (await beginRunForUnreadSignals(key, undefined, host).catch(ignoreUnreadableData))
-    ) {
-      host.dispatch(key, false);
-      return true;
-    }
-    const isDeleted = await host.records.quiet.runs.deleteEnded(key);
-    if (isDeleted === undefined) throw unsupportedByStoreError(host.records.storeName, 'deletion', 'delete');
-    host.telemetry.contextOf({}, { workflow: key.name, id: key.id, kind: 'delete' });
-    return isDeleted;
-}
-
-  /** @returns whether the workflow had a termination */
-export async function awaitPendingTermination(runs: RunHandles, key: WorkflowKey): Promise<boolean> {
-    const record = await runs.host.records.quiet.runs.getOutline(key);
-    const isTerminating = await runs.host.records.quiet.inboxes.hasUnread(key, 'terminate');
-    if (record === undefined || !isTerminating) return false;
-    await runs.handleOf(record)
-      .result({ timeoutMs: TERMINATION_TIMEOUT_MS })
-      .catch(() => undefined);
+  const { host } = runs;
+  const record = await host.records.quiet.runs.getOutline(key);
+  if (record === undefined) return false;
+  if (!hasEnded(record.status) && !(await awaitTermination(runs, record))) return true;
+  // Signals that begin the next run were accepted, so they must not be deleted with this one.
+  if (mayReuseId(host, key) && (await beginRunForUnreadSignals(key, undefined, host).catch(ignoreUnreadableData))) {
+    host.dispatch(key, false);
     return true;
   }
+  const isDeleted = await host.records.quiet.runs.deleteEnded(key);
+  if (isDeleted === undefined) throw unsupportedByStoreError(host.records.storeName, 'deletion', 'delete');
+  host.telemetry.contextOf({}, { workflow: key.name, id: key.id, kind: 'delete' });
+  return isDeleted;
+}
 
-  /** Lets the calls that follow a start reach its run. If this fails, a worker begins the run. */
+/** @returns whether the workflow had a termination */
+export async function awaitPendingTermination(runs: RunHandles, key: WorkflowKey): Promise<boolean> {
+  const record = await runs.host.records.quiet.runs.getOutline(key);
+  const isTerminating = await runs.host.records.quiet.inboxes.hasUnread(key, 'terminate');
+  if (record === undefined || !isTerminating) return false;
+  await runs
+    .handleOf(record)
+    .result({ timeoutMs: TERMINATION_TIMEOUT_MS })
+    .catch(() => undefined);
+  return true;
+}
+
+/** Lets the calls that follow a start reach its run. If this fails, a worker begins the run. */
 export async function beginRunAfterTermination(runs: RunHandles, key: WorkflowKey): Promise<void> {
-    if ((await awaitPendingTermination(runs, key)) && (await beginRunForUnreadSignals(key, undefined, runs.host)))
-      runs.host.dispatch(key, false);
-  }
+  if ((await awaitPendingTermination(runs, key)) && (await beginRunForUnreadSignals(key, undefined, runs.host)))
+    runs.host.dispatch(key, false);
+}
 
-  /** @returns false if another run has replaced it since */
+/** @returns false if another run has replaced it since */
 async function awaitTermination(runs: RunHandles, terminated: WorkflowRecord): Promise<boolean> {
-    const key = { name: terminated.name, id: terminated.id };
-    const handle = runs.handleOf(terminated);
-    const isTerminating = await awaitPendingTermination(runs, key);
-    const record = await handle.describe();
-    if (record === undefined || hasEnded(record.status)) return record !== undefined;
-    const remedy = isTerminating
-      ? 'no worker has applied its termination yet'
-      : 'cancel or terminate it, and wait for it to end, before you delete it';
-    throw wrongStateError(key, `is ${record.status}; ${remedy}`);
-  }
-
+  const key = { name: terminated.name, id: terminated.id };
+  const handle = runs.handleOf(terminated);
+  const isTerminating = await awaitPendingTermination(runs, key);
+  const record = await handle.describe();
+  if (record === undefined || hasEnded(record.status)) return record !== undefined;
+  const remedy = isTerminating
+    ? 'no worker has applied its termination yet'
+    : 'cancel or terminate it, and wait for it to end, before you delete it';
+  throw wrongStateError(key, `is ${record.status}; ${remedy}`);
+}

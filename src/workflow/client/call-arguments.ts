@@ -21,12 +21,12 @@ export function validateWorkflowKey(host: ClientHost, workflow: WorkflowReferenc
 }
 
 export function newEventId(host: ClientHost): string {
-    return generateUuid(() => Math.floor(host.idRandom() * 2 ** 32));
-  }
+  return generateUuid(() => Math.floor(host.idRandom() * 2 ** 32));
+}
 
 export function mayReuseId(host: ClientHost, { name }: WorkflowKey): boolean {
-    return anyVersionPermitsIdReuse(host.versions(name));
-  }
+  return anyVersionPermitsIdReuse(host.versions(name));
+}
 
 /** The declaration whose schemas check a run's values for a caller. The newest stands in for a version that it lacks. */
 export function declarationFor(host: ClientHost, name: string, version: number): DeclaredWorkflow | undefined {

@@ -26,44 +26,39 @@ const LIST_OPTIONS = {
 } satisfies OptionTable<ListOptions>;
 
 export async function listWorkflows(host: ClientHost, filter: ListOptions): Promise<readonly WorkflowRecord[]> {
-const check = new OptionChecker('list');
-    if (check.object('filter', filter)) checkOptions(LIST_OPTIONS, filter, check);
-    check.throwIfAny();
-    check.positiveInteger('limit', filter.limit);
-    check.nonEmptyString('name', filter.name);
-    check.oneOf('order', filter.order, ['oldest', 'newest']);
-    check.oneOf('status', filter.status, WORKFLOW_STATUSES);
-    for (const name of ['createdFromMs', 'createdBeforeMs'] as const)
-      if (filter[name] !== undefined && !Number.isFinite(filter[name]))
-        check.problem(`"${name}" must be epoch milliseconds, got ${describeValue(filter[name])}`);
-    if (filter.after !== undefined && !isListCursor(filter.after))
-      check.problem('"after" must be a record returned by list(), or its { createdMs, name, id }');
-    if (filter.attributes !== undefined && !isStringMap(filter.attributes))
-      check.problem('"attributes" must be an object with string values');
-    check.throwIfAny();
-    if (filter.order === 'newest' && host.records.capabilities.listsNewestFirst !== true)
-      throw unsupportedByStoreError(
-        host.records.storeName,
-        'newest-first listing',
-        'capabilities.listsNewestFirst',
-      );
-    return listPage(host, { ...filter, limit: filter.limit ?? DEFAULT_LIST_LIMIT });
+  const check = new OptionChecker('list');
+  if (check.object('filter', filter)) checkOptions(LIST_OPTIONS, filter, check);
+  check.throwIfAny();
+  check.positiveInteger('limit', filter.limit);
+  check.nonEmptyString('name', filter.name);
+  check.oneOf('order', filter.order, ['oldest', 'newest']);
+  check.oneOf('status', filter.status, WORKFLOW_STATUSES);
+  for (const name of ['createdFromMs', 'createdBeforeMs'] as const)
+    if (filter[name] !== undefined && !Number.isFinite(filter[name]))
+      check.problem(`"${name}" must be epoch milliseconds, got ${describeValue(filter[name])}`);
+  if (filter.after !== undefined && !isListCursor(filter.after))
+    check.problem('"after" must be a record returned by list(), or its { createdMs, name, id }');
+  if (filter.attributes !== undefined && !isStringMap(filter.attributes))
+    check.problem('"attributes" must be an object with string values');
+  check.throwIfAny();
+  if (filter.order === 'newest' && host.records.capabilities.listsNewestFirst !== true)
+    throw unsupportedByStoreError(host.records.storeName, 'newest-first listing', 'capabilities.listsNewestFirst');
+  return listPage(host, { ...filter, limit: filter.limit ?? DEFAULT_LIST_LIMIT });
 }
 
-  /** Skips the internal records. */
+/** Skips the internal records. */
 async function listPage(host: ClientHost, filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
-    const page: WorkflowRecord[] = [];
-    for (let { after } = filter; ;) {
-      const request = { ...filter, after };
-      const records = await host.records.quiet.runs.list(request);
-      for (const record of records) if (!isInternalRecord(record)) page.push(record);
-      if (records.length < filter.limit || page.length >= filter.limit) return page.slice(0, filter.limit);
-      after = records.at(-1);
-    }
+  const page: WorkflowRecord[] = [];
+  for (let { after } = filter; ;) {
+    const request = { ...filter, after };
+    const records = await host.records.quiet.runs.list(request);
+    for (const record of records) if (!isInternalRecord(record)) page.push(record);
+    if (records.length < filter.limit || page.length >= filter.limit) return page.slice(0, filter.limit);
+    after = records.at(-1);
   }
+}
 
 function isListCursor(after: unknown): boolean {
   const { createdMs, name, id } = (after ?? {}) as Readonly<Record<string, unknown>>;
   return Number.isFinite(createdMs) && typeof name === 'string' && typeof id === 'string';
 }
-

@@ -55,49 +55,50 @@ export const SIGNAL_WITH_START_OPTIONS = {
 } satisfies OptionTable<SignalWithStartOptions>;
 
 /** @throws ConfigurationError; WorkflowError WORKFLOW_NOT_FOUND */
-export function validateStart(host: ClientHost, 
-    workflow: WorkflowReference,
-    options: StartOptions,
-    table: typeof START_OPTIONS = START_OPTIONS,
-  ): WorkflowKey {
-    const check = new OptionChecker('start');
-    checkOptionsArgument(table, options, check, '{ id, input }');
-    check.throwIfAny();
-    check.nonEmptyString('eventId', options.eventId);
-    if (options.attributes !== undefined && !isStringMap(options.attributes))
-      check.problem('"attributes" must be an object with string values');
-    check.throwIfAny();
-    const key = validateWorkflowKey(host, workflow, options.id);
-    if (options.ifRunning === 'replace' && !mayReuseId(host, key))
-      check.problem(
-        `"ifRunning" begins a new run under the same id, so set "idReuse" in the definition and contract of "${key.name}"`,
-      );
-    check.throwIfAny();
-    return key;
-  }
+export function validateStart(
+  host: ClientHost,
+  workflow: WorkflowReference,
+  options: StartOptions,
+  table: typeof START_OPTIONS = START_OPTIONS,
+): WorkflowKey {
+  const check = new OptionChecker('start');
+  checkOptionsArgument(table, options, check, '{ id, input }');
+  check.throwIfAny();
+  check.nonEmptyString('eventId', options.eventId);
+  if (options.attributes !== undefined && !isStringMap(options.attributes))
+    check.problem('"attributes" must be an object with string values');
+  check.throwIfAny();
+  const key = validateWorkflowKey(host, workflow, options.id);
+  if (options.ifRunning === 'replace' && !mayReuseId(host, key))
+    check.problem(
+      `"ifRunning" begins a new run under the same id, so set "idReuse" in the definition and contract of "${key.name}"`,
+    );
+  check.throwIfAny();
+  return key;
+}
 
 /** @throws WorkflowError WORKFLOW_VALUE_INVALID */
 export async function buildStartEvent(host: ClientHost, key: WorkflowKey, options: StartOptions): Promise<StartEvent> {
-    const newest = host.versions(key.name)[0];
-    const hasHandle = mayReuseId(host, key) || undefined;
-    const attributes = options.attributes && { ...options.attributes };
-    const { eventId = hasHandle && newEventId(host) } = options;
-    const format = eventFormatFor(options);
-    const what = `the input of workflow ${describeKey(key)}`;
-    const checked = await toValidatedStoredValue(newest?.options.input, options.input, what);
-    if ('problem' in checked) throw invalidValueError(key, `its input does not match the schema: ${checked.problem}`);
-    const input = checked.value;
-    return {
-      ...format,
-      id: key.id,
-      kind: 'start',
-      version: newest?.options.version,
-      input,
-      attributes,
-      eventId,
-      hasHandle,
-    };
-  }
+  const newest = host.versions(key.name)[0];
+  const hasHandle = mayReuseId(host, key) || undefined;
+  const attributes = options.attributes && { ...options.attributes };
+  const { eventId = hasHandle && newEventId(host) } = options;
+  const format = eventFormatFor(options);
+  const what = `the input of workflow ${describeKey(key)}`;
+  const checked = await toValidatedStoredValue(newest?.options.input, options.input, what);
+  if ('problem' in checked) throw invalidValueError(key, `its input does not match the schema: ${checked.problem}`);
+  const input = checked.value;
+  return {
+    ...format,
+    id: key.id,
+    kind: 'start',
+    version: newest?.options.version,
+    input,
+    attributes,
+    eventId,
+    hasHandle,
+  };
+}
 
 /** The id under which the workflow remembers the start, by which a handle finds its run. */
 export function requestIdOf(event: StartEvent): string {
@@ -111,4 +112,3 @@ function eventFormatFor({ startAt, timeoutMs, ifRunning }: StartOptions): Pick<S
   const options = { startAtMs: startAt?.getTime(), timeoutMs, ...(ifRunning === 'replace' && { ifRunning }) };
   return { v: START_OPTIONS_EVENT_FORMAT, options };
 }
-

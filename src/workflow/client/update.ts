@@ -9,7 +9,13 @@ import type { IdReusePolicy } from '../define/definition.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { fromJournalError } from '../define/recorded-error.js';
 import { validateStoredValue, validateValue } from '../define/runnable-workflow.js';
-import { WorkflowError, invalidValueError, describeKey, workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
+import {
+  WorkflowError,
+  invalidValueError,
+  describeKey,
+  workflowNotFoundError,
+  wrongStateError,
+} from '../define/workflow-errors.js';
 import { namesRun, startIdOf, type RunAddress } from '../events/run-identity.js';
 import { idReuseOf } from '../intake/id-reuse.js';
 import { requestsForNextRun, restartIfSignalsUnread } from '../intake/next-run.js';

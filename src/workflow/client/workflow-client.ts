@@ -2,9 +2,24 @@
 // methods and builds the handles. The work of each longer call is in a file of its own, such as `start-call.ts`.
 import { assertValidOptions, checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowRecord, type WorkflowStore } from '../../ports/workflow-store.js';
+import {
+  WORKFLOW_STORE_METHODS,
+  type WorkflowKey,
+  type WorkflowRecord,
+  type WorkflowStore,
+} from '../../ports/workflow-store.js';
 import { internalsOf, type Runtime } from '../../runtime/runtime.js';
-import type { OrUnknown, QueryName, NamedQueryTypes, QueryOptions, SignalInput, SignalName, UpdateInput, UpdateName, UpdateResult } from '../define/contract-types.js';
+import type {
+  OrUnknown,
+  QueryName,
+  NamedQueryTypes,
+  QueryOptions,
+  SignalInput,
+  SignalName,
+  UpdateInput,
+  UpdateName,
+  UpdateResult,
+} from '../define/contract-types.js';
 import type { WorkflowInput, WorkflowReference, WorkflowResult } from '../define/definition.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
 import { copyArgument } from '../define/plain-value.js';
@@ -17,7 +32,12 @@ import { storedEventId } from '../records/event-ids.js';
 import { findRepeatedWork } from '../rerun/repeated-work.js';
 import { Schedules } from '../schedules/schedules.js';
 import { withoutInputAcceptance } from '../values/accepted-values.js';
-import { awaitPendingTermination, beginRunAfterTermination, deleteWorkflow, type RunHandles } from './after-termination.js';
+import {
+  awaitPendingTermination,
+  beginRunAfterTermination,
+  deleteWorkflow,
+  type RunHandles,
+} from './after-termination.js';
 import { newEventId, validateWorkflowKey } from './call-arguments.js';
 import { StandaloneClientHost, connectClientHost, type ClientHost } from './client-host.js';
 import { EventSender, type SendResult } from './event-sender.js';
@@ -31,14 +51,26 @@ import { forkWorkflow, readWorkflow, retryWorkflow, type ForkOptions, type Retry
 import { resolveCallback, type ResolveOptions, type ResolveOutcome } from './resolve.js';
 import { RunTracker } from './run-handle.js';
 import { buildSignal } from './signal-call.js';
-import { SIGNAL_WITH_START_OPTIONS, buildStartEvent, requestIdOf, validateStart, type SignalWithStartOptions, type StartOptions } from './start-call.js';
+import {
+  SIGNAL_WITH_START_OPTIONS,
+  buildStartEvent,
+  requestIdOf,
+  validateStart,
+  type SignalWithStartOptions,
+  type StartOptions,
+} from './start-call.js';
 import { readStream } from './stream-reader.js';
 import { workflowTimeline } from './timeline.js';
 import { executeUpdate, type RunSender, type UpdateCall, type UpdateOptions } from './update.js';
-import type { ResultOptions, SignalSendOptions, ClientHandle, ExtendedHandle, WorkflowHandle, WorkflowHistory } from './workflow-handle.js';
+import type {
+  ResultOptions,
+  SignalSendOptions,
+  ClientHandle,
+  ExtendedHandle,
+  WorkflowHandle,
+  WorkflowHistory,
+} from './workflow-handle.js';
 import { awaitWorkflowResult } from './workflow-result.js';
-
-
 
 export interface WorkflowClientOptions {
   /** A running runtime, which needs no handlers. The client uses it to wake workers, and closes with it. */
@@ -50,12 +82,6 @@ export interface WorkflowClientOptions {
 }
 
 export type RunQuery = (call: QueryCall) => Promise<unknown>;
-
-
-
-
-
-
 
 export class RuntimeClientRegistration {
   constructor(
@@ -76,14 +102,6 @@ const CLIENT_OPTIONS = {
   }),
   contracts: option.checkedSeparately(),
 } satisfies OptionTable<WorkflowClientOptions>;
-
-
-
-
-
-
-
-
 
 /** Controls and inspects workflows without running them. Create an instance with `WorkflowClient.connect`. */
 export class WorkflowClient {
@@ -111,13 +129,13 @@ export class WorkflowClient {
   readonly #sender: EventSender;
   readonly #host: ClientHost;
   readonly #runs: RunHandles;
-readonly #runQuery: RunQuery;
+  readonly #runQuery: RunQuery;
 
   protected constructor(runtime: Runtime, host: ClientHost, query: RunQuery) {
     this.#sender = new EventSender(runtime, host);
     this.#host = host;
     this.#runs = { host, handleOf: (record) => this.handleOfRecord(record) };
-this.#runQuery = query;
+    this.#runQuery = query;
     internalsOf(runtime).registeredServices.add(new RuntimeClientRegistration(this, host));
     this.schedules = new Schedules({
       records: host.records.quiet,
@@ -342,8 +360,8 @@ this.#runQuery = query;
   async delete(workflow: WorkflowReference, id: string): Promise<boolean> {
     const key = validateWorkflowKey(this.#host, workflow, id);
     await this.#catchUpWithEarlierCalls(key);
-return deleteWorkflow(this.#runs, key);
-}
+    return deleteWorkflow(this.#runs, key);
+  }
 
   /**
    * Deletes what no worker can finish: everything of a workflow type that was removed, or with `id`, one workflow in any
@@ -359,9 +377,6 @@ return deleteWorkflow(this.#runs, key);
   async #catchUpWithEarlierCalls(key: WorkflowKey): Promise<void> {
     await this.#sender.storePublishedEvents(key).catch(() => undefined);
   }
-
-
-
 
   /**
    * Requests cancellation: pending waits reject, and completed steps are compensated. Has no effect on a finished
@@ -438,9 +453,8 @@ return deleteWorkflow(this.#runs, key);
 
   /** Lists workflows by creation time, 100 by default. Pass the last record as `after` to get the next page. */
   async list(filter: ListOptions = {}): Promise<readonly WorkflowRecord[]> {
-return listWorkflows(this.#host, filter);
-}
-
+    return listWorkflows(this.#host, filter);
+  }
 
   async #sendControlEvent(sender: RunSender, key: WorkflowKey, kind: 'cancel' | 'terminate' | 'resume'): Promise<void> {
     // Workers of earlier releases store the id as it is, so it has its stored form already.
@@ -454,17 +468,9 @@ return listWorkflows(this.#host, filter);
     if (record?.status === 'failed')
       this.#host.logger.warn(`${call}() has no effect on a failed workflow; use retry()`, { workflow: name, id });
   }
-
-
-
-
-
 }
-
 
 function validateEventsOptions(options: { readonly signal?: AbortSignal | undefined }): typeof options {
   assertValidOptions('events', { signal: option.checkedSeparately() }, options);
   return options;
 }
-
-

@@ -93,7 +93,7 @@ export function signalOn<S extends Topic<never> | string>(
   const check = checkTrigger('signalOn', source, options, ['payload', 'eventId'], ['signal']);
   check.required(options, { signal: 'the name of a signal' });
   check.nonEmptyString('signal', options.signal);
-checkSignalName(options.signal, check);
+  checkSignalName(options.signal, check);
   check.throwIfAny();
   return { ...(options as SignalOnOptions<unknown>), kind: 'signal', topic: topicOf(source) };
 }
@@ -133,7 +133,7 @@ export function checkTriggers(triggers: unknown, signals: unknown, check: Option
     if (trigger.kind === 'signal' && signals !== undefined && !Object.hasOwn(Object(signals) as object, trigger.signal))
       check.problem(`${about} sends the signal ${JSON.stringify(trigger.signal)}; declare it in "signals"`);
     if (trigger.kind === 'signal') checkSignalName(trigger.signal, check);
-const first = triggers.find((other) => sharesSubscription(trigger, other)) ?? trigger;
+    const first = triggers.find((other) => sharesSubscription(trigger, other)) ?? trigger;
     if (callbackOf(first) !== callbackOf(trigger))
       check.problem(`${about} shares a subscription with another trigger; give each callback its own "subscription"`);
     else if (first.topic.schema !== trigger.topic.schema || first.initialPosition !== trigger.initialPosition)
@@ -144,8 +144,8 @@ const first = triggers.find((other) => sharesSubscription(trigger, other)) ?? tr
 }
 
 function checkSignalName(name: string, check: OptionChecker): void {
-const reserved = describeReservedSignalName(name);
-if (reserved !== undefined) check.problem(reserved);
+  const reserved = describeReservedSignalName(name);
+  if (reserved !== undefined) check.problem(reserved);
 }
 
 export function sharesSubscription(a: WorkflowTrigger, b: WorkflowTrigger): boolean {

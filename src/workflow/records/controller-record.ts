@@ -36,14 +36,16 @@ export function nextPollAtMs(sinceMs: number, nowMs: number): number {
   return nowMs + Math.min(60_000, Math.max(250, Math.ceil((nowMs - sinceMs) / 10)));
 }
 
-
 export interface ControllerSnapshot<State, Command> {
   readonly state: State;
   /** Those that no pass has consumed, oldest first. */
   readonly commands: readonly Command[];
 }
 
-export function decodeController<State, Command>({ record, inbox }: Pick<WorkflowSnapshot, 'record' | 'inbox'>): ControllerSnapshot<State, Command> {
+export function decodeController<State, Command>({
+  record,
+  inbox,
+}: Pick<WorkflowSnapshot, 'record' | 'inbox'>): ControllerSnapshot<State, Command> {
   return { state: record.input as State, commands: commandsOf(inbox) };
 }
 

@@ -54,7 +54,6 @@ export interface ControllerOutline extends WorkflowKey {
   readonly wakeMs: number | undefined;
 }
 
-
 export class Controllers<State, Command> {
   readonly #calls: StoreCalls;
   readonly #kind: ControllerKind;

@@ -2,7 +2,13 @@
 import { days } from '../../core/base/options.js';
 import type { AcquiredWorkflow, InboxEvent, WorkflowKey } from '../../ports/workflow-store.js';
 import { Lease, type LeaseDependencies } from '../base/lease.js';
-import { commandsOf, encodePass, isDeletableController, decodeController, type Controller } from '../records/controller-record.js';
+import {
+  commandsOf,
+  encodePass,
+  isDeletableController,
+  decodeController,
+  type Controller,
+} from '../records/controller-record.js';
 import type { ControllerKind } from '../records/record-kinds.js';
 
 export interface ControllerDependencies extends LeaseDependencies {

@@ -24,7 +24,10 @@ function contractOf(version: number, due: z.ZodType) {
 }
 
 it.each([1, 3])('a client with only version %i parses the result with its schema', async (version) => {
-  expect(await readResult([contractOf(version, z.coerce.date())])).toEqual({ result: { due: new Date(DUE) }, logs: [] });
+  expect(await readResult([contractOf(version, z.coerce.date())])).toEqual({
+    result: { due: new Date(DUE) },
+    logs: [],
+  });
 });
 
 it("the schema of the run's own version comes before the newest one", async () => {

@@ -27,7 +27,14 @@ const sender = defineWorkflow({
   name: 'sender',
   version: 1,
   input: z.string(),
-  run: (flow, name) => flow.handle(listener, 'a').signal(name, 1).then(() => 'sent', (error: Error) => error.message),
+  run: (flow, name) =>
+    flow
+      .handle(listener, 'a')
+      .signal(name, 1)
+      .then(
+        () => 'sent',
+        (error: unknown) => String(error),
+      ),
 });
 
 async function startListener(name: string) {
@@ -61,7 +68,9 @@ it.each(RESERVED)('a trigger cannot send the signal %s', (signal) => {
   const triggers = [{ ...options, kind: 'signal', topic: topic('payments') } as const];
 
   expect(() => signalOn('payments', options)).toThrow('is reserved');
-  expect(() => defineWorkflow({ name: 'order', version: 1, input: z.null(), triggers, run: async () => 1 })).toThrow('is reserved');
+  expect(() => defineWorkflow({ name: 'order', version: 1, input: z.null(), triggers, run: async () => 1 })).toThrow(
+    'is reserved',
+  );
 });
 
 it.each(['pulsework/paid', 'pulsework/cancelled', 'pulsework/answers', 'pulsework/update'])(
@@ -80,7 +89,11 @@ it('the event topic accepts a reserved name, as earlier releases publish them', 
   const { fleet, handle } = await startListener('paid');
   const event = { v: 1, id: 'a', kind: 'signal', name: 'pulsework/cancel', eventId: 'e' };
 
-  await fleet.broker.publish('pulsework-workflow-listener', { payload: Buffer.from(JSON.stringify(event)), key: 'a', properties: {} });
+  await fleet.broker.publish('pulsework-workflow-listener', {
+    payload: Buffer.from(JSON.stringify(event)),
+    key: 'a',
+    properties: {},
+  });
   await fleet.advanceBy(seconds(1));
 
   expect(await handle.describe()).toMatchObject({ status: 'cancelled' });

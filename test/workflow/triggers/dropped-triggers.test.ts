@@ -2,7 +2,14 @@
 import { Runtime, TransportError, seconds } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
-import { Workflows, defineWorkflow, memoryWorkflowStore, resolveOn, signalOn, type WorkflowTrigger } from 'pulsework/workflow';
+import {
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  resolveOn,
+  signalOn,
+  type WorkflowTrigger,
+} from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { transportWith } from '../../support/fakes/transport-with.js';
@@ -28,7 +35,13 @@ async function startWorker(code: TransportError['code'], ...triggersByVersion: r
   const runtime = await Runtime.start({ transport, clock, logger, handlers: [] });
   onTestFinished(async () => void (await runtime.close()));
   const definitions = triggersByVersion.map((triggers, index) =>
-    defineWorkflow({ name: 'order', version: index + 1, input: z.null(), triggers, run: (flow) => flow.signal('paid') }),
+    defineWorkflow({
+      name: 'order',
+      version: index + 1,
+      input: z.null(),
+      triggers,
+      run: (flow) => flow.signal('paid'),
+    }),
   );
   const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions });
   return { clock, broker, workflows, warnings };
@@ -38,16 +51,19 @@ it.each([
   ['signal', 'TOPIC_NOT_FOUND', onFax],
   ['signal', 'NOT_ALLOWED', onFax],
   ['callback', 'TOPIC_NOT_FOUND', onFaxAnswer],
-] as const)('a worker warns of a dropped %s trigger that fails with %s, and runs the others', async (_, code, dropped) => {
-  const { clock, broker, workflows, warnings } = await startWorker(code, [dropped, onPayment], [onPayment]);
+] as const)(
+  'a worker warns of a dropped %s trigger that fails with %s, and runs the others',
+  async (_, code, dropped) => {
+    const { clock, broker, workflows, warnings } = await startWorker(code, [dropped, onPayment], [onPayment]);
 
-  const handle = await workflows.start('order', { id: 'a', input: null });
-  await broker.publish('payments', { payload: Buffer.from('5'), key: 'a', properties: {} });
-  await clock.advanceBy(seconds(5));
+    const handle = await workflows.start('order', { id: 'a', input: null });
+    await broker.publish('payments', { payload: Buffer.from('5'), key: 'a', properties: {} });
+    await clock.advanceBy(seconds(5));
 
-  expect(await handle.describe()).toMatchObject({ status: 'completed', result: 5 });
-  expect(warnings).toEqual([expect.stringContaining('the trigger of an older workflow version is not running')]);
-});
+    expect(await handle.describe()).toMatchObject({ status: 'completed', result: 5 });
+    expect(warnings).toEqual([expect.stringContaining('the trigger of an older workflow version is not running')]);
+  },
+);
 
 it('the start fails if the newest version has the trigger too', async () => {
   await expect(startWorker('TOPIC_NOT_FOUND', [onFax], [onFax])).rejects.toMatchObject({ code: 'START_FAILED' });
