@@ -18,11 +18,11 @@ export interface RunHandles {
 }
 
 /** Implements `WorkflowClient.delete`. */
-export async function deleteWorkflow(runs: RunHandles, key: WorkflowKey): Promise<boolean> {
-  const { host } = runs;
+export async function deleteWorkflow(handles: RunHandles, key: WorkflowKey): Promise<boolean> {
+  const { host } = handles;
   const record = await host.records.quiet.runs.getOutline(key);
   if (record === undefined) return false;
-  if (!hasEnded(record.status) && !(await awaitTermination(runs, record))) return true;
+  if (!hasEnded(record.status) && !(await awaitTermination(handles, record))) return true;
   // Signals that begin the next run were accepted, so they must not be deleted with this one.
   if (mayReuseId(host, key) && (await beginRunForUnreadSignals(key, undefined, host).catch(ignoreUnreadableData))) {
     host.dispatch(key, false);
@@ -35,11 +35,11 @@ export async function deleteWorkflow(runs: RunHandles, key: WorkflowKey): Promis
 }
 
 /** @returns whether the workflow had a termination */
-export async function awaitPendingTermination(runs: RunHandles, key: WorkflowKey): Promise<boolean> {
-  const record = await runs.host.records.quiet.runs.getOutline(key);
-  const isTerminating = await runs.host.records.quiet.inboxes.hasUnread(key, 'terminate');
+export async function awaitPendingTermination(handles: RunHandles, key: WorkflowKey): Promise<boolean> {
+  const record = await handles.host.records.quiet.runs.getOutline(key);
+  const isTerminating = await handles.host.records.quiet.inboxes.hasUnread(key, 'terminate');
   if (record === undefined || !isTerminating) return false;
-  await runs
+  await handles
     .handleOf(record)
     .result({ timeoutMs: TERMINATION_TIMEOUT_MS })
     .catch(() => undefined);
@@ -47,16 +47,16 @@ export async function awaitPendingTermination(runs: RunHandles, key: WorkflowKey
 }
 
 /** Lets the calls that follow a start reach its run. If this fails, a worker begins the run. */
-export async function beginRunAfterTermination(runs: RunHandles, key: WorkflowKey): Promise<void> {
-  if ((await awaitPendingTermination(runs, key)) && (await beginRunForUnreadSignals(key, undefined, runs.host)))
-    runs.host.dispatch(key, false);
+export async function beginRunAfterTermination(handles: RunHandles, key: WorkflowKey): Promise<void> {
+  if ((await awaitPendingTermination(handles, key)) && (await beginRunForUnreadSignals(key, undefined, handles.host)))
+    handles.host.dispatch(key, false);
 }
 
 /** @returns false if another run has replaced it since */
-async function awaitTermination(runs: RunHandles, terminated: WorkflowRecord): Promise<boolean> {
+async function awaitTermination(handles: RunHandles, terminated: WorkflowRecord): Promise<boolean> {
   const key = { name: terminated.name, id: terminated.id };
-  const handle = runs.handleOf(terminated);
-  const isTerminating = await awaitPendingTermination(runs, key);
+  const handle = handles.handleOf(terminated);
+  const isTerminating = await awaitPendingTermination(handles, key);
   const record = await handle.describe();
   if (record === undefined || hasEnded(record.status)) return record !== undefined;
   const remedy = isTerminating

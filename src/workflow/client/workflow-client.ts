@@ -128,13 +128,13 @@ export class WorkflowClient {
   readonly schedules: Schedules;
   readonly #sender: EventSender;
   readonly #host: ClientHost;
-  readonly #runs: RunHandles;
+  readonly #handles: RunHandles;
   readonly #runQuery: RunQuery;
 
   protected constructor(runtime: Runtime, host: ClientHost, query: RunQuery) {
     this.#sender = new EventSender(runtime, host);
     this.#host = host;
-    this.#runs = { host, handleOf: (record) => this.handleOfRecord(record) };
+    this.#handles = { host, handleOf: (record) => this.handleOfRecord(record) };
     this.#runQuery = query;
     internalsOf(runtime).registeredServices.add(new RuntimeClientRegistration(this, host));
     this.schedules = new Schedules({
@@ -167,7 +167,7 @@ export class WorkflowClient {
     const event = await buildStartEvent(this.#host, key, options);
     const sent = await this.#sender.send(key, event);
     if (sent.ignoreReason !== undefined && event.hasHandle === true)
-      await beginRunAfterTermination(this.#runs, key).catch(() => undefined);
+      await beginRunAfterTermination(this.#handles, key).catch(() => undefined);
     if (sent.ignoreReason !== undefined) await this.#warnIfWorkflowFailed(key, 'start');
     return this.#handleOfStart<W>(key, event, sent);
   }
@@ -338,7 +338,7 @@ export class WorkflowClient {
     const key = validateWorkflowKey(this.#host, workflow, id);
     const copy = copyArgument(options);
     await this.#catchUpWithEarlierCalls(key);
-    await awaitPendingTermination(this.#runs, key);
+    await awaitPendingTermination(this.#handles, key);
     return retryWorkflow(this.#host, key, copy);
   }
 
@@ -360,7 +360,7 @@ export class WorkflowClient {
   async delete(workflow: WorkflowReference, id: string): Promise<boolean> {
     const key = validateWorkflowKey(this.#host, workflow, id);
     await this.#catchUpWithEarlierCalls(key);
-    return deleteWorkflow(this.#runs, key);
+    return deleteWorkflow(this.#handles, key);
   }
 
   /**
