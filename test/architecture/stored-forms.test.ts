@@ -46,7 +46,7 @@ function isStoredName(text: string): boolean {
 function isStoreMethod(callee: ts.Expression): boolean {
   return (
     ts.isPropertyAccessExpression(callee) &&
-    /store$/i.test(callee.expression.getText()) &&
+    /\b(store|workflowStore)$/.test(callee.expression.getText()) &&
     STORE_METHODS.test(callee.name.text)
   );
 }

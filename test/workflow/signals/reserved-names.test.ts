@@ -63,14 +63,15 @@ it.each(RESERVED)('every signal call rejects the name %s, and stores nothing', a
   expect(await handle.describe()).toMatchObject({ status: 'running', waits: [{ name: 'paid' }] });
 });
 
-it.each(RESERVED)('a trigger cannot send the signal %s', (signal) => {
+it.each(RESERVED)('a trigger cannot send the signal %s', async (signal) => {
   const options = { signal, id: () => 'a' };
   const triggers = [{ ...options, kind: 'signal', topic: topic('payments') } as const];
+  const order = defineWorkflow({ name: 'order', version: 1, input: z.null(), triggers, run: async () => 1 });
+  const fleet = new VirtualFleet(memoryWorkflowStore);
+  onTestFinished(() => fleet.stopWorkers());
 
   expect(() => signalOn('payments', options)).toThrow('is reserved');
-  expect(() => defineWorkflow({ name: 'order', version: 1, input: z.null(), triggers, run: async () => 1 })).toThrow(
-    'is reserved',
-  );
+  await expect(fleet.worker([order])).rejects.toThrow('is reserved');
 });
 
 it.each(['pulsework/paid', 'pulsework/cancelled', 'pulsework/answers', 'pulsework/update'])(
