@@ -131,6 +131,7 @@ it.for([
   ['76e3c06c', 14],
   ['1a0a6bcc', 16],
   ['e8249abd', 18],
+  ['506a99dd', 19],
 ] as const)(
   'the examples of %s compile and run on the packed package',
   { timeout },
@@ -156,6 +157,7 @@ it.for([
   ['76e3c06c', 23],
   ['1a0a6bcc', 5],
   ['e8249abd', 4],
+  ['506a99dd', 10],
 ] as const)(
   'the samples in the manual of release %s compile against the current package and print their documented output',
   { timeout },

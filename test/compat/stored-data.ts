@@ -1,7 +1,7 @@
 // Archives of the data that a release stored, and the report that the same release printed after resuming from them.
-import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
@@ -9,11 +9,12 @@ import { runProgram } from '../support/process/run-node.js';
 
 export type Database = 'sqlite' | 'postgres';
 
-/** The commits of 0.0.0, 0.1.0, 1.0.0 and 1.1.0. */
-export const RELEASES = ['141e795', '76e3c06c', '1a0a6bcc', 'e8249abd'] as const;
+/** The commits of 0.0.0, 0.1.0, 1.0.0, 1.1.0 and 1.2.0. */
+export const RELEASES = ['141e795', '76e3c06c', '1a0a6bcc', 'e8249abd', '506a99dd'] as const;
 export type Release = (typeof RELEASES)[number];
 /** The oldest release. */
 export const RELEASE = RELEASES[0];
+export const LAST_RELEASE = RELEASES.at(-1)!;
 /** The releases from 1.0.0 on. */
 export const STABLE_RELEASES = RELEASES.slice(2);
 export const DUMP_FILE = 'postgres.sql';
@@ -23,7 +24,9 @@ export const releaseFile = (release: Release, name: string) =>
   fileURLToPath(new URL(`${release}/${name}`, import.meta.url));
 
 export function archive(release: Release, dir: string, database: Database): void {
-  const names = readdirSync(dir).filter((name) => !name.endsWith('-shm'));
+  const names = readdirSync(dir, { recursive: true, encoding: 'utf8' }).filter(
+    (name) => !name.endsWith('-shm') && statSync(join(dir, name)).isFile(),
+  );
   const files = names.map((name) => [name, readFileSync(join(dir, name), 'hex')]);
   writeFileSync(releaseFile(release, `${database}-data.json.gz`), gzipSync(JSON.stringify(files), { level: 9 }));
 }
@@ -37,8 +40,10 @@ export async function resumeStoredData(release: Release, postgres?: PostgresPlac
   const dir = mkdtempSync(join(tmpdir(), 'pulsework-compat-'));
   try {
     const packed = readFileSync(releaseFile(release, `${postgres ? 'postgres' : 'sqlite'}-data.json.gz`));
-    for (const [name, hex] of JSON.parse(gunzipSync(packed).toString()) as [string, string][])
+    for (const [name, hex] of JSON.parse(gunzipSync(packed).toString()) as [string, string][]) {
+      mkdirSync(dirname(join(dir, name)), { recursive: true });
       writeFileSync(join(dir, name), hex, 'hex');
+    }
     await postgres
       ?.newPool()
       .query(readFileSync(join(dir, DUMP_FILE), 'utf8').replaceAll(DUMP_SCHEMA, postgres.schema));

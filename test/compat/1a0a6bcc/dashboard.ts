@@ -32,7 +32,7 @@ const runtime = await Runtime.start({ transport: embedded(), handlers: [charge],
 const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [order] });
 const routes: Record<string, string[]> = {};
 
-function fieldsOf(value: unknown, path: string): string[] {
+export function fieldsOf(value: unknown, path: string): string[] {
   if (Array.isArray(value)) return [`${path} array`, ...value.flatMap((item) => fieldsOf(item, `${path}[]`))];
   if (typeof value !== 'object' || value === null) return value === null ? [] : [`${path} ${typeof value}`];
   return Object.entries(value).flatMap(([name, part]) => fieldsOf(part, `${path}.${name}`));
