@@ -71,11 +71,10 @@ export interface Transport {
   /**
    * The unacknowledged entries of a Shared subscription, or 0 if the topic does not exist. Must not create the topic.
    * A client that cannot ask for this number returns how many messages it can receive now.
+   * @throws TransportError, with NOT_ALLOWED if the role may not ask.
    * @internal
    */
   backlogOf?(topic: string, subscription: string): Promise<number>;
-  /** Whether each `backlogOf` lists a namespace. @internal */
-  readonly isBacklogCostly?: boolean | undefined;
   /**
    * Calls `listener` when another transport of the same in-process broker closes. The runtime then does not poll
    * `backlogOf`, which would keep an idle program alive. @returns a function that removes the listener.

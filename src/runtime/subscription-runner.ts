@@ -1,6 +1,7 @@
 // Starts, controls and closes the pipeline of one handler, and reports its health.
 import { catchIfPromise, toError } from '../core/base/errors.js';
 import type { MessageKey } from '../core/message/message.js';
+import { withoutPartition } from '../core/message/topic-name.js';
 import type { BlockedKey, SubscriptionHealth } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
 import { OutcomeCounter } from './hooks/outcome-counter.js';
@@ -8,7 +9,7 @@ import { createPipeline, type Pipeline, type RunnerContext } from './pipeline.js
 import type { HandlerPlan } from './plan/handler-plan.js';
 import { BroadcastSubscription } from './receive/broadcast-subscription.js';
 import { JoinedSubscription } from './receive/joined-subscription.js';
-import { watchLeftoverRetries } from './receive/leftover-retries.js';
+import { LeftoverRetries, type RetryTopicHost } from './receive/leftover-retries.js';
 import { STANDBY_REASON, STANDBY_SUBSCRIPTION, openWhenFree } from './receive/standby.js';
 import type { WaitingRetry } from './state/delivery-registry.js';
 
@@ -19,6 +20,7 @@ export class SubscriptionRunner {
   /** Aborted once no further subscription may be opened. */
   readonly #stopOpening: AbortController = new AbortController();
   #pipeline: Pipeline;
+  #leftoverRetries: LeftoverRetries | undefined;
   #drainPromise: Promise<void> | undefined;
   #isPausedLocally = false;
   #isPausedOnAllWorkers = false;
@@ -39,6 +41,7 @@ export class SubscriptionRunner {
       subscription.onReaderState = (change) => stalls.onSubscriptionStateChanged(change);
     subscription.onState((change) => {
       if (!this.plan.isBroadcast) stalls.onSubscriptionStateChanged(change);
+      if (change.state === 'lost' && change.isFinished !== true) this.#leftoverRetries?.onConnectionLost();
       // The broker sends the messages of a standby consumer to the new active consumer.
       if (change.state !== 'lost' && change.state !== 'standby') connections.set(change);
       else if (connections.markDisconnected(change.topic)) this.#onConnectionLost(change.topic);
@@ -167,15 +170,23 @@ export class SubscriptionRunner {
   }
 
   #watchLeftoverRetries(): void {
-    const { subscription, receiver } = this.#pipeline;
-    const join =
+    const { subscription, receiver, registry } = this.#pipeline;
+    const host: RetryTopicHost | undefined =
       subscription instanceof JoinedSubscription
-        ? (retries: Subscription, topic: string): void => {
-            subscription.addRetrySubscription(retries, [topic]);
-            receiver.restartReceive();
+        ? {
+            join(retries, topic) {
+              subscription.addRetrySubscription(retries, [topic]);
+              receiver.restartReceive();
+            },
+            receivedCount: (topic) => subscription.receivedCountOf(topic),
+            holdsMessagesOf: (topic) =>
+              [...registry.topicsInUse(0, false).keys()].some((used) => withoutPartition(used) === topic),
+            leave: (topic) => subscription.removeRetrySubscription(topic),
           }
         : undefined;
-    this.#stopOpening.signal.addEventListener('abort', watchLeftoverRetries(this.plan, this.#context.options, join));
+    const leftovers = (this.#leftoverRetries = new LeftoverRetries(this.plan, this.#context.options, host));
+    this.#stopOpening.signal.addEventListener('abort', () => leftovers.close());
+    leftovers.start();
   }
 
   #onConnectionLost(topic: string): void {

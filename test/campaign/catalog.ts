@@ -10,6 +10,7 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     liveness: async () => (await import('./liveness/liveness-campaign.js')).livenessCampaign,
     'long-outages': async () => (await import('./long-outages/long-outages-campaign.js')).longOutagesCampaign,
     'load-balance': async () => (await import('./load-balance/load-balance-campaign.js')).loadBalanceCampaign,
+    'idle-refusals': async () => (await import('./idle-refusals/idle-refusals-campaign.js')).idleRefusalsCampaign,
     kill: async () => (await import('./kill/kill-campaign.js')).killCampaign,
     'durable-kills': async () => (await import('./durable-kills/durable-kills-campaign.js')).durableKillsCampaign,
     'ordering-kills': async () => (await import('./ordering-kills/ordering-kills-campaign.js')).orderingKillsCampaign,

@@ -82,8 +82,15 @@ async function countRetryLetters(
       : // A role with grants on single topics cannot list the namespace.
         await retryTopicsOf(plan, namespace, lookup).catch(() => plan.retry?.spec.topics);
   let count = 0;
-  for (const topic of topics ?? []) count += (await lookup.transport.backlogOf?.(topic, subscription)) ?? 0;
+  for (const topic of topics ?? [])
+    count += (await lookup.transport.backlogOf?.(topic, subscription).catch(zeroIfNotAllowed)) ?? 0;
   return count;
+}
+
+/** `provision` grants no access to the retry topic of a handler that has none. */
+function zeroIfNotAllowed(error: unknown): number {
+  if ((error as { code?: unknown }).code === 'NOT_ALLOWED') return 0;
+  throw error;
 }
 
 async function checkHandlers(cli: Cli, { watch, summary, plans }: WorkerWatch): Promise<CheckedHandler[]> {

@@ -87,6 +87,10 @@ interface InnerSubscription {
   isReceiving: boolean;
   bufferedMessage: ReceivedMessage | undefined;
   hasEnded: boolean;
+  /** How many of its messages `receive` has returned. Not counted while the source is alone. */
+  receivedCount: number;
+  /** By topic or partition. */
+  readonly states: Map<string, SubscriptionState>;
 }
 
 export class JoinedSubscription implements Subscription {
@@ -124,6 +128,20 @@ export class JoinedSubscription implements Subscription {
     if (this.#prefetchWorker !== undefined) subscription.prefetchControl?.attach(this.#prefetchWorker);
     if (this.#isPaused) subscription.pause();
     if (this.#reportState !== undefined) this.#watchState(part);
+  }
+
+  /** How many messages `receive` has returned from the subscription of a retry topic. */
+  receivedCountOf(topic: string): number {
+    return this.#subscriptionOf({ topic }).receivedCount;
+  }
+
+  /** Closes the subscription of a retry topic. The caller must hold none of its messages. */
+  async removeRetrySubscription(topic: string): Promise<void> {
+    const part = this.#subscriptionOf({ topic });
+    if (part === this.#source) return;
+    this.#parts.splice(this.#parts.indexOf(part), 1);
+    for (const state of part.states.values()) this.#reportState?.({ ...state, state: 'lost', isFinished: true });
+    await part.subscription.close();
   }
 
   get innerSubscriptions(): readonly Subscription[] {
@@ -169,7 +187,10 @@ export class JoinedSubscription implements Subscription {
   }
 
   receive(signal: AbortSignal): Promise<ArrivedMessage | undefined> {
-    return this.#parts.length === 1 ? this.#source.subscription.receive(signal) : this.#receiveFromAny(signal);
+    const source = this.#source;
+    // After a retry topic has left, the source may still have a call in progress, or its result.
+    const isAlone = this.#parts.length === 1 && !source.isReceiving && source.bufferedMessage === undefined;
+    return isAlone ? source.subscription.receive(signal) : this.#receiveFromAny(signal);
   }
 
   /** Keeps receiving from one subscription while another fails. Ends when any ends. */
@@ -243,6 +264,8 @@ export class JoinedSubscription implements Subscription {
 
   #watchState(part: InnerSubscription): void {
     part.subscription.onState((state) => {
+      if (!this.#parts.includes(part)) return;
+      part.states.set(state.topic, state);
       // Drop the stale copy. The broker redelivers it after the reconnect.
       if (state.state === 'lost' && part.bufferedMessage?.id.topic === state.topic) part.bufferedMessage = undefined;
       this.#reportState?.(state);
@@ -256,6 +279,7 @@ export class JoinedSubscription implements Subscription {
       if (part?.bufferedMessage === undefined) continue;
       const message = part.bufferedMessage;
       part.bufferedMessage = undefined;
+      part.receivedCount += 1;
       this.#lastServedIndex = index;
       return part === this.#source ? message : { ...message, ...readRetryLetter(message) };
     }
@@ -281,7 +305,7 @@ export class JoinedSubscription implements Subscription {
 
   #onSubscriptionEnded(part: InnerSubscription): void {
     part.hasEnded = true;
-    if (part === this.#source) return;
+    if (part === this.#source || !this.#parts.includes(part)) return;
     const { handler, logger } = this.#options;
     logger.error('the transport closed the retry topic subscription unexpectedly; restart the worker', {
       handler,
@@ -307,5 +331,13 @@ export class JoinedSubscription implements Subscription {
 }
 
 function innerSubscription(subscription: Subscription, retryTopics: readonly string[]): InnerSubscription {
-  return { subscription, retryTopics, isReceiving: false, bufferedMessage: undefined, hasEnded: false };
+  return {
+    subscription,
+    retryTopics,
+    isReceiving: false,
+    bufferedMessage: undefined,
+    hasEnded: false,
+    receivedCount: 0,
+    states: new Map(),
+  };
 }

@@ -1,83 +1,179 @@
 // Finishes the retries that another release left in a retry topic which this release does not use. That release may
-// still be running, or may come and go later, so the check repeats.
-import { toError } from '../../core/base/errors.js';
-import { PollingLoop } from '../../core/base/timers.js';
+// still be running, or may come and go later, so the check repeats at growing intervals.
+import { TransportError, toError } from '../../core/base/errors.js';
+import { hours, seconds } from '../../core/base/options.js';
+import { CheckScheduler, type CheckResult, type ScheduledCheck } from '../../core/client/check-scheduler.js';
 import type { Subscription } from '../../ports/transport.js';
 import { formerRetryTopics, type FormerRetryTopic } from '../plan/former-retry-topics.js';
 import { retrySubscriptionSpec, type HandlerPlan } from '../plan/handler-plan.js';
 import { subscribeForHandler } from './joined-subscription.js';
 import { RetryIndex, type RetryIndexOptions } from './retry-index.js';
 
-const CHECK_INTERVAL_MS = 30_000;
-/** A costly check repeats at this interval once the worker has run for this long. */
-const COSTLY_CHECK_INTERVAL_MS = 300_000;
+const MIN_CHECK_INTERVAL_MS = seconds(30);
+const MAX_CHECK_INTERVAL_MS = hours(1);
+/** A client that reports no backlog cannot see the retries that are not due yet, so it waits this long for one. */
+const UNKNOWN_BACKLOG_WAIT_MS = hours(1);
 const UNREAD_RETRIES_WARNING =
   'retries are waiting in a retry topic that no handler reads; set "retryTopic" again, or add a handler with this topic as its source';
+const REFUSED_NOTICE =
+  'the role may not look for the retries of another release in this topic; if a release used it, grant "consume" on it and restart the worker';
 
-/**
- * @param join takes over the subscription to a topic with retries. Without it, the worker only warns.
- * @returns a function that stops watching.
- */
-export function watchLeftoverRetries(
-  plan: HandlerPlan,
-  options: RetryIndexOptions,
-  join: ((retries: Subscription, topic: string) => void) | undefined,
-): () => void {
-  const { transport, clock, logger } = options;
-  if (transport.backlogOf === undefined) return () => undefined;
-  const stop = new AbortController();
-  const index = new RetryIndex(plan, options, stop.signal);
-  const joinedOrReported = new Set<string>();
-  const isUnread = (topic: string): boolean => !stop.signal.aborted && !joinedOrReported.has(topic);
+/** The handler's pipeline, which receives from the old retry topics. */
+export interface RetryTopicHost {
+  join(retries: Subscription, topic: string): void;
+  /** How many messages of a joined topic the handler has received. */
+  receivedCount(topic: string): number;
+  holdsMessagesOf(topic: string): boolean;
+  /** Closes the subscription of a joined topic. */
+  leave(topic: string): Promise<void>;
+}
 
-  const check = async ({ topic, isOwn }: FormerRetryTopic): Promise<void> => {
-    if (!isUnread(topic)) return;
+interface JoinedTopic {
+  readonly retries: Subscription;
+  receivedCount: number;
+  lastActiveMs: number;
+}
+
+export class LeftoverRetries {
+  readonly #plan: HandlerPlan;
+  readonly #options: RetryIndexOptions;
+  readonly #host: RetryTopicHost | undefined;
+  readonly #closing: AbortController = new AbortController();
+  readonly #index: RetryIndex;
+  readonly #checks: ScheduledCheck;
+  readonly #joined: Map<string, JoinedTopic> = new Map();
+  readonly #reported: Set<string> = new Set();
+  /** The broker logs every refusal, so these topics are left alone until the handler reconnects. */
+  readonly #refused: Set<string> = new Set();
+  readonly #loggedRefusals: Set<string> = new Set();
+  /** Checks of one kind run one after the other. A slow index must not delay the default topics. */
+  #defaultsCheck: Promise<unknown> = Promise.resolve();
+  #recordedCheck: Promise<unknown> = Promise.resolve();
+  #stopListening: (() => void) | undefined;
+
+  /** @param host without it, the worker only warns. */
+  constructor(plan: HandlerPlan, options: RetryIndexOptions, host: RetryTopicHost | undefined) {
+    this.#plan = plan;
+    this.#options = options;
+    this.#host = host;
+    this.#index = new RetryIndex(plan, options, (topic) => this.#backlogOf(topic), this.#closing.signal);
+    this.#checks = CheckScheduler.of(options.clock).add({
+      // The handlers of a subscription share its retry index.
+      subject: { client: options.transport, name: `old retries of ${plan.spec.subscription}` },
+      minPauseMs: MIN_CHECK_INTERVAL_MS,
+      maxPauseMs: MAX_CHECK_INTERVAL_MS,
+      run: () => this.#checkAll(),
+    });
+  }
+
+  start(): void {
+    const { transport } = this.#options;
+    if (transport.backlogOf === undefined) return;
+    this.#stopListening = transport.onPeerClosed?.(() => void this.#checkAll());
+    if (this.#stopListening === undefined) this.#checks.wake();
+    void this.#checkAll();
+  }
+
+  /** The role may have other rights on its next connection. */
+  onConnectionLost(): void {
+    this.#refused.clear();
+  }
+
+  close(): void {
+    this.#closing.abort();
+    this.#checks.close();
+    this.#stopListening?.();
+  }
+
+  async #checkAll(): Promise<CheckResult> {
+    const hadJoined = this.#joined.size > 0;
+    const defaults = formerRetryTopics(this.#plan, []);
+    const checkEach = (topics: readonly FormerRetryTopic[]): Promise<unknown> =>
+      Promise.all(topics.map((topic) => this.#check(topic)));
+    this.#defaultsCheck = this.#defaultsCheck.then(() => checkEach(defaults));
+    this.#recordedCheck = this.#recordedCheck.then(async () => {
+      if (this.#isClosed()) return;
+      const former = formerRetryTopics(this.#plan, await this.#index.refresh());
+      await checkEach(former.filter(({ topic }) => !defaults.some((each) => each.topic === topic)));
+    });
+    await Promise.all([this.#defaultsCheck, this.#recordedCheck]);
+    // The other release may still be running, and add to a topic that was empty just now.
+    return hadJoined || this.#joined.size > 0 ? 'active' : 'unchanged';
+  }
+
+  async #check(former: FormerRetryTopic): Promise<void> {
+    if (this.#isClosed() || this.#reported.has(former.topic)) return;
+    const joined = this.#joined.get(former.topic);
+    const checking = joined === undefined ? this.#joinIfBacklogged(former) : this.#leaveIfEmpty(former.topic, joined);
     // The next check repeats the question, and the handler's own consumer reports an outage.
-    const backlog = (await transport.backlogOf?.(topic, plan.spec.subscription).catch(() => 0)) ?? 0;
-    if (backlog === 0 || !isUnread(topic)) return;
-    const fields = { handler: plan.name, topic, backlog };
-    if (join === undefined || !isOwn) {
-      joinedOrReported.add(topic);
+    await checking.catch(() => undefined);
+  }
+
+  async #joinIfBacklogged({ topic, isOwn }: FormerRetryTopic): Promise<void> {
+    const { transport, clock, logger } = this.#options;
+    const backlog = (await this.#backlogOf(topic)) ?? 0;
+    if (backlog === 0 || this.#isClosed()) return;
+    const fields = { handler: this.#plan.name, topic, backlog };
+    if (this.#host === undefined || !isOwn) {
+      this.#reported.add(topic);
       logger.warn(UNREAD_RETRIES_WARNING, fields);
       return;
     }
     try {
-      const retries = await subscribeForHandler(transport, plan, retrySubscriptionSpec(plan.spec, [topic]));
-      if (!isUnread(topic)) {
+      const retries = await subscribeForHandler(transport, this.#plan, retrySubscriptionSpec(this.#plan.spec, [topic]));
+      if (this.#isClosed()) {
         await retries.close();
         return;
       }
-      joinedOrReported.add(topic);
-      join(retries, topic);
+      this.#joined.set(topic, { retries, receivedCount: 0, lastActiveMs: clock.elapsedMs() });
+      this.#host.join(retries, topic);
       logger.info('finishing the retries that another release left in its retry topic', fields);
     } catch (error) {
-      if (isUnread(topic)) logger.warn(UNREAD_RETRIES_WARNING, { ...fields, error: toError(error) });
+      if (!this.#isClosed()) logger.warn(UNREAD_RETRIES_WARNING, { ...fields, error: toError(error) });
     }
-  };
-  const defaults = formerRetryTopics(plan, []);
-  const checkRecorded = async (): Promise<void> => {
-    if (stop.signal.aborted) return;
-    const former = formerRetryTopics(plan, await index.refresh());
-    await Promise.all(former.filter(({ topic }) => !defaults.some((each) => each.topic === topic)).map(check));
-  };
-  let recordedCheck = Promise.resolve();
-  const checkAll = async (): Promise<void> => {
-    recordedCheck = recordedCheck.then(checkRecorded);
-    await Promise.all([...defaults.map(check), recordedCheck]);
-  };
+  }
 
-  const startedMs = clock.elapsedMs();
-  const pauseMs = (): number =>
-    transport.isBacklogCostly === true && clock.elapsedMs() - startedMs >= COSTLY_CHECK_INTERVAL_MS
-      ? COSTLY_CHECK_INTERVAL_MS
-      : CHECK_INTERVAL_MS;
-  const polls = new PollingLoop(clock, pauseMs, checkAll);
-  const stopListening = transport.onPeerClosed?.(() => void checkAll());
-  if (stopListening === undefined) polls.start();
-  void checkAll();
-  return () => {
-    stop.abort();
-    polls.close();
-    stopListening?.();
-  };
+  /** An administrator cannot delete a topic that has a consumer, and the consumer would create it again. */
+  async #leaveIfEmpty(topic: string, joined: JoinedTopic): Promise<void> {
+    const { clock, logger } = this.#options;
+    const host = this.#host;
+    if (host === undefined) return;
+    const receivedCount = host.receivedCount(topic);
+    const isQuiet = (): boolean => host.receivedCount(topic) === receivedCount && !host.holdsMessagesOf(topic);
+    if (receivedCount !== joined.receivedCount || !isQuiet()) joined.lastActiveMs = clock.elapsedMs();
+    joined.receivedCount = receivedCount;
+    const seesDelayedRetries = joined.retries.backlog !== undefined;
+    if (!seesDelayedRetries && clock.elapsedMs() - joined.lastActiveMs < UNKNOWN_BACKLOG_WAIT_MS) return;
+    // The subscription's own figure costs no further request, but may be old.
+    if ((joined.retries.backlog?.() ?? 0) > 0 || !isQuiet()) return;
+    if ((await this.#backlogOf(topic)) !== 0 || !isQuiet() || this.#isClosed()) return;
+    this.#joined.delete(topic);
+    await host.leave(topic);
+    logger.info('the retry topic of another release is empty, so the worker no longer consumes it', {
+      handler: this.#plan.name,
+      topic,
+    });
+  }
+
+  /** Undefined if the role may not ask. @throws TransportError */
+  async #backlogOf(topic: string): Promise<number | undefined> {
+    if (this.#refused.has(topic)) return undefined;
+    const { transport, clock, logger } = this.#options;
+    const { subscription } = this.#plan.spec;
+    const question = { client: transport, name: `backlog of ${subscription} on ${topic}` };
+    try {
+      return await CheckScheduler.of(clock).ask(question, async () => transport.backlogOf?.(topic, subscription));
+    } catch (error) {
+      if (!(error instanceof TransportError) || error.code !== 'NOT_ALLOWED') throw error;
+      this.#refused.add(topic);
+      // Not a warning, because this is the usual answer for a role with the grants of `provision`.
+      if (!this.#loggedRefusals.has(topic)) logger.info(REFUSED_NOTICE, { handler: this.#plan.name, topic });
+      this.#loggedRefusals.add(topic);
+      return undefined;
+    }
+  }
+
+  #isClosed(): boolean {
+    return this.#closing.signal.aborted;
+  }
 }

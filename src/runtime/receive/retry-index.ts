@@ -25,6 +25,7 @@ export interface RetryIndexOptions extends OpenSubscriptionOptions {
 export class RetryIndex {
   readonly #plan: HandlerPlan;
   readonly #options: RetryIndexOptions;
+  readonly #backlogOf: (topic: string) => Promise<number | undefined>;
   readonly #signal: AbortSignal;
   readonly #topic: string;
   /** Undefined unless the handler's retry topic has a custom name. */
@@ -36,10 +37,17 @@ export class RetryIndex {
   #mayPublish = true;
   #isOwnRecordStored = false;
 
-  constructor(plan: HandlerPlan, options: RetryIndexOptions, signal: AbortSignal) {
+  /** @param backlogOf returns undefined if the role may not ask. */
+  constructor(
+    plan: HandlerPlan,
+    options: RetryIndexOptions,
+    backlogOf: (topic: string) => Promise<number | undefined>,
+    signal: AbortSignal,
+  ) {
     const own = retryIndexRecordOf(plan);
     this.#plan = plan;
     this.#options = options;
+    this.#backlogOf = backlogOf;
     this.#signal = signal;
     this.#topic = retryIndexTopic(options.namespace, plan);
     this.#ownRecord = own && encodeRetryIndexRecord(own);
@@ -55,7 +63,7 @@ export class RetryIndex {
   }
 
   async #readIfChanged(): Promise<void> {
-    const backlog = (await this.#options.transport.backlogOf?.(this.#topic, this.#plan.spec.subscription)) ?? 0;
+    const backlog = (await this.#backlogOf(this.#topic)) ?? 0;
     if (backlog === this.#lastBacklog || this.#signal.aborted) return;
     const stored = backlog === 0 ? new Map<string, RetryIndexRecord>() : await this.#read(backlog);
     if (stored === undefined) return;

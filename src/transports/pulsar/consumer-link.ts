@@ -139,6 +139,10 @@ export class ConsumerLink implements TopicChannel {
     return { topic: this.topic, connection: this.#connectionGeneration, state: this.#connected ? 'connected' : 'lost' };
   }
 
+  get holdsMessages(): boolean {
+    return this.#unsettledIds.findAnyUnsettledId() !== undefined;
+  }
+
   /** Requests one message, unless a request is pending. It cannot be cancelled, so a late message is queued. */
   requestMessage(): void {
     if (!this.#isBlockedByUnreadableEntry) this.#consumer.requestMessage();

@@ -2,6 +2,7 @@
 // keeps the process alive, so shutdown must make all of them end.
 import { toError } from '../../core/base/errors.js';
 import { releaseOnArrival } from '../../core/base/waits.js';
+import { CheckScheduler } from '../../core/client/check-scheduler.js';
 import { partitionOf } from '../../core/message/topic-name.js';
 import { safeLogger } from '../../reporting/safe-logger.js';
 import { TransportReporter } from '../../reporting/transport-reporter.js';
@@ -36,7 +37,6 @@ export class OfficialConnection {
   /** Calls that would never end if the client were closed first. */
   readonly #callsBlockingClose = new Set<Promise<unknown>>();
   readonly #destroyCallbacks = new Set<() => void>();
-  readonly #unlistableNamespaces = new Set<string>();
   #module: OfficialModule | undefined;
   /** No other object of the transport refers to the client, so that it can be collected after closing. */
   #client: OfficialClient | undefined;
@@ -78,10 +78,15 @@ export class OfficialConnection {
     }
   }
 
+  /** Like `partitionsOf`, for periodic checks. Those that ask at the same time share one lookup. */
+  checkPartitionsOf(topic: string): Promise<readonly string[]> {
+    const question = { client: this, name: `partitions of ${topic}` };
+    return CheckScheduler.of(this.options.clock).ask(question, () => this.partitionsOf(topic));
+  }
+
   /** See `Transport.backlogOf`. @throws TransportError */
   async backlogOf(topic: string, subscription: string): Promise<number> {
-    const namespace = topic.split('/', 4).join('/');
-    if (!namespace.startsWith('persistent://') || this.#unlistableNamespaces.has(namespace)) return 0;
+    if (!topic.startsWith('persistent://')) return 0;
     // Shutdown cannot cancel the call, so it is not made during an outage.
     if (![...this.#openConsumersAndProducers].some((handle) => 'isConnected' in handle && handle.isConnected()))
       throw connectionLostError('the pulsar transport');
@@ -90,10 +95,7 @@ export class OfficialConnection {
     try {
       return await this.rejectOnDestroy(counting);
     } catch (error) {
-      const failure = toTransportError(`looking for messages on "${topic}"`, error);
-      if (failure.code !== 'NOT_ALLOWED') throw failure;
-      this.#unlistableNamespaces.add(namespace);
-      return 0;
+      throw toTransportError(`looking for messages on "${topic}"`, error);
     }
   }
 

@@ -3,6 +3,7 @@
 import { toError } from '../../core/base/errors.js';
 import { sleep } from '../../core/base/waits.js';
 import { PollingLoop } from '../../core/base/timers.js';
+import { CheckScheduler } from '../../core/client/check-scheduler.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { SubscriptionSpec } from '../../core/message/subscription-spec.js';
 import type { SubscriptionState } from '../../ports/transport.js';
@@ -45,7 +46,7 @@ export class PulsarSubscription extends MultiTopicSubscription {
   readonly #addonConnection: OfficialConnection;
   readonly #brokerLivenessCheck: BrokerLivenessCheck;
   readonly #onClosed: (closed: PulsarSubscription) => void;
-  #periodicChecks: readonly PollingLoop[] = [];
+  #periodicChecks: readonly { close(): void }[] = [];
   #hasWarnedAboutMissingKey = false;
   #paused = false;
 
@@ -76,7 +77,7 @@ export class PulsarSubscription extends MultiTopicSubscription {
       throw notSupportedError(text);
     }
     const subscription = new PulsarSubscription(spec, official, forget);
-    await subscription.#openMissingConsumers(spec);
+    await subscription.#openMissingConsumers(spec, (topic) => official.partitionsOf(topic));
     subscription.#startPeriodicChecks();
     return subscription;
   }
@@ -105,9 +106,12 @@ export class PulsarSubscription extends MultiTopicSubscription {
   }
 
   /** Opens a consumer on every topic or partition that has none yet. */
-  async #openMissingConsumers(spec: SubscriptionSpec): Promise<void> {
+  async #openMissingConsumers(
+    spec: SubscriptionSpec,
+    partitionsOf: (topic: string) => Promise<readonly string[]>,
+  ): Promise<void> {
     const official = this.#addonConnection;
-    const topics = new Set((await Promise.all(spec.topics.map((topic) => official.partitionsOf(topic)))).flat());
+    const topics = new Set((await Promise.all(spec.topics.map(partitionsOf))).flat());
     const prefetch = spec.adaptivePrefetch === true ? Math.min(spec.prefetch, MAX_DEFAULT_PREFETCH) : spec.prefetch;
     const queueSize = Math.min(Math.max(1, Math.floor(prefetch / topics.size)), MAX_INT32);
     const added = [...topics].filter((topic) => !this.channels.has(topic));
@@ -123,9 +127,12 @@ export class PulsarSubscription extends MultiTopicSubscription {
   }
 
   async #connectNewPartitions(): Promise<void> {
+    this.#brokerLivenessCheck.probeIfIdle();
     try {
       // Producers may have found a new partition first.
-      await this.#openMissingConsumers({ ...this.#spec, initialPosition: 'earliest' });
+      await this.#openMissingConsumers({ ...this.#spec, initialPosition: 'earliest' }, (topic) =>
+        this.#addonConnection.checkPartitionsOf(topic),
+      );
     } catch (error) {
       const fields = { subscription: this.#spec.subscription, error: toError(error) };
       if (!this.isClosed) this.#addonConnection.reporter.logger.warn('checking for new partitions failed', fields);
@@ -150,17 +157,26 @@ export class PulsarSubscription extends MultiTopicSubscription {
   #startPeriodicChecks(): void {
     if (this.isClosed) return;
     const { clock } = this.#addonConnection.options;
-    this.#periodicChecks = [
+    const loops = [
       new PollingLoop(clock, CONNECTION_POLL_INTERVAL_MS, () => this.channels.forEach((link) => link.pollConnection())),
       new PollingLoop(clock, STALL_CHECK_INTERVAL_MS, () => this.#checkForStalls()),
-      new PollingLoop(clock, PARTITION_CHECK_INTERVAL_MS, () => this.#connectNewPartitions()),
     ];
-    for (const check of this.#periodicChecks) check.start();
+    const partitionChecks = CheckScheduler.of(clock).add({
+      subject: { client: this.#addonConnection, name: 'partitions' },
+      minPauseMs: PARTITION_CHECK_INTERVAL_MS,
+      run: () => this.#connectNewPartitions().then(() => 'unchanged'),
+    });
+    this.#periodicChecks = [...loops, partitionChecks];
+    for (const loop of loops) loop.start();
+    partitionChecks.wake();
   }
 
   #checkForStalls(): void {
     const links = [...this.channels.values()];
     for (const link of links) link.reportStalls();
-    this.#brokerLivenessCheck.check(links.some(({ state }) => state.state === 'lost'));
+    this.#brokerLivenessCheck.check(
+      links.some(({ state }) => state.state === 'lost'),
+      links.some(({ holdsMessages }) => holdsMessages),
+    );
   }
 }

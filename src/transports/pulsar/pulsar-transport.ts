@@ -59,8 +59,6 @@ export function pulsar(options: PulsarOptions): PulsarTransport {
 export class PulsarTransport implements Transport {
   readonly name = 'pulsar';
   readonly capabilities = CAPABILITIES;
-  /** @internal */
-  readonly isBacklogCostly = true;
   readonly #options: ResolvedPulsarOptions;
   readonly #connection: OfficialConnection;
   readonly #openResources = new Set<Closable>();

@@ -28,13 +28,16 @@ export async function brokerReportsTopicNotFound(
   );
 }
 
-/** True only if the broker confirms that the topic exists. Creates nothing. @throws TransportError */
+/** True only if the broker confirms that the topic exists. Creates nothing. @throws TransportError, such as NOT_ALLOWED. */
 export async function topicExists({ pool }: Pick<WireContext, 'pool'>, topic: string): Promise<boolean> {
   const connection = await pool.toService();
   if (connection.features.supportsGetPartitionedMetadataWithoutAutoCreation !== true) return false;
   const request = connection.request('PARTITIONED_METADATA', { topic, metadataAutoCreationEnabled: false }, topic);
   return request.then(
     () => true,
-    () => false,
+    (error: unknown) => {
+      if (error instanceof TransportError && error.code === 'NOT_ALLOWED') throw error;
+      return false;
+    },
   );
 }

@@ -1,6 +1,6 @@
-// Polls a partitioned topic for new partitions, with jitter.
+// Polls a partitioned topic for new partitions, with jitter. The producers and consumers of a topic share one request.
 import { toError } from '../../../core/base/errors.js';
-import { PollingLoop } from '../../../core/base/timers.js';
+import { CheckScheduler, type CheckSubject, type ScheduledCheck } from '../../../core/client/check-scheduler.js';
 import { withJitter } from '../network/retry-transient.js';
 import type { WireContext } from './wire-context.js';
 
@@ -19,19 +19,27 @@ export class PartitionPoller {
   readonly #context: Pick<WireContext, 'lookup' | 'options'>;
   readonly #deps: PartitionPollerDependencies;
   #partitionCount: number;
-  readonly #polling: PollingLoop;
+  readonly #subject: CheckSubject;
+  readonly #polling: ScheduledCheck;
+  #isClosed = false;
 
   constructor(context: Pick<WireContext, 'lookup' | 'options'>, deps: PartitionPollerDependencies) {
     this.#context = context;
     this.#deps = deps;
     this.#partitionCount = deps.partitionCount;
     const { clock, random } = context.options;
-    const pauseMs = (): number => withJitter(deps.pollIntervalMs, random);
-    this.#polling = new PollingLoop(clock, pauseMs, () => this.#poll());
-    if (deps.pollIntervalMs > 0) this.#polling.start();
+    this.#subject = { client: context.lookup, name: `partitions of ${deps.topic}` };
+    this.#polling = CheckScheduler.of(clock).add({
+      subject: this.#subject,
+      minPauseMs: deps.pollIntervalMs,
+      jitter: (pauseMs) => withJitter(pauseMs, random),
+      run: () => this.#poll().then(() => 'unchanged'),
+    });
+    if (deps.pollIntervalMs > 0) this.#polling.wake();
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#polling.close();
   }
 
@@ -39,8 +47,8 @@ export class PartitionPoller {
     const { topic, onPartitionsAdded } = this.#deps;
     const { lookup, options } = this.#context;
     try {
-      const count = await lookup.partitionsNow(topic);
-      if (count > this.#partitionCount && this.#polling.isRunning) {
+      const count = await CheckScheduler.of(options.clock).ask(this.#subject, () => lookup.partitionsNow(topic));
+      if (count > this.#partitionCount && !this.#isClosed) {
         options.logger?.info(`${topic} grew from ${this.#partitionCount} to ${count} partitions`);
         await onPartitionsAdded(this.#partitionCount, count);
         this.#partitionCount = count;

@@ -1,7 +1,7 @@
 // Tracks the topics of a namespace that match a pattern. Uses a broker-side watcher if available. Polling covers the
 // gaps: before the watch starts, after a disconnect, and on brokers without watchers.
 import { TransportError, toError } from '../../../core/base/errors.js';
-import { PollingLoop } from '../../../core/base/timers.js';
+import { CheckScheduler, type ScheduledCheck } from '../../../core/client/check-scheduler.js';
 import { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
 import { Reconnector, type ReconnectorDependencies } from './reconnector.js';
 import type { Connection, TopicListListener } from '../network/connection.js';
@@ -20,7 +20,7 @@ const GET_TOPICS_MODE_BY_DOMAIN: Readonly<Record<PatternDomain, number>> = {
 export class TopicListWatcher implements TopicListListener {
   readonly #context: WireContext;
   readonly #pattern: TopicPattern;
-  readonly #polling: PollingLoop;
+  readonly #polling: ScheduledCheck;
   readonly #onTopicsChanged: (topics: ReadonlySet<string>) => void;
   readonly #watcherId: number;
   readonly #reconnector: Reconnector;
@@ -49,8 +49,11 @@ export class TopicListWatcher implements TopicListListener {
   ) {
     this.#context = context;
     this.#pattern = pattern;
-    const pauseMs = (): number => (everyMs === 0 ? Infinity : withJitter(everyMs, context.options.random));
-    this.#polling = new PollingLoop(context.options.clock, pauseMs, () => this.#poll());
+    this.#polling = CheckScheduler.of(context.options.clock).add({
+      minPauseMs: everyMs === 0 ? Infinity : everyMs,
+      jitter: (pauseMs) => withJitter(pauseMs, context.options.random),
+      run: () => this.#poll().then(() => 'unchanged'),
+    });
     this.#onTopicsChanged = changed;
     this.#watcherId = context.nextId();
     const parts: ReconnectorDependencies = {
@@ -73,7 +76,7 @@ export class TopicListWatcher implements TopicListListener {
   async open(): Promise<ReadonlySet<string>> {
     await this.#reconnector.open();
     this.#isOpen = true;
-    this.#polling.start();
+    this.#polling.wake();
     return this.#topics;
   }
 

@@ -12,9 +12,10 @@ import type { MessageIdData } from '../protocol/message-metadata.js';
 import type { BatchAckState } from './acks/batch-acks.js';
 import { lacksRequiredOrderedNacks } from './acks/ordered-negative-ack.js';
 import { PartialBatchCompleter } from './acks/partial-batch-completer.js';
-import { DispatchNudger } from './dispatch/dispatch-nudger.js';
+import type { BacklogReading } from './backlog-poller.js';
+import { DispatchNudger, type BacklogTrend } from './dispatch/dispatch-nudger.js';
 import { DispatchWatchdog } from './dispatch/dispatch-watchdog.js';
-import { requestLastMessageId, type LastMessageIdResponse } from './dispatch/last-message.js';
+import { markDeleteIfBacklogged, requestLastMessageId, type LastMessageIdResponse } from './dispatch/last-message.js';
 import { checkForOrphanedReader } from './orphaned-reader-check.js';
 import { Permits } from './dispatch/permits.js';
 import { UnackedLimitMonitor } from './dispatch/unacked-limit-monitor.js';
@@ -81,6 +82,7 @@ export class ConsumerRegistration implements ConsumerListener {
   #consumerEpoch: number;
   #isActive: boolean | undefined;
   #hasReachedEnd = false;
+  #lastBacklog: BacklogReading | undefined;
 
   constructor(consumed: ConsumedTopic, owner: RegistrationOwner, attempt: RegistrationAttempt) {
     const { context, spec, topic } = consumed;
@@ -95,6 +97,7 @@ export class ConsumerRegistration implements ConsumerListener {
     this.#events = events;
     this.#nudger = previous === undefined ? new DispatchNudger() : previous.#nudger;
     this.#consumerEpoch = previous === undefined ? 0 : previous.#consumerEpoch;
+    this.#lastBacklog = previous?.lastBacklog;
     this.partialBatches = new PartialBatchCompleter({
       ...{ topic, subscription: spec.subscription, connection, logger: context.options.logger },
       isStillSubscribed: () => this.canSettle,
@@ -123,6 +126,11 @@ export class ConsumerRegistration implements ConsumerListener {
   /** Whether the topic was terminated and all of it is acknowledged. */
   get hasReachedEnd(): boolean {
     return this.#hasReachedEnd;
+  }
+
+  /** The latest backlog that any request has shown, also on an earlier registration. */
+  get lastBacklog(): BacklogReading | undefined {
+    return this.#lastBacklog;
   }
 
   /** Starts to receive the broker's commands for this consumer id. */
@@ -237,7 +245,12 @@ export class ConsumerRegistration implements ConsumerListener {
       { consumerId: this.consumerId },
       this.#consumed.topic,
     );
-    return stats.name === 'CONSUMER_STATS_RESPONSE' ? stats.body : undefined;
+    if (stats.name !== 'CONSUMER_STATS_RESPONSE') return undefined;
+    const { msgBacklog, unackedMessages = 0 } = stats.body;
+    // The broker counts a consumer's unacknowledged messages only on Shared and Key_Shared subscriptions.
+    const held = supportsIndividualRedelivery(this.#consumed.spec.type) ? unackedMessages : (msgBacklog ?? 0);
+    if (msgBacklog !== undefined) this.#recordBacklog(msgBacklog, held > 0);
+    return stats.body;
   }
 
   message(message: CommandBody<'MESSAGE'>, section: Buffer): void {
@@ -281,6 +294,18 @@ export class ConsumerRegistration implements ConsumerListener {
     this.#events.onMigrated(cluster);
   }
 
+  #recordBacklog(entries: number, isHeld: boolean): void {
+    this.#lastBacklog = { entries, isHeld, atMs: this.#consumed.context.options.clock.elapsedMs() };
+  }
+
+  /** An empty subscription needs no second request for its backlog. */
+  async #fetchLastMessageAndBacklog(): Promise<LastMessageIdResponse> {
+    const response = await this.fetchLastMessage();
+    if (response.markDeletePosition !== undefined && markDeleteIfBacklogged(response) === undefined)
+      this.#recordBacklog(0, false);
+    return response;
+  }
+
   #predatesRewind({ consumerEpoch }: CommandBody<'MESSAGE'>): boolean {
     return consumerEpoch !== undefined && consumerEpoch < this.#consumerEpoch;
   }
@@ -305,7 +330,7 @@ export class ConsumerRegistration implements ConsumerListener {
       subscription: spec.subscription,
       isReadyForMessages: () => this.canSettle && this.permits.areAvailable,
       isStandby: () => this.#isActive === false,
-      fetchLastMessageId: () => this.fetchLastMessage(),
+      fetchLastMessageId: () => this.#fetchLastMessageAndBacklog(),
       redeliverAll: () => this.#owner.rewind(),
     });
     this.#dispatchWatchdog.start();
@@ -318,7 +343,9 @@ export class ConsumerRegistration implements ConsumerListener {
       ...{ topic, partition, subscription: spec.subscription, consumerId, connection },
       isStarved: () => permits.areAvailable && permits.queuedMessageCount === 0,
       isSeeking: () => this.#phase === 'seeking',
-      onIdleWithBacklog: spec.type === 'key-shared' ? (undelivered) => this.#nudgeDispatcher(undelivered) : undefined,
+      fetchStats: () => this.fetchStats(),
+      onIdleWithBacklog:
+        spec.type === 'key-shared' ? (undelivered, trend) => this.#nudgeDispatcher(undelivered, trend) : undefined,
       onPermitsLost: (atBroker) => {
         permits.syncWithBroker(atBroker);
         this.topUpPermits();
@@ -326,9 +353,10 @@ export class ConsumerRegistration implements ConsumerListener {
     });
   }
 
-  #nudgeDispatcher(undelivered: number): void {
+  #nudgeDispatcher(undelivered: number, trend: BacklogTrend): boolean {
     const target = this.#owner.prefetchTarget;
-    if (target < 1) return;
-    this.grantExtraPermits(this.#nudger.permitsToGrant(undelivered, this.permits.availableAtBroker, target));
+    if (target < 1) return false;
+    this.grantExtraPermits(this.#nudger.permitsToGrant(undelivered, this.permits.availableAtBroker, target, trend));
+    return this.#nudger.isScanning;
   }
 }

@@ -21,6 +21,7 @@ import { EntryAcks, toEntryIdData } from './acks/entry-acks.js';
 import { buildOrderedNackCommands, usesOrderedNacks } from './acks/ordered-negative-ack.js';
 import { ACK_TYPE_NUMBERS, PendingAcks, type AckType } from './acks/pending-acks.js';
 import { TransactionalAcks } from './acks/transactional-acks.js';
+import type { BacklogReading } from './backlog-poller.js';
 import { ConsumerRegistrar, type RegistrarOwner } from './consumer-registrar.js';
 import type { ConsumerRegistration } from './consumer-registration.js';
 import type { LastMessageIdResponse } from './dispatch/last-message.js';
@@ -285,6 +286,10 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
   /** The unacknowledged entries of the whole subscription. @throws TransportError */
   async fetchBacklogEntryCount(): Promise<number | undefined> {
     return (await this.checkCanSettle().fetchStats())?.msgBacklog;
+  }
+
+  get lastBacklog(): BacklogReading | undefined {
+    return this.#registrar.latest?.lastBacklog;
   }
 
   /** How many messages the broker has sent this consumer without an acknowledgement. Undefined if it cannot be asked. */

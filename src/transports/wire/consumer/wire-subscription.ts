@@ -51,7 +51,14 @@ export class WireSubscription extends ExtendedSubscription {
     this.#spec = spec;
     this.#deps = deps;
     this.#suspensionLog = new SuspendedSubscriptionLogger(context.options.logger, context.options.clock);
-    const owner: ConsumerOwner = { ...this.channelOwner, isOpen: () => this.#isOpen };
+    const owner: ConsumerOwner = {
+      ...this.channelOwner,
+      isOpen: () => this.#isOpen,
+      onMessages: (messages) => {
+        this.#backlogPoller.onMessagesArrived();
+        this.channelOwner.onMessages(messages);
+      },
+    };
     this.#segmentSource = new SegmentSource(context, deps.source, {
       topics: spec.topics,
       subscription: spec.subscription,

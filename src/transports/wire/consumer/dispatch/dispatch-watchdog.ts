@@ -4,16 +4,21 @@
 // then delivers nothing until the next publish, and may not tell a standby consumer that it is now active. Another
 // redelivery request starts a new read. The request repeats no work, because the watch ends with the first delivery,
 // and the broker ignores the request from a real standby.
+import {
+  CheckScheduler,
+  IDLE_CHECK_INTERVAL_MS,
+  type CheckResult,
+  type ScheduledCheck,
+} from '../../../../core/client/check-scheduler.js';
 import { comparePositions } from '../../../../core/client/entry-order.js';
 import type { EntryPosition } from '../../../../core/message/message-id.js';
-import type { Timer } from '../../../../ports/clock.js';
 import { OperationStallTracker } from '../../../../ports/operation-stall-tracker.js';
 import type { WireContext } from '../../cluster/wire-context.js';
-import type { LastMessageIdResponse } from './last-message.js';
+import { markDeleteIfBacklogged, type LastMessageIdResponse } from './last-message.js';
 
 /** Longer than the broker's default failover delay of 1 s. */
 const MIN_CHECK_INTERVAL_MS = 3_000;
-const MAX_CHECK_INTERVAL_MS = 30_000;
+const MAX_CHECK_INTERVAL_WITH_BACKLOG_MS = 30_000;
 /** The stall is reported once this many redelivery requests have had no effect. */
 const REDELIVERY_REQUESTS_BEFORE_STALL = 2;
 
@@ -29,8 +34,7 @@ export interface DispatchWatchdogDependencies {
 
 /** One wait for a delivery. */
 interface WatchdogState {
-  checkTimer: Timer | undefined;
-  checkIntervalMs: number;
+  readonly checks: ScheduledCheck;
   /** The mark-delete position at the last check, if messages followed it. */
   lastMarkDeletePosition: EntryPosition | undefined;
   redeliveryRequestCount: number;
@@ -57,46 +61,46 @@ export class DispatchWatchdog {
   /** Call when the consumer holds no message, so that the broker must start at the oldest unacknowledged one. */
   start(): void {
     this.stop();
-    this.#watchState = {
-      checkTimer: undefined,
-      checkIntervalMs: MIN_CHECK_INTERVAL_MS,
+    const wait: WatchdogState = {
+      checks: CheckScheduler.of(this.#context.options.clock).add({
+        minPauseMs: MIN_CHECK_INTERVAL_MS,
+        maxPauseMs: () => (wait.lastMarkDeletePosition ? MAX_CHECK_INTERVAL_WITH_BACKLOG_MS : IDLE_CHECK_INTERVAL_MS),
+        run: (pauseMs) => this.#checkForStall(wait, pauseMs),
+      }),
       lastMarkDeletePosition: undefined,
       redeliveryRequestCount: 0,
     };
-    this.#scheduleCheck(this.#watchState);
+    this.#watchState = wait;
+    wait.checks.wake();
   }
 
   stop(): void {
     if (this.#watchState === undefined) return;
-    this.#watchState.checkTimer?.cancel();
+    this.#watchState.checks.close();
     this.#watchState = undefined;
     this.#stall.clear();
   }
 
-  #scheduleCheck(wait: WatchdogState): void {
-    wait.checkTimer = this.#context.options.clock.setTimer(wait.checkIntervalMs, () => void this.#checkForStall(wait));
-  }
-
-  async #checkForStall(wait: WatchdogState): Promise<void> {
+  async #checkForStall(wait: WatchdogState, pauseMs: number): Promise<CheckResult> {
     const { topic, isReadyForMessages, isStandby, redeliverAll } = this.#deps;
     const position = isReadyForMessages() ? await this.#fetchMarkDeleteIfBacklogged() : undefined;
-    if (this.#watchState !== wait) return;
+    if (this.#watchState !== wait) return 'finished';
     // One sighting is not enough, because the message may be on its way.
     const isStuck =
       position &&
       wait.lastMarkDeletePosition &&
       comparePositions(position, wait.lastMarkDeletePosition) === 0 &&
       isReadyForMessages();
+    // A standby sees the backlog of the active consumer, so it confirms only the first sighting after an idle time.
     const confirmsSoon =
-      position !== undefined && wait.redeliveryRequestCount <= REDELIVERY_REQUESTS_BEFORE_STALL && !isStandby();
+      position !== undefined &&
+      wait.redeliveryRequestCount <= REDELIVERY_REQUESTS_BEFORE_STALL &&
+      (!isStandby() || pauseMs > MAX_CHECK_INTERVAL_WITH_BACKLOG_MS);
+    const result = confirmsSoon ? 'active' : 'unchanged';
     wait.lastMarkDeletePosition = position;
-    wait.checkIntervalMs = confirmsSoon
-      ? MIN_CHECK_INTERVAL_MS
-      : Math.min(2 * wait.checkIntervalMs, MAX_CHECK_INTERVAL_MS);
-    this.#scheduleCheck(wait);
     if (isStuck !== true) {
       this.#stall.clear();
-      return;
+      return result;
     }
 
     if (wait.redeliveryRequestCount >= REDELIVERY_REQUESTS_BEFORE_STALL && !isStandby()) {
@@ -105,13 +109,12 @@ export class DispatchWatchdog {
     }
     wait.redeliveryRequestCount += 1;
     redeliverAll();
+    return result;
   }
 
-  /** The mark-delete position, if the broker could deliver a later message. A failed request is reported elsewhere. */
+  /** A failed request is reported elsewhere. */
   async #fetchMarkDeleteIfBacklogged(): Promise<EntryPosition | undefined> {
-    const { last, markDeletePosition } = (await this.#deps.fetchLastMessageId().catch(() => undefined)) ?? {};
-    if (last === undefined || markDeletePosition === undefined) return undefined;
-    const position = { ...markDeletePosition, partition: last.partition };
-    return comparePositions(last, position) > 0 ? position : undefined;
+    const response = await this.#deps.fetchLastMessageId().catch(() => undefined);
+    return response && markDeleteIfBacklogged(response);
   }
 }

@@ -1,4 +1,5 @@
 // Requests a topic's last message id and the subscription's mark-delete position.
+import { comparePositions } from '../../../../core/client/entry-order.js';
 import { checkMessageId, type EntryPosition, type MessageId } from '../../../../core/message/message-id.js';
 import type { Connection } from '../../network/connection.js';
 import { connectionLostError } from '../../network/server-errors.js';
@@ -15,6 +16,13 @@ export interface ConsumerIdentity {
   readonly topic: string;
   readonly partition: number;
   readonly consumerId: number;
+}
+
+/** The mark-delete position, if the broker could deliver a later message. */
+export function markDeleteIfBacklogged({ last, markDeletePosition }: LastMessageIdResponse): EntryPosition | undefined {
+  if (last === undefined || markDeletePosition === undefined) return undefined;
+  const position = { ...markDeletePosition, partition: last.partition };
+  return comparePositions(last, position) > 0 ? position : undefined;
 }
 
 /** @throws TransportError; PulseworkError MESSAGE_ID_INVALID above 2^53-1. */

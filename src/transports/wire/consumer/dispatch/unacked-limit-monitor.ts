@@ -1,5 +1,6 @@
 // Detects that the broker stopped delivering because too many messages are unacknowledged. Brokers do not announce this, so
-// a consumer that has run out of messages asks. A busy consumer sends no requests.
+// a consumer that has run out of messages asks. A busy consumer sends no requests, and one that holds no message asks
+// less and less often while the backlog stays the same.
 //
 // Requests are kept rare: Pulsar 4.0.7 closes the whole connection if CONSUMER_STATS names a consumer that it has just
 // removed, as in a seek or an unload.
@@ -7,17 +8,27 @@ import { comparePositions } from '../../../../core/client/entry-order.js';
 import { TransportError, toError } from '../../../../core/base/errors.js';
 import type { EntryPosition } from '../../../../core/message/message-id.js';
 import { minutes } from '../../../../core/base/options.js';
-import { PollingLoop } from '../../../../core/base/timers.js';
+import {
+  CheckScheduler,
+  IDLE_CHECK_INTERVAL_MS,
+  type CheckResult,
+  type ScheduledCheck,
+} from '../../../../core/client/check-scheduler.js';
 import { unackedLimitError } from '../../../../core/client/unacked-limit.js';
 import { OperationStallTracker } from '../../../../ports/operation-stall-tracker.js';
-import { isSubscriptionBlocked } from '../../cluster/admin-stats.js';
+import { isAccessDenied, isSubscriptionBlocked } from '../../cluster/admin-stats.js';
 import type { Connection } from '../../network/connection.js';
+import type { CommandBody } from '../../protocol/commands.js';
+import type { BacklogTrend } from './dispatch-nudger.js';
 import { requestLastMessageId } from './last-message.js';
 import type { WireContext } from '../../cluster/wire-context.js';
 import { hasSegmentSuffix } from '../../../../core/message/topic-name.js';
 
 /** Two intervals plus the runtime's grace period stay below 10 s. */
 const UNACKED_LIMIT_CHECK_INTERVAL_MS = 1_500;
+const IDLE_BACKOFF_FACTOR = 4;
+/** How long a consumer without messages trusts the admin API's "not blocked" while the backlog stays the same. */
+const ADMIN_ANSWER_LIFETIME_MS = minutes(10);
 const WARNING_INTERVAL_MS = minutes(10);
 /**
  * Without the admin API, a blocked subscription is suspected after this many checks in a row, with this many messages held
@@ -38,10 +49,14 @@ export interface UnackedLimitMonitorDependencies {
   /** Whether the consumer wants messages and has none queued. */
   readonly isStarved: () => boolean;
   readonly isSeeking: () => boolean;
+  readonly fetchStats: () => Promise<CommandBody<'CONSUMER_STATS_RESPONSE'> | undefined>;
   /** The broker has no permits left although the consumer counts some, as after a batch with damaged metadata. */
   readonly onPermitsLost: (atBroker: number) => void;
-  /** If set, the checks never stop. Called at each one that finds the consumer idle, with the entries it does not hold. */
-  readonly onIdleWithBacklog: ((undelivered: number) => void) | undefined;
+  /**
+   * If set, the checks never stop. Called at each one that finds the consumer idle, with the entries it does not hold.
+   * @returns whether it needs the next check soon.
+   */
+  readonly onIdleWithBacklog: ((undelivered: number, trend: BacklogTrend) => boolean) | undefined;
 }
 
 /** Watches one registration of a Shared or Key_Shared consumer. */
@@ -49,8 +64,13 @@ export class UnackedLimitMonitor {
   readonly #context: WireContext;
   readonly #deps: UnackedLimitMonitorDependencies;
   readonly #stall: OperationStallTracker;
-  readonly #checks: PollingLoop;
-  #adminRequestController: AbortController | undefined;
+  readonly #checks: ScheduledCheck;
+  /** Whether the last answer showed held messages or a change, so that the next check must follow soon. */
+  #isActive = false;
+  #lastBacklog: number | undefined;
+  #notBlockedUntilMs = -Infinity;
+  /** The broker logs every refusal, so only the next registration asks again. */
+  #isAdminApiRefused = false;
   /** Redeliveries continue while a subscription is blocked, so only a newer entry is progress. */
   #newestPosition: EntryPosition | undefined;
   /** The distance between the entries that arrive here: 1 for the only consumer, about 2 for one of two. */
@@ -70,10 +90,13 @@ export class UnackedLimitMonitor {
     this.#deps = deps;
     const { topic, subscription } = deps;
     this.#stall = new OperationStallTracker(context.reports, { kind: 'unacked-limit', topic, subscription });
-    this.#checks = new PollingLoop(context.options.clock, UNACKED_LIMIT_CHECK_INTERVAL_MS, () =>
-      this.#checkIfBlocked(),
-    );
-    if (this.#isCheckNeeded()) this.#checks.start();
+    this.#checks = CheckScheduler.of(context.options.clock).add({
+      minPauseMs: UNACKED_LIMIT_CHECK_INTERVAL_MS,
+      maxPauseMs: IDLE_CHECK_INTERVAL_MS,
+      growth: IDLE_BACKOFF_FACTOR,
+      run: (pauseMs) => this.#checkIfBlocked(pauseMs),
+    });
+    if (this.#isCheckNeeded()) this.#checks.wake();
   }
 
   get isBlocked(): boolean {
@@ -89,7 +112,8 @@ export class UnackedLimitMonitor {
       this.#newestPosition = position;
       this.#hasNewEntrySinceLastCheck = true;
     }
-    this.#checks.start();
+    this.#isActive = true;
+    this.#checks.wake();
   }
 
   /** Records how many messages an entry contained. */
@@ -100,16 +124,15 @@ export class UnackedLimitMonitor {
   close(): void {
     this.#closed = true;
     this.#checks.close();
-    this.#adminRequestController?.abort();
     this.#stall.clear();
   }
 
   #isCheckNeeded(): boolean {
-    const { adminUrl } = this.#context.options;
-    return this.#mayHoldUnacked || adminUrl !== undefined || this.#deps.onIdleWithBacklog !== undefined;
+    const canAskAdminApi = this.#context.options.adminUrl !== undefined && !this.#isAdminApiRefused;
+    return this.#mayHoldUnacked || canAskAdminApi || this.#deps.onIdleWithBacklog !== undefined;
   }
 
-  async #checkIfBlocked(): Promise<void> {
+  async #checkIfBlocked(pauseMs: number): Promise<CheckResult> {
     // After a pause of this process, the broker's notice of a removal may still be unread.
     await new Promise<void>((resolve) => this.#context.options.clock.nextTurn(resolve));
     const isQuiet =
@@ -117,30 +140,44 @@ export class UnackedLimitMonitor {
     this.#hasNewEntrySinceLastCheck = false;
     if (!isQuiet) this.#suspectedBlockCount = 0;
     // A failing connection is reported elsewhere.
-    const cause = isQuiet ? await this.#findBlockCause().catch(() => undefined) : undefined;
-    if (this.#closed) return;
+    const cause = isQuiet ? await this.#findBlockCause(pauseMs).catch(() => undefined) : undefined;
+    if (this.#closed) return 'finished';
     this.#blocked = cause !== undefined;
     if (cause === undefined) this.#stall.clear();
     else this.#stall.set(cause);
-    if (!this.#isCheckNeeded()) this.#checks.stop();
+    if (!this.#isCheckNeeded()) return 'finished';
+    return !isQuiet || this.#isActive || this.#blocked ? 'active' : 'unchanged';
   }
 
   #isOpenAndNotSeeking(): boolean {
     return !this.#closed && !this.#deps.isSeeking();
   }
 
-  async #findBlockCause(): Promise<Error | undefined> {
-    const { connection, consumerId, topic } = this.#deps;
+  async #findBlockCause(pauseMs: number): Promise<Error | undefined> {
+    const { topic, fetchStats } = this.#deps;
     const arrivals = this.#receivedEntryCount;
-    const answer = await connection.request('CONSUMER_STATS', { consumerId }, topic);
-    if (answer.name !== 'CONSUMER_STATS_RESPONSE' || answer.body.errorCode !== undefined) return undefined;
-    const { blockedConsumerOnUnackedMsgs, unackedMessages: unacked = 0, msgBacklog: backlog = 0 } = answer.body;
+    const stats = await fetchStats();
+    if (stats === undefined || stats.errorCode !== undefined) return undefined;
+    const { blockedConsumerOnUnackedMsgs, unackedMessages: unacked = 0, msgBacklog: backlog = 0 } = stats;
+    const trend = this.#recordTrend(backlog, unacked > 0 || arrivals !== this.#receivedEntryCount, pauseMs);
     if (blockedConsumerOnUnackedMsgs === true)
       return unackedLimitError('consumer', topic, 'maxUnackedMessagesPerConsumer');
-    if (arrivals === this.#receivedEntryCount) this.#applyConsumerStats(unacked, answer.body.availablePermits);
-    if (backlog === 0) return undefined;
-    if (backlog > unacked && this.#isOpenAndNotSeeking() && this.#deps.isStarved())
-      this.#deps.onIdleWithBacklog?.(backlog - unacked);
+    if (arrivals === this.#receivedEntryCount) this.#applyConsumerStats(unacked, stats.availablePermits);
+    return backlog === 0 ? undefined : this.#examineBacklog(backlog, unacked, trend);
+  }
+
+  #recordTrend(backlog: number, holdsMessages: boolean, pauseMs: number): BacklogTrend {
+    this.#isActive = holdsMessages || backlog !== this.#lastBacklog;
+    this.#lastBacklog = backlog;
+    if (this.#isActive) return 'active';
+    return pauseMs < IDLE_CHECK_INTERVAL_MS ? 'unchanged' : 'dormant';
+  }
+
+  async #examineBacklog(backlog: number, unacked: number, trend: BacklogTrend): Promise<Error | undefined> {
+    const { topic, isStarved, onIdleWithBacklog } = this.#deps;
+    const isIdle = backlog > unacked && this.#isOpenAndNotSeeking() && isStarved();
+    if (isIdle && onIdleWithBacklog?.(backlog - unacked, trend) === true) this.#isActive = true;
+    if (trend === 'dormant' && this.#context.options.clock.elapsedMs() < this.#notBlockedUntilMs) return undefined;
     const isBlocked = await this.#isBlockedPerAdminApi();
     if (isBlocked === undefined) return this.#inferUnackedLimitError(unacked, backlog);
     return isBlocked ? unackedLimitError('subscription', topic, 'maxUnackedMessagesPerSubscription') : undefined;
@@ -156,20 +193,19 @@ export class UnackedLimitMonitor {
 
   /** Undefined if the admin API is not configured or fails, and for a segment. */
   async #isBlockedPerAdminApi(): Promise<boolean | undefined> {
-    const { options } = this.#context;
-    const { adminUrl } = options;
-    if (adminUrl === undefined || this.#closed || hasSegmentSuffix(this.#deps.topic)) return undefined;
-    const request = (this.#adminRequestController = new AbortController());
-    const timeout = options.clock.setTimer(options.requestTimeoutMs, () => request.abort());
+    const { adminUrl, clock } = this.#context.options;
+    const { topic, subscription } = this.#deps;
+    if (adminUrl === undefined || this.#isAdminApiRefused || this.#closed || hasSegmentSuffix(topic)) return undefined;
     try {
-      return await isSubscriptionBlocked({ ...this.#deps, adminUrl, signal: request.signal }, options);
+      const isBlocked = await isSubscriptionBlocked(this.#context, { adminUrl, topic, subscription });
+      this.#notBlockedUntilMs = isBlocked ? -Infinity : clock.elapsedMs() + ADMIN_ANSWER_LIFETIME_MS;
+      return isBlocked;
     } catch (error) {
+      this.#isAdminApiRefused = isAccessDenied(error);
       this.#warn(
         `cannot read topic statistics; check "adminUrl" and the role's permissions: ${toError(error).message}`,
       );
       return undefined;
-    } finally {
-      timeout.cancel();
     }
   }
 

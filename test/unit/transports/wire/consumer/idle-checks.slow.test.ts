@@ -13,10 +13,11 @@ import { SocketClock, type Script } from '../../../../support/fakes/wire-server.
 
 async function start(type: SubscriptionSpec['type']) {
   const clock = new SocketClock();
-  const broker: { last: number; markDelete: number; backlog: number | undefined } = {
+  const broker: { last: number; markDelete: number; backlog: number | undefined; unacked: number } = {
     last: 0,
     markDelete: -1,
     backlog: 7,
+    unacked: 0,
   };
   const script: Script = {
     GET_LAST_MESSAGE_ID: ({ requestId }, peer) =>
@@ -28,7 +29,11 @@ async function start(type: SubscriptionSpec['type']) {
     CONSUMER_STATS: ({ requestId }, peer) =>
       broker.backlog === undefined
         ? peer.send('ERROR', { requestId, error: 6, message: 'unloading' })
-        : peer.send('CONSUMER_STATS_RESPONSE', { requestId, msgBacklog: broker.backlog }),
+        : peer.send('CONSUMER_STATS_RESPONSE', {
+            requestId,
+            msgBacklog: broker.backlog,
+            unackedMessages: broker.unacked,
+          }),
   };
   const { server, client } = await startClient(script, { clock });
   const stalls = new Set<Stall>();
@@ -118,7 +123,8 @@ it.for([
     expect(granted()).toBe(10);
 
     broker.backlog = 7;
-    await pass(12);
+    // The consumer has been idle, so its next check is 24 s after the last.
+    await pass(24);
     const earlier = granted();
     await pass(12);
 
@@ -140,7 +146,6 @@ it.for([
 
 it('backlog statistics are polled only after backlog() is called, and the last value is kept if a poll fails', async () => {
   const { subscription, broker, pass, all, client, clock } = await start('exclusive');
-  broker.markDelete = broker.last;
   await pass(3);
   expect([all('CONSUMER_STATS').length, subscription.backlog()]).toEqual([0, undefined]);
 
@@ -153,4 +158,47 @@ it('backlog statistics are polled only after backlog() is called, and the last v
   expect(subscription.backlog()).toBe(0);
   await client.close();
   expect(clock.pendingTimers).toEqual([]);
+});
+
+it('a Key_Shared consumer asks once a minute while nothing changes, and at once more often when a message arrives', async () => {
+  const { broker, subscription, deliver, pass, all } = await start('key-shared');
+  const requestsIn = async (seconds: number): Promise<number> => {
+    const before = all('CONSUMER_STATS').length;
+    await pass(seconds);
+    return all('CONSUMER_STATS').length - before;
+  };
+  await pass(45);
+  expect(await requestsIn(120)).toBe(2);
+
+  broker.unacked = 1;
+  deliver(0, section('a'));
+  await receiveTexts(subscription, 1);
+  await pass(15);
+
+  // Each step of `pass` leaves time for one round trip.
+  expect(await requestsIn(30)).toBe(10);
+});
+
+it('an idle Key_Shared consumer grants permits quickly until they can have passed a new backlog', async () => {
+  const { broker, pass, all } = await start('key-shared');
+  broker.backlog = 0;
+  await pass(45);
+  const before = all('FLOW').length;
+
+  broker.backlog = 1_000;
+  await pass(90);
+
+  expect(all('FLOW').length - before).toBeGreaterThanOrEqual(10);
+});
+
+it('an idle standby requests redelivery within a minute and one confirmation of a stall', async () => {
+  const { broker, consumerId, say, pass, restarts } = await start('failover');
+  broker.markDelete = broker.last;
+  say('ACTIVE_CONSUMER_CHANGE', { consumerId, isActive: false });
+  await pass(96);
+
+  broker.last += 1;
+  await pass(66);
+
+  expect(restarts()).toBeGreaterThan(0);
 });
