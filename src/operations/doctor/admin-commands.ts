@@ -21,6 +21,12 @@ export function enableCompactionCommand(topic: string): string {
   return `pulsar-admin topicPolicies set-compaction-threshold --threshold ${COMPACTION_THRESHOLD_BYTES} ${shellQuote(topic)}`;
 }
 
+/** The command that exempts a topic from the backlog quota of its namespace. */
+export function liftBacklogQuotaCommand(topic: string, type: 'message_age' | 'destination_storage'): string {
+  const limit = type === 'message_age' ? '--limitTime=-1' : '--limit=-1';
+  return `pulsar-admin topicPolicies set-backlog-quota --type ${type} ${limit} --policy producer_request_hold ${shellQuote(topic)}`;
+}
+
 /** The `pulsar-admin` command group of a topic, and the name that the group expects. */
 export function adminCommandGroupAndName(topic: string): [group: string, name: string] {
   return isScalableTopic(topic) ? ['scalable-topics', topic.slice('topic://'.length)] : ['topics', topic];

@@ -13,7 +13,7 @@ import { producerLimitFindings } from './producer-limit-findings.js';
 import { inactiveDeletionFinding, retentionFindings } from './retention-checks.js';
 import { routingFindings } from './routing-findings.js';
 import { schemaFinding } from './schema-findings.js';
-import { tableFindings } from './table-findings.js';
+import { findTableRisks } from './table-risks.js';
 import { PolicyReader, type TopicPolicies } from './topic-policies.js';
 import {
   requiredActionsOf,
@@ -230,13 +230,10 @@ class Doctor {
   }
 
   async #retentionFindings(use: TopicUse, exists: boolean | undefined, policies: TopicPolicies): Promise<Finding[]> {
+    if (use.role === 'table') return findTableRisks(use.topic, this.#inspector, this.#policies);
     const deletion =
       exists === true && policies.createsTopics !== true ? inactiveDeletionFinding(use.topic, policies) : undefined;
     const staysDeleted = deletion !== undefined && (await this.#inspector.isAutoCreationOff(use.topic));
-    if (use.role === 'table') {
-      const threshold = await this.#policies.fetchCompactionThreshold(use.topic, exists !== false);
-      return tableFindings(use.topic, policies, threshold);
-    }
     return [...retentionFindings(use, policies), ...(staysDeleted ? [deletion] : [])];
   }
 

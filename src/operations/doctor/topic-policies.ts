@@ -6,15 +6,21 @@ import { toTopicUrlPath } from '../../transports/wire/network/broker-http.js';
 import { isAdminAccessDenied, undefinedIfAbsent, undefinedIfAbsentOrDenied } from '../admin-answers.js';
 import { namespaceOf } from './topic-uses.js';
 
+export const BACKLOG_QUOTA_TYPES = ['message_age', 'destination_storage'] as const;
+export type BacklogQuotaType = (typeof BACKLOG_QUOTA_TYPES)[number];
+
+export interface BacklogQuota {
+  readonly policy?: string | undefined;
+  readonly limitSize: number;
+  /** In seconds. */
+  readonly limitTime: number;
+}
+
 /** A missing value is unknown: only a superuser can read the broker's defaults. */
 export interface TopicPolicies {
   readonly ttlSeconds?: number | undefined;
   readonly retention?: { readonly retentionTimeInMinutes: number } | undefined;
-  readonly quotas?:
-    | Readonly<
-        Record<string, { readonly policy?: string | undefined; readonly limitSize: number; readonly limitTime: number }>
-      >
-    | undefined;
+  readonly quotas?: Readonly<Partial<Record<BacklogQuotaType, BacklogQuota>>> | undefined;
   readonly inactivity?:
     | { readonly deleteWhileInactive: boolean; readonly inactiveTopicDeleteMode: string | null }
     | undefined;
@@ -44,6 +50,7 @@ interface NamespacePolicies {
   readonly message_ttl_in_seconds?: number;
   readonly retention_policies?: TopicPolicies['retention'];
   readonly backlog_quota_map?: TopicPolicies['quotas'];
+  readonly inactive_topic_policies?: TopicPolicies['inactivity'];
   readonly subscription_expiration_time_minutes?: number;
   readonly autoTopicCreationOverride?: { readonly allowAutoTopicCreation: boolean };
   readonly autoSubscriptionCreationOverride?: { readonly allowAutoSubscriptionCreation: boolean };
@@ -71,6 +78,7 @@ export class PolicyReader {
       ttlSeconds: namespace.message_ttl_in_seconds,
       retention: namespace.retention_policies,
       quotas: { ...defaults.quotas, ...namespace.backlog_quota_map },
+      inactivity: namespace.inactive_topic_policies,
       subscriptionExpiryMinutes: namespace.subscription_expiration_time_minutes,
       createsTopics: namespace.autoTopicCreationOverride?.allowAutoTopicCreation,
       createsSubscriptions: namespace.autoSubscriptionCreationOverride?.allowAutoSubscriptionCreation,
@@ -85,8 +93,9 @@ export class PolicyReader {
       const path = `${toTopicUrlPath(withoutPartition(topic))}/${resource}?applied=true`;
       return [name, await this.#get(path).catch(unset)] as const;
     });
-    const own = withoutUndefined(Object.fromEntries(await Promise.all(applied)));
-    return { ...defaults, ...inherited, ...own, isPartlyDenied };
+    const own: TopicPolicies = withoutUndefined(Object.fromEntries(await Promise.all(applied)));
+    // The broker inherits each type of quota separately, but answers with those of one level only.
+    return { ...defaults, ...inherited, ...own, quotas: { ...inherited.quotas, ...own.quotas }, isPartlyDenied };
   }
 
   /** The backlog size in bytes at which the broker compacts the topic. 0 if it never does, and undefined if unknown. */

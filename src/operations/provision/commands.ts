@@ -6,6 +6,7 @@ import {
   createScalableTopicCommand,
   disableTopicDeletionCommand,
   enableCompactionCommand,
+  liftBacklogQuotaCommand,
   registerSubscriptionCommand,
   shellQuote,
 } from '../doctor/admin-commands.js';
@@ -46,7 +47,12 @@ export async function provisionCommands(
     const create = partitions === undefined ? 'create' : `create-partitioned-topic --partitions ${partitions}`;
     lines.push(`pulsar-admin topics ${create} ${name}`);
     if (topic.startsWith('persistent:')) lines.push(disableTopicDeletionCommand(topic));
-    if (needsCompaction(needed)) lines.push(enableCompactionCommand(topic));
+    if (needsCompaction(needed))
+      lines.push(
+        enableCompactionCommand(topic),
+        `pulsar-admin topicPolicies get-backlog-quota ${name} | grep -q message_age || ${liftBacklogQuotaCommand(topic, 'message_age')}`,
+        '# A backlog quota by size can also endanger this table. Run "pulsework doctor" to check.',
+      );
     for (const [subscription, { targets, startPosition, isReplicated }] of subscriptions) {
       const flags = `--subscription ${shellQuote(subscription)} --messageId ${startPosition}${isReplicated ? ' --replicated' : ''}`;
       for (const target of targets)

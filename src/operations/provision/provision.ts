@@ -7,8 +7,8 @@ import { toTopicUrlPath, type HttpWriteRequest } from '../../transports/wire/net
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { httpStatusOf, isAdminAccessDenied, undefinedIfAbsent, undefinedIfAbsentOrDenied } from '../admin-answers.js';
 import type { PulseworkConfig } from '../config.js';
-import { COMPACTION_THRESHOLD_BYTES } from '../doctor/admin-commands.js';
 import { namespaceOf } from '../doctor/topic-uses.js';
+import { TopicPolicyWriter, type NeededPolicy } from './policies.js';
 import {
   neededResources,
   needsCompaction,
@@ -23,7 +23,7 @@ import { fetchScalableStats, type ScalableSubscriptionStats } from '../../transp
 
 /** One resource that `provision` created or found. */
 export interface ProvisionStep {
-  /** A `policy` exempts a topic from inactive topic deletion, or has a table's topic compacted. */
+  /** A `policy` exempts a topic from inactive topic deletion, has a table's topic compacted, or lifts its backlog quota. */
   readonly kind: 'topic' | 'subscription' | 'policy' | 'grant';
   /** The full topic name, or the namespace of a namespace grant. */
   readonly target: string;
@@ -38,14 +38,7 @@ const INITIAL_POSITION_JSON = {
   // Java's Long.MAX_VALUE, which a JavaScript number cannot hold.
   latest: '{"ledgerId":9223372036854775807,"entryId":9223372036854775807,"partitionIndex":-1}',
 } as const;
-const NO_INACTIVE_DELETION_POLICY = JSON.stringify({
-  deleteWhileInactive: false,
-  maxInactiveDurationSeconds: 60,
-  inactiveTopicDeleteMode: 'delete_when_no_subscriptions',
-});
 const HTTP_CONFLICT = 409;
-/** The broker's answer when `topicLevelPoliciesEnabled` is false. */
-const TOPIC_POLICIES_DISABLED_STATUS = 405;
 /** A broker applies policies and grants a moment after it has confirmed them. */
 const VERIFY_DELAYS_MS: readonly number[] = [0, 50, 250, 1_000, 4_000];
 
@@ -165,20 +158,16 @@ class Provisioner {
       // Only a persistent topic has a record of its own.
       async () => !topic.startsWith('persistent:') || (await this.#read(`${path}/partitions`)) !== undefined,
     );
-    if (topic.startsWith('persistent:'))
-      await this.#runStep(
-        { kind: 'policy', target: topic, detail: 'keep while inactive' },
-        () => this.#disableInactiveDeletion(path),
-        async () => (await this.#read(`${path}/inactiveTopicPolicies`)) !== undefined,
-      );
+    const policies = new TopicPolicyWriter(this.#inspector, topic);
+    if (topic.startsWith('persistent:')) await this.#setPolicy(topic, policies.keepWhileInactive());
     for (const [name, subscription] of subscriptions)
       for (const target of subscription.targets) await this.#createSubscription(target, name, subscription);
-    if (needsCompaction(needed))
-      await this.#runStep(
-        { kind: 'policy', target: topic, detail: 'compact' },
-        () => this.#enableCompaction(path),
-        () => this.#isCompacted(path),
-      );
+    if (!needsCompaction(needed)) return;
+    try {
+      for await (const policy of policies.forTable()) await this.#setPolicy(topic, policy);
+    } catch (error) {
+      throw error instanceof TransportError ? error : provisionError(`read the policies of ${topic}`, error);
+    }
   }
 
   /** Pulsar replaces the role's actions, so the request includes those that the role already has. */
@@ -215,36 +204,8 @@ class Provisioner {
     );
   }
 
-  async #isCompacted(path: string): Promise<boolean> {
-    return Number(await this.#read(`${path}/compactionThreshold?applied=true`)) > 0;
-  }
-
-  async #enableCompaction(path: string): Promise<StepResult> {
-    const resource = `${path}/compactionThreshold`;
-    try {
-      if (await this.#isCompacted(path)) return { status: 'exists' };
-      if ((await this.#read(resource)) === 0)
-        return { status: 'skipped', detail: "the topic's own policy turns automatic compaction off" };
-      return await this.#sendAdminWrite(resource, { method: 'POST', json: String(COMPACTION_THRESHOLD_BYTES) });
-    } catch (error) {
-      if (httpStatusOf(error) !== TOPIC_POLICIES_DISABLED_STATUS) throw error;
-      return { status: 'skipped', detail: 'topic policies are off; set a compaction threshold on the namespace' };
-    }
-  }
-
-  /** A policy that the topic already has is the operator's decision, and stays. */
-  async #disableInactiveDeletion(path: string): Promise<StepResult> {
-    const resource = `${path}/inactiveTopicPolicies`;
-    try {
-      const own = (await this.#read(resource)) as { readonly deleteWhileInactive: boolean } | undefined;
-      if (own === undefined)
-        return await this.#sendAdminWrite(resource, { method: 'POST', json: NO_INACTIVE_DELETION_POLICY });
-      if (!own.deleteWhileInactive) return { status: 'exists' };
-      return { status: 'skipped', detail: "the topic's own policy deletes it while it is inactive" };
-    } catch (error) {
-      if (httpStatusOf(error) !== TOPIC_POLICIES_DISABLED_STATUS) throw error;
-      return { status: 'skipped', detail: 'topic policies are off; turn off inactive topic deletion on the namespace' };
-    }
+  #setPolicy(target: string, { detail, apply, isPresent }: NeededPolicy): Promise<void> {
+    return this.#runStep({ kind: 'policy', target, detail }, apply, isPresent);
   }
 
   #read(path: string): Promise<unknown> {

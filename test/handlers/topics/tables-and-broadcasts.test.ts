@@ -109,8 +109,11 @@ it('explain and AsyncAPI describe a broadcast and its table, and no dead letter 
 it('the provisioning script compacts the topic of a table and creates no subscription for a broadcast', async () => {
   const lines = await provisionCommands({ handlers: [evict()], tables: [table(priceChanges)] }, { role: 'shop' });
 
-  expect(lines.filter((line) => /create-subscription|compaction-threshold|--actions/.test(line))).toEqual([
+  expect(
+    lines.filter((line) => /create-subscription|compaction-threshold|set-backlog-quota|--actions/.test(line)),
+  ).toEqual([
     `pulsar-admin topicPolicies set-compaction-threshold --threshold 10485760 ${PRICES}`,
+    `pulsar-admin topicPolicies get-backlog-quota ${PRICES} | grep -q message_age || pulsar-admin topicPolicies set-backlog-quota --type message_age --limitTime=-1 --policy producer_request_hold ${PRICES}`,
     `pulsar-admin topics create-subscription --subscription __compaction --messageId earliest ${PRICES}`,
     `pulsar-admin topics grant-permission --role shop --actions consume ${PRICES}`,
     'pulsar-admin topics grant-permission --role shop --actions consume persistent://public/default/changes',
