@@ -5,6 +5,11 @@ import { OptionChecker } from '../core/base/options.js';
 import { estimateMessageBytes } from '../core/message/message-bytes.js';
 import type { EncodedMessage } from '../core/message/message.js';
 import { copyProperties, propertyProblems } from '../core/message/properties.js';
+import {
+  EMPTY_PROTOBUF_PROBLEM,
+  isEmptyProtobufValue,
+  withoutEncryptedBatches,
+} from '../core/message/compacted-topics.js';
 import { fullTopicName } from '../core/message/topic-name.js';
 import type { Topic } from '../core/message/topic.js';
 import type { Publisher, Transport } from '../ports/transport.js';
@@ -73,7 +78,9 @@ export async function publishJson(options: PublishJsonOptions): Promise<PublishR
   const topic = fullTopicName(options.topic);
   const encoder = await createJsonEncoder(declaration, await transport.schemaOf?.(topic));
   // The application's producer may be connected under its name.
-  const request = { ...declaration?.producer, producerName: undefined, accessMode: undefined, schema: encoder.schema };
+  // The command cannot tell whether a table reads the topic.
+  const producer = withoutEncryptedBatches(declaration?.producer);
+  const request = { ...producer, producerName: undefined, accessMode: undefined, schema: encoder.schema };
   const publisher = options.dryRun === true ? undefined : await transport.publisher(topic, request);
   const sender = new RecordPublisher(publisher, options.onProgress);
   let number = skip;
@@ -140,6 +147,8 @@ async function encodeRecord(
     if (key !== undefined && encoded.key !== undefined)
       throw new TypeError('this schema takes the key from the payload');
     const message = { ...encoded, key: encoded.key ?? key, properties: copyProperties(options.properties) };
+    if (declaration?.tombstones === true && isEmptyProtobufValue(message, encoder.schema))
+      throw new TypeError(EMPTY_PROTOBUF_PROBLEM);
     // With producer options, compression or chunking may make the message fit.
     if (declaration?.producer === undefined && estimateMessageBytes(message) > transport.maxMessageBytes)
       throw new RangeError(`the message exceeds the broker's limit of ${transport.maxMessageBytes} bytes`);

@@ -287,8 +287,8 @@ export interface TopicReader {
   onState(report: (state: SubscriptionState) => void): void;
   /**
    * Calls `report` when a topic or partition sends its first entry after a reconnect. `mayHaveGap` is false if the
-   * broker still has the last message that was read, and therefore all later ones. Never called for a topic that has
-   * been empty all along.
+   * broker still has the last message that was read, and therefore all later ones. If no message was read before, it is
+   * false only if the broker cannot have deleted one.
    */
   onResumed?(report: (topic: string, mayHaveGap: boolean) => void): void;
   close(): Promise<void>;

@@ -7,6 +7,7 @@ import { copyKey, copyToOwnBuffer } from '../../core/message/copy-bytes.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { copyProperties, propertyProblems, type MessageProperties } from '../../core/message/properties.js';
+import { withoutEncryptedBatches } from '../../core/message/compacted-topics.js';
 import type { Clock } from '../../ports/clock.js';
 import { type EncodedPayload, jsonCodec } from '../../core/message/codec.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
@@ -42,6 +43,7 @@ export interface MessageSnapshot {
   /** A promise if the schema is asynchronous. */
   readonly content: EncodedPayload | Promise<EncodedPayload>;
   readonly isWorkflowEvent: boolean;
+  readonly producer: EncodedMessage['producer'];
 }
 
 /** @throws PulseworkError PUBLISH_REFUSED when the payload or an option is wrong. */
@@ -71,7 +73,17 @@ export function snapshotMessage(outgoing: OutgoingMessage, audience: EncodingCon
   const content = encodePayload(outgoing, audience);
   // If a hook throws, this promise is never awaited.
   catchIfPromise(content);
-  return { topic, options, content, isWorkflowEvent: isWorkflowEvent(topic.name, payload) };
+  const producer = producerOptionsOf(topic, audience);
+  return { topic, options, content, isWorkflowEvent: isWorkflowEvent(topic.name, payload), producer };
+}
+
+function producerOptionsOf(
+  { name, producer, tombstones }: OutgoingMessage['topic'],
+  audience: EncodingContext | undefined,
+): EncodedMessage['producer'] {
+  if (producer?.encryptWith === undefined) return producer;
+  // The table may be in another application, and only compacted topics need tombstones.
+  return tombstones === true || audience?.hasTable?.(name) === true ? withoutEncryptedBatches(producer) : producer;
 }
 
 /** Adds the parts that depend on when and where the message is sent. @throws the error of an `onCreate` hook */
@@ -133,7 +145,7 @@ function snapshotOptions({ topic, options }: OutgoingMessage): MessageOptions {
 
 function toEncodedMessage(
   { payload, key }: EncodedPayload,
-  { topic, options }: MessageSnapshot,
+  { topic, options, producer }: MessageSnapshot,
   properties: Record<string, string>,
   clock: Clock,
   provenance: MessageCorrelationIds,
@@ -147,7 +159,7 @@ function toEncodedMessage(
   return {
     payload,
     schema: topic.codec.pulsar?.schema,
-    producer: topic.producer,
+    producer,
     key: copyKey(key ?? options.key),
     orderingKey: options.orderingKey,
     properties,

@@ -2,6 +2,7 @@
 import { isPromise } from '../../core/base/is-promise.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { bytesCodec, encodeIntoPooledBuffer, textCodec, type EncodedPayload } from '../../core/message/codec.js';
+import { EMPTY_PROTOBUF_PROBLEM, isEmptyProtobufValue } from '../../core/message/compacted-topics.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import { encodeEventPayload, isWorkflowEvent, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { Logger } from '../../ports/logger.js';
@@ -25,6 +26,8 @@ export interface EncodingContext {
   readonly creationHooks?: CreationHooks | undefined;
   /** How each of its handlers reads the topic. @param topic the name that was passed to `topic()`. */
   readersOf(topic: string): readonly PayloadReader[];
+  /** Whether a table of the application reads the topic. @param topic the name that was passed to `topic()`. */
+  readonly hasTable?: ((topic: string) => boolean) | undefined;
   /** Whether an extension of the runtime subscribes to the topic. @param topic the full name. */
   readonly extensionConsumes?: ((topic: string) => boolean) | undefined;
 }
@@ -66,6 +69,7 @@ function encodeValidated(
   if (audience?.workflowCodec !== undefined && isWorkflowEvent(topic.name, value))
     return { payload: encodeEventPayload(value, undefined) };
   const encoded = encode(outgoing, value);
+  if (topic.tombstones === true) assertNotMistakenForTombstone(outgoing, encoded);
   const changes = topic.codec.writesPlainJson === true ? findLossyConversions(value) : undefined;
   // Ignore changes to fields that the validator strips.
   const lost = changes?.find(({ dropsContent, path }) => dropsContent && valueAt(result.value, path) !== undefined);
@@ -73,6 +77,11 @@ function encodeValidated(
   const isTransformed = topic.encode === 'output' && topic.schema !== undefined;
   if (audience === undefined || (changes === undefined && !isTransformed)) return encoded;
   return checkHandlersCanDecode(topic, encoded, changes ?? [], audience);
+}
+
+function assertNotMistakenForTombstone({ topic, options }: OutgoingMessage, { payload, key }: EncodedPayload): void {
+  if (isEmptyProtobufValue({ payload, key: key ?? options.key }, topic.codec.pulsar?.schema))
+    throw publishRefusedError(topic.name, EMPTY_PROTOBUF_PROBLEM);
 }
 
 function encode({ topic: { name, codec }, options }: OutgoingMessage, value: unknown): EncodedPayload {

@@ -1,4 +1,5 @@
 // Tells the payload encoder how the handlers of a runtime read each topic.
+import { withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { CreationHooks } from '../base/creation-hooks.js';
 import { encodingContextByOutbox, type EncodingContext } from '../base/payload-encoder.js';
@@ -8,10 +9,13 @@ import { allPlansOf, type StartPlan } from './start-checks.js';
 export function createEncodingContext(start: StartPlan): EncodingContext {
   const { plugins, fullName, options } = start;
   const plans = allPlansOf(start);
+  const tables = [...start.tables, ...plans.flatMap((plan) => plan.tables)];
+  const tableTopics = new Set(tables.map(({ topic }) => withoutPartition(topic)));
   const audience: EncodingContext = {
     logger: options.logger,
     workflowCodec: options.workflowCodec,
     creationHooks: CreationHooks.of(plugins),
+    hasTable: (name) => tableTopics.has(withoutPartition(fullName(name))),
     readersOf(name) {
       const topic = fullName(name);
       return plans

@@ -6,6 +6,7 @@ import { DecodeFailure } from '../base/payload.js';
 
 /** Approximates the map slot, the entry and the headers of the key and the value. */
 const BYTES_PER_KEY = 100;
+const NO_BYTES = new Uint8Array();
 
 /** A load may exceed `maxBytes` by this factor before its end, because it reads values before their tombstones. */
 export const LOAD_OVERSHOOT = 2;
@@ -19,20 +20,27 @@ interface Entry {
   /** Both are set only on a partitioned topic, because each field costs memory per key. */
   readonly partition?: number;
   readonly publishTimeMs?: number;
+  /** Set only if a plugin has restored a larger payload: the difference. */
+  extraBytes?: number;
 }
 
 export class TableContents implements TableValues {
   /** The estimate that `maxBytes` limits. */
   bytes: number = 0;
+  /** Like `bytes`, with the payloads that the plugins have restored, such as decompressed ones. */
+  restoredBytes: number = 0;
   /** The number of keys with a valid value. */
   size: number = 0;
   invalidKeyCount: number = 0;
   readonly #topic: string;
   readonly #entries: Map<string, Entry> = new Map();
+  readonly #onKeyOmitted: ((key: string) => void) | undefined;
   #isFirstPass = true;
 
-  constructor(topic: string) {
+  /** @param onKeyOmitted called when an iteration passes over a key with an invalid value. */
+  constructor(topic: string, onKeyOmitted?: (key: string) => void) {
     this.#topic = topic;
+    this.#onKeyOmitted = onKeyOmitted;
   }
 
   get(key: string): unknown {
@@ -44,7 +52,8 @@ export class TableContents implements TableValues {
 
   *[Symbol.iterator](): Iterator<[string, unknown]> {
     for (const [key, { value }] of this.#entries)
-      if (value !== undefined && !(value instanceof DecodeFailure)) yield [key, value];
+      if (value instanceof DecodeFailure) this.#onKeyOmitted?.(key);
+      else if (value !== undefined) yield [key, value];
   }
 
   *invalidValues(): Iterable<readonly [key: string, failure: DecodeFailure]> {
@@ -57,17 +66,24 @@ export class TableContents implements TableValues {
     return old?.value !== undefined && old.partition !== partition;
   }
 
-  /** @param value as in `Entry`. */
-  set(key: string, value: unknown, { id: { partition }, publishTimeMs, payload }: ReceivedMessage): void {
+  /** @param value as in `Entry`. @param restoredLength the size of the payload after the plugins. */
+  set(
+    key: string,
+    value: unknown,
+    { id: { partition }, publishTimeMs, payload }: ReceivedMessage,
+    restoredLength = 0,
+  ): void {
     const old = this.#entries.get(key);
     // Adding partitions moves a key, and its older values stay in the previous partition.
     if (old?.publishTimeMs !== undefined && old.partition !== partition && old.publishTimeMs > publishTimeMs) return;
     if (old !== undefined) this.#count(old, -1);
     if (value === undefined && (partition < 0 || !this.#isFirstPass)) return void this.#entries.delete(key);
-    const bytes = BYTES_PER_KEY + key.length + (payload?.length ?? 0);
+    const { length } = payload ?? NO_BYTES;
+    const bytes = BYTES_PER_KEY + key.length + length;
     const isConfirmed = !this.#isFirstPass;
-    const entry =
+    const entry: Entry =
       partition < 0 ? { value, bytes, isConfirmed } : { value, bytes, isConfirmed, partition, publishTimeMs };
+    if (restoredLength > length) entry.extraBytes = restoredLength - length;
     this.#entries.set(key, entry);
     this.#count(entry, 1);
   }
@@ -90,9 +106,10 @@ export class TableContents implements TableValues {
     });
   }
 
-  #count({ value, bytes }: Entry, sign: 1 | -1): void {
+  #count({ value, bytes, extraBytes = 0 }: Entry, sign: 1 | -1): void {
     if (value === undefined) return;
     this.bytes += sign * bytes;
+    this.restoredBytes += sign * (bytes + extraBytes);
     if (value instanceof DecodeFailure) this.invalidKeyCount += sign;
     else this.size += sign;
   }

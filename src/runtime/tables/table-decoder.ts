@@ -13,6 +13,8 @@ export interface TableDecoderServices {
   readonly restorePayload: RestorePayload | undefined;
   readonly signal: AbortSignal;
   readonly onRoundedIntegers: (field: string) => void;
+  /** Called with the size of each payload that the plugins return. */
+  readonly onRestored?: ((length: number) => void) | undefined;
 }
 
 /**
@@ -21,7 +23,7 @@ export interface TableDecoderServices {
  */
 export function createTableDecoder(
   { table: { topic: declared }, topic }: TablePlan,
-  { registry, restorePayload, signal, onRoundedIntegers }: TableDecoderServices,
+  { registry, restorePayload, signal, onRoundedIntegers, onRestored }: TableDecoderServices,
 ): (message: ReceivedMessage) => unknown {
   const reader = { codec: declared.codec, schema: declared.schema, tombstones: true };
   const schemas = reader.codec.pulsar && new WriterSchemas(registry);
@@ -53,8 +55,19 @@ export function createTableDecoder(
     if (message.payload === null || message.payload.length === 0) return undefined;
     if (restorePayload === undefined) return decodeWithSchema(message);
     const restoring = restorePayload({ message, originTopic: topic, attempt: 1 }, { signal });
-    return andThen(restoring, (payload) => decodeWithSchema({ ...message, payload }));
+    return andThen(restoring, (payload) => {
+      onRestored?.(payload?.length ?? 0);
+      return decodeWithSchema({ ...message, payload });
+    });
   };
+}
+
+/** Whether the message deletes its key although its producer may have meant a value, such as a Protobuf `false`. */
+export function isAmbiguousTombstone({ table }: TablePlan, { payload, key }: ReceivedMessage): boolean {
+  if (payload?.length !== 0) return false;
+  const { codec } = table.topic;
+  const decoded = decodePayload({ payload, key, schema: codec.pulsar?.schema }, { codec, schema: undefined });
+  return decoded !== null && !(decoded instanceof DecodeFailure);
 }
 
 function validatorFailure(error: unknown): DecodeFailure {

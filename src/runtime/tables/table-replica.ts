@@ -6,10 +6,11 @@
 // The broker may delete messages while the follower is disconnected, so a disconnect can begin a new load.
 import { PulseworkError, catchIfPromise, isClosedError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
-import { deferred, sleep, type Deferred } from '../../core/base/waits.js';
+import { deferred, endsWithin, sleep, type Deferred } from '../../core/base/waits.js';
 import type { SchemaRegistry } from '../../core/client/writer-schemas.js';
 import { isNearlyFull, type TableCopy } from '../../core/handler/table.js';
 import { keyAsString } from '../../core/message/message-key.js';
+import type { MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { RuntimeStall, StallReporter } from '../../ports/operation-stall-tracker.js';
 import type { TableHealth } from '../../ports/runtime-view.js';
@@ -20,10 +21,11 @@ import type { TimedCalls } from '../base/timed-calls.js';
 import type { RestorePayload } from '../hooks/receive-hooks.js';
 import type { ResolvedRuntimeOptions } from '../plan/runtime-options.js';
 import type { TablePlan } from '../plan/table-plans.js';
+import { AppliedPositions } from './applied-positions.js';
 import { watchReconnects } from './follower-reconnects.js';
 import { UnavailableValue, assertAllRestored, catchRestoreFailures } from './restore-failures.js';
 import { LOAD_OVERSHOOT, TableContents } from './table-contents.js';
-import { createTableDecoder } from './table-decoder.js';
+import { createTableDecoder, isAmbiguousTombstone } from './table-decoder.js';
 import { TableFeed, type TableFeedOptions } from './table-feed.js';
 import { TableLog } from './table-log.js';
 
@@ -36,6 +38,14 @@ const LAG_CHECK_INTERVAL_MS = seconds(1);
 /** Each partition is compacted separately, so a tombstone does not remove the value in another one. */
 const MOVED_KEY_WARNING =
   'table has a key in two partitions, so a deleted key can return; publish each tombstone to every partition';
+const EMPTY_PAYLOAD_WARNING =
+  'table deleted a key whose value encodes to no bytes, because compaction does the same; publish null to delete a key, and give other values some content';
+const RESTORED_SIZE_WARNING =
+  'table exceeds "maxBytes" once its payloads are restored, but the limit counts them as they are stored; make sure that the heap can hold it';
+/** How long a handler of the table's own topic waits for the table to have its message. */
+const MAX_MESSAGE_WAIT_MS = seconds(5);
+const LATE_MESSAGE_WARNING =
+  'table lags behind a handler of its topic, so the handler may read the value from before its message';
 
 export interface TableServices {
   readonly options: Pick<ResolvedRuntimeOptions, 'transport' | 'clock' | 'logger' | 'callTimeoutMs'>;
@@ -52,6 +62,8 @@ interface Load {
   readonly controller: AbortController;
   readonly contents: TableContents;
   readonly readers: TopicReader[];
+  readonly positions: AppliedPositions;
+  follower?: TableFeed;
 }
 
 export class TableReplica implements TableCopy {
@@ -91,6 +103,31 @@ export class TableReplica implements TableCopy {
     return this.nextCatchUp;
   }
 
+  /** Whether the table has applied a message of its topic. */
+  hasApplied(id: MessageId): boolean {
+    return this.#load?.positions.includes(id) === true;
+  }
+
+  /**
+   * Resolves once the table has applied a message of its topic, has failed, or is too far behind.
+   * @returns false if `signal` ended the wait.
+   */
+  async waitUntilApplied(id: MessageId, signal: AbortSignal): Promise<boolean> {
+    if (this.#load === undefined) return true;
+    const { positions, follower, controller } = this.#load;
+    const ended = deferred();
+    const end = (): void => ended.resolve();
+    const stopListening = positions.onAdvance(() => (positions.includes(id) ? end() : undefined));
+    for (const each of [signal, controller.signal]) each.addEventListener('abort', end);
+    // The message may be older than the follower, and compaction may have hidden it from the first pass.
+    if (!positions.isFollowed(id.topic)) follower?.catchUp().then(() => positions.advance(id), end);
+    if (!(await endsWithin(this.#services.options.clock, ended.promise, MAX_MESSAGE_WAIT_MS)))
+      this.#log.warnOnce(LATE_MESSAGE_WARNING, { waitedMs: MAX_MESSAGE_WAIT_MS });
+    stopListening();
+    for (const each of [signal, controller.signal]) each.removeEventListener('abort', end);
+    return !signal.aborted;
+  }
+
   health(): TableHealth {
     const { size: keys = 0, invalidKeyCount: invalidKeys = 0, bytes = 0 } = this.values ?? this.#load?.contents ?? {};
     const { clock } = this.#services.options;
@@ -117,7 +154,8 @@ export class TableReplica implements TableCopy {
     const { clock } = this.#services.options;
     const { signal } = this.#closing;
     for (let failures = 0; !signal.aborted; failures++) {
-      const load = { controller: new AbortController(), contents: new TableContents(this.topic), readers: [] };
+      const contents = new TableContents(this.topic, (key) => this.#log.omittedKey(key));
+      const load = { controller: new AbortController(), contents, readers: [], positions: new AppliedPositions() };
       const error = await this.#loadAndFollow((this.#load = load));
       catchIfPromise(closeReaders(load));
       const isOverLimit = load.contents.bytes > this.plan.table.maxBytes;
@@ -159,8 +197,10 @@ export class TableReplica implements TableCopy {
     contents.endFirstPass();
     const follower: TableFeed = this.#startFeed(load, followerReader, (message) => {
       if (this.isCurrent) this.#checkLagIfDue(load, follower);
+      load.positions.markFollowed(message.id.topic);
       return store(message);
     });
+    load.follower = follower;
     await follower.catchUp();
     controller.signal.throwIfAborted();
     this.#checkSize(contents);
@@ -208,11 +248,14 @@ export class TableReplica implements TableCopy {
     return new TableFeed({ reader, apply, signal: controller.signal, onFailed, clock, idleTimeoutMs });
   }
 
-  #createStoreFunction({ contents, controller: { signal } }: Load): TableFeedOptions['apply'] {
+  #createStoreFunction({ contents, positions, controller: { signal } }: Load): TableFeedOptions['apply'] {
     const { maxBytes } = this.plan.table;
+    // A load applies one message at a time.
+    let restoredLength = 0;
     const decodeOrThrow = createTableDecoder(this.plan, {
       ...this.#services,
       signal,
+      onRestored: (length) => (restoredLength = length),
       onRoundedIntegers: (field) =>
         this.#log.warnOnce(`an integer above 2^53 lost digits; ${LOSSLESS_CODEC_HINT}`, { field }),
     });
@@ -222,7 +265,10 @@ export class TableReplica implements TableCopy {
       if (this.values === contents && value instanceof UnavailableValue) throw value.error;
       if (contents.isInOtherPartition(key, message))
         this.#log.warnOnce(MOVED_KEY_WARNING, { key: this.#services.redact(key) });
-      contents.set(key, value, message);
+      if (value === undefined && isAmbiguousTombstone(this.plan, message))
+        this.#log.warnOnce(EMPTY_PAYLOAD_WARNING, { key: this.#services.redact(key) });
+      contents.set(key, value, message, restoredLength);
+      positions.advance(message.id);
       if (this.isCurrent && value instanceof DecodeFailure)
         this.#log.invalidValue(key, value, contents.invalidKeyCount);
       if (this.values === contents || contents.bytes > maxBytes * LOAD_OVERSHOOT) this.#checkSize(contents);
@@ -230,7 +276,8 @@ export class TableReplica implements TableCopy {
     return (message) => {
       const key = keyAsString(message.key);
       if (key === undefined || message.unreadable !== undefined) this.#log.skippedMessage(message);
-      if (key === undefined) return undefined;
+      if (key === undefined) return positions.advance(message.id);
+      restoredLength = 0;
       if (message.deliverAtMs !== undefined) this.#log.delayedMessage(message.id, message.deliverAtMs);
       const value = decode(message, key);
       return isPromiseLike(value)
@@ -265,12 +312,13 @@ export class TableReplica implements TableCopy {
     });
   }
 
-  #checkSize({ bytes }: TableContents): void {
+  #checkSize({ bytes, restoredBytes }: TableContents): void {
     const { maxBytes } = this.plan.table;
     if (bytes > maxBytes) {
       const remedy = 'raise it, or delete keys and compact the topic';
       throw new PulseworkError('STORE_FULL', `it exceeds "maxBytes" (${maxBytes}); ${remedy}`);
     }
+    if (restoredBytes > maxBytes) this.#log.warnOnce(RESTORED_SIZE_WARNING, { maxBytes, bytes, restoredBytes });
     if (isNearlyFull(bytes, maxBytes))
       this.#log.warnOnce('table is near its memory limit; raise "maxBytes", or delete keys', { maxBytes });
   }

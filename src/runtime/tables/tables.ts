@@ -1,6 +1,8 @@
-// The tables of a runtime, and the gate that holds a handler's messages while one of its tables is out of date.
+// The tables of a runtime, and the gate that holds a handler's messages while one of its tables is out of date
+// or lacks the message itself.
 import { TransportError, isClosedError } from '../../core/base/errors.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
 import type { TableHealth } from '../../ports/runtime-view.js';
 import type { Subscription } from '../../ports/transport.js';
 import { startFailedError } from '../base/lifecycle.js';
@@ -50,6 +52,8 @@ export class Tables {
     const needed = this.#neededBy(handler);
     if (needed.length === 0) return source;
     let waiting: ReceivedMessage | undefined;
+    /** The tables that have had their time to apply the waiting message. */
+    const awaited = new Set<TableReplica>();
     return {
       async receive(signal) {
         const message = (waiting ??= await source.receive(signal));
@@ -59,6 +63,12 @@ export class Tables {
             await untilAborted(stale.nextCatchUp, signal);
             continue;
           }
+          const behind = needed.find((replica) => lacks(replica, message) && !awaited.has(replica));
+          if (behind !== undefined) {
+            if (await behind.waitUntilApplied(message.id, signal)) awaited.add(behind);
+            continue;
+          }
+          if (awaited.size > 0) awaited.clear();
           waiting = undefined;
           return message;
         }
@@ -87,6 +97,11 @@ export class Tables {
   #neededBy({ tables }: HandlerPlan): readonly TableReplica[] {
     return this.#replicas.filter(({ plan }) => tables.some(({ table }) => table === plan.table));
   }
+}
+
+function lacks(replica: TableReplica, { id }: ReceivedMessage): boolean {
+  if (!id.topic.startsWith(replica.topic)) return false;
+  return (id.topic === replica.topic || withoutPartition(id.topic) === replica.topic) && !replica.hasApplied(id);
 }
 
 function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {

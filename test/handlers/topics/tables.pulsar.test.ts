@@ -1,5 +1,5 @@
 // Tables and broadcasts on a real broker, through compactions and unloads.
-import { randomUUID } from 'node:crypto';
+import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { Runtime, defineHandler, success, table, topic, type Logger, type RuntimeOptions } from 'pulsework';
 import { diagnose, provision, rehearse } from 'pulsework/operations';
 import { WireClient, wire } from 'pulsework/wire';
@@ -9,6 +9,7 @@ import { closedAfterTest } from '../../support/closed-after-test.js';
 import { PATIENCE_MS } from '../../support/received.js';
 import { seeded } from '../../support/seeded.js';
 import { startJavaProgram } from '../../support/servers/real-pulsar/client-peers.js';
+import { startFrameRecorder } from '../../support/servers/real-pulsar/frames/frame-recorder.js';
 import { needsClient, test, type SharedPulsar } from '../../support/servers/real-pulsar/integration-test.js';
 import { RawConnection } from '../../support/servers/real-pulsar/raw-connection.js';
 
@@ -258,3 +259,52 @@ test('doctor reports a table that can lose its keys until provision has enabled 
   expect(await retentionProblems()).toEqual([noRetention]);
   expect((await provision(config, transport)).filter(({ status }) => status !== 'exists')).toEqual([]);
 });
+
+test('a new worker loads an encrypted table after its batching producer and a compaction', async ({ pulsar }) => {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const encryptionKeys = { prices: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string };
+  const name = pulsar.newTopic();
+  const changes = topic<number>(name, { producer: { batching: true, encryptWith: ['prices'] } });
+  const start = (tables: RuntimeOptions['tables']) =>
+    startWorker(pulsar, { tables, transport: wire({ serviceUrl: pulsar.serviceUrl, encryptionKeys }) });
+  const publisher = (await start([table(changes)])).runtime.publisher(changes);
+  await publisher.publish(1, { key: 'jam' });
+  await Promise.all(['rye', 'tea'].map((key) => publisher.publish(2, { key })));
+  await compact(pulsar, name);
+  const prices = table(changes);
+  await start([prices]);
+
+  expect(Object.fromEntries(prices)).toEqual({ jam: 1, rye: 2, tea: 2 });
+});
+
+test.for([true, false])(
+  'a broadcast that has received nothing warns after a reconnect only if a ledger has closed (%s)',
+  async (hasClosed, { pulsar }) => {
+    const name = pulsar.newTopic();
+    const route = await startFrameRecorder(pulsar.serviceUrl);
+    onTestFinished(route.close);
+    const received: unknown[] = [];
+    const handler = defineHandler({
+      ...{ name: 'evict', source: name, subscription: 'cache', type: 'broadcast' },
+      handle: ({ payload }) => (received.push(payload), success()),
+    });
+    const transport = wire({ serviceUrl: route.serviceUrl, reconnectMaxMs: 500 });
+    const { logged } = await startWorker(pulsar, { handlers: [handler], transport });
+    const write = await openWriter(pulsar, name);
+    const reconnect = route.disconnect();
+    await write('key', 1);
+    if (hasClosed) {
+      await pulsar.admin.unload(name);
+      await write('key', 2);
+      const ledgerCount = async () => {
+        await pulsar.admin.trim(name);
+        return ((await pulsar.admin.call('GET', `${pathOf(name)}/internalStats`)) as { ledgers: [] }).ledgers.length;
+      };
+      await expect.poll(ledgerCount, PATIENTLY).toBe(1);
+    }
+    reconnect();
+
+    await expect.poll(() => received, PATIENTLY).toEqual([hasClosed ? 2 : 1]);
+    expect(logged.some((message) => message.includes('may have missed'))).toBe(hasClosed);
+  },
+);

@@ -42,6 +42,8 @@ export class WireReader {
   readonly #ackAlarm: Alarm;
   /** By topic, the connection of the last entry that arrived, or the one at the start. */
   readonly #connectionByTopic = new Map<string, number>();
+  /** By topic, the ledger in which a reader of new messages began. It matters while the topic has been empty. */
+  readonly #startLedgerByTopic = new Map<string, number>();
   #onResumed: ((topic: string, mayHaveGap: boolean) => void) | undefined;
 
   private constructor(
@@ -205,9 +207,16 @@ export class WireReader {
   #onEntryArrived(first: ReceivedMessage | undefined): void {
     if (first === undefined || first.connection === this.#connectionByTopic.get(first.id.topic)) return;
     const { topic } = first.id;
+    // A partition that was added later begins with its first connection.
+    const isResumed = first.connection > (this.#connectionByTopic.get(topic) ?? 1);
     this.#connectionByTopic.set(topic, first.connection);
     const { id } = this.#positionOf(topic);
-    if (id === undefined || !this.#hasPositions) return;
+    if (!this.#hasPositions) return;
+    if (id === undefined) {
+      // The broker deletes whole ledgers, so only the ledger of the start proves that no message is gone.
+      if (isResumed) this.#onResumed?.(topic, first.id.ledgerId !== this.#startLedgerByTopic.get(topic));
+      return;
+    }
     const order = comparePositions(first.id, id);
     // Compaction can move the end of a topic back.
     if (order >= 0 || this.#isCompacted || this.#pendingSeekCount > 0) return this.#onResumed?.(topic, order > 0);
@@ -294,7 +303,10 @@ export class WireReader {
 
   async #pinStartToLatest(inclusive: boolean, wholeMessageAt: (last: MessageId) => Promise<MessageId>): Promise<void> {
     const ends = await this.#subscription.lastMessages();
-    for (const [topic, { last }] of ends) this.#positionByTopic.set(topic, { id: last });
+    for (const [topic, { last, markDeletePosition: cursor }] of ends) {
+      this.#positionByTopic.set(topic, { id: last });
+      if (cursor !== undefined) this.#startLedgerByTopic.set(topic, cursor.ledgerId);
+    }
     const moves = [...ends].map(async ([topic, { last, markDeletePosition: cursor }]) => {
       if (inclusive && last !== undefined) return this.seek(await wholeMessageAt(last));
       // The cursor starts after the messages that an open transaction holds back, although they are still to come.

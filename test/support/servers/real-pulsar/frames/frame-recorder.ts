@@ -14,7 +14,9 @@ export async function startFrameRecorder(brokerUrl: string) {
   /** Without their size prefix. */
   const frames: Buffer[] = [];
   const sockets: Socket[] = [];
+  let isDown = false;
   server.on('connection', (client) => {
+    if (isDown) return void client.destroy();
     const broker = connect({ host: hostname, port: Number(port), noDelay: true });
     sockets.push(client, broker);
     const sent = new FrameReader(MAX_FRAME_BYTES, (frame) => frames.push(Buffer.from(frame)));
@@ -27,7 +29,13 @@ export async function startFrameRecorder(brokerUrl: string) {
     for (const socket of sockets) socket.destroy();
     await once(server.close(), 'close');
   }
-  return { serviceUrl, frames, close };
+  /** Drops every connection until the result is called. */
+  function disconnect(): () => void {
+    isDown = true;
+    for (const socket of sockets) socket.destroy();
+    return () => void (isDown = false);
+  }
+  return { serviceUrl, frames, close, disconnect };
 }
 
 function redirect(frame: Buffer, brokerServiceUrl: string): Buffer {

@@ -1,0 +1,26 @@
+// What a publisher must avoid on a topic that is compacted, so that its keys stay readable.
+import type { EncodedPayload } from './codec.js';
+import { splitKeyValueSchema } from './key-value-schema.js';
+import type { ProducerOptions } from './producer-options.js';
+import type { SchemaInfo } from './schema-info.js';
+
+export const EMPTY_PROTOBUF_PROBLEM =
+  'a Protobuf value whose fields all have their defaults encodes to no bytes, which would delete its key; declare a field as "optional" and set it, or publish null to delete the key';
+
+/** The producer cache recognises options fastest by identity. */
+const unbatchedByOriginal = new WeakMap<ProducerOptions, ProducerOptions>();
+
+/** Pulsar 4.0 cannot name the last message of a compacted topic that ends in an encrypted batch, so no table could load. */
+export function withoutEncryptedBatches(producer: ProducerOptions | undefined): ProducerOptions | undefined {
+  if (producer?.encryptWith === undefined) return producer;
+  const unbatched = unbatchedByOriginal.get(producer) ?? { ...producer, batching: false };
+  unbatchedByOriginal.set(producer, unbatched);
+  return unbatched;
+}
+
+/** Compaction takes an empty payload for a tombstone. A message without a key deletes nothing. */
+export function isEmptyProtobufValue({ payload, key }: EncodedPayload, schema: SchemaInfo | undefined): boolean {
+  if (payload?.length !== 0 || key === undefined || schema === undefined) return false;
+  const { type } = schema.type === 'key-value' ? splitKeyValueSchema(schema).value : schema;
+  return type === 'protobuf' || type === 'protobuf-native';
+}
