@@ -16,6 +16,8 @@ import { createPool, tenSteps } from './rehearse-config.js';
 import { inPlace, preparePostgres } from './workflow-places.js';
 
 const WORKFLOWS = Number(process.env['PULSEWORK_BENCH_REHEARSED'] ?? 100_000);
+/** Runs that have completed, of which a rehearsal replays a sample. */
+const COMPLETED = WORKFLOWS / 10;
 const RAN = Math.min(WORKFLOWS, Number(process.env['PULSEWORK_BENCH_RAN'] ?? 5_000));
 /** The first of the runs are not timed. */
 const WARM_UP = RAN / 5;
@@ -29,26 +31,28 @@ export const rehearseBenchmark: Benchmark = {
   prepare: async () => (process.platform === 'linux' ? preparePostgres() : 'it needs /proc'),
   processes: 1,
   rounds: 1,
-  variants: (['SQLite', 'PostgreSQL'] as const).map((place) => ({
-    name: `${WORKFLOWS} ten-step workflows, ${place}`,
-    warmUpRounds: 0,
-    measure: () =>
-      inPlace(place, async ({ store, location = '' }): Promise<Measurement> => {
-        const workerRate = await runWorkflows(store);
-        if (COPIES > 0) await (place === 'SQLite' ? copyInSqlite(location) : copyInPostgres(location));
-        const { rate, peakBytes } = await runRehearsal(location);
-        return {
-          'run/s': workerRate,
-          'checked/s': rate,
-          'times as fast': rate / workerRate,
-          'peak MB': peakBytes / 1e6,
-        };
-      }),
-  })),
+  variants: (['SQLite', 'PostgreSQL'] as const).flatMap((place) =>
+    [0, COMPLETED].map((completed) => ({
+      name: `${WORKFLOWS} ten-step workflows${completed === 0 ? '' : ` and ${completed} completed ones`}, ${place}`,
+      warmUpRounds: 0,
+      measure: () =>
+        inPlace(place, async ({ store, location = '' }): Promise<Measurement> => {
+          const workerRate = await runWorkflows(store, completed / (COPIES + 1));
+          if (COPIES > 0) await (place === 'SQLite' ? copyInSqlite(location) : copyInPostgres(location));
+          const { rate, peakBytes } = await runRehearsal(location, completed > 0);
+          return {
+            'run/s': workerRate,
+            'checked/s': rate,
+            'times as fast': rate / workerRate,
+            'peak MB': peakBytes / 1e6,
+          };
+        }),
+    })),
+  ),
 };
 
-/** @returns workflows per second */
-async function runWorkflows(store: WorkflowStore): Promise<number> {
+/** @param completed how many further runs complete, after the timing. @returns workflows per second */
+async function runWorkflows(store: WorkflowStore, completed: number): Promise<number> {
   const config = { logger: silentLogger, workflows: { store, definitions: [tenSteps] } };
   const { runtime, workflows } = await startApplication(config, embedded());
   let next = 0;
@@ -65,6 +69,12 @@ async function runWorkflows(store: WorkflowStore): Promise<number> {
   const startedMs = performance.now();
   await runUpTo(RAN);
   const rate = ((RAN - WARM_UP) * 1_000) / (performance.now() - startedMs);
+  await runUpTo(RAN + completed);
+  const complete = async (id: string): Promise<void> => {
+    await workflows?.signal(tenSteps, id, 'paid');
+    await workflows?.handle(tenSteps, id).result();
+  };
+  await Promise.all(Array.from({ length: completed }, (_, index) => complete(`order-${RAN + index}`)));
   await runtime.drain();
   return rate;
 }
@@ -87,7 +97,7 @@ async function copyInSqlite(path: string): Promise<void> {
 async function copyInPostgres(schema: string): Promise<void> {
   const pool = createPool();
   const later = `created_ms + n * ${STRIDE}`;
-  const same = 'name, version, run, run_started_ms, seed, input, status, waits';
+  const same = 'name, version, run, run_started_ms, seed, input, status, waits, ended_ms';
   await pool.query(`${NUMBERS} INSERT INTO ${schema}.workflow (number, key, id, beginning, created_ms, ${same})
       OVERRIDING SYSTEM VALUE
       SELECT number + n * ${STRIDE}, ${renamed('key')}, ${renamed('id')},
@@ -101,7 +111,10 @@ async function copyInPostgres(schema: string): Promise<void> {
 }
 
 /** Times the whole command. The peak is the sum of the resident peaks of its two processes. */
-async function runRehearsal(location: string): Promise<{ readonly rate: number; readonly peakBytes: number }> {
+async function runRehearsal(
+  location: string,
+  hasCompleted: boolean,
+): Promise<{ readonly rate: number; readonly peakBytes: number }> {
   const transport = embedded();
   await transport.broker.open();
   const server = await serveBroker(transport.broker, { port: 0, logger: silentLogger });
@@ -130,6 +143,8 @@ async function runRehearsal(location: string): Promise<{ readonly rate: number; 
   await transport.close();
   const { ok, checked } = JSON.parse(output) as Rehearsal;
   if (!ok || checked.runs !== WORKFLOWS) throw new Error(`the rehearsal did not pass every run: ${output}`);
+  if (hasCompleted && checked.completedRuns === 0)
+    throw new Error(`the rehearsal replayed no completed run: ${output}`);
   return { rate: (WORKFLOWS * 1_000) / tookMs, peakBytes };
 }
 

@@ -22,20 +22,28 @@ export function printFindings(out: Output, findings: readonly RehearsalFinding[]
   }
 }
 
-export function printRehearsal(out: Output, { ok, findings, checked }: Rehearsal): void {
+export function printRehearsal(out: Output, { ok, findings, checked, notChecked }: Rehearsal): void {
   printFindings(out, findings);
   if (findings.length > 0) out.printLine();
-  const { runs, schedules, schemas, subscriptions, topics } = checked;
+  const { runs, completedRuns, schedules, schemas, subscriptions, topics } = checked;
   out.printLine(
     `Checked ${counted(runs, 'unfinished run')}, ${counted(schedules, 'schedule')}, ${counted(schemas, 'schema')} and ${counted(subscriptions, 'subscription')}.`,
   );
+  if (completedRuns > 0)
+    out.printLine(`Replayed ${counted(completedRuns, 'completed run')} to see what awaits the unfinished ones.`);
   for (const { handler, topic, waiting, hasMoreWaiting, recent } of topics.filter(
     (each) => each.waiting + each.recent > 0 || each.hasMoreWaiting,
   ))
     out.printLine(
       `Decoded ${waiting.toLocaleString('en-US')} waiting and ${counted(recent, 'recent message')} of ${topic} for "${handler}".${hasMoreWaiting ? ' More may be waiting.' : ''}`,
     );
-  if (ok) out.printLine('Found nothing that this release would harm.');
+  if (ok)
+    out.printLine(
+      findings.some(({ status }) => status === 'warning')
+        ? 'These checks found no certain harm. Read the warnings before you deploy.'
+        : 'These checks found no harm.',
+    );
   else if (findings.some(({ status }) => status === 'error')) out.printLine('This release is not safe to deploy.');
   else out.printLine('Some checks could not be made, so this release is not known to be safe.');
+  for (const subject of notChecked) out.printLine(`Not checked: ${subject}.`);
 }

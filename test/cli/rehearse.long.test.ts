@@ -81,6 +81,7 @@ it('rehearse exits with 0 or 1, runs no step and leaves the file as it was', asy
   expect(JSON.parse(safe.stdout)).toMatchObject({ ok: true, checked: { runs: 2 } });
   expect(unsafe.code).toBe(1);
   expect(unsafe.stdout).toMatch(/^error +workflows: 2 runs of "ship" version 1 would block: .*\n +ids: a, b\n +fix: /);
+  expect(unsafe.stdout).toMatch(/\nNot checked: the code inside steps and handlers.\nNot checked: .*migrations.\n$/);
   expect(safe.stderr + unsafe.stderr).not.toContain('ran a step');
   expect(readFileSync(path).equals(before)).toBe(true);
 });
@@ -97,6 +98,15 @@ it('rehearse checks the other runs if one loops, one exits the process and one i
     { status: 'error', examples: ['loops', 'exits'], message: expect.stringContaining('never ended') },
     { status: 'unchecked', examples: ['large'], message: expect.stringContaining('too large') },
   ]);
+});
+
+it('rehearse only warns if the code after the wait exits the process', async () => {
+  const { save, rehearse } = await createProject(['a']);
+  save(configText('scan').replace("flow.signal('paid');", "flow.signal('paid'); process.exit(0);"));
+  expect(await rehearse()).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^warning +workflows: .* crashed the process .*Checked 1 unfinished run,/ms),
+  });
 });
 
 it('rehearse offers --accept for a workflow that another application may run', async () => {

@@ -1,12 +1,13 @@
 // The cases that every IdempotencyStore must pass, on the stores that need no server: in memory and in SQLite.
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { memoryIdempotencyStore, type IdempotencyStore } from 'pulsework';
-import type { SqliteDatabase, SqliteDatabaseClass } from 'pulsework/sqlite';
-import { describe, it } from 'vitest';
+import { sqliteEffects, sqliteIdempotencyStore, type SqliteDatabase, type SqliteDatabaseClass } from 'pulsework/sqlite';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { SqliteIdempotencyStoreImpl } from '../../src/stores/sqlite/application/sqlite-idempotency-store.js';
 import { resolveSqliteTableOptions } from '../../src/stores/sqlite/application/sqlite-table-options.js';
+import { toSqliteConnection } from '../../src/stores/sqlite/database/sqlite-driver.js';
 import { systemClock } from '../../src/system/system-clock.js';
 import { sqliteDrivers } from '../support/fixtures/metadata-places.js';
 import { idempotencyStoreCases } from './idempotency-store-cases.js';
@@ -67,3 +68,26 @@ describe.each(Object.entries(places))('an idempotency store (%s)', (_name, newPl
     }
   });
 });
+
+it.each(Object.entries(sqliteDrivers))(
+  'looking up keys with %s creates no file and no table',
+  async (_name, driver) => {
+    const folder = mkdtempSync(join(tmpdir(), 'pulsework-idempotency-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const times = { nowMs: 0 };
+    expect(
+      await sqliteIdempotencyStore({ path: join(folder, 'keys.db'), driver }).findRecorded?.(['k'], times),
+    ).toEqual([]);
+    expect(readdirSync(folder)).toEqual([]);
+
+    const database = new driver(join(folder, 'own.db'));
+    const store = sqliteEffects({ database });
+    expect(await store.findRecorded?.(['k'], times)).toEqual([]);
+    expect(toSqliteConnection(database).prepare('SELECT name FROM sqlite_schema').all()).toEqual([]);
+    await store.open();
+    const answer = await store.begin('k', { ttlMs: 60_000, waitMs: 1_000 });
+    if (answer.kind === 'begun') await answer.transaction.commit({ version: 1, kind: 'skip', reason: 'done' });
+    expect(await store.findRecorded?.(['k'], times)).toEqual(['k']);
+    database.close();
+  },
+);

@@ -1,6 +1,6 @@
 // The idempotency store in PostgreSQL: the cases of all stores, and what only it has.
 import type { IdempotencyStore, RecordedOutcome } from 'pulsework';
-import { postgresIdempotencyStore } from 'pulsework/postgres';
+import { postgresEffects, postgresIdempotencyStore } from 'pulsework/postgres';
 import { describe, expect } from 'vitest';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
 import { PostgresIdempotencyStore } from '../../src/stores/postgres/postgres-idempotency-store.js';
@@ -30,7 +30,7 @@ async function storeWithClock({ pool, schema }: PostgresPlace): Promise<Idempote
     renew: (key, owner, times) => moveTo(times).then(() => store.renew(key, owner, times)),
     record: (key, owner, outcome, times) => moveTo(times).then(() => store.record(key, owner, outcome, times)),
     release: (key, owner) => store.release(key, owner),
-    findRecorded: (keys, times) => moveTo(times).then(() => store.findRecorded(keys, times)),
+    findRecorded: (keys, times) => moveTo(times).then(() => store.findRecorded(keys)),
   };
 }
 
@@ -55,6 +55,14 @@ test("the idempotency store uses the server's clock and ignores the caller's", a
 test('looking up keys creates no schema', async ({ postgres: { pool, schema } }) => {
   expect(await postgresIdempotencyStore({ pool, schema }).findRecorded?.(['k'], { nowMs: 0 })).toEqual([]);
   expect((await pool.query('SELECT 1 FROM pg_tables WHERE schemaname = $1', [schema])).rows).toEqual([]);
+});
+
+test('an effect store finds the keys that its transactions have recorded', async ({ postgres: { pool, schema } }) => {
+  const store = postgresEffects({ pool, schema });
+  await store.open();
+  const answer = await store.begin('k', { ttlMs: 60_000, waitMs: 1_000 });
+  if (answer.kind === 'begun') await answer.transaction.commit(SKIPPED);
+  expect(await store.findRecorded?.(['other', 'k'], { nowMs: 0 })).toEqual(['k']);
 });
 
 test('idempotency stores share keys within a schema but not across schemas', async ({ postgres }) => {

@@ -9,6 +9,7 @@ import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-
 import type { Inspection } from '../messages/inspection.js';
 import { acceptNameOf } from './acceptance.js';
 import { BROADCASTS, readsSource, type LiveSubscription, type LiveSubscriptions } from './live-subscriptions.js';
+import { lostBroadcastFindings, lostConsumerFinding, type TrafficContext } from './lost-consumers.js';
 import { routeFindings } from './route-findings.js';
 import { counted } from './tally.js';
 import type { RehearsalFinding } from './types.js';
@@ -21,10 +22,10 @@ const ADMIN_URL_FIX = "set PULSAR_ADMIN_URL to the cluster's HTTP address";
 export type CountRetained = (topic: string) => Promise<{ readonly count: number; readonly isLowerBound: boolean }>;
 
 export async function handlerFindings(
-  live: LiveSubscriptions,
-  inspection: Inspection,
+  context: TrafficContext,
   countRetained: CountRetained,
 ): Promise<RehearsalFinding[]> {
+  const { live, inspection } = context;
   const findings = coverageFindings(live);
   if (!live.hasStatistics && live.ownWorkers.size === 0) return findings;
   const abandoned = live.all.filter((each) => isAbandoned(each, live, inspection));
@@ -38,11 +39,31 @@ export async function handlerFindings(
       for (const found of ofTopic)
         if (found !== undefined && !findings.some(({ message }) => message === found.message)) findings.push(found);
     }
+  for (const each of abandoned) {
+    const ofBacklog = abandonedFinding(each, live, inspection);
+    findings.push((ofBacklog.status === 'error' ? undefined : await lostConsumerFinding(each, context)) ?? ofBacklog);
+  }
   return [
     ...findings,
-    ...abandoned.map((each) => abandonedFinding(each, live, inspection)),
+    ...(await lostBroadcastFindings(context)),
+    ...(await idleMoveFindings(context)),
     ...idleBacklogFindings(live, inspection),
   ];
+}
+
+/** While the workers are stopped, only the name of a subscription shows that its handler moves to another topic. */
+async function idleMoveFindings(context: TrafficContext): Promise<RehearsalFinding[]> {
+  const { live, inspection } = context;
+  const names = new Set(inspection.start.plans.map(({ spec }) => spec.subscription));
+  const findings: RehearsalFinding[] = [];
+  for (const each of live.ownWorkers.size > 0 ? [] : live.all) {
+    const { subscription, consumers, topic } = each;
+    if (consumers.length > 0 || !names.has(subscription) || subscription === EVENT_SUBSCRIPTION) continue;
+    if (topic.endsWith('-DLQ') || isRetryIndexTopic(topic) || isConsumedByRelease(each, live, inspection)) continue;
+    const found = await lostConsumerFinding(each, context);
+    if (found !== undefined) findings.push(found);
+  }
+  return findings;
 }
 
 export function findSubscription(
@@ -187,7 +208,7 @@ function abandonedFinding(
       check,
       status: 'warning',
       message,
-      fix: `after the rollout, run: pulsar-admin topics unsubscribe -s ${subscription} ${topic}`,
+      fix: `once the rollout is over and its backlog is still empty, run: pulsar-admin topics unsubscribe -s ${subscription} ${topic}`,
     };
   }
   const size = backlog === undefined ? 'a backlog' : `a backlog of ${backlog.toLocaleString('en-US')}`;
@@ -263,6 +284,10 @@ function scopeFindings(plan: HandlerPlan, { subscription, consumers }: LiveSubsc
   if (scope !== undefined && consumers.length > 0 && consumers.every((each) => each.idempotencyScope === undefined)) {
     const message = `could not compare the idempotency scope of "${plan.name}", which is "${scope}", because no worker reports its own`;
     findings.push({ check, status: 'warning', message, fix: 'check that "scope" is unchanged, and set "status"' });
+  }
+  if (scope === undefined && consumers.some(({ idempotencyScope = '' }) => idempotencyScope !== '')) {
+    const message = `"${plan.name}" loses its "idempotent" or "effects" option, so duplicates would run again`;
+    findings.push({ check, status: 'warning', message, fix: 'keep the option, unless the handler is safe to repeat' });
   }
   if (renamed !== undefined) {
     const message = `renaming "${renamed.handler}" to "${plan.name}" changes the ids of its outgoing messages`;

@@ -5,13 +5,18 @@ import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js'
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { readMarks, subscriptionMarksOf } from '../../runtime/plan/subscription-marks.js';
 import { classicName } from '../../runtime/status/handler-identity.js';
-import type { HandlerIdentity, ReportedRouting, TriggerSignal } from '../../runtime/status/report-types.js';
+import type {
+  HandlerIdentity,
+  ReportedRouting,
+  TriggerSignal,
+  WorkerReport,
+} from '../../runtime/status/report-types.js';
 import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
 import { namespaceOf } from '../doctor/topic-uses.js';
 import type { Inspection } from '../messages/inspection.js';
 import { retryTopicsOf } from '../messages/retry-topics.js';
 import { listSubscribedTopics } from '../monitor/broker-stats-poll.js';
-import { createStatsReader } from '../monitor/topic-stats.js';
+import { createStatsReader, type PartitionStats } from '../monitor/topic-stats.js';
 import { waitUntilCaughtUp } from '../workers/worker-commands.js';
 import { WorkerStatusWatcher, type KnownWorker } from '../workers/worker-status-watcher.js';
 
@@ -52,6 +57,12 @@ export interface LiveSubscriptions {
   readonly all: readonly LiveSubscription[];
   /** The workers that the new release would replace. */
   readonly ownWorkers: ReadonlySet<string>;
+  /** The status of those that report it. */
+  readonly ownReports: readonly WorkerReport[];
+  /** The topics whose subscriptions were read. */
+  readonly topics: readonly string[];
+  /** Those of them that have the subscription of a table. */
+  readonly compactedTopics: ReadonlySet<string>;
   /** Without statistics, only the subscriptions of the workers that report their status are known. */
   readonly hasStatistics: boolean;
   readonly unreadTopicCount: number;
@@ -78,10 +89,12 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
     return entry;
   };
   const reportedNames = new Map<LiveConsumer, string>();
-  for (const { report, isMissing } of await readWorkers(inspection)) {
+  const workerByReport = new Map<WorkerReport, string>();
+  for (const { report } of (await readWorkers(inspection)).filter(({ isMissing }) => !isMissing)) {
     const names = report.handlers.map(({ consumerName = '' }) => CONSUMER_NAME_PATTERN.exec(consumerName)?.[2]);
     const worker = names.find((name) => name !== undefined) ?? report.id;
-    for (const reported of isMissing ? [] : report.handlers) {
+    workerByReport.set(report, worker);
+    for (const reported of report.handlers) {
       const {
         handler,
         subscription,
@@ -101,12 +114,13 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
   const readStats = createStatsReader(transport, signal);
   const named = new Set([...[...sourcesByPlan.values()].flat(), ...[...byKey.values()].map(({ topic }) => topic)]);
   const others: string[] = [];
+  const compactedTopics = new Set<string>();
   if (typeof readStats === 'function') {
     for (const namespace of new Set([start.options.namespace, ...[...named].map(namespaceOf)]))
       for (const topic of await directory.list(namespace))
         if (!named.has(topic) && !/\/__[^/]*$/.test(topic)) others.push(topic);
-    const read = async (topic: string): Promise<void> => {
-      for (const { subscriptions } of await readStats(topic))
+    const add = (topic: string, partitions: readonly PartitionStats[]): void => {
+      for (const { subscriptions } of partitions)
         for (const [name, { type, msgBacklog, consumers }] of Object.entries(subscriptions)) {
           const isReader = name.startsWith(READER_SUBSCRIPTION_PREFIX);
           const isBroadcast =
@@ -124,12 +138,21 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
           }
         }
     };
+    const read = async (topic: string): Promise<void> => {
+      const partitions = await readStats(topic);
+      if (partitions.some(({ subscriptions }) => COMPACTION_SUBSCRIPTION in subscriptions)) compactedTopics.add(topic);
+      add(topic, partitions);
+    };
     await Promise.all([...named, ...others.slice(0, MAX_OTHER_TOPICS)].map(read));
   }
   const all = [...byKey.values()];
+  const ownWorkers = findOwnWorkers(all, inspection);
   return {
     all,
-    ownWorkers: findOwnWorkers(all, inspection),
+    ownWorkers,
+    ownReports: [...workerByReport].flatMap(([report, worker]) => (ownWorkers.has(worker) ? report : [])),
+    topics: [...named, ...others.slice(0, MAX_OTHER_TOPICS)],
+    compactedTopics,
     hasStatistics: typeof readStats === 'function',
     unreadTopicCount: Math.max(0, others.length - MAX_OTHER_TOPICS),
     sourcesByPlan,

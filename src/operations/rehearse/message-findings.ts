@@ -1,4 +1,5 @@
 // Decodes the waiting, retrying and recent messages of each handler with the new schemas, and words the result.
+import { toError } from '../../core/base/errors.js';
 import { formatMessageId } from '../../core/message/message-id.js';
 import { originIdOf, readOrigin, readSourceRedrive } from '../../core/message/origin.js';
 import { readRetryLetter } from '../../core/outcome/retry-letter.js';
@@ -7,21 +8,21 @@ import { ForeignLetterFilter } from '../../runtime/receive/foreign-letter-filter
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { EVENT_SUBSCRIPTION } from '../../workflow/events/event-message.js';
 import { normalizeReason } from '../dead-letters/fingerprint.js';
-import type { Inspection } from '../messages/inspection.js';
 import { readRange } from '../messages/topic-range.js';
 import { acceptNameOf } from './acceptance.js';
+import { FieldUsage, renameFindings } from './field-usage.js';
 import { findSubscription } from './handler-findings.js';
+import { createIdentityCheck, type IdentitySources } from './identity-checks.js';
 import { existingTopics, type LiveSubscriptions } from './live-subscriptions.js';
 import { SILENT_LOGGER, createMessageJudge, type IntakeCheck, type MessageProblem } from './message-judge.js';
 import { sampleTopic, type SampleRequest } from './message-sample.js';
-import { addToTally, counted, failedCheck, type Group, type Tally } from './tally.js';
-import type { RehearsalFinding, RehearseOptions, TopicSample } from './types.js';
+import { addToTally, counted, displayText, failedCheck, type Group, type Tally } from './tally.js';
+import type { PartialReport, RehearsalFinding, RehearseOptions, TopicSample } from './types.js';
 
 const MAX_DEAD_LETTERS_READ = 100_000;
 const MESSAGES_PER_PROGRESS = 100;
 
-export interface MessageCheck extends Pick<RehearseOptions, 'onProgress'> {
-  readonly inspection: Inspection;
+export interface MessageCheck extends Pick<RehearseOptions, 'onProgress'>, IdentitySources {
   readonly live: LiveSubscriptions;
   readonly intakeChecks: ReadonlyMap<string, IntakeCheck>;
   readonly sample: number;
@@ -33,22 +34,22 @@ interface MessageSubject {
   readonly isWaiting: boolean;
 }
 
-export async function checkMessages(
-  deps: MessageCheck,
-): Promise<{ readonly findings: RehearsalFinding[]; readonly topics: TopicSample[] }> {
+export async function checkMessages(deps: MessageCheck): Promise<PartialReport & { readonly topics: TopicSample[] }> {
   const { inspection, live } = deps;
   const findings: RehearsalFinding[] = [];
   const topics: TopicSample[] = [];
+  const notChecked: string[] = [];
   for (const [plan, sources] of live.sourcesByPlan)
     for (const topic of [...sources, ...(await existingTopics(live.retryTopicsByPlan.get(plan) ?? [], inspection))])
       try {
         const checked = await checkTopic(plan, topic, !sources.includes(topic), deps);
         topics.push(checked.sample);
         findings.push(...checked.findings);
+        notChecked.push(...checked.notChecked);
       } catch (error) {
         findings.push(failedCheck('messages', `the messages of ${topic}`, error, plan.redact));
       }
-  return { findings, topics };
+  return { findings, topics, notChecked };
 }
 
 function planSample(plan: HandlerPlan, topic: string, isRetryTopic: boolean, deps: MessageCheck): SampleRequest {
@@ -72,13 +73,17 @@ async function checkTopic(
   topic: string,
   isRetryTopic: boolean,
   deps: MessageCheck,
-): Promise<{ readonly sample: TopicSample; readonly findings: readonly RehearsalFinding[] }> {
+): Promise<PartialReport & { readonly sample: TopicSample }> {
   const { inspection, onProgress } = deps;
-  const judge = createMessageJudge(plan, inspection, deps.intakeChecks.get(plan.name));
+  const fields = new FieldUsage();
+  const judge = createMessageJudge(plan, inspection, fields);
+  const running = findSubscription(deps.live, plan, topic);
+  const identities = createIdentityCheck(plan, topic, running, deps);
   const foreignLetters = new ForeignLetterFilter(plan, SILENT_LOGGER);
   const tally: Tally<MessageSubject> = {};
   const counts = { waiting: 0, recent: 0 };
-  let deadLettered: ReadonlyMap<string, string> | undefined;
+  let letters: Promise<ReadonlyMap<string, string>> | undefined;
+  const deadLettered = (): Promise<ReadonlyMap<string, string>> => (letters ??= readDeadLetters(plan, topic, deps));
   const alsoRejected = new Set<string>();
   const request = planSample(plan, topic, isRetryTopic, deps);
   const hasMoreWaiting = await sampleTopic(request, inspection, async (received, isWaiting) => {
@@ -88,12 +93,20 @@ async function checkTopic(
     if (foreignLetters.rejects(message)) return;
     if (counts[isWaiting ? 'waiting' : 'recent']++ % MESSAGES_PER_PROGRESS === 0)
       onProgress?.({ subject: topic, done: counts[isWaiting ? 'waiting' : 'recent'], total: deps.sample });
-    const problem = await judge(message);
+    const isHandled = async (): Promise<boolean> =>
+      !isWaiting &&
+      !isRetryTopic &&
+      running !== undefined &&
+      (await inspection.isAcknowledged(running.subscription, message.id)) !== false;
+    const problem = await judge(
+      message,
+      async (delivery) =>
+        (await deps.intakeChecks.get(plan.name)?.(delivery, message)) ??
+        identities?.add(delivery, message, await isHandled()),
+    );
     if (problem === undefined) return;
     // The running release has failed on such a message too, so the deploy changes nothing.
-    const reason = isWaiting
-      ? undefined
-      : (deadLettered ??= await readDeadLetters(plan, topic, deps)).get(originIdOf(message));
+    const reason = isWaiting ? undefined : (await deadLettered()).get(originIdOf(message));
     if (reason !== undefined) return void alsoRejected.add(reason);
     addToTally(
       tally,
@@ -109,7 +122,12 @@ async function checkTopic(
   const findings = groups.map((group) =>
     findingOf(group, sample, plan, alsoRejected.has(normalizeReason(group.cause))),
   );
-  return { sample, findings: [...findings, ...unreadBacklogFindings(sample, plan, deps)] };
+  findings.push(...unreadBacklogFindings(sample, plan, deps));
+  if (isRetryTopic) return { sample, findings, notChecked: [] };
+  findings.push(...renameFindings(fields, `"${plan.name}"`, `messages of ${topic}`, plan.redact));
+  const compared = (await identities?.finish(deadLettered).catch((error: unknown) => toError(error).message)) ?? [];
+  if (typeof compared !== 'string') return { sample, findings: [...findings, ...compared], notChecked: [] };
+  return { sample, findings, notChecked: [`${identities?.subject}, because ${displayText(compared, plan.redact)}`] };
 }
 
 /** On a scalable topic, the waiting messages are decoded only if they are among the recent ones. */

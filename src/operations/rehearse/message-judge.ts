@@ -3,7 +3,7 @@ import { toError } from '../../core/base/errors.js';
 import { WriterSchemas } from '../../core/client/writer-schemas.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { Logger } from '../../ports/logger.js';
-import { DecodeFailure } from '../../runtime/base/payload.js';
+import { DecodeFailure, type PayloadReader } from '../../runtime/base/payload.js';
 import { composeReceiveHooks, type RestorePayload } from '../../runtime/hooks/receive-hooks.js';
 import { HandlerRun } from '../../runtime/invoke/handler-run.js';
 import { PayloadDecoder } from '../../runtime/invoke/payload-decoder.js';
@@ -17,6 +17,7 @@ import { eventTopicName, isNewerFormat, type EventMessage } from '../../workflow
 import { validateEvent, type ValidationDependencies } from '../../workflow/intake/event-validation.js';
 import { eventsByVersion, selectEvents, triggerSubscriptionsOf } from '../../workflow/intake/trigger-versions.js';
 import type { Inspection } from '../messages/inspection.js';
+import type { FieldUsage } from './field-usage.js';
 
 const ignore = (): undefined => undefined;
 export const SILENT_LOGGER: Logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
@@ -27,7 +28,7 @@ export interface MessageProblem {
   readonly cause: string;
 }
 
-/** Returns the reason why a workflow's own handler would dead-letter a decoded message. */
+/** Returns the reason why a handler would fail on a decoded message before its code runs. */
 export type IntakeCheck = (delivery: Delivery, message: ArrivedMessage) => Promise<string | undefined>;
 
 class PluginFailure extends Error {}
@@ -36,13 +37,20 @@ class PluginFailure extends Error {}
 export function createMessageJudge(
   plan: HandlerPlan,
   { start, transport }: Inspection,
-  checkIntake: IntakeCheck | undefined,
-): (message: ArrivedMessage) => Promise<MessageProblem | undefined> {
+  fields: FieldUsage,
+): (message: ArrivedMessage, check: IntakeCheck) => Promise<MessageProblem | undefined> {
   const restore = composeReceiveHooks(plan.name, start.plugins, plan.plugins ?? []);
-  const decoder = new PayloadDecoder(plan, SILENT_LOGGER, restore && markingFailures(restore));
+  const watched = (reader: PayloadReader): PayloadReader => ({ ...reader, schema: fields.watching(reader.schema) });
+  const readers = new Map([...plan.readers].map(([topic, reader]) => [topic, watched(reader)]));
+  const patternReader = plan.patternReader && watched(plan.patternReader);
+  const decoder = new PayloadDecoder(
+    { ...plan, readers, patternReader },
+    SILENT_LOGGER,
+    restore && markingFailures(restore),
+  );
   const needsSchema = [...plan.readers.values(), plan.patternReader].some((each) => each?.codec.pulsar !== undefined);
   const schemas = new WriterSchemas(transport);
-  return async (received) => {
+  return async (received, check) => {
     const schema = needsSchema ? await schemas.schemaOfMessage(received) : received.schema;
     if (schema === 'deleted') return { kind: 'rejected', cause: 'its schema version was deleted from the registry' };
     const message = { ...received, schema };
@@ -56,7 +64,7 @@ export function createMessageJudge(
     }
     if (payload instanceof DecodeFailure) return { kind: 'rejected', cause: payload.error.message };
     if (payload instanceof SkippedMessage) return undefined;
-    const cause = await checkIntake?.(decoder.createDelivery(record, payload, run), message);
+    const cause = await check(decoder.createDelivery(record, payload, run), message);
     return cause === undefined ? undefined : { kind: 'rejected', cause };
   };
 }

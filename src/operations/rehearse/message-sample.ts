@@ -50,6 +50,23 @@ export async function sampleTopic(
   return hasMoreWaiting;
 }
 
+/** Yields about `size` of the latest messages of an existing topic, divided among its partitions. */
+export async function* readRecentMessages(
+  topic: string,
+  sinceMs: number,
+  size: number,
+  inspection: Inspection,
+): AsyncGenerator<ReceivedMessage> {
+  const partitions = await inspection.directory.partitionsOf(topic);
+  for (const partition of partitions) {
+    let count = 0;
+    for await (const message of readRecent(partition, sinceMs, inspection)) {
+      yield message;
+      if (++count * partitions.length >= size) break;
+    }
+  }
+}
+
 /** Yields undefined if it gives up the search. */
 async function* readWaiting(
   partition: string,

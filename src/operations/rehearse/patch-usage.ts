@@ -4,12 +4,11 @@ import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { Execution } from '../../workflow/replay/execution.js';
 import { LARGE_HISTORY_PATCH, recordedPatches } from '../../workflow/replay/patches.js';
 import { lastFinishedTurn } from '../../workflow/replay/turns.js';
-import { counted } from './tally.js';
+import { MAX_EXAMPLES, counted } from './tally.js';
 import type { RehearsalFinding } from './types.js';
 
 /** Per version, in case the names are generated. */
 const MAX_PATCHES = 100;
-const MAX_EXAMPLES = 5;
 /** Later turns count as this one. */
 const MAX_TURN = 200;
 

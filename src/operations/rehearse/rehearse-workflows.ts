@@ -2,11 +2,15 @@
 import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { PulseworkConfig } from '../config.js';
+import type { Inspection } from '../messages/inspection.js';
 import { bindUnconnectedRefs } from '../references.js';
 import { locateRetiredPatches } from './finished-runs.js';
+import { createRunJudge } from './run-verdict.js';
 import { openStoredWorkflows, type StoredWorkflows } from './stored-workflows.js';
 import { failedCheck } from './tally.js';
-import type { RehearsalFinding } from './types.js';
+import type { Receivers } from './trigger-ids.js';
+import type { PartialReport, RehearsalFinding } from './types.js';
+import { addOutlooks, versionsNotChecked } from './version-outlooks.js';
 import { workflowFindings, type TypeOwner } from './workflow-findings.js';
 import { WorkflowScan, emptyScanState, type ScanOptions, type ScanState } from './workflow-scan.js';
 import { toError } from '../../core/base/errors.js';
@@ -17,10 +21,12 @@ export interface WorkflowRehearsalOptions extends Pick<ScanOptions, 'signal' | '
   readonly declared: readonly DeclaredWorkflow[];
   readonly runtime: Pick<ResolvedRuntimeOptions, 'clock' | 'environment' | 'callTimeoutMs'>;
   readonly ownerOf: (name: string) => TypeOwner;
+  /** Without it, the messages of completed runs are not compared. */
+  readonly inspection?: Inspection | undefined;
 }
 
-export interface WorkflowRehearsal extends Pick<ScanState, 'runs' | 'schedules' | 'versions'> {
-  readonly findings: readonly RehearsalFinding[];
+export interface WorkflowRehearsal extends Pick<ScanState, 'runs' | 'schedules' | 'versions'>, PartialReport {
+  readonly receiversByWorkflow: ReadonlyMap<string, Receivers>;
   /** Undefined if the store has no tables or did not open. The caller closes its reader. */
   readonly stored: StoredWorkflows | undefined;
 }
@@ -28,10 +34,12 @@ export interface WorkflowRehearsal extends Pick<ScanState, 'runs' | 'schedules' 
 /** A failure of the store becomes a finding. */
 export async function rehearseWorkflows(
   config: PulseworkConfig,
-  { declared, runtime, ownerOf, ...options }: WorkflowRehearsalOptions,
+  { declared, runtime, ownerOf, inspection, ...options }: WorkflowRehearsalOptions,
 ): Promise<WorkflowRehearsal> {
   const { workflows: given, workflowCodec, resolve } = config;
-  if (given === undefined) return { findings: [], runs: 0, schedules: 0, versions: [], stored: undefined };
+  let receiversByWorkflow: WorkflowRehearsal['receiversByWorkflow'] = new Map();
+  if (given === undefined)
+    return { ...emptyScanState(), findings: [], notChecked: [], stored: undefined, receiversByWorkflow };
   const { clock, environment, callTimeoutMs } = runtime;
   const workflows = { ...given, resolve: given.resolve ?? resolve };
   const { store } = workflows;
@@ -44,9 +52,17 @@ export async function rehearseWorkflows(
     if (stored === undefined) findings.push(missingTablesFinding(store.name, names.map(ownerOf)));
     else {
       await bindUnconnectedRefs(config);
-      const scan = new WorkflowScan(stored, { ...options, clock, environment, callTimeoutMs, workflows, names });
+      const scanOptions = { ...options, clock, environment, callTimeoutMs, workflows, names };
+      const judge = createRunJudge(workflows, runtime);
+      const scan = new WorkflowScan(stored, judge, scanOptions);
       ({ state } = scan);
-      await scan.run();
+      try {
+        await scan.run();
+        receiversByWorkflow = await addOutlooks(state, { ...scanOptions, judge, stored, inspection });
+      } finally {
+        judge.close();
+        await options.supervision?.onReplay(undefined);
+      }
       for (const usage of state.versions) await locateRetiredPatches(usage, stored);
     }
   } catch (error) {
@@ -62,8 +78,8 @@ export async function rehearseWorkflows(
       fix: 'use sqliteWorkflowStore() or postgresWorkflowStore()',
     });
   }
-  const { runs, schedules, versions } = state;
-  return { findings: [...workflowFindings(state, declared, ownerOf), ...findings], runs, schedules, versions, stored };
+  findings.unshift(...workflowFindings(state, declared, ownerOf));
+  return { ...state, findings, notChecked: versionsNotChecked(state), stored, receiversByWorkflow };
 }
 
 async function findScheduleProblems(

@@ -4,6 +4,8 @@ import { assertValidOptions, option, type OptionTable } from '../../core/base/op
 import { hours } from '../../core/base/options.js';
 import type { Transport } from '../../ports/transport.js';
 import { planStart } from '../../runtime/plan/start-checks.js';
+import { redactAndTruncate } from '../../runtime/status/display-text.js';
+import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import { EVENT_SUBSCRIPTION } from '../../workflow/events/event-message.js';
 import { defineConfig, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { dateOption } from '../dead-letters/query.js';
@@ -11,23 +13,30 @@ import { Inspection } from '../messages/inspection.js';
 import { resolveSelection } from '../selection.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
 import { withAcceptance } from './acceptance.js';
+import { checkBindings } from './binding-findings.js';
 import { handlerFindings, ownerOfWorkflowType } from './handler-findings.js';
 import { readLiveSubscriptions, type LiveSubscriptions } from './live-subscriptions.js';
+import type { TrafficContext } from './lost-consumers.js';
+import { lostProducerFindings, unansweredStepFindings } from './lost-producers.js';
 import { checkMessages, type MessageCheck } from './message-findings.js';
 import { createIntakeChecks } from './message-judge.js';
 import { countRetained } from './message-sample.js';
+import { namespaceFindings } from './namespace-findings.js';
 import { checkSchemas } from './registry-findings.js';
 import { rehearseWorkflows } from './rehearse-workflows.js';
 import { selectionFindings } from './selection-findings.js';
+import { tableChangeFindings } from './table-changes.js';
 import { checkTableValues } from './table-findings.js';
 import { failedCheck } from './tally.js';
+import { TopicTraffic } from './topic-traffic.js';
 import { triggerFindings } from './trigger-findings.js';
-import type { Rehearsal, RehearsalFinding, RehearseOptions } from './types.js';
-import type { ReplaySupervision } from './workflow-scan.js';
+import type { PartialReport, Rehearsal, RehearsalFinding, RehearseOptions } from './types.js';
+import type { ReplaySupervision, VersionUsage } from './workflow-scan.js';
 
 const DEFAULT_SAMPLE = 10_000;
 const DEFAULT_RECENT_MS = hours(24);
 const STATUS_ORDER: readonly RehearsalFinding['status'][] = ['error', 'unchecked', 'warning', 'info'];
+const NEVER_CHECKED = ['the code inside steps and handlers', "the application's own database migrations"];
 const CONNECTION_CODES: readonly string[] = ['CONNECTION_LOST', 'AUTHENTICATION_FAILED', 'NOT_ALLOWED'];
 
 const REHEARSE_OPTIONS = {
@@ -78,31 +87,39 @@ export async function rehearseSupervised(
   const live = await readLiveSubscriptions(inspection).catch(
     (error: unknown) => void findings.push(brokerFailure(error)),
   );
-  const { stored, runs, schedules, versions, ...workflows } = await rehearseWorkflows(config, {
+  const workflows = await rehearseWorkflows(config, {
     ...{ declared, signal, onProgress, supervision },
+    inspection: live && inspection,
     runtime: start.options,
     ownerOf: (name) => ownerOfWorkflowType(name, live, inspection),
   });
-  findings.push(...workflows.findings);
-  let checked: Rehearsal['checked'] = { runs, schedules, schemas: 0, subscriptions: 0, topics: [] };
+  const { stored, runs, schedules, versions, receiversByWorkflow } = workflows;
+  const reports: PartialReport[] = [{ findings, notChecked: NEVER_CHECKED }, workflows];
+  const completedRuns = versions.reduce((sum, { outlook }) => sum + (outlook?.completedRuns ?? 0), 0);
+  let checked: Rehearsal['checked'] = { runs, completedRuns, schedules, schemas: 0, subscriptions: 0, topics: [] };
   try {
     signal?.throwIfAborted();
+    reports.push(
+      await optionalCheck('the dependencies of the classes', () => checkBindings(config, start), inspection),
+    );
     if (live !== undefined) {
       findings.push(...triggerFindings(live, inspection, declared, versions));
       findings.push(...selectionFindings(selection, live, inspection));
       const intakeChecks = stored === undefined ? new Map() : createIntakeChecks(declared, stored);
       const sinceMs = since?.getTime() ?? inspection.clock.now() - DEFAULT_RECENT_MS;
-      checked = {
-        ...checked,
-        ...(await checkBroker(config, { inspection, live, intakeChecks, sample, sinceMs, onProgress }, findings)),
-      };
+      const context = { live, inspection, traffic: new TopicTraffic(inspection, sinceMs) };
+      const deps = { ...context, intakeChecks, sample, sinceMs, onProgress, stored, receiversByWorkflow };
+      const broker = await checkBroker(config, deps);
+      checked = { ...checked, ...broker.checked };
+      reports.push(broker, ...(await checkTopicChanges(declared, versions, context)));
     }
   } finally {
     await stored?.close();
   }
   signal?.throwIfAborted();
-  const reported = sortFindings(findings.map((finding) => withAcceptance(finding, accept)));
-  return { ok: !reported.some(failsRehearsal), findings: reported, checked };
+  const reported = sortFindings(reports.flatMap((each) => each.findings).map((each) => withAcceptance(each, accept)));
+  const notChecked = [...new Set(reports.flatMap((each) => each.notChecked))];
+  return { ok: !reported.some(failsRehearsal), findings: reported, checked, notChecked };
 }
 
 export function failsRehearsal({ status }: RehearsalFinding): boolean {
@@ -116,26 +133,53 @@ export function sortFindings(findings: readonly RehearsalFinding[]): RehearsalFi
 
 async function checkBroker(
   config: PulseworkConfig,
-  deps: MessageCheck,
-  findings: RehearsalFinding[],
-): Promise<Partial<Rehearsal['checked']>> {
+  deps: MessageCheck & TrafficContext,
+): Promise<PartialReport & { readonly checked?: Partial<Rehearsal['checked']> }> {
   const { inspection, live, sample } = deps;
+  const findings = removedStoreFindings(config, live);
   try {
-    findings.push(...removedStoreFindings(config, live));
-    findings.push(...(await handlerFindings(live, inspection, (topic) => countRetained(topic, sample, inspection))));
+    findings.push(...(await handlerFindings(deps, (topic) => countRetained(topic, sample, inspection))));
     const schemas = await checkSchemas(config, live, inspection);
     findings.push(...schemas.findings);
-    const messages = await checkMessages(deps);
+    const { topics, notChecked, ...messages } = await checkMessages(deps);
     findings.push(...messages.findings, ...(await checkTableValues(inspection)));
-    return {
-      schemas: schemas.count,
-      subscriptions: [...live.sourcesByPlan.values()].flat().length,
-      topics: messages.topics,
-    };
+    const subscriptions = [...live.sourcesByPlan.values()].flat().length;
+    return { findings, notChecked, checked: { schemas: schemas.count, subscriptions, topics } };
   } catch (error) {
-    findings.push(brokerFailure(error));
-    return {};
+    return { findings: [...findings, brokerFailure(error)], notChecked: [] };
   }
+}
+
+async function checkTopicChanges(
+  declared: readonly DeclaredWorkflow[],
+  versions: readonly VersionUsage[],
+  context: TrafficContext,
+): Promise<PartialReport[]> {
+  const remoteSteps = Object.fromEntries(versions.flatMap(({ outlook }) => Object.entries(outlook?.remoteSteps ?? {})));
+  const checks: Record<string, () => RehearsalFinding[] | Promise<RehearsalFinding[]>> = {
+    'the namespace of the unfinished runs': () => namespaceFindings(versions, context),
+    'the topics that lose a producer': () => lostProducerFindings(declared, context),
+    'the topics of remote steps': () => unansweredStepFindings(remoteSteps, context),
+    'added and removed tables': () => tableChangeFindings(context),
+  };
+  const reports: PartialReport[] = [];
+  for (const [subject, check] of Object.entries(checks))
+    reports.push(
+      await optionalCheck(subject, async () => ({ findings: await check(), notChecked: [] }), context.inspection),
+    );
+  return reports;
+}
+
+/** These checks may need rights that the role lacks, so their failure is named but fails no rehearsal. */
+function optionalCheck(
+  subject: string,
+  check: () => Promise<PartialReport>,
+  { start }: Inspection,
+): Promise<PartialReport> {
+  return check().catch((error: unknown) => ({
+    findings: [],
+    notChecked: [`${subject}, because ${redactAndTruncate(toError(error).message, start.plans)}`],
+  }));
 }
 
 function removedStoreFindings(

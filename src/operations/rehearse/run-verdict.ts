@@ -5,17 +5,18 @@ import { normalizeResolver } from '../../runtime/plan/handler-classes.js';
 import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { SystemPromiseScope } from '../../system/promise-scope.js';
-import type { ActivationDependencies } from '../../workflow/base/activation-dependencies.js';
 import { findMissingRelease } from '../../workflow/releases/handover.js';
 import { historyLimitsFor } from '../../workflow/records/history-limits.js';
 import { createDeterminismGuardFactory } from '../../workflow/define/determinism.js';
 import type { RunnableWorkflow } from '../../workflow/define/runnable-workflow.js';
 import { instantiateWorkflows, readDefinitions } from '../../workflow/define/workflow-plans.js';
-import type { Execution, ExecutionDependencies } from '../../workflow/replay/execution.js';
+import type { Execution } from '../../workflow/replay/execution.js';
 import { validateResult } from '../../workflow/worker/leased/workflow-end.js';
 import { applyPendingEvents, replaySnapshot } from '../../workflow/worker/dry-replay.js';
 import type { PulseworkConfig } from '../config.js';
 import { patchUsesOf, type PatchUse } from './patch-usage.js';
+import { createReplayer, type ReplayDependencies, type Replayer } from './replayer.js';
+import { findInvalidValues } from './stored-values.js';
 
 export type RunProblemKind =
   | 'blocks'
@@ -26,6 +27,7 @@ export type RunProblemKind =
   | 'drops-signal'
   | 'ignores-patch'
   | 'lacks-input-field'
+  | 'has-invalid-value'
   | 'unreadable'
   | 'too-large'
   | 'never-ends'
@@ -36,11 +38,11 @@ export interface RunVerdict {
   readonly patches?: readonly PatchUse[];
 }
 
-type Dependencies = ExecutionDependencies & Pick<ActivationDependencies, 'clock' | 'random'>;
-
 export interface RunJudge {
   /** Resolves a class on its first use. @throws the errors of the resolver */
   judge(snapshot: WorkflowSnapshot): Promise<RunVerdict>;
+  /** Returns undefined if the release lacks the version. @throws the errors of the resolver */
+  replayerOf(version: WorkflowVersion): Promise<Replayer | undefined>;
   close(): void;
 }
 
@@ -65,7 +67,7 @@ export function createRunJudge(
     return own && runnables.get(own);
   };
   let nextTurn: Promise<void> | undefined;
-  const deps: Dependencies = {
+  const deps: ReplayDependencies = {
     clock,
     random: environment.random,
     promiseScope: systemGlobalGuard.createPromiseScope,
@@ -97,6 +99,10 @@ export function createRunJudge(
   };
   return {
     close: guard === undefined ? () => undefined : systemGlobalGuard.install(),
+    async replayerOf(version) {
+      const workflow = await workflowFor(version);
+      return workflow && createReplayer(workflow, deps);
+    },
     async judge(snapshot) {
       // A termination needs no definition.
       if (snapshot.inbox.some(({ kind }) => kind === 'terminate')) return { problems: [] };
@@ -109,7 +115,7 @@ export function createRunJudge(
 async function judgeRun(
   workflow: RunnableWorkflow,
   snapshot: WorkflowSnapshot,
-  deps: Dependencies,
+  deps: ReplayDependencies,
 ): Promise<RunVerdict> {
   const missing = await findMissingRelease(workflow, snapshot, deps);
   if (missing !== undefined) return { problems: [{ kind: 'lacks-release', cause: missing }] };
@@ -125,6 +131,7 @@ async function judgeRun(
   if (problem !== undefined)
     return { problems: [{ kind: isBlocked ? 'stays-blocked' : 'blocks', cause: problem.message }], patches };
   if (isBlocked) problems.push({ kind: 'unblocks' });
+  for (const cause of await findInvalidValues(execution, snapshot)) problems.push({ kind: 'has-invalid-value', cause });
   for (const path of absentFields) problems.push({ kind: 'lacks-input-field', cause: JSON.stringify(path) });
   for (const name of execution.patches.ignored) problems.push({ kind: 'ignores-patch', cause: JSON.stringify(name) });
   return { problems, patches };

@@ -1,7 +1,7 @@
 // The workflow store and the definitions as a rehearsal uses them: only for reading.
 import { PulseworkError } from '../../core/base/errors.js';
 import { endsWithin, releaseOnArrival } from '../../core/base/waits.js';
-import type { WorkflowReader, WorkflowStore } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowReader, WorkflowStore } from '../../ports/workflow-store.js';
 import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { ValidationDependencies } from '../../workflow/intake/event-validation.js';
@@ -12,6 +12,8 @@ import type { PulseworkConfig } from '../config.js';
 type CallLimits = Pick<ResolvedRuntimeOptions, 'clock' | 'callTimeoutMs'>;
 
 export interface StoredWorkflows extends ValidationDependencies {
+  /** The `order` of a filter that lists the latest runs, if the store can. */
+  readonly newestFirst: 'newest' | undefined;
   close(): Promise<void>;
 }
 
@@ -32,8 +34,14 @@ export async function openStoredWorkflows(
   return {
     records: WorkflowRecords.of(withOnlyReads(reader), { clock: options.clock, codec: options.workflowCodec, policy }),
     close: () => reader.close(),
+    newestFirst: store.capabilities?.listsNewestFirst === true ? 'newest' : undefined,
     versions: (name) => newestFirst.filter((each) => each.name === name),
   };
+}
+
+/** @throws store errors */
+export async function isStored(key: WorkflowKey, stored: StoredWorkflows): Promise<boolean> {
+  return (await stored.records.runs.getOutline(key)) !== undefined;
 }
 
 /** The rules of the engine expect a whole store. A call of any other method throws. */

@@ -10,6 +10,7 @@ import { createTableDecoder } from '../../runtime/tables/table-decoder.js';
 import { TableFeed } from '../../runtime/tables/table-feed.js';
 import type { Inspection } from '../messages/inspection.js';
 import { acceptNameOf } from './acceptance.js';
+import { FieldUsage, renameFindings } from './field-usage.js';
 import { existingTopics } from './live-subscriptions.js';
 import { addToTally, counted, failedCheck, type Tally } from './tally.js';
 import type { RehearsalFinding } from './types.js';
@@ -34,7 +35,13 @@ async function checkTable(plan: TablePlan, inspection: Inspection): Promise<Rehe
   const ended = new AbortController();
   const signal = AbortSignal.any([inspection.signal, ended.signal]);
   const restorePayload = composeReceiveHooks('table', start.plugins, []);
-  const decode = createTableDecoder(plan, { registry: transport, restorePayload, signal, onRoundedIntegers: String });
+  const fields = new FieldUsage();
+  const watchedTopic = { ...table.topic, schema: fields.watching(table.topic.schema) };
+  const watched = Object.create(table, { topic: { value: watchedTopic } }) as typeof table;
+  const decode = createTableDecoder(
+    { ...plan, table: watched },
+    { registry: transport, restorePayload, signal, onRoundedIntegers: String },
+  );
   const contents = new TableContents(topic);
   const idByFailure = new WeakMap<DecodeFailure, string>();
   // The embedded broker begins to compact a topic at the first such read, and a rehearsal changes nothing.
@@ -74,10 +81,11 @@ async function checkTable(plan: TablePlan, inspection: Inspection): Promise<Rehe
       undefined,
     );
   const total = counted(contents.size + contents.invalidKeyCount, 'key');
-  return Object.values(tally).map(({ cause, count, examples }) => ({
+  const rejections = Object.values(tally).map(({ cause, count, examples }): RehearsalFinding => ({
     ...{ check, status: 'error', count, examples },
     message: `table ${topic} would reject the values of ${count.toLocaleString('en-US')} of ${total}: ${cause}`,
     fix: 'accept the old form too, or first publish a valid value or a tombstone for each key',
     acceptName: acceptNameOf('table', topic),
   }));
+  return [...rejections, ...renameFindings(fields, 'the table', `values of ${topic}`, undefined)];
 }

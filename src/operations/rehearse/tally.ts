@@ -5,7 +5,7 @@ import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import { normalizeReason } from '../dead-letters/fingerprint.js';
 import type { RehearsalFinding } from './types.js';
 
-const MAX_EXAMPLES = 5;
+export const MAX_EXAMPLES = 5;
 /** Beyond these, the causes of a subject share one group. */
 const MAX_CAUSES = 100;
 const OTHER_CAUSES = 'various other causes';

@@ -43,19 +43,26 @@ export interface RehearsalFinding {
 
 /** The result of `rehearse`. */
 export interface Rehearsal {
-  /** Whether every check was made and found no harm. */
+  /** Whether no finding is an `error` or `unchecked`. It says nothing about the parts in `notChecked`. */
   readonly ok: boolean;
   /** The most serious come first. */
   readonly findings: readonly RehearsalFinding[];
   /** What the verdict rests on. */
   readonly checked: {
     readonly runs: number;
+    /** The completed runs that were replayed, to see what awaits the unfinished ones. */
+    readonly completedRuns: number;
     readonly schedules: number;
     readonly schemas: number;
     readonly subscriptions: number;
     readonly topics: readonly TopicSample[];
   };
+  /** What the verdict does not cover, such as the code inside steps and handlers. */
+  readonly notChecked: readonly string[];
 }
+
+/** What one check adds to the report. */
+export type PartialReport = Pick<Rehearsal, 'findings' | 'notChecked'>;
 
 /** The messages of one topic that were decoded for one handler. */
 export interface TopicSample {

@@ -54,6 +54,12 @@ const WORDING_BY_KIND: Readonly<Record<RunSubject['kind'], (words: Words) => Wor
     `${runs} of ${workflow} would not receive the default of the input field ${cause}, because their finished part reads it`,
     'read the field only where it is needed, or give it a fallback in the code',
   ],
+  'has-invalid-value': ({ runs, workflow, cause }) => [
+    'workflows',
+    'warning',
+    `${runs} of ${workflow} stored ${cause}`,
+    'the code receives such a value as it was stored, so make sure that it accepts the old form, or add a version',
+  ],
   unreadable: ({ runs, workflow, cause }) => [
     'workflows',
     'error',
@@ -141,6 +147,7 @@ export function workflowFindings(
 ): RehearsalFinding[] {
   return [
     ...Object.values(groups).flatMap((group) => findingOf(group, ownerOf) ?? []),
+    ...versions.flatMap(({ outlook }) => outlook?.findings ?? []),
     ...versions.flatMap((usage) => usage.patches.flatMap((patch) => patchFindings(patch, describeWorkflow(usage)))),
     ...declared.flatMap(({ name, options: { version } }): RehearsalFinding[] => {
       const used = versions.filter((each) => each.name === name && each.runs + each.schedules > 0);

@@ -6,16 +6,18 @@ import { isUnreadableData } from '../../core/records/workflow-codec.js';
 import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ResolvedRuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { findVersion } from '../../workflow/define/runnable-workflow.js';
+import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE } from '../../workflow/define/triggers.js';
 import { historyLimitsFor, isHistoryTooLarge } from '../../workflow/records/history-limits.js';
 import { isInternalRecord } from '../../workflow/records/record-kinds.js';
 import { waitsForSignal } from '../../workflow/replay/command.js';
 import type { PulseworkConfig } from '../config.js';
 import { judgeController, type ControllerProblemKind } from './controller-verdict.js';
 import { addPatchUse, type PatchUsage } from './patch-usage.js';
-import { createRunJudge, type RunJudge, type RunProblemKind, type RunVerdict } from './run-verdict.js';
+import { addWaitingId, type WaitingIds } from './run-sample.js';
+import type { RunJudge, RunProblemKind, RunVerdict } from './run-verdict.js';
 import type { StoredWorkflows } from './stored-workflows.js';
 import { addToTally, displayText, type Tally } from './tally.js';
-import type { RehearseOptions } from './types.js';
+import type { RehearsalFinding, RehearseOptions } from './types.js';
 
 /** A run that a worker resumes during the scan is listed again, instead of being missed. */
 const UNFINISHED_STATUSES = ['blocked', 'stuck', 'running'] as const;
@@ -30,12 +32,31 @@ const REPLAY_TIMEOUT_MS = minutes(2);
 const MAX_ENDLESS_RUNS_PER_VERSION = 2;
 /** In case the names are generated. */
 const MAX_SIGNALS_PER_VERSION = 100;
+const MAX_TRIGGER_TOPICS = 20;
+/** A run with any other problem gets no further. */
+const MINOR_PROBLEMS: readonly RunProblemKind[] = [
+  'unblocks',
+  'drops-signal',
+  'ignores-patch',
+  'lacks-input-field',
+  'has-invalid-value',
+];
 
 export interface RunSubject {
   readonly kind: RunProblemKind | ControllerProblemKind | 'unknown-type';
   readonly name: string;
   /** 0 if the finding covers all versions. */
   readonly version: number;
+}
+
+/** What awaits the unfinished runs of a version. */
+export interface Outlook {
+  readonly findings: readonly RehearsalFinding[];
+  readonly completedRuns: number;
+  /** Why the runs could not be examined. */
+  readonly failure?: string | undefined;
+  /** The topics of the remote steps that the runs would send, as the code names them, with the steps' descriptions. */
+  readonly remoteSteps: Readonly<Record<string, string>>;
 }
 
 export interface VersionUsage {
@@ -47,6 +68,11 @@ export interface VersionUsage {
   readonly patches: PatchUsage[];
   /** The number of runs that wait for each signal. */
   readonly waitingBySignal: Record<string, number>;
+  /** Some of the runs that replay. */
+  readonly waitingIds: WaitingIds;
+  /** Some of the topics whose messages started the runs. */
+  readonly triggerTopics: string[];
+  outlook?: Outlook | undefined;
   /** Only versions after the first store these. */
   triggerHandlers?: readonly string[] | undefined;
 }
@@ -97,33 +123,28 @@ export class WorkflowScan {
   readonly #options: ScanOptions;
   readonly #judge: RunJudge;
 
-  constructor(stored: StoredWorkflows, options: ScanOptions) {
+  constructor(stored: StoredWorkflows, judge: RunJudge, options: ScanOptions) {
     this.#stored = stored;
     this.#options = options;
     this.state = options.supervision?.resumeFrom ?? emptyScanState();
-    this.#judge = createRunJudge(options.workflows, options);
+    this.#judge = judge;
   }
 
   /** @throws store errors, which leave the results so far in `state` */
   async run(): Promise<void> {
     const { state } = this;
-    const { names, signal, onProgress, supervision } = this.#options;
-    try {
-      const counts = await this.#stored.records.runs.countUnfinished(names);
-      const total = counts.reduce((sum, { count }) => sum + count, 0);
-      for (; state.statusIndex < UNFINISHED_STATUSES.length; state.statusIndex++, state.after = undefined)
-        for (let loading = this.#loadPage(state.after), page = await loading; page.length > 0; page = await loading) {
-          signal?.throwIfAborted();
-          // The database works on the next page during the replays.
-          loading = this.#loadPage(page.at(-1)?.record);
-          loading.catch(() => undefined);
-          await this.#judgePage(page);
-          onProgress?.({ subject: 'workflows', done: state.runs, total: Math.max(total, state.runs) });
-        }
-    } finally {
-      this.#judge.close();
-      await supervision?.onReplay(undefined);
-    }
+    const { names, signal, onProgress } = this.#options;
+    const counts = await this.#stored.records.runs.countUnfinished(names);
+    const total = counts.reduce((sum, { count }) => sum + count, 0);
+    for (; state.statusIndex < UNFINISHED_STATUSES.length; state.statusIndex++, state.after = undefined)
+      for (let loading = this.#loadPage(state.after), page = await loading; page.length > 0; page = await loading) {
+        signal?.throwIfAborted();
+        // The database works on the next page during the replays.
+        loading = this.#loadPage(page.at(-1)?.record);
+        loading.catch(() => undefined);
+        await this.#judgePage(page);
+        onProgress?.({ subject: 'workflows', done: state.runs, total: Math.max(total, state.runs) });
+      }
   }
 
   async #loadPage(after: WorkflowFilter['after']): Promise<readonly LoadedRecord[]> {
@@ -214,6 +235,8 @@ export class WorkflowScan {
     usage.runs += 1;
     if (verdict === NEVER_ENDS) usage.endlessRuns += 1;
     countSignalWaits(usage, record);
+    addTriggerTopic(usage, record);
+    if (verdict.problems.every(({ kind }) => MINOR_PROBLEMS.includes(kind))) addWaitingId(usage.waitingIds, record);
     const problems = new Map(verdict.problems.map((each) => [`${each.kind} ${each.cause}`, each]));
     for (const { kind, cause } of problems.values())
       addToTally(state.groups, { kind, name, version }, { id, cause }, redact);
@@ -254,9 +277,26 @@ function countSignalWaits({ waitingBySignal: counts }: VersionUsage, { waits }: 
   }
 }
 
+function addTriggerTopic({ triggerTopics: topics }: VersionUsage, { attributes }: WorkflowRecord): void {
+  const topic = attributes[TRIGGER_TOPIC_SEARCH_ATTRIBUTE];
+  if (topic !== undefined && !topics.includes(topic) && topics.length < MAX_TRIGGER_TOPICS) topics.push(topic);
+}
+
 function usageOf({ versions }: ScanState, { name, version }: Pick<VersionUsage, 'name' | 'version'>): VersionUsage {
   let usage = versions.find((each) => each.name === name && each.version === version);
   if (usage === undefined)
-    versions.push((usage = { name, version, runs: 0, schedules: 0, endlessRuns: 0, patches: [], waitingBySignal: {} }));
+    versions.push(
+      (usage = {
+        name,
+        version,
+        runs: 0,
+        schedules: 0,
+        endlessRuns: 0,
+        patches: [],
+        waitingBySignal: {},
+        waitingIds: {},
+        triggerTopics: [],
+      }),
+    );
   return usage;
 }

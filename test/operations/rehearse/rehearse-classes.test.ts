@@ -58,3 +58,32 @@ test.each<[string, () => PulseworkConfig['resolve']]>([
     expect.stringContaining('renaming "Billing.charge" to "Payments.charge" changes its idempotency scope'),
   ]);
 });
+
+test('a dependency without a binding fails the rehearsal, which creates no handler', async () => {
+  let created = 0;
+  @Handler({ subscription: 'mail' })
+  class Mail {
+    constructor(@inject('smtp') readonly smtp: unknown) {
+      created += 1;
+    }
+
+    @Subscribe(topic('mails'))
+    send() {
+      return success();
+    }
+  }
+  const bound = new Container();
+  bound.bind('smtp').toDynamicValue(() => (created += 1));
+  const fleet = await testFleet({ handlers: [] }, { workers: 1 });
+  onTestFinished(() => fleet.close());
+  const rehearseWith = (config: PulseworkConfig) => fleet.operate(rehearse, { handlers: [Mail], ...config });
+
+  expect(await rehearseWith({ resolve: inversifyResolver(bound) })).toMatchObject({ ok: true });
+  const { ok, findings } = await rehearseWith({ resolve: inversifyResolver(new Container()) });
+  expect([ok, findings[0]?.message]).toEqual([false, expect.stringMatching(/would not start.*Mail.*smtp/)]);
+  expect(await rehearseWith({ resolve: inversifyResolver(new Container()), onStart: () => undefined })).toMatchObject({
+    ok: true,
+  });
+  expect((await rehearseWith({ resolve: (Class) => new Class() })).notChecked.at(-1)).toMatch(/dependencies of Mail/);
+  expect(created).toBe(0);
+});

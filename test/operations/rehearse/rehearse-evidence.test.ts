@@ -1,35 +1,12 @@
 // Rehearsals that have little to go on: stopped workers, other applications, and changes that leave no trace in a history.
 import { days, defineHandler, idempotent, memoryIdempotencyStore, minutes, seconds, success, topic } from 'pulsework';
-import { rehearse, type RehearseOptions } from 'pulsework/operations';
-import { testFleet, type FleetRelease, type TestFleet } from 'pulsework/testing';
+import { rehearse } from 'pulsework/operations';
+import { type TestFleet } from 'pulsework/testing';
 import { defineWorkflow, signalOn, startOn, type FlowOf, type WorkflowOptions } from 'pulsework/workflow';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { running } from '../../stories/story.js';
-
-async function startFleet(release: FleetRelease) {
-  const fleet = await testFleet(release, { workers: 2 });
-  onTestFinished(() => fleet.close());
-  return fleet;
-}
-
-async function verdictOf(fleet: TestFleet, release: FleetRelease, options?: RehearseOptions) {
-  await fleet.settled();
-  const { ok, findings } = await fleet.operate((config, transport) => rehearse(config, transport, options), release);
-  const text = findings.map(({ status, message }) => `${status}: ${message}`).join('\n');
-  return { ok, text, accept: findings.flatMap(({ acceptName }) => acceptName ?? []) };
-}
-
-const fails = (text: RegExp) => ({ ok: false, text: expect.stringMatching(text) });
-const passes = (text: RegExp = /^$/) => ({ ok: true, text: expect.stringMatching(text) });
-
-/** Also checks the way forward. */
-async function expectToFailUntilAccepted(fleet: TestFleet, release: FleetRelease, text: RegExp) {
-  const { accept, ...verdict } = await verdictOf(fleet, release);
-  expect(verdict).toEqual(fails(text));
-  expect(await verdictOf(fleet, release, { accept: ['unrelated'] })).toMatchObject({ ok: false });
-  expect(await verdictOf(fleet, release, { accept })).toMatchObject(passes(/warning: /));
-}
+import { expectToFailUntilAccepted, fails, passes, startFleet, verdictOf } from './verdicts.js';
 
 const Order = z.object({ id: z.string() });
 const orders = topic('orders', { payload: Order });

@@ -1,0 +1,32 @@
+// Rehearses a release against a test fleet.
+import { rehearse, type RehearseOptions } from 'pulsework/operations';
+import { testFleet, type FleetRelease, type TestFleet } from 'pulsework/testing';
+import { expect, onTestFinished } from 'vitest';
+
+export async function startFleet(release: FleetRelease, workers = 2) {
+  const fleet = await testFleet(release, { workers });
+  onTestFinished(() => fleet.close());
+  return fleet;
+}
+
+export function rehearsalOf(fleet: TestFleet, release: FleetRelease, options?: RehearseOptions) {
+  return fleet.operate((config, transport) => rehearse(config, transport, options), release);
+}
+
+export async function verdictOf(fleet: TestFleet, release: FleetRelease, options?: RehearseOptions) {
+  await fleet.settled();
+  const { ok, findings } = await rehearsalOf(fleet, release, options);
+  const text = findings.map(({ status, message }) => `${status}: ${message}`).join('\n');
+  return { ok, text, accept: findings.flatMap(({ acceptName }) => acceptName ?? []) };
+}
+
+export const fails = (text: RegExp) => ({ ok: false, text: expect.stringMatching(text) });
+export const passes = (text: RegExp = /^$/) => ({ ok: true, text: expect.stringMatching(text) });
+
+/** Also checks the way forward. */
+export async function expectToFailUntilAccepted(fleet: TestFleet, release: FleetRelease, text: RegExp) {
+  const { accept, ...verdict } = await verdictOf(fleet, release);
+  expect(verdict).toEqual(fails(text));
+  expect(await verdictOf(fleet, release, { accept: ['unrelated'] })).toMatchObject({ ok: false });
+  expect(await verdictOf(fleet, release, { accept })).toMatchObject(passes(/warning: /));
+}
