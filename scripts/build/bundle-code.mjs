@@ -4,13 +4,13 @@ import { realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build as convert } from 'esbuild';
 import { build } from 'rolldown';
-import { CHUNKS, COMMONJS, DIST, ENTRY_POINTS, PROGRAM, isPackage } from './package-layout.mjs';
+import { CHUNKS, COMMAND, COMMONJS, DIST, ENTRY_POINTS, PROGRAM, isPackage } from './package-layout.mjs';
 
 /** @param {string} compiled the compiler's output folder */
 export async function bundleCode(compiled) {
   const { output } = await build({
     cwd: compiled,
-    input: Object.fromEntries([...ENTRY_POINTS, PROGRAM].map((name) => [name, `./${name}.js`])),
+    input: Object.fromEntries([...ENTRY_POINTS, PROGRAM, COMMAND].map((name) => [name, `./${name}.js`])),
     external: isPackage,
     platform: 'node',
     preserveEntrySignatures: 'strict',

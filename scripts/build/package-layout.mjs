@@ -6,7 +6,7 @@ import { ROOT } from '../step.mjs';
 export const DIST = join(ROOT, 'dist');
 export const COMMONJS = join(DIST, 'cjs');
 /** The folder of shared chunks. `src/operations/installed-codec.ts` relies on its depth. */
-export const CHUNKS = 'src/messaging/chunks';
+export const CHUNKS = 'src/chunks';
 export const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
 
 /** @param {string} path */
@@ -17,6 +17,8 @@ export const ENTRY_POINTS = Object.values(manifest.exports).flatMap(({ default: 
   file === undefined ? [] : [moduleName(file)],
 );
 export const PROGRAM = moduleName(manifest.bin.pulsework);
+/** The command without its process. It has a file of its own, so that the tests can call it in the package. */
+export const COMMAND = 'src/cli/main';
 
 /** @param {string} specifier */
 export function isPackage(specifier) {
