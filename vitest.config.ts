@@ -1,26 +1,81 @@
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { LongestFirst } from './scripts/longest-first.js';
 import { WITHOUT_SUFFIX, filesWithSuffixOf } from './scripts/test-names.js';
+import { packagePlugin } from './test/support/package/package-plugin.js';
+import { PACKAGE_VARIABLE, packageFolderOfRun } from './test/support/package/packed-package.js';
+
+type Options = NonNullable<TestProjectInlineConfiguration['test']> & { readonly globalSetup?: string[] };
 
 const at = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
 /** The quick tests of single components and commands. */
 const UNIT = `test/{unit,cli}/**/${WITHOUT_SUFFIX}`;
+/** The integration tests run everything in these folders against the packed package. */
+const PACKED = 'test/{cli,operations,dashboard,stories}';
+const ANYWHERE = '{test,examples}';
+
+/** Sampled tests run in full, and stories rehearse each deploy. */
+const IN_FULL: Options = { env: { PULSEWORK_FULL_SAMPLES: '1' } };
+const ON_POSTGRES: Options = { globalSetup: [at('./test/support/servers/postgres/global-setup.ts')] };
+const ON_PULSAR: Options = {
+  globalSetup: [at('./test/support/servers/real-pulsar/global-setup.ts')],
+  // These tests mostly wait for the broker. They run last, because brokers take memory and CPU from other tests.
+  maxWorkers: 4,
+  maxConcurrency: 12,
+  sequence: { groupOrder: 1 },
+  hookTimeout: 240_000,
+};
+
+function onSource(
+  name: string,
+  include: string[],
+  exclude: string[],
+  options?: Options,
+): TestProjectInlineConfiguration {
+  return {
+    extends: true,
+    resolve: {
+      alias: [
+        { find: /^pulsework$/, replacement: at('./src/index.ts') },
+        { find: /^pulsework\/decorators$/, replacement: at('./decorators/index.ts') },
+        { find: /^pulsework\/inversify$/, replacement: at('./decorators/inversify.ts') },
+        { find: /^pulsework\/nestjs$/, replacement: at('./decorators/nestjs.ts') },
+        { find: /^pulsework\/(\w+)$/, replacement: at('./src/$1.ts') },
+      ],
+    },
+    test: {
+      ...options,
+      name,
+      include,
+      exclude: ['**/node_modules/**', ...exclude],
+      // These projects share source files, so each file is compiled once and cached.
+      experimental: { fsModuleCache: true },
+    },
+  };
+}
+
+function onPackage(name: string, include: string[], options: Options): TestProjectInlineConfiguration {
+  const folder = packageFolderOfRun();
+  return {
+    extends: true,
+    plugins: [packagePlugin(folder)],
+    test: {
+      ...options,
+      name,
+      include,
+      env: { ...options.env, [PACKAGE_VARIABLE]: folder },
+      globalSetup: [at('./test/support/package/global-setup.ts'), ...(options.globalSetup ?? [])],
+      // Node loads the package, as it does for a user.
+      server: { deps: { external: [/\/node_modules\/pulsework\//] } },
+    },
+  };
+}
 
 export default defineConfig({
   // Legacy decorators, stated here too: the bundler reads the flag only for files that a tsconfig includes.
   oxc: { decorator: { legacy: true } },
-  resolve: {
-    alias: [
-      { find: /^pulsework$/, replacement: at('./src/index.ts') },
-      { find: /^pulsework\/decorators$/, replacement: at('./decorators/index.ts') },
-      { find: /^pulsework\/inversify$/, replacement: at('./decorators/inversify.ts') },
-      { find: /^pulsework\/nestjs$/, replacement: at('./decorators/nestjs.ts') },
-      { find: /^pulsework\/(\w+)$/, replacement: at('./src/$1.ts') },
-    ],
-  },
   test: {
     // Files share the modules that their worker has loaded, which saves a third of the time. A test must therefore undo
     // whatever it registers for the whole process.
@@ -29,49 +84,24 @@ export default defineConfig({
     // Tests in virtual time create short-lived objects at a high rate, so a larger young generation saves collections.
     execArgv: ['--max-semi-space-size=64'],
     projects: [
-      { extends: true, test: { name: 'unit', include: [UNIT] } },
-      {
-        extends: true,
-        test: {
-          name: 'framework',
-          include: [`{test,examples}/**/${WITHOUT_SUFFIX}`, ...filesWithSuffixOf('framework')],
-          exclude: ['**/node_modules/**', UNIT],
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: 'long',
-          // The stories run again, and rehearse each deploy.
-          include: [...filesWithSuffixOf('long'), `test/stories/**/${WITHOUT_SUFFIX}`],
-          env: { PULSEWORK_FULL_SAMPLES: '1' },
-        },
-      },
-      { extends: true, test: { name: 'toolchain', include: filesWithSuffixOf('toolchain') } },
-      {
-        extends: true,
-        test: {
-          name: 'postgres',
-          include: filesWithSuffixOf('postgres'),
-          globalSetup: [at('./test/support/servers/postgres/global-setup.ts')],
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: 'integration',
-          include: filesWithSuffixOf('integration'),
-          globalSetup: [at('./test/support/servers/real-pulsar/global-setup.ts')],
-          // These tests mostly wait for the broker. They run last, because brokers take memory and CPU from other tests.
-          maxWorkers: 4,
-          maxConcurrency: 12,
-          sequence: { groupOrder: 1 },
-          hookTimeout: 240_000,
-        },
-      },
+      onSource('unit', [UNIT], []),
+      onSource('framework', [`${ANYWHERE}/**/${WITHOUT_SUFFIX}`, ...filesWithSuffixOf(ANYWHERE, 'framework')], [UNIT]),
+      onSource('long', filesWithSuffixOf(ANYWHERE, 'long'), [`${PACKED}/**`], IN_FULL),
+      onSource('toolchain', filesWithSuffixOf(ANYWHERE, 'toolchain'), [`${PACKED}/**`]),
+      onSource('postgres', filesWithSuffixOf(ANYWHERE, 'postgres'), [`${PACKED}/**`], ON_POSTGRES),
+      onSource('integration', filesWithSuffixOf(ANYWHERE, 'integration'), [`${PACKED}/**`], ON_PULSAR),
+      onPackage(
+        'packed',
+        [
+          `${PACKED}/**/${WITHOUT_SUFFIX}`,
+          `${PACKED}/**/*.slow.test.ts`,
+          ...filesWithSuffixOf(PACKED, 'long', 'toolchain'),
+        ],
+        IN_FULL,
+      ),
+      onPackage('packed-postgres', filesWithSuffixOf(PACKED, 'postgres'), ON_POSTGRES),
+      onPackage('packed-integration', filesWithSuffixOf(PACKED, 'integration'), ON_PULSAR),
     ],
-    // The projects share source files, so each file is compiled once and cached.
-    experimental: { fsModuleCache: true },
     coverage: { include: ['src/**/*.ts', 'decorators/*.ts'], reporter: ['text-summary', 'html'] },
     passWithNoTests: false,
     sequence: { sequencer: LongestFirst },

@@ -9,7 +9,10 @@ import { SummaryReporter } from './summary-reporter.mjs';
 const SUITES = {
   unit: { projects: ['unit'], checksTypes: false },
   node: { projects: ['unit', 'framework'], checksTypes: true },
-  integration: { projects: ['long', 'toolchain', 'postgres', 'integration'], checksTypes: false },
+  integration: {
+    projects: ['long', 'toolchain', 'postgres', 'integration', 'packed', 'packed-postgres', 'packed-integration'],
+    checksTypes: false,
+  },
 };
 
 process.chdir(ROOT);

@@ -18,8 +18,9 @@ export type Suffix = keyof typeof PROJECTS_BY_SUFFIX;
 
 export const WITHOUT_SUFFIX = '+([^.]).test.ts';
 
-export function filesWithSuffixOf(project: Project): string[] {
+/** @param folders a glob. */
+export function filesWithSuffixOf(folders: string, ...wanted: Project[]): string[] {
   return Object.entries<readonly Project[]>(PROJECTS_BY_SUFFIX)
-    .filter(([, projects]) => projects.includes(project))
-    .map(([suffix]) => `{test,examples}/**/*.${suffix}.test.ts`);
+    .filter(([, projects]) => projects.some((project) => wanted.includes(project)))
+    .map(([suffix]) => `${folders}/**/*.${suffix}.test.ts`);
 }

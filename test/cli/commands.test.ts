@@ -12,6 +12,7 @@ import { watchSources } from '../../src/cli/watch-sources.js';
 import { ROOT, textOf } from '../architecture/source-files.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { runCli, startCli } from '../support/fixtures/run-cli.js';
+import { PACKAGE_UNDER_TEST } from '../support/package/packed-package.js';
 import { startDevBroker } from '../support/servers/dev-broker.js';
 
 const base = { name: 'charge', source: 'orders', subscription: 'billing', handle: () => success() };
@@ -200,7 +201,7 @@ it("`init` preserves an existing project's package.json fields and tsconfig.json
 
   const manifest: unknown = JSON.parse(readFileSync(join(cwd, 'package.json'), 'utf8'));
   expect(manifest).toMatchObject(own);
-  expect(manifest).toHaveProperty('dependencies.pulsework', `file:${join(ROOT, '.')}`);
+  expect(manifest).toHaveProperty('dependencies.pulsework', `file:${PACKAGE_UNDER_TEST ?? join(ROOT, '.')}`);
   expect(manifest).not.toHaveProperty('type');
   expect(readFileSync(join(cwd, 'tsconfig.json'), 'utf8')).toBe('{}');
   expect((await runCli(['init'], { cwd })).stderr).toContain('would overwrite');

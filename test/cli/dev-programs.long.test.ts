@@ -25,7 +25,7 @@ const manifest = (...names: string[]): string =>
   JSON.stringify({ type: 'module', dependencies: Object.fromEntries(names.map((name) => [name, '*'])) });
 
 async function startDev(cwd: string, ...args: string[]) {
-  const command = [await forkableProgram('src/cli/bin.ts'), 'dev', '--memory', '--port', '0', ...args];
+  const command = [...(await forkableProgram('src/cli/bin.ts')), 'dev', '--memory', '--port', '0', ...args];
   const child = spawn(process.execPath, command, { cwd, env: {}, detached: true });
   // The pipes close only when the programs have ended too.
   const closed = once(child, 'close');

@@ -35,7 +35,7 @@ async function createProject(runs: readonly string[]) {
   writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
   const save = (text: string) => writeFileSync(join(cwd, 'pulsework.config.js'), text);
   const start = (args: string[], env = {}) => {
-    const child = spawn(process.execPath, [program, ...args], { cwd, env });
+    const child = spawn(process.execPath, [...program, ...args], { cwd, env });
     const output = { stdout: '', stderr: '' };
     for (const name of ['stdout', 'stderr'] as const)
       child[name].on('data', (chunk: Buffer) => (output[name] += String(chunk)));

@@ -2,7 +2,6 @@
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { addSchedulesCommand } from '../../src/cli/commands/schedules.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 
 const report = defineWorkflow({ name: 'report', version: 1, input: z.string().nullable(), run: async () => undefined });
@@ -11,7 +10,7 @@ function newCli() {
   // The commands reject a store named "memory", which another process could not reach.
   const store = Object.assign(memoryWorkflowStore(), { name: 'shared' });
   const config = { workflows: { store, definitions: [report] } };
-  return (line: string) => runCli(['schedules', ...line.split(' ')], { config, commands: [addSchedulesCommand] });
+  return (line: string) => runCli(['schedules', ...line.split(' ')], { config });
 }
 
 it('the `schedules` command can set, list, pause, trigger, resume and delete a schedule', async () => {

@@ -7,8 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, vi } from 'vitest';
 import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
-import { TIMEOUT_MS, env, pack, run } from '../consumer/consumer-lab.js';
+import { TIMEOUT_MS, env, run } from '../consumer/consumer-lab.js';
 import { callApi } from '../support/dashboard-api.js';
+import { PACKAGE_UNDER_TEST, tarballOf } from '../support/package/packed-package.js';
 import { buildImage } from '../support/process/dockerfile.js';
 import { prometheusMissing } from '../support/servers/prometheus.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
@@ -50,7 +51,7 @@ async function redriveAndCheck(...options: string[]): Promise<void> {
 
 beforeAll(async () => {
   const flags = ['--prefer-offline', '--ignore-scripts', '--no-audit'];
-  await run(folder, 'npm', 'install', '--prefix', 'my-worker', ...flags, await pack(folder));
+  await run(folder, 'npm', 'install', '--prefix', 'my-worker', ...flags, tarballOf(PACKAGE_UNDER_TEST!));
   // npx passes its flags on to the installation that `init` starts.
   await run(project, 'npx', ...flags, 'pulsework', 'init', '--install');
 }, TIMEOUT_MS);

@@ -2,7 +2,6 @@
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { addWorkflowsCommand } from '../../src/cli/commands/workflows.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 
 const order = defineWorkflow({ name: 'order', version: 1, input: z.null(), run: async () => undefined });
@@ -17,7 +16,7 @@ it.each([
   await store.open();
   await store.start({ name: 'removed', id: 'left-over' }, { version: 1, seed: 's', attributes: {} }, 0);
   const config = { workflows: { store, definitions: [order] } };
-  const result = await runCli(['workflows', 'list', ...line.split(' ')], { config, commands: [addWorkflowsCommand] });
+  const result = await runCli(['workflows', 'list', ...line.split(' ')], { config });
   expect(result.stdout + result.stderr).toContain(text);
   expect(result.code).toBe(code);
 });

@@ -4,7 +4,6 @@ import { embedded } from 'pulsework/embedded';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { beforeAll, expect, it } from 'vitest';
 import { z } from 'zod';
-import { addWorkflowsCommand } from '../../src/cli/commands/workflows.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 
 const answer = defineWorkflow({
@@ -23,8 +22,7 @@ const answer = defineWorkflow({
     ),
 });
 const workflows = { store: Object.assign(memoryWorkflowStore(), { name: 'shared' }), definitions: [answer] };
-const stream = (...args: string[]) =>
-  runCli(['workflows', 'stream', 'answer', ...args], { config: { workflows }, commands: [addWorkflowsCommand] });
+const stream = (...args: string[]) => runCli(['workflows', 'stream', 'answer', ...args], { config: { workflows } });
 
 beforeAll(async () => {
   const runtime = await Runtime.start({ transport: embedded(), handlers: [] });

@@ -10,7 +10,6 @@ import { wire } from 'pulsework/wire';
 import { Workflows, defineWorkflow } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import { addWorkflowsCommand } from '../../src/cli/commands/workflows.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
@@ -56,7 +55,7 @@ test('the CLI starts, inspects, answers, retries, cancels and deletes workflows'
   const workflows = await Workflows.start({ runtime, ...options() });
   const run = async (line: string, code = 0) => {
     const setup = { config: { namespace, workflows: options() }, env: { PULSAR_URL: serviceUrl }, stdin: '"ann"' };
-    const result = await runCli(['workflows', ...line.split(' ')], { ...setup, commands: [addWorkflowsCommand] });
+    const result = await runCli(['workflows', ...line.split(' ')], setup);
     expect(result).toMatchObject({ code });
     return result;
   };

@@ -3,8 +3,6 @@ import { aesGcmCodec } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore, type WorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { addSchedulesCommand } from '../../src/cli/commands/schedules.js';
-import { addWorkflowsCommand } from '../../src/cli/commands/workflows.js';
 import { withPayloadCodec } from '../../src/workflow/records/encoded-store.js';
 import { callApi } from '../support/dashboard-api.js';
 import { runCli } from '../support/fixtures/run-cli.js';
@@ -31,7 +29,6 @@ test.for(['once', 'reused'])('the CLI lists and deletes the unreadable records o
   const store = await storeWithLostKey(name);
   const options = {
     config: { workflows: { store, definitions } },
-    commands: [addWorkflowsCommand, addSchedulesCommand],
   };
   const print = (line: string): Promise<string> =>
     runCli(line.split(' '), options).then(({ stdout, stderr }) => stdout + stderr);

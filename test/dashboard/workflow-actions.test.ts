@@ -4,7 +4,6 @@ import { wire } from 'pulsework/wire';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { addWorkflowsCommand } from '../../src/cli/commands/workflows.js';
 import type { BulkResult, WorkflowSelection } from '../../src/operations/workflows/bulk-actions.js';
 import { callApi } from '../support/dashboard-api.js';
 import { runCli } from '../support/fixtures/run-cli.js';
@@ -93,7 +92,6 @@ test('`workflows retry-all` asks for confirmation, and with --yes, `retry-all` a
   const setup = {
     env: { PULSAR_URL: broker.serviceUrl },
     config: { workflows: { store, definitions } },
-    commands: [addWorkflowsCommand],
   };
   const run = (line: string) => runCli(['workflows', ...line.split(' ')], setup);
 

@@ -8,7 +8,6 @@ import { embedded } from 'pulsework/embedded';
 import { wire } from 'pulsework/wire';
 import { beforeEach, expect, it } from 'vitest';
 import { serveBroker } from '../../../src/dev-server/broker-server.js';
-import { addDeadLettersCommand } from '../../../src/cli/commands/dead-letters.js';
 import { DEAD_LETTER_CASES } from '../../support/fixtures/dead-letter-cases.js';
 import { DeadLetterWorld, listAll, numbersOf, until } from '../../support/fixtures/dead-letter-world.js';
 import { startCli, type CliResult, type CliSetup, type RunningCli } from '../../support/fixtures/run-cli.js';
@@ -29,7 +28,7 @@ beforeEach(async ({ onTestFinished }) => {
 });
 
 function start(line: string, setup: CliSetup = {}): RunningCli {
-  const defaults = { cwd, config: { handlers: [world.handler()] }, commands: [addDeadLettersCommand] };
+  const defaults = { cwd, config: { handlers: [world.handler()] } };
   return startCli(['dead-letters', ...line.split(' '), '--url', serviceUrl], { ...defaults, ...setup });
 }
 

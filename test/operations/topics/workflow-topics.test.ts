@@ -5,7 +5,6 @@ import { DeadLetters, asyncApiDocument, startApplication } from 'pulsework/opera
 import { defineWorkflow, memoryWorkflowStore, startOn, workflowEvents } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { addExplainCommand } from '../../../src/cli/commands/explain.js';
 import { planApplication } from '../../../src/operations/application-plan.js';
 import { DeadLetterWorld, listAll, until } from '../../support/fixtures/dead-letter-world.js';
 import { runCli } from '../../support/fixtures/run-cli.js';
@@ -84,7 +83,7 @@ it('planApplication() and the explain command use only the triggers of the newes
   const triggers = [startOn('legacy', { id: () => 'A-1' })];
   const old = defineWorkflow({ name: 'checkout', version: 1, input: z.string(), triggers, run: async () => '' });
   const config = { workflows: { store: memoryWorkflowStore(), definitions: [checkout, old] } };
-  const { stdout } = await runCli(['explain'], { config, commands: [addExplainCommand] });
+  const { stdout } = await runCli(['explain'], { config });
 
   expect(stdout).toContain('orders-pulsework-workflow-checkout-DLQ');
   expect(stdout).not.toContain('legacy');

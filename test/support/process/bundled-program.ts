@@ -1,10 +1,12 @@
 // A TypeScript program of this repository as one file of JavaScript: it starts in a fifth of the time that a loader takes
-// to compile each module anew, and tests start a hundred of them. Packages are left to Node.
+// to compile each module anew, and tests start a hundred of them. Packages are left to Node, and so is Pulsework in a
+// test of the packed package.
 import { createHash } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import process from 'node:process';
 import { pathToFileURL } from 'node:url';
-import { build } from 'esbuild';
+import { build, type Plugin } from 'esbuild';
+import { INSTALLED_PROGRAM, PACKAGE_UNDER_TEST, resolveInPackage } from '../package/packed-package.js';
 import { ROOT } from '../repository-root.js';
 
 /** Inside the package, so that its dependencies are found. */
@@ -19,6 +21,7 @@ export async function bundledProgram(program: string, tsconfig?: string): Promis
 }
 
 function bundleOf(program: string, tsconfig = join(ROOT, 'tsconfig.json')): Promise<string> {
+  if (program === 'src/cli/bin.ts' && INSTALLED_PROGRAM !== undefined) return Promise.resolve(INSTALLED_PROGRAM);
   const path = resolve(ROOT, program);
   const known = built.get(path);
   if (known !== undefined) return known;
@@ -27,6 +30,17 @@ function bundleOf(program: string, tsconfig = join(ROOT, 'tsconfig.json')): Prom
   const bundling = bundle(path, join(FOLDER, name), tsconfig);
   built.set(path, bundling);
   return bundling;
+}
+
+function importFrom(packageFolder: string): Plugin {
+  return {
+    name: 'packed-package',
+    setup: (bundler) =>
+      bundler.onResolve({ filter: /^(?:pulsework|\.)/ }, ({ path, importer }) => {
+        const file = resolveInPackage(packageFolder, path, importer);
+        return file === undefined ? undefined : { path: pathToFileURL(file).href, external: true };
+      }),
+  };
 }
 
 async function bundle(path: string, outfile: string, tsconfig: string): Promise<string> {
@@ -39,6 +53,7 @@ async function bundle(path: string, outfile: string, tsconfig: string): Promise<
     format: 'esm',
     target: 'node20',
     packages: 'external',
+    plugins: PACKAGE_UNDER_TEST === undefined ? [] : [importFrom(PACKAGE_UNDER_TEST)],
     // Names of error classes are printed, and two classes may have one name.
     keepNames: true,
     sourcemap: 'inline',

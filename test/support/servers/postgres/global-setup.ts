@@ -1,6 +1,7 @@
 // vitest's global set-up of the tests on PostgreSQL: one server for the whole run, ended with it. POSTGRES_URL names one that is
 // there already.
 import type { TestProject } from 'vitest/node';
+import { oncePerRun } from '../../once-per-run.js';
 import { PostgresServer, postgresMissing } from './postgres-server.js';
 import { requirePostgres } from './required-postgres.js';
 
@@ -16,7 +17,10 @@ export default async function setUp(project: TestProject): Promise<(() => Promis
     project.provide('postgres', { url: undefined, missing });
     return undefined;
   }
-  const server = await PostgresServer.start();
-  project.provide('postgres', { url: server.url, missing: undefined });
-  return () => server.stop();
+  const { url, release } = await oncePerRun('postgres', async () => {
+    const server = await PostgresServer.start();
+    return { url: server.url, release: () => server.stop() };
+  });
+  project.provide('postgres', { url, missing: undefined });
+  return release;
 }

@@ -1,5 +1,6 @@
 // vitest's global set-up of the integration tests: one broker for the whole run, ended with it.
 import type { TestProject } from 'vitest/node';
+import { oncePerRun } from '../../once-per-run.js';
 import { brokerClassPath, javaPrograms } from './artifacts.js';
 import { pythonMissing, pythonWithClient } from './client-peers.js';
 import { buildCorpus } from './corpus/corpus-peers.js';
@@ -9,7 +10,7 @@ import { schemaPeerClassPath } from './schemas/schema-peers.js';
 import { sharedBroker } from './shared-broker.js';
 
 export default async function setUp(project: TestProject): Promise<() => Promise<void>> {
-  const { address, origin, cannotStart, release } = await sharedBroker();
+  const { address, origin, cannotStart, release } = await oncePerRun('broker', sharedBroker);
   requireBroker(address === undefined ? origin : cannotStart);
   console.log(`broker  ${origin}`);
   project.provide('pulsar', { address, origin, cannotStart });
