@@ -1,5 +1,6 @@
-// A service written against release 506a99dd. It runs the service of e8249abd with the same arguments, and then
+// A service written against release 506a99dd. It runs the service of 1a0a6bcc with the same arguments, and then
 // `worker.ts`, which adds what was new. Do not adapt it to later releases.
+// The service of e8249abd removes an undeclared patch, which pauses a run of this release for longer than it waits.
 import { spawnSync } from 'node:child_process';
 
 const { argv, env, execArgv, execPath } = process;
@@ -12,6 +13,6 @@ if (argv[2] === 'write') {
   if (signal !== 'SIGKILL') throw new Error(stderr);
 }
 console.log('{ "earlier":');
-await import('../e8249abd/service.js');
+await import('../1a0a6bcc/service.js');
 const { report } = await import('./worker.js');
 console.log(`, "added": ${JSON.stringify(report, undefined, 2)} }`);

@@ -180,8 +180,8 @@ async function write(): Promise<void> {
 
   for (const id of numbered(RENDERS.count)) await workflows.start(render, { id, input: null });
   for (const place of ['first', 'second']) {
-    for (const tenant of numbered(TENANTS)) await workflows.start(sync, { id: `${tenant} ${place}`, input: tenant });
-    await until(() => syncing.length === TENANTS);
+    for (const tenant of TENANTS) await workflows.start(sync, { id: `${tenant} ${place}`, input: tenant });
+    await until(() => syncing.length === TENANTS.length);
   }
   await workflows.schedules.pause(billing, 'paused');
 
@@ -285,8 +285,8 @@ async function drainLimiters(): Promise<object> {
     renders.push(holders.join(' '));
   }
   for (const place of ['first', 'second'])
-    for (const tenant of numbered(TENANTS)) await workflows.signal(sync, `${tenant} ${place}`, 'done');
-  for (const tenant of numbered(TENANTS)) await resultOf('sync', `${tenant} second`);
+    for (const tenant of TENANTS) await workflows.signal(sync, `${tenant} ${place}`, 'done');
+  for (const tenant of TENANTS) await resultOf('sync', `${tenant} second`);
   return { admittedEarly, renders, syncs: syncing.sort().join() };
 }
 

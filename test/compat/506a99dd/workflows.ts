@@ -142,8 +142,8 @@ export const render = defineWorkflow({
 });
 export const rendering: string[] = [];
 
-/** Each tenant has one holder and one waiter. */
-export const TENANTS = 12;
+/** These keys share one limiter, and are more than it keeps in its own record. */
+export const TENANTS = [554, 647, 666, 1107, 1138, 1420, 1612, 1666, 1963, 2174, 2540, 2865].map(String);
 export const sync = defineWorkflow({
   name: 'sync',
   version: 1,
