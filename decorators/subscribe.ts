@@ -44,6 +44,11 @@ export interface SubscribeOptions<Type extends HandlerType = SubscriptionType> e
 type SingleMessageOptions = SubscribeOptions<HandlerType> & { readonly batch?: undefined };
 type BatchSubscribeOptions = SubscribeOptions<HandlerType> & { readonly batch: BatchOptions };
 
+/** Not an intersection, because the compiler rejects generic options that share no property with one of its parts. */
+interface AnySubscribeOptions<Payload> extends SubscribeOptions<HandlerType> {
+  readonly when?: PayloadMatch<Payload> | undefined;
+}
+
 /**
  * Decorates instance methods that accept a `Delivery<Payload>` (or nothing) and always return an Outcome. The
  * descriptor carries the method's type. `prototype?: never` excludes static methods.
@@ -110,11 +115,8 @@ export function Subscribe<const S extends Source, T = unknown>(
 // The compiler reports the last overload when none matches, so this one accepts every valid combination of options.
 export function Subscribe<const S extends Source>(
   source: S,
-  options?: SubscribeOptions<HandlerType> & { readonly when?: PayloadMatch<PayloadOf<S>> | undefined } & (S extends
-      | string
-      | { readonly pattern: RegExp }
-      ? SourcePayload
-      : SourceCodec),
+  options?: AnySubscribeOptions<PayloadOf<S>> &
+    (S extends string | { readonly pattern: RegExp } ? SourcePayload : SourceCodec),
 ): CheckedDecorator<HandlerFunction<PayloadOf<S>> | BatchHandlerFunction<PayloadOf<S>>>;
 export function Subscribe(source: Source, given: object = {}): unknown {
   const options: SubscribeOptions & SourcePayload = given;

@@ -64,6 +64,7 @@ export type { ForkOptions, RetryWorkflowOptions } from './workflow/client/rerun.
 export type { ResolveOptions, ResolveOutcome } from './workflow/client/resolve.js';
 export type { UpdateOptions } from './workflow/client/update.js';
 export type {
+  ClientHandle,
   ExtendedHandle,
   HandleOf,
   ResultOptions,

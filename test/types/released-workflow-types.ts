@@ -11,6 +11,9 @@ expectTypeOf<StepOptions<unknown>['onCancel']>().toEqualTypeOf<'stop' | 'rerun' 
 declare function fakeStep<R>(name: string, work: unknown, options?: StepOptions<R>): Promise<R>;
 export const fakeFlow: Pick<Flow, 'step'> = { step: fakeStep };
 
+declare function fakeStepOfAnyResult(name: string, work: unknown, options?: StepOptions<never>): Promise<never>;
+export const plainFakeFlow: Pick<Flow, 'step'> = { step: fakeStepOfAnyResult };
+
 export async function callStubs(
   step: RunningStep,
   stubs: WorkflowStepStubs,

@@ -132,6 +132,7 @@ export interface ExtendedHandle<W = string> extends HandleOf<W> {
 /**
  * The handle that a client returns. It is an `ExtendedHandle` if the workflow declares streams, or is a name or a class,
  * whose type may not show them. Otherwise it is a `HandleOf`, so that a hand-written fake needs no `stream`.
+ * @advanced
  */
 export type ClientHandle<W> = { plain: HandleOf<W>; extended: ExtendedHandle<W> }[HandleKind<MayHaveStreams<W>>];
 

@@ -386,26 +386,32 @@ export interface Flow {
    *   compensate: (done) => payments.refund(done.id),
    * });
    */
-  step<R>(
+  // The compiler ignores type parameters when it compares overloads, so a fake may take options without `finish`.
+  step<R, OnCancel extends StepCancelMode = StepCancelMode>(
     name: string,
     run: (context: RunningStep) => R,
-    options?: StepOptions<Exclude<Awaited<R>, Outcome>, StepCancelMode>,
+    options?: StepOptions<Exclude<Awaited<R>, Outcome>, OnCancel>,
   ): Promise<Exclude<Awaited<R>, Outcome>>;
   /**
    * Runs a step in a message handler. Each attempt publishes a message with the same idempotency key and waits up to
    * `timeoutMs` without occupying a worker. The first result from any attempt wins. Cancellation does not reach the
    * handler: the workflow still waits for the reply if the step has `compensate`.
    */
-  step<In, S extends StandardSchemaV1 | undefined = undefined>(
+  step<In, S extends StandardSchemaV1 | undefined = undefined, OnCancel extends StepCancelMode = StepCancelMode>(
     name: string,
     work: RemoteStep<In, S>,
-    options?: StepOptions<SignalPayload<S>, StepCancelMode>,
+    options?: StepOptions<SignalPayload<S>, OnCancel>,
   ): Promise<SignalPayload<S>>;
   /** The compiler reports the last overload when none matches, so this one accepts both kinds of step. */
-  step<R = unknown, In = unknown, S extends StandardSchemaV1 | undefined = undefined>(
+  step<
+    R = unknown,
+    In = unknown,
+    S extends StandardSchemaV1 | undefined = undefined,
+    OnCancel extends StepCancelMode = StepCancelMode,
+  >(
     name: string,
     work: ((context: RunningStep) => R) | RemoteStep<In, S>,
-    options?: StepOptions<StepResult<R, S>, StepCancelMode>,
+    options?: StepOptions<StepResult<R, S>, OnCancel>,
   ): Promise<StepResult<R, S>>;
   /** Sleeps durably and never wakes early. @param until a duration in milliseconds, or a date */
   sleep(name: string, until: number | Date): Promise<void>;
