@@ -25,7 +25,7 @@ import { namespaceFindings } from './namespace-findings.js';
 import { checkSchemas } from './registry-findings.js';
 import { rehearseWorkflows } from './rehearse-workflows.js';
 import { selectionFindings } from './selection-findings.js';
-import { tableChangeFindings } from './table-changes.js';
+import { checkTablePolicies, tableChangeFindings } from './table-changes.js';
 import { checkTableValues } from './table-findings.js';
 import { failedCheck } from './tally.js';
 import { TopicTraffic } from './topic-traffic.js';
@@ -167,7 +167,11 @@ async function checkTopicChanges(
     reports.push(
       await optionalCheck(subject, async () => ({ findings: await check(), notChecked: [] }), context.inspection),
     );
-  return reports;
+  const { inspection } = context;
+  return [
+    ...reports,
+    await optionalCheck('the policies of the tables', () => checkTablePolicies(inspection), inspection),
+  ];
 }
 
 /** These checks may need rights that the role lacks, so their failure is named but fails no rehearsal. */

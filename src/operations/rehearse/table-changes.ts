@@ -1,8 +1,11 @@
-// Compares the tables of the new release with those of the running workers.
+// Compares the tables of the new release with those of the running workers, and with the policies of their topics.
 import { COMPACTION_SUBSCRIPTION } from '../../core/message/subscription-spec.js';
+import type { WireTransport } from '../../transports/wire/wire-transport.js';
+import { findTableRisks } from '../doctor/table-risks.js';
+import type { Inspection } from '../messages/inspection.js';
 import { existingTopics } from './live-subscriptions.js';
 import type { TrafficContext } from './lost-consumers.js';
-import type { RehearsalFinding } from './types.js';
+import type { PartialReport, RehearsalFinding } from './types.js';
 
 const check = 'handlers';
 
@@ -34,4 +37,22 @@ export async function tableChangeFindings({ live, inspection }: TrafficContext):
     });
   }
   return findings;
+}
+
+/** Only warnings, because the running release has the same policies. The embedded broker has none. */
+export async function checkTablePolicies(inspection: Inspection): Promise<PartialReport> {
+  const inspector = (inspection.transport as Partial<Pick<WireTransport, 'client'>>).client?.inspector;
+  const findings: RehearsalFinding[] = [];
+  const notChecked: string[] = [];
+  if (inspector === undefined) return { findings, notChecked };
+  // A topic that does not exist has no keys to lose.
+  for (const topic of await existingTopics(
+    inspection.start.tables.map((each) => each.topic),
+    inspection,
+  ))
+    for (const { status, message, fix } of await findTableRisks(topic, inspector))
+      if (status === 'skipped' || message.startsWith('cannot read'))
+        notChecked.push(`the policies of a table: ${message}`);
+      else findings.push({ check, status: 'warning', message, fix });
+  return { findings, notChecked };
 }

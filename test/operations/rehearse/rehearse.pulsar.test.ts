@@ -1,6 +1,6 @@
 // A rehearsal on a real broker: its findings, and that it leaves topics, subscriptions, cursors and schemas alone.
 import { randomUUID } from 'node:crypto';
-import { defineHandler, minutes, retryAfter, success, topic } from 'pulsework';
+import { defineHandler, minutes, retryAfter, success, table, topic } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { rehearse, startApplication, type PulseworkConfig } from 'pulsework/operations';
 import { wire } from 'pulsework/wire';
@@ -100,4 +100,28 @@ test('the status of the workers is enough to check a pattern handler', async ({ 
   await expect.poll(() => verdictOf(release(Order))).toMatch(/^warning: backlogs need the admin API.*$/);
   expect(await verdictOf(release(Strict))).toMatch(/^error: .*1 of 1 recent.*currency/);
   expect(await verdictOf(release(Order, 'billing-v2'))).toMatch(/^error: .*"billing-v2" is new.*\nerror: .*"billing"/);
+});
+
+test('a rehearsal warns of a quota that can delete the keys of a table', async ({ pulsar }) => {
+  const namespace = `public/rehearse-${randomUUID()}`;
+  await pulsar.admin.createNamespace(namespace);
+  await pulsar.admin.call('PUT', `/persistent/${namespace}/prices`);
+  const quota = { limitTime: 3_600, policy: 'consumer_backlog_eviction' };
+  await pulsar.admin.call('POST', `/namespaces/${namespace}/backlogQuota?backlogQuotaType=message_age`, quota);
+  const transport = wire({
+    serviceUrl: pulsar.serviceUrl,
+    adminUrl: pulsar.address.adminUrl,
+    operationTimeoutMs: 60_000,
+  });
+  onTestFinished(() => transport.close());
+
+  const { ok, findings } = await rehearse({ namespace, tables: [table(topic('prices'))] }, transport);
+
+  expect(findings).toContainEqual(
+    expect.objectContaining({
+      status: 'warning',
+      message: expect.stringMatching(/backlog quota of table .*prices.* can delete its keys/),
+    }),
+  );
+  expect(ok).toBe(true);
 });
