@@ -13,10 +13,12 @@ import { reportReplaysTo } from './replay-watchdog.js';
 export async function rehearseLocalRuns({ host, out }: Cli, config: PulseworkConfig): Promise<void> {
   if (config.workflows?.store.openReadOnly === undefined) return;
   const { callTimeoutMs = seconds(30) } = config;
+  const declared = new WorkflowHandlers(config.workflows, config.workflowCodec).declaredWorkflows;
   const { findings, stored } = await rehearseWorkflows(config, {
-    declared: new WorkflowHandlers(config.workflows, config.workflowCodec).declaredWorkflows,
+    declared,
     runtime: { clock: systemClock, environment: systemEnvironment, callTimeoutMs },
-    ownerOf: () => 'this application',
+    // No worker is running, so the store may be new. It is not shared, so a stored type that is not declared was removed.
+    ownerOf: (type) => (declared.some(({ name }) => name === type) ? 'nobody' : 'this application'),
     supervision: host.parent && reportReplaysTo(host.parent),
   });
   await stored?.close();

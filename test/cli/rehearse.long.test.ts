@@ -138,6 +138,14 @@ it('rehearse still replays the runs, and exits with 3, if the broker is unreacha
   expect(code).toBe(3);
 });
 
+it('dev reports nothing at its first start, when the store has no tables yet', async () => {
+  const { save, start } = await createProject([]);
+  save(configText('scan'));
+  const { output } = start(['dev', '--memory', '--port', '0', '--no-dashboard']);
+  await expect.poll(() => output.stdout).toContain('started');
+  expect(output.stdout).not.toMatch(/^(unchecked|error|warning) /m);
+});
+
 it('dev reports a saved change that would block a local run', async () => {
   const { save, start } = await createProject(['a']);
   save(configText('scan'));
