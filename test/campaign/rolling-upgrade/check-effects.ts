@@ -15,6 +15,7 @@ export interface Expectation {
   readonly endMs: number;
   /** After a kill, an effect outside a transaction may repeat with the same key. */
   readonly hasKills: boolean;
+  readonly hasDelivery: boolean;
 }
 
 const STEPS_BY_FATE = {
@@ -22,24 +23,26 @@ const STEPS_BY_FATE = {
   cancelled: ['charge', 'mail', 'release', 'reserve'],
   shipped: ['charge', 'close box', 'mail', 'open box', 'reserve', 'ship'],
 };
+const DELIVERY_STEPS = ['insure', 'remind'];
+const TRANSACTIONAL_STEPS = ['charge', 'insure'];
 
 /** @param all oldest first */
-export function checkEffects(all: readonly Effect[], { orders, endMs, hasKills }: Expectation): string[] {
+export function checkEffects(all: readonly Effect[], { orders, endMs, hasKills, hasDelivery }: Expectation): string[] {
   const isFirst = (effect: Effect) =>
     effect === all.find(({ id, step, key }) => id === effect.id && step === effect.step && key === effect.key);
-  const effects = all.filter((effect) => !hasKills || effect.step === 'charge' || isFirst(effect));
+  const effects = all.filter((effect) => !hasKills || TRANSACTIONAL_STEPS.includes(effect.step) || isFirst(effect));
   return [
-    ...orders.flatMap((order) => checkOrder(effects, order)),
+    ...orders.flatMap((order) => checkOrder(effects, order, hasDelivery ? DELIVERY_STEPS : [])),
     ...checkLimit(effects),
     ...checkTicks(effects, endMs),
   ];
 }
 
-function checkOrder(effects: readonly Effect[], order: number): string[] {
+function checkOrder(effects: readonly Effect[], order: number, otherSteps: readonly string[]): string[] {
   const own = effects.filter(({ id }) => id === order);
   const steps = own.map(({ step }) => step);
   const timeOf = (step: string) => Number(own[steps.indexOf(step)]?.at);
-  if (steps.toSorted().join() !== STEPS_BY_FATE[fateOf(order)].join())
+  if (steps.toSorted().join() !== [...STEPS_BY_FATE[fateOf(order)], ...otherSteps].toSorted().join())
     return [`order ${order} must be ${fateOf(order)}, but has the effects [${steps.join(', ')}]`];
   return timeOf('open box') - timeOf('reserve') < SLEEP_MS ? [`order ${order} woke early`] : [];
 }

@@ -10,7 +10,8 @@ import { hasCommit, withReleasedBundle } from '../../support/workflow/released-p
 import type { Campaign } from '../campaign.js';
 import { runUpgrade } from './upgrade-run.js';
 
-const PREVIOUS_RELEASE: Release = 'e8249abd';
+/** The first is the default. */
+const RELEASE_BY_VERSION: Readonly<Record<string, Release>> = { '1.2.0': '506a99dd', '1.1.0': 'e8249abd' };
 const {
   PULSAR_URL: givenPulsarUrl = '',
   PULSAR_ADMIN_URL: givenAdminUrl = '',
@@ -22,12 +23,14 @@ let pulsar: RealPulsar | undefined;
 
 export const rollingUpgradeCampaign: Campaign = {
   name: 'rolling-upgrade',
-  says: 'upgrades three workers from 1.1.0 and rolls them back; no effect is lost, and every workflow ends',
+  says: 'upgrades three workers from a release and rolls them back; no effect is lost, and every workflow ends',
   defaultRuns: 4,
   runLimitMs: 600_000,
   atOnce: 2,
-  async setUp() {
-    if (!hasCommit(PREVIOUS_RELEASE)) return `this clone does not contain commit ${PREVIOUS_RELEASE}`;
+  choices: { from: Object.keys(RELEASE_BY_VERSION) },
+  async setUp({ from = '' }) {
+    const release = RELEASE_BY_VERSION[from]!;
+    if (!hasCommit(release)) return `this clone does not contain commit ${release}`;
     if (givenPulsarUrl !== '' && givenAdminUrl === '') return 'set PULSAR_ADMIN_URL together with PULSAR_URL';
     const missing =
       (givenPostgresUrl === '' ? postgresMissing() : undefined) ??
@@ -37,16 +40,17 @@ export const rollingUpgradeCampaign: Campaign = {
     if (givenPulsarUrl === '') pulsar = await startPulsar({ memoryMb: 512 });
     return undefined;
   },
-  async run(seed) {
+  async run(seed, _minutes, { from = '' }) {
     const name = `upgrade_${randomUUID().slice(0, 8)}`;
     const place = {
       pulsarUrl: pulsar?.serviceUrl ?? givenPulsarUrl,
       postgresUrl: postgres?.url ?? givenPostgresUrl,
       namespace: `public/${name}`,
       name,
+      hasDelivery: from !== '1.1.0',
     };
     await new PulsarAdmin(pulsar?.adminUrl ?? givenAdminUrl).createNamespace(place.namespace);
-    const { orders, inFlight, violations } = await withReleasedBundle(PREVIOUS_RELEASE, (url) =>
+    const { orders, inFlight, violations } = await withReleasedBundle(RELEASE_BY_VERSION[from]!, (url) =>
       runUpgrade(seed, place, url),
     );
     totals.orders += orders;

@@ -65,6 +65,7 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
       orders,
       endMs: systemClock.now(),
       hasKills: killed !== undefined,
+      hasDelivery: place.hasDelivery,
     });
     const errors = started.flatMap(({ told }) =>
       told.filter((line) => line.startsWith('error') && !line.includes(REJECTION)),
@@ -87,7 +88,7 @@ async function awaitEffects(pool: pg.Pool, place: Place, expected: Expectation):
 
 async function findUnfinished(pool: pg.Pool, { name }: Place): Promise<string[]> {
   const { rows } = await pool.query<{ name: string; id: string; status: string }>(
-    `SELECT name, id, status FROM ${name}.workflow WHERE name IN ('ship', 'pack') AND status NOT IN ('completed', 'cancelled')`,
+    `SELECT name, id, status FROM ${name}.workflow WHERE name IN ('ship', 'pack', 'deliver', 'remind') AND status NOT IN ('completed', 'cancelled')`,
   );
   return rows.map((run) => `workflow ${run.name} ${run.id} is ${run.status}`);
 }

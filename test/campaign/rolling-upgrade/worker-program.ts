@@ -6,9 +6,11 @@ import * as core from '../../../src/index.js';
 import * as postgres from '../../../src/postgres.js';
 import { wire } from '../../../src/wire.js';
 import * as workflow from '../../../src/workflow.js';
+import { defineDelivery } from './delivery-workflows.js';
 import { MAX_PACKING, REJECTION, SLEEP_MS, TICK_MS, fateOf, type WorkerSettings } from './workload.js';
 
-const { name, namespace, packageUrl, postgresUrl, pulsarUrl } = JSON.parse(process.argv[2] ?? '{}') as WorkerSettings;
+const settings = JSON.parse(process.argv[2] ?? '{}') as WorkerSettings;
+const { hasDelivery, name, namespace, packageUrl, postgresUrl, pulsarUrl } = settings;
 const current = { ...core, ...postgres, ...workflow, wire };
 const api = packageUrl === undefined ? current : ((await import(packageUrl)) as typeof current);
 
@@ -17,7 +19,8 @@ const INSERT = `INSERT INTO ${name}_effects (id, step, key) VALUES ($1, $2, $3)`
 const pool = new pg.Pool({ connectionString: postgresUrl, max: 6 });
 const database = { pool, schema: name };
 const tell = (line: string) => void process.stdout.write(`${line}\n`);
-const record = async (id: number, step: string, key = '') => void (await pool.query(INSERT, [id, step, key]));
+const record = async (id: number, step: string, key = '', client: postgres.PostgresQuerier = pool) =>
+  void (await client.query(INSERT, [id, step, key]));
 const recordStep = (flow: workflow.Flow, id: number, step: string, options?: workflow.StepOptions<unknown>) =>
   flow.step(step, ({ idempotencyKey }) => record(id, step, idempotencyKey), options);
 const topicOf = (source: string) => api.topic(source, { payload: z.number() });
@@ -71,7 +74,7 @@ const outbox = api.postgresOutbox(database);
 const inbox = api.effects(topicOf('orders'), { store: api.postgresEffects(database), scope: 'bill', ttlMs });
 const bill = api.defineHandler({
   ...on('orders', 'bill'),
-  retryTopic: true,
+  retryTopic: hasDelivery ? 'late-orders' : true,
   effects: inbox,
   async handle(delivery) {
     const { payload: order, attempt } = delivery;
@@ -110,6 +113,12 @@ async function hasReserved(order: number): Promise<boolean> {
   return (await pool.query(`SELECT FROM ${name}_effects WHERE id = $1 AND step = 'reserve'`, [order])).rowCount !== 0;
 }
 
+let onStarted: (workflows: workflow.Workflows) => void;
+const started = new Promise<workflow.Workflows>((resolve) => (onStarted = resolve));
+const delivery = hasDelivery
+  ? defineDelivery({ api, effects: api.postgresEffects(database), workflows: started, record })
+  : { handlers: [], definitions: [] };
+
 const ignore = () => undefined;
 const runtime = await api.Runtime.start({
   transport: api.wire({ serviceUrl: pulsarUrl }),
@@ -119,6 +128,7 @@ const runtime = await api.Runtime.start({
     recorder('mails', 'mail'),
     recorder('shipments', 'ship'),
     recorder('orders-bill-DLQ', 'reject'),
+    ...delivery.handlers,
   ],
   namespace,
   outbox,
@@ -131,7 +141,14 @@ const runtime = await api.Runtime.start({
   },
 });
 const store = api.postgresWorkflowStore(database);
-engine.workflows = await api.Workflows.start({ runtime, store, definitions: [ship, pack, tick] });
-await engine.workflows.schedules.set(tick, 'regular', { everyMs: TICK_MS, catchUp: 'all', input: null });
+const regular = { everyMs: TICK_MS, catchUp: 'all', input: null } as const;
+engine.workflows = await api.Workflows.start({
+  runtime,
+  store,
+  definitions: [ship, pack, tick, ...delivery.definitions],
+  ...(hasDelivery && { schedules: [{ workflow: tick, id: 'regular', ...regular }] }),
+});
+onStarted!(engine.workflows);
+if (!hasDelivery) await engine.workflows.schedules.set(tick, 'regular', regular);
 process.once('SIGTERM', () => void runtime.drain().then(() => pool.end()));
 tell('ready');

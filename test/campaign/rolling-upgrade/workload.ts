@@ -11,6 +11,8 @@ export interface Place {
   readonly namespace: string;
   /** The PostgreSQL schema. */
   readonly name: string;
+  /** Whether the application uses the features that release 1.1.0 lacks. */
+  readonly hasDelivery: boolean;
 }
 
 export interface WorkerSettings extends Place {

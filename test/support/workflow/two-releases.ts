@@ -1,17 +1,23 @@
-// Runs workers of this release and of the built release 1.1.0 on one broker and store, in virtual time.
+// Runs workers of this release and of an earlier one on one broker and store, in virtual time.
 import * as core from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import * as workflow from 'pulsework/workflow';
 import { onTestFinished } from 'vitest';
+import type { Release as Commit } from '../../compat/stored-data.js';
 import { releasedPackage, type Package } from './released-package.js';
 
 export const current = { ...core, ...workflow };
 export type Release = typeof current;
-let released: Promise<Package> | undefined;
+const packages = new Map<Commit, Promise<Package>>();
 
-export async function twoReleases(definitionsOf: (release: Release) => workflow.WorkflowsOptions['definitions']) {
-  const old: Release = await (released ??= releasedPackage('e8249abd'));
+/** @param commit the earlier release, by default 1.1.0 */
+export async function twoReleases(
+  definitionsOf: (release: Release) => workflow.WorkflowsOptions['definitions'],
+  commit: Commit = 'e8249abd',
+) {
+  if (!packages.has(commit)) packages.set(commit, releasedPackage(commit));
+  const old: Release = await packages.get(commit)!;
   const clock = new FakeClock();
   const zeroMs = clock.now();
   const broker = new EmbeddedBroker({ clock });

@@ -6,6 +6,7 @@ import * as workflow from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { SeededRandomValues } from '../../../src/workflow/values/seeded-values.js';
+import { LAST_RELEASE } from '../../compat/stored-data.js';
 import { hasCommit, releasedPackage, type Package } from '../../support/workflow/released-package.js';
 
 const current = { ...core, ...workflow };
@@ -64,15 +65,17 @@ function createSite(limits: workflow.WorkflowLimits<number>) {
   return { clock, store, active, deploy };
 }
 
-it.for([
+const LIMITS = [
   ['holders', { concurrency: 50 }, 1, 50],
   ['keys', byKeys(40, 1), 40, 1],
   ['holders of each key', byKeys(2, 20), 2, 20],
-] as const)(
-  'a limit with many %s stays exact through rollbacks to 1.1.0',
-  async ([, limits, keys, concurrency], { skip }) => {
-    skip(!hasCommit('e8249abd'), 'this clone lacks the commit of release 1.1.0');
-    const old = await (released ??= releasedPackage('e8249abd'));
+] as const;
+
+it.for((['e8249abd', LAST_RELEASE] as const).flatMap((commit) => LIMITS.map((each) => [commit, ...each] as const)))(
+  'through rollbacks to release %s, a limit with many %s stays exact',
+  async ([commit, , limits, keys, concurrency], { skip }) => {
+    skip(!hasCommit(commit), `this clone does not contain commit ${commit}`);
+    const old = await releasedPackage(commit);
     const site = createSite(limits);
     let left = range(200);
     await (await site.deploy(current)).start(left);
