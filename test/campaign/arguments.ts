@@ -75,14 +75,16 @@ function checkedChoices(
   for (const [option, choice] of chosen) {
     const possible = own[option];
     if (possible === undefined) problems.push(`${name} takes no --${option}`);
-    else if (!possible.includes(choice))
+    else if (possible.length > 0 && !possible.includes(choice))
       problems.push(`--${option} must be one of ${possible.join(', ')}, got ${JSON.stringify(choice)}`);
   }
   return Object.fromEntries(Object.entries(own).map(([option, [first = '']]) => [option, chosen.get(option) ?? first]));
 }
 
 function choiceTexts(choices: Readonly<Record<string, readonly string[]>>): readonly string[] {
-  return Object.entries(choices).map(([option, possible]) => `--${option} ${possible.join('|')}`);
+  return Object.entries(choices).map(
+    ([option, possible]) => `--${option} ${possible.join('|') || option.toUpperCase()}`,
+  );
 }
 
 function wholeNumber(option: string, text: string | undefined, problems: string[]): number {

@@ -12,7 +12,7 @@ export interface Campaign {
   readonly defaultMinutes?: number | undefined;
   /** A run that takes longer hangs, which is a violation; beyond the minutes it lasts. @default 60 seconds */
   readonly runLimitMs?: number | undefined;
-  /** Further options, and what each may be; the first unless another one is chosen, e.g. `--store postgres`. */
+  /** Further options, and what each may be; the first unless another one is chosen, e.g. `--store postgres`. An empty list accepts any text. */
   readonly choices?: Readonly<Record<string, readonly string[]>> | undefined;
   /** How many runs go on at the same time; they are shown as they end. @default 1 */
   readonly atOnce?: number | undefined;
@@ -41,7 +41,7 @@ export function replayCommand(
 ): string {
   const lasting = minutes === undefined ? '' : ` --minutes ${minutes}`;
   const chosen = Object.entries(choices).flatMap(([option, choice]) =>
-    choice === possible[option]?.[0] ? [] : ` --${option} ${choice}`,
+    choice === (possible[option]?.[0] ?? '') ? [] : ` --${option} ${choice}`,
   );
   return `npm run campaign -- ${name} --runs 1 --seed ${seed}${lasting}${chosen.join('')}`;
 }

@@ -28,6 +28,7 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     deployments: async () => (await import('./deployments/deployments-campaign.js')).deploymentsCampaign,
     'rolling-upgrade': async () =>
       (await import('./rolling-upgrade/rolling-upgrade-campaign.js')).rollingUpgradeCampaign,
+    'released-tests': async () => (await import('./released-tests/released-tests-campaign.js')).releasedTestsCampaign,
     manifest: async () => (await import('./manifest/manifest-campaign.js')).manifestCampaign,
     'transaction-unloads': async () =>
       (await import('./transaction-unloads/transaction-unloads-campaign.js')).transactionUnloadsCampaign,

@@ -1,0 +1,13 @@
+// The tests of the last release that assert a wrong result, which this checkout corrects. Empty the list at a release.
+// That a change is announced in the changelog is no reason for an entry. If the old result was right, restore it.
+
+export interface ExpectedFailure {
+  /** The test's path in the release. */
+  readonly file: string;
+  /** A part of the test's title, which includes the titles of its suites. */
+  readonly test: string;
+  /** What the release did, and why a user would call that wrong. */
+  readonly wrongResult: string;
+}
+
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [];

@@ -1,0 +1,68 @@
+// Replaces the source of an extracted release with modules that forward to this checkout, so that none of its code runs.
+import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { build } from 'esbuild';
+import { ROOT } from '../../support/repository-root.js';
+
+/** The start of the error of a test that calls an internal function which no longer exists. */
+export const REMOVED_INTERNAL = 'this checkout no longer has the internal';
+
+/** The names of the values that each module exports, by its path in the checkout. */
+type ExportsByModule = ReadonlyMap<string, readonly string[]>;
+
+/** @returns the names of the values that the release's entry points export */
+export async function forwardToThisCheckout(release: string): Promise<ReadonlySet<string>> {
+  const [released, current] = await Promise.all([exportsByModule(release), exportsByModule(ROOT)]);
+  const entries = entryPointsOf(release);
+  for (const [path, names] of released) {
+    const kept = current.get(path);
+    // A missing export of an entry point is a break, so its tests must fail.
+    const missing = entries.includes(path) ? [] : names.filter((name) => kept?.includes(name) !== true);
+    const lines = missing.map((name) => {
+      const home = findHome(name, path, current);
+      return home === undefined
+        ? `export function ${name}() { throw new Error('${REMOVED_INTERNAL} ${name}'); }`
+        : `export { ${name} } from ${specifierOf(home)};`;
+    });
+    writeFileSync(
+      join(release, path),
+      [kept ? `export * from ${specifierOf(path)};` : 'export {};', ...lines].join('\n'),
+    );
+  }
+  return new Set(entries.flatMap((path) => released.get(path) ?? []));
+}
+
+const specifierOf = (path: string) => JSON.stringify(join(ROOT, path));
+
+/** Follows an export that has moved to another file. */
+function findHome(name: string, formerPath: string, current: ExportsByModule): string | undefined {
+  const homes = [...current].flatMap(([path, names]) => (names.includes(name) ? [path] : []));
+  return homes.find((path) => basename(path) === basename(formerPath)) ?? homes[0];
+}
+
+function entryPointsOf(checkout: string): string[] {
+  const { exports } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')) as {
+    exports: Record<string, string | { default: string }>;
+  };
+  return Object.values(exports).flatMap((target) =>
+    typeof target === 'string' ? [] : target.default.replace(/^\.\/dist\/(.*)\.js$/, '$1.ts'),
+  );
+}
+
+async function exportsByModule(checkout: string): Promise<ExportsByModule> {
+  const entryPoints = ['src', 'decorators'].flatMap((folder) =>
+    readdirSync(join(checkout, folder), { recursive: true, encoding: 'utf8' })
+      .filter((path) => path.endsWith('.ts') && !path.endsWith('.d.ts'))
+      .map((path) => join(folder, path)),
+  );
+  const { metafile } = await build({
+    absWorkingDir: checkout,
+    entryPoints,
+    outdir: 'unwritten',
+    format: 'esm',
+    write: false,
+    metafile: true,
+    logLevel: 'silent',
+  });
+  return new Map(Object.values(metafile.outputs).map(({ entryPoint = '', exports }) => [entryPoint, exports]));
+}
