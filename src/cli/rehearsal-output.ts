@@ -22,10 +22,10 @@ export function printFindings(out: Output, findings: readonly RehearsalFinding[]
   }
 }
 
-export function printRehearsal(out: Output, { ok, findings, checked, notChecked }: Rehearsal): void {
+export function printRehearsal(out: Output, { ok, findings, checked, notChecked = [] }: Rehearsal): void {
   printFindings(out, findings);
   if (findings.length > 0) out.printLine();
-  const { runs, completedRuns, schedules, schemas, subscriptions, topics } = checked;
+  const { runs, completedRuns = 0, schedules, schemas, subscriptions, topics } = checked;
   out.printLine(
     `Checked ${counted(runs, 'unfinished run')}, ${counted(schedules, 'schedule')}, ${counted(schemas, 'schema')} and ${counted(subscriptions, 'subscription')}.`,
   );

@@ -51,18 +51,18 @@ export interface Rehearsal {
   readonly checked: {
     readonly runs: number;
     /** The completed runs that were replayed, to see what awaits the unfinished ones. */
-    readonly completedRuns: number;
+    readonly completedRuns?: number | undefined;
     readonly schedules: number;
     readonly schemas: number;
     readonly subscriptions: number;
     readonly topics: readonly TopicSample[];
   };
   /** What the verdict does not cover, such as the code inside steps and handlers. */
-  readonly notChecked: readonly string[];
+  readonly notChecked?: readonly string[] | undefined;
 }
 
 /** What one check adds to the report. */
-export type PartialReport = Pick<Rehearsal, 'findings' | 'notChecked'>;
+export type PartialReport = Pick<Rehearsal, 'findings'> & { readonly notChecked: readonly string[] };
 
 /** The messages of one topic that were decoded for one handler. */
 export interface TopicSample {

@@ -84,6 +84,6 @@ test('a dependency without a binding fails the rehearsal, which creates no handl
   expect(await rehearseWith({ resolve: inversifyResolver(new Container()), onStart: () => undefined })).toMatchObject({
     ok: true,
   });
-  expect((await rehearseWith({ resolve: (Class) => new Class() })).notChecked.at(-1)).toMatch(/dependencies of Mail/);
+  expect((await rehearseWith({ resolve: (Class) => new Class() })).notChecked?.at(-1)).toMatch(/dependencies of Mail/);
   expect(created).toBe(0);
 });

@@ -191,8 +191,8 @@ describe('an idempotency key', () => {
     const store = Object.assign(memoryIdempotencyStore(), { findRecorded }) as IdempotencyStore;
     const { ok, findings, notChecked } = await rehearsalOf(await handled(store), fines(store, prefixed));
     expect({ ok, findings }).toEqual({ ok: true, findings: [] });
-    expect(notChecked.at(-1)).toMatch(/^the idempotency keys of "fine", because /);
-    expect(notChecked.at(-1)).toMatch(reason);
+    expect(notChecked?.at(-1)).toMatch(/^the idempotency keys of "fine", because /);
+    expect(notChecked?.at(-1)).toMatch(reason);
   });
 });
 
