@@ -4,6 +4,15 @@ import type { PrefetchWorker } from '../core/client/permit-rationing.js';
 import type { MessageId } from '../core/message/message-id.js';
 import type { ReceivedMessage } from '../core/message/message.js';
 
+/** Ends when the consumer disconnects or becomes a standby. No method throws. */
+export interface TopicHold {
+  /** Rewinds this topic alone, and requests one message at a time until `holdTopic` is called again. */
+  sample(): void;
+  release(): void;
+  /** Ends the hold with a new consumer. `onState` reports it as a reconnect. */
+  resubscribe(): void;
+}
+
 export interface PrefetchControl {
   /** Whether `returnEntriesToBroker` leaves redelivery counts unchanged and preserves key order. */
   readonly returnKeepsCountsAndOrder: boolean;
@@ -22,6 +31,8 @@ export interface PrefetchControl {
    * @returns whether they were returned.
    */
   replaceConsumer?(topic: string, isAllowed: () => boolean): Promise<boolean>;
+  /** Stops requesting the messages of one topic. Exclusive and Failover only. Undefined if it is disconnected. */
+  holdTopic?(topic: string): TopicHold | undefined;
   /** Closes the consumer of one topic for the rest of a shutdown, which returns its messages. Never throws. */
   closeConsumer(topic: string): void;
 }

@@ -23,7 +23,7 @@ import type { ResolvedRuntimeOptions } from './plan/runtime-options.js';
 import type { Publishers } from './publish/publishers.js';
 import { CompactedCursor } from './state/compacted-cursor.js';
 import { JoinedSubscription } from './receive/joined-subscription.js';
-import { TakeoverGate } from './receive/takeover-gate.js';
+import { TakeoverGate, type TakeoverGateOptions } from './receive/takeover-gate.js';
 import { isScalableTopic } from '../core/message/topic-name.js';
 import { Receiver } from './receive/receiver.js';
 import { probeCommit } from './settle/commit-probe.js';
@@ -273,18 +273,7 @@ function createSharedState(
     registry,
     orderedNegativeAcks,
     compactedCursor: isCompacted ? new CompactedCursor(subscription) : undefined,
-    takeoverGate:
-      plan.transactional !== undefined && plan.ordering === 'partition' && !plan.spec.topics.some(isScalableTopic)
-        ? new TakeoverGate({
-            handler: plan.name,
-            transactionTimeoutMs: plan.transactional.timeoutMs,
-            subscription,
-            connections,
-            calls,
-            clock,
-            logger,
-          })
-        : undefined,
+    takeoverGate: createTakeoverGate(plan, { subscription, registry, connections, calls, clock, logger }),
     freezeGuard,
     pauses,
     outage,
@@ -305,6 +294,14 @@ function createSharedState(
       maxMessageBytes,
     }),
   };
+}
+
+function createTakeoverGate(
+  { name: handler, transactional, ordering, spec }: HandlerPlan,
+  parts: Omit<TakeoverGateOptions, 'handler' | 'transactionTimeoutMs'>,
+): TakeoverGate | undefined {
+  if (transactional === undefined || ordering !== 'partition' || spec.topics.some(isScalableTopic)) return undefined;
+  return new TakeoverGate({ ...parts, handler, transactionTimeoutMs: transactional.timeoutMs });
 }
 
 function createInvoker(

@@ -30,6 +30,8 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
       (await import('./rolling-upgrade/rolling-upgrade-campaign.js')).rollingUpgradeCampaign,
     'released-tests': async () => (await import('./released-tests/released-tests-campaign.js')).releasedTestsCampaign,
     manifest: async () => (await import('./manifest/manifest-campaign.js')).manifestCampaign,
+    'transaction-order': async () =>
+      (await import('./transaction-order/transaction-order-campaign.js')).transactionOrderCampaign,
     'transaction-unloads': async () =>
       (await import('./transaction-unloads/transaction-unloads-campaign.js')).transactionUnloadsCampaign,
     'batched-retries': async () =>

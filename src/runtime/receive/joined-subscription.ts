@@ -179,6 +179,7 @@ export class JoinedSubscription implements Subscription {
         replaceConsumer: async (topic, isAllowed) =>
           (await controlOf(topic)?.replaceConsumer?.(topic, isAllowed)) === true,
       }),
+      holdTopic: (topic) => controlOf(topic)?.holdTopic?.(topic),
       closeConsumer: (topic) => {
         dropBuffered((buffered) => buffered.topic === topic);
         controlOf(topic)?.closeConsumer(topic);

@@ -4,7 +4,7 @@ import { Runtime, defineHandler, success, topic } from '../../../src/index.js';
 import { wire } from '../../../src/wire.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { ScriptedTopic, TOPIC, section } from '../../support/fakes/scripted-consumer.js';
-import { WireServer } from '../../support/fakes/wire-server.js';
+import { SocketClock, WireServer } from '../../support/fakes/wire-server.js';
 import { NOT_FOUND, UNGUARDED, all, cluster, order } from '../../unit/transports/wire/cluster/transaction-kit.js';
 
 const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
@@ -58,4 +58,53 @@ it.each([
   expect(commands).toEqual(['ACK', 'END_TXN', ...asked, 'ACK', 'END_TXN']);
   expect(all(server, 'END_TXN').map(({ txnAction }) => txnAction)).toEqual([1, COMMIT, COMMIT]);
   expect(runs).toEqual([1, 1]);
+});
+
+it('a partition with a withheld input gets no permits, and continues on a new consumer after the abort', async () => {
+  const clock = new SocketClock();
+  const server = closedAfterTest(
+    await WireServer.start(
+      cluster({
+        GET_LAST_MESSAGE_ID: ({ requestId }, peer) =>
+          peer.send('GET_LAST_MESSAGE_ID_RESPONSE', {
+            ...{ requestId, lastMessageId: { ledgerId: 1, entryId: 100 } },
+            consumerMarkDeletePosition: { ledgerId: 1, entryId: 0 },
+          }),
+      }),
+    ),
+  );
+  const runs: unknown[] = [];
+  const handler = defineHandler({
+    ...{ name: 'h', source: topic(TOPIC), subscription: 's', transactional: true, prefetch: 4 },
+    ...({ type: 'exclusive', ordering: 'partition' } as const),
+    handle: ({ payload }) => (runs.push(payload), success()),
+  });
+  const transport = wire({ serviceUrl: server.url, clock, ...UNGUARDED });
+  closedAfterTest(await Runtime.start({ transport, clock, handlers: [handler], logger: SILENT }));
+  const { consumerId } = await server.command('SUBSCRIBE');
+  const { deliver, granted, settled } = new ScriptedTopic(server, consumerId).face();
+  await server.command('FLOW');
+
+  let nextEntry = 2;
+  for (; nextEntry - 2 < granted() && nextEntry < 50; nextEntry++) {
+    deliver(nextEntry, section(`${nextEntry}`));
+    for (let roundTrips = 0; roundTrips < 2; roundTrips++) await settled();
+  }
+  const permits = granted();
+  expect([permits, runs]).toEqual([4, []]);
+
+  await clock.advanceBy(1_000);
+  await settled();
+  expect([all(server, 'REDELIVER_UNACKNOWLEDGED_MESSAGES').length, granted()]).toEqual([1, permits + 1]);
+  deliver(1, section('1'), { consumerEpoch: 1 });
+  await server.command('CLOSE_CONSUMER');
+  expect(runs).toEqual([]);
+
+  const flows = all(server, 'FLOW').length;
+  await clock.advanceBy(1_000);
+  await server.command('SUBSCRIBE', 2);
+  expect(await server.command('FLOW', flows + 1)).toMatchObject({ messagePermits: 4 });
+  deliver(1, section('1'), { consumerEpoch: 1 });
+  await server.command('ACK');
+  expect(runs).toEqual([1]);
 });

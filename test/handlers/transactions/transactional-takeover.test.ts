@@ -116,3 +116,20 @@ it('a worker that gets its partition back on the same connection holds it again'
 
   expect(await outputAfter(seconds(20))).toEqual(['first', 0, 1, 2]);
 });
+
+it('a producer batch continues in order when the crashed worker held its first message', async () => {
+  await world.publishBatch('in', [0, 1, 2]);
+  await acknowledgeFirst(seconds(14));
+  await startWorker();
+
+  expect(await outputAfter(seconds(20))).toEqual([0, 1, 2]);
+});
+
+it('a producer batch whose first message is committed continues after the timeout, without a warning', async () => {
+  await world.publishBatch('in', [0, 1, 2]);
+  await finished((await acknowledgeFirst(seconds(14))).transaction.commit());
+  await startWorker();
+
+  expect(await outputAfter(seconds(25))).toEqual([1, 2]);
+  expect(world.log.filter(({ message }) => message.includes('continuing without it'))).toEqual([]);
+});

@@ -5,7 +5,7 @@ import { groupIdsByTopic } from '../../../core/client/topic-parts.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { PrefetchControl } from '../../../ports/prefetch-control.js';
+import type { PrefetchControl, TopicHold } from '../../../ports/prefetch-control.js';
 import { PermitFlow } from '../../../messaging/subscriptions/permit-flow.js';
 import { AdaptivePrefetch } from './dispatch/adaptive-prefetch.js';
 import { SurplusPrefetchMonitor } from './surplus-prefetch-monitor.js';
@@ -95,6 +95,10 @@ export class FlowControl extends PermitFlow<TopicConsumer> implements PrefetchCo
     if (consumer === undefined || !(await consumer.resubscribeWithNewConsumerId(isAllowed))) return false;
     this.grantPermits(consumer);
     return true;
+  }
+
+  holdTopic(topic: string): TopicHold | undefined {
+    return this.#consumers.get(topic)?.hold();
   }
 
   closeConsumer(topic: string): void {

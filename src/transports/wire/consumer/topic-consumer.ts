@@ -7,6 +7,7 @@ import type { EntryPosition, MessageId } from '../../../core/message/message-id.
 import { supportsIndividualRedelivery } from '../../../core/message/subscription-spec.js';
 import { partitionOf } from '../../../core/message/topic-name.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
+import type { TopicHold } from '../../../ports/prefetch-control.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
 import type { ExtendedChannel } from '../../../messaging/subscriptions/extended-subscription.js';
 import type { PermitChannel } from '../../../messaging/subscriptions/permit-flow.js';
@@ -51,6 +52,8 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
   readonly #transactionalAcks: TransactionalAcks;
   #reportedState: SubscriptionState['state'] = 'lost';
   #prefetchTarget = 0;
+  /** Replaces a higher target during a hold. */
+  #heldPrefetch: number | undefined;
   /** Seeks run one at a time. Never rejects. */
   #lastSeek = Promise.resolve();
 
@@ -102,7 +105,7 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
   }
 
   get prefetchTarget(): number {
-    return this.#prefetchTarget;
+    return this.#heldPrefetch === undefined ? this.#prefetchTarget : Math.min(this.#heldPrefetch, this.#prefetchTarget);
   }
 
   get maySuspend(): boolean {
@@ -145,6 +148,27 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
       this.#prefetchTarget = 0;
       return true;
     });
+  }
+
+  /** See `PrefetchControl.holdTopic`. */
+  hold(): TopicHold | undefined {
+    const registration = this.#registrar.current;
+    if (registration === undefined) return undefined;
+    this.#heldPrefetch = 0;
+    const whileHeld = (action: () => void) => (): void => {
+      if (this.#heldPrefetch !== undefined && registration.canSettle) action();
+    };
+    return {
+      sample: whileHeld(() => {
+        this.#heldPrefetch = 1;
+        this.redeliverAll();
+      }),
+      release: whileHeld(() => {
+        this.#heldPrefetch = undefined;
+        registration.topUpPermits();
+      }),
+      resubscribe: whileHeld(() => this.#registrar.resubscribe('an earlier transaction on the partition has ended')),
+    };
   }
 
   /** Flushes acknowledgements and closes the consumer. Idempotent. */
@@ -308,6 +332,7 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
   }
 
   onRegistrationLost(reason: Error): void {
+    this.#heldPrefetch = undefined;
     this.#spec.onChunksLost?.(this.topic, this.state.connection, this.unfinishedChunks.unfinishedEntries());
     this.#decodeQueue.reset();
     const lost = connectionLostError(`subscription "${this.#spec.subscription}": ${reason.message}`, reason);
@@ -324,11 +349,14 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
   onActiveChanged(isActive: boolean): void {
     // The broker redelivers all unsettled messages to the new active consumer.
     if (!isActive) {
+      this.#heldPrefetch = undefined;
       this.#decodeQueue.discardIncompleteChunks();
       this.#entryAcks.markAllNacked();
     }
     // Otherwise the SUBSCRIBE is unanswered, and `onRegistered` reports the status.
     if (this.#registrar.current !== undefined) this.#reportState(isActive ? 'active' : 'standby');
+    // A hold may have used up the permits.
+    this.#registrar.current?.topUpPermits();
   }
 
   rewind(): void {
