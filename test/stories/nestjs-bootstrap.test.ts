@@ -5,11 +5,11 @@ import { NestFactory } from '@nestjs/core';
 import { RuntimeRef, consoleLogger, minutes } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { PulseworkModule } from 'pulsework/nestjs';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { billing, collectInto } from './shop.js';
 import { startFleet } from './story.js';
 
-it('a process that outlives a failed bootstrap hook is told to exit', async () => {
+it('a process that outlives a failed bootstrap hook stops its worker', async () => {
   const config = billing(collectInto([]));
   const fleet = await startFleet(config, { workers: 1 });
   const lines: string[] = [];
@@ -26,8 +26,8 @@ it('a process that outlives a failed bootstrap hook is told to exit', async () =
   const starting = NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
   await expect(starting).rejects.toThrow('the cache is down');
   const runtime = await reference.get();
-  onTestFinished(async () => void (await fleet.run(runtime.drain())));
   await fleet.advanceBy(minutes(1));
 
-  expect(lines).toEqual([expect.stringContaining('exit the process if the bootstrap fails')]);
+  expect(lines).toEqual([expect.stringContaining('because an onApplicationBootstrap hook failed')]);
+  expect(runtime.state).toBe('closed');
 });
