@@ -168,3 +168,20 @@ test('outbox.add warns once when given a pool, and never when given a client', a
   expect(warnings()).toHaveLength(1);
   await runtime.drain();
 });
+
+test('a connection that the server ends right after its login fails one call, and not the process', async ({
+  postgres,
+}) => {
+  const pool = new pg.Pool({ connectionString: postgres.url }).on('error', () => undefined);
+  onTestFinished(() => pool.end());
+  const store = postgresIdempotencyStore({ pool, schema: postgres.schema });
+  const claim = () => store.claim('key', 'me', { leaseMs: 1, nowMs: 0 });
+  const fatal = Object.assign(new Error('terminating connection'), { severity: 'FATAL', code: '57P01' });
+  // As when both messages arrive in one packet: the error precedes every promise callback.
+  pool.once('connect', (client) =>
+    process.nextTick(() => (client as unknown as pg.Client).connection.emit('errorMessage', fatal)),
+  );
+
+  await expect(claim()).rejects.toMatchObject({ code: 'STORE_UNREACHABLE' });
+  expect(await claim()).toMatchObject({ kind: 'claimed' });
+});

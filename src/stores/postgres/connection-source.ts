@@ -4,7 +4,13 @@ import { seconds } from '../../core/base/options.js';
 import { deferred, type Deferred } from '../../core/base/waits.js';
 import { PollingLoop } from '../../core/base/timers.js';
 import type { Clock } from '../../ports/clock.js';
-import { closeSocket, connectOutsidePool, type PgClient, type PgPool } from './pg-driver.js';
+import {
+  closeSocket,
+  connectOutsidePool,
+  ignoreErrorsUntilHandedOver,
+  type PgClient,
+  type PgPool,
+} from './pg-driver.js';
 import type { PostgresClient } from './postgres-client.js';
 import { PostgresConnection, type ConnectionOwner } from './postgres-connection.js';
 import { POOL_TIMEOUT_MESSAGE, sqlState } from './postgres-errors.js';
@@ -35,8 +41,9 @@ class PoolState {
   transactionStatusQueryTail: Promise<unknown> = Promise.resolve();
 
   constructor(pool: PgPool) {
-    if (pool.Client !== undefined)
-      pool.on?.('connect', (client) => this.failoverGenerationByClient.set(client, this.failoverGeneration));
+    if (pool.Client === undefined) return;
+    pool.on?.('connect', (client) => this.failoverGenerationByClient.set(client, this.failoverGeneration));
+    pool.on?.('acquire', ignoreErrorsUntilHandedOver);
   }
 }
 

@@ -27,7 +27,7 @@ export interface PgPool extends PostgresPool {
   readonly idleCount?: number;
   readonly Client?: new (options: unknown) => PgClient & { connect(): Promise<unknown>; end(): Promise<void> };
   readonly _clients?: readonly PgClient[];
-  on?(event: 'connect', listener: (client: PgClient) => void): unknown;
+  on?(event: 'connect' | 'acquire', listener: (client: PgClient) => void): unknown;
   emit?(event: 'connect', client: PgClient): unknown;
   listenerCount?(event: 'error'): number;
 }
@@ -39,6 +39,16 @@ const CANCEL_TIMEOUT_MS = 1_000;
 export function closeSocket(client: PgClient): void {
   client.release(true);
   client.connection?.stream?.destroy();
+}
+
+/**
+ * The pool removes its error listener before `connect()` resolves. An error in the same packet as the previous answer
+ * would find no listener, and crash the process. The client's next query fails instead.
+ */
+export function ignoreErrorsUntilHandedOver(client: PgClient): void {
+  const ignore = (): void => undefined;
+  client.on('error', ignore);
+  void Promise.resolve().then(() => client.off('error', ignore));
 }
 
 /**
@@ -80,7 +90,7 @@ export function connectOutsidePool(pool: PgPool, clock: Clock, timeoutMs: number
 
 export interface OwnPool extends PgPool {
   end(): Promise<void>;
-  on(event: 'connect' | 'error', listener: (client: PgClient) => void): unknown;
+  on(event: 'connect' | 'acquire' | 'error', listener: (client: PgClient) => void): unknown;
 }
 
 /** Creates a pool with the same settings and `connect` listeners. Returns undefined with another driver. */
