@@ -26,6 +26,8 @@ export class CommandList {
   readonly all: Command[] = [];
   /** The commands of the journal that is replayed. */
   recorded: readonly CommandEntry[] = [];
+  /** Whether the code has ever waited for a condition. */
+  hasConditions = false;
   readonly #host: CommandListHost;
   /** Settled commands are pruned on each read. */
   #mayBeOpen: Command[] = [];
@@ -86,6 +88,7 @@ export class CommandList {
     const isRecordedChild = work.command === 'child' && id !== undefined;
     const command = this.create(name, isRecordedChild ? { ...work, child: { ...work.child, id } } : work);
     if (recorded !== undefined) this.#compare(command, recorded);
+    if (work.command === 'signal' && work.condition !== undefined) this.hasConditions = true;
     this.all.push(command);
     this.#mayBeOpen.push(command);
     return command;

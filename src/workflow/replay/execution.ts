@@ -160,6 +160,11 @@ export class Execution {
     return this.#commandList.unrecorded;
   }
 
+  /** Whether the code has ever waited for a condition. */
+  get hasConditions(): boolean {
+    return this.#commandList.hasConditions;
+  }
+
   get patches(): Patches {
     return (this.#applier.rules ??= currentRules(this, [])).patches;
   }

@@ -6,6 +6,7 @@ import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { adaptToChangedCode } from '../replay/changed-code.js';
 import { Execution, type ExecutionDependencies } from '../replay/execution.js';
 import { annotate } from '../replay/new-entries.js';
+import { ConditionsFirst } from './inbox/conditions-first.js';
 import { Inbox, type AppliedItem } from './inbox/inbox.js';
 import { inputBeforeStart, takeNextInput } from './inbox/next-input.js';
 
@@ -34,6 +35,7 @@ export async function applyPendingEvents(
   onEvent?: (applied: AppliedItem) => void,
 ): Promise<void> {
   if (inbox.has('terminate')) return;
+  const conditions = new ConditionsFirst();
   // The limit stops a workflow that publishes in an endless loop.
   for (let assumed = 0; !execution.isOver && assumed < MAX_SIMULATED_COMMAND_RESULTS;) {
     const nowMs = execution.record.endedMs ?? clock.now();
@@ -41,7 +43,10 @@ export async function applyPendingEvents(
     const publish = execution.open.find(({ kind }) => kind === 'publish');
     if (publish !== undefined) {
       assumed += 1;
-      await execution.apply({ kind: 'completed', at: publish.at, atMs: nowMs });
+      const condition = conditions.next(execution, nowMs);
+      if (condition === undefined) conditions.onResult();
+      const published = { kind: 'completed', at: publish.at, atMs: nowMs } as const;
+      await execution.apply(condition === undefined ? published : annotate(execution, condition));
       continue;
     }
     const taken = await takeNextInput(execution, inbox, { nowMs, random });

@@ -1,6 +1,7 @@
 // Converts new commands to journal entries and outgoing messages, and computes their due times.
 import { toError } from '../../../core/base/errors.js';
 import { hours, minutes } from '../../../core/base/options.js';
+import type { EntryOfKind } from '../../../core/records/decoded-entry.js';
 import {
   toRedactedJournalError,
   createNoteEntry,
@@ -111,6 +112,11 @@ export function immediateResultEntry(execution: Execution, atMs: number): Journa
   const entry =
     resultsFromEarlierRun && (resultsFromEarlierRun.nextEntry(atMs) ?? buildSkippedCommandEntry(execution, atMs));
   if (entry !== undefined || resultsFromEarlierRun?.isActive === true) return entry;
+  return metConditionEntry(execution, atMs);
+}
+
+/** Returns the end of the oldest `flow.condition` that is met. */
+export function metConditionEntry(execution: Execution, atMs: number): EntryOfKind<'completed'> | undefined {
   try {
     const met = execution.open.find((command) => isMetCondition(command));
     return met && { kind: 'completed', at: met.at, atMs, value: true };

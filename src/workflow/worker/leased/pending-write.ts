@@ -29,6 +29,16 @@ export class PendingWrite {
     if (progress !== undefined) this.progress.push(progress);
   }
 
+  /** Moves the results of commands behind all other entries, in the given order. */
+  moveToEnd(results: readonly JournalEntry[]): void {
+    const moved = new Set(results);
+    const commandIndexes = new Set(results.flatMap((result) => ('at' in result ? result.at : [])));
+    const isOfResult = (each: WorkflowProgress): boolean =>
+      (each.kind === 'completed' || each.kind === 'failed') && commandIndexes.has(each.at);
+    this.entries = [...this.entries.filter((entry) => !moved.has(entry)), ...results];
+    this.progress = [...this.progress.filter((each) => !isOfResult(each)), ...this.progress.filter(isOfResult)];
+  }
+
   copy(): PendingWrite {
     const copy = new PendingWrite();
     copy.entries = [...this.entries];

@@ -6,6 +6,7 @@ import { isOpenCallback } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
 import { isBoundDue, nextDeadlineMs } from '../commands/workflow-timeout.js';
+import { ConditionsFirst } from '../inbox/conditions-first.js';
 import type { AppliedItem } from '../inbox/inbox.js';
 import { takeNextInput } from '../inbox/next-input.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
@@ -29,6 +30,7 @@ export class RunInputs {
   readonly #starter: CommandStarter;
   readonly #timers: RunTimers;
   readonly #deps: InputDependencies;
+  readonly #conditions = new ConditionsFirst();
   #resultsWithoutWait = 0;
 
   constructor(
@@ -46,7 +48,7 @@ export class RunInputs {
     this.#deps = deps;
   }
 
-  get hasPendingCancellation(): boolean {
+  get #hasPendingCancellation(): boolean {
     return this.#leased.inbox.has('cancel') && !this.#execution.isOver && this.#execution.acceptsCancellation;
   }
 
@@ -85,7 +87,27 @@ export class RunInputs {
     return applied !== undefined;
   }
 
+  /** Call before a queued result or a finished attempt. Returns a promise if a met condition goes first. */
+  applyMetCondition(): Promise<void> | undefined {
+    if (!this.#execution.hasConditions || !this.#recorder.mayOvertakeQueuedResults) return undefined;
+    const entry = this.#conditions.next(this.#execution, this.#deps.clock.now());
+    return entry && this.#recorder.recordBeforeQueuedResults(entry);
+  }
+
+  /** Gives the code the oldest finished attempt, or an input that must come before it. */
+  applyFinishedAttempt(): Promise<void> {
+    if (!this.#hasPendingCancellation) return this.applyMetCondition() ?? this.#applyAttempt();
+    // The result must not start work that a confirmed cancellation has ruled out.
+    return this.applyNext('any').then((wasApplied) => (wasApplied ? undefined : this.#applyAttempt()));
+  }
+
+  #applyAttempt(): Promise<void> {
+    this.#conditions.onResult();
+    return this.#recorder.advance(this.#recorder.recordFinishedAttempt());
+  }
+
   applyQueuedResult(): Promise<void> {
+    this.#conditions.onResult();
     this.#resultsWithoutWait += 1;
     return this.#recorder.applyQueuedResult();
   }
@@ -100,7 +122,7 @@ export class RunInputs {
     if (execution.isOver) return false;
     const nowMs = this.#deps.clock.now();
     if (this.#resultsWithoutWait < MAX_RESULTS_WITHOUT_WAIT) return isBoundDue(execution, nowMs);
-    return nextDeadlineMs(execution) <= nowMs || this.hasPendingCancellation;
+    return nextDeadlineMs(execution) <= nowMs || this.#hasPendingCancellation;
   }
 
   async #interrupt(): Promise<void> {
@@ -128,7 +150,7 @@ export class RunInputs {
   async #answerCallbacks(keyId: string): Promise<void> {
     const { lease, writer } = this.#leased;
     for (const wait of callbacksWithKey(this.#execution, keyId)) {
-      while (this.#recorder.hasQueuedResults) await this.applyQueuedResult();
+      while (this.#recorder.hasQueuedResults) await (this.applyMetCondition() ?? this.applyQueuedResult());
       if (this.#execution.isOver || !isOpenCallback(wait)) continue;
       if (!writer.pending.isEmpty) await this.#recorder.write();
       const entry = await takeKeyEvent(wait, this.#execution, lease, this.#deps);

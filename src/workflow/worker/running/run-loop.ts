@@ -90,6 +90,9 @@ export class RunLoop {
   #iterate(phase: Phase): Promise<Phase | Exit> {
     const { lease, writer, isPaused } = this.#leased;
     lease.assertHeld();
+    // A write would fix the place of the queued results in the journal, so this comes before a pause or a flush.
+    const condition = this.recorder.hasQueuedResults && phase !== 'pausing' && this.#inputs.applyMetCondition();
+    if (condition) return condition.then(() => phase);
     if (isPaused || phase === 'pausing') return this.#pause();
     if (writer.pending.entries.length >= MAX_ENTRIES_PER_WRITE) return this.#flush().then(() => phase);
     if (this.recorder.hasQueuedResults) return this.#inputs.applyQueuedResult().then(() => phase);
@@ -147,9 +150,7 @@ export class RunLoop {
   async #processOrWaitForWork(): Promise<Phase | Exit> {
     const execution = this.#execution;
     if (this.#steps.hasFinishedAttempt) {
-      // The result must not start work that a confirmed cancellation has ruled out.
-      if (this.#inputs.hasPendingCancellation && (await this.#inputs.applyNext('any'))) return 'running';
-      await this.recorder.advance(this.recorder.recordFinishedAttempt());
+      await this.#inputs.applyFinishedAttempt();
       return 'running';
     }
     this.#checkHistorySize();

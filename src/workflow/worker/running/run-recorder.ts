@@ -44,13 +44,28 @@ export class RunRecorder {
     this.steps = new RunningSteps(execution, leased, this.streams, deps);
   }
 
-  /** While this is true, nothing else may reach the code, because it must receive entries in the order of the journal. */
+  /** The code must receive entries in the order of the journal, so these results come before any new entry. */
   get hasQueuedResults(): boolean {
     return this.#queuedResults.length > 0;
   }
 
   applyQueuedResult(): Promise<void> {
     return this.advance(this.#queuedResults.shift());
+  }
+
+  /** False once a queued result is stored. */
+  get mayOvertakeQueuedResults(): boolean {
+    const [first] = this.#queuedResults;
+    return first === undefined || this.#leased.writer.pending.entries.includes(first);
+  }
+
+  /** Like `record`, but the entry and its turn go before the queued results, in the journal too. */
+  async recordBeforeQueuedResults(entry: JournalEntry): Promise<void> {
+    const overtaken = this.#queuedResults.splice(0);
+    await this.record(entry);
+    if (overtaken.length === 0) return;
+    this.#queuedResults.unshift(...overtaken);
+    this.#leased.writer.pending.moveToEnd(this.#queuedResults);
   }
 
   /** Records an entry and gives it to the code. */
