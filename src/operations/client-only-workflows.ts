@@ -35,6 +35,7 @@ export class ClientOnlyWorkflows extends WorkflowClient implements Pick<Workflow
         yieldToEventLoop: () => new Promise((resolve) => clock.nextTurn(resolve)),
         records,
         workflowFor: ({ version }) => workflows.find((workflow) => workflow.options.version === version),
+        versions: () => workflows.toSorted((one, other) => other.options.version - one.options.version),
       };
       return runQuery(replaying, call);
     });

@@ -208,7 +208,13 @@ export class Execution {
 
   /** Whether `continueAsNew` was called. New events then belong to the next run. */
   get continues(): boolean {
-    return this.#lifecycle.state.ending?.kind === 'continued';
+    return this.continuation !== undefined;
+  }
+
+  /** Set from the call of `continueAsNew`, although the run may still wait for its pending work. */
+  get continuation(): Extract<RunEnding, { kind: 'continued' }> | undefined {
+    const { ending } = this.#lifecycle.state;
+    return ending?.kind === 'continued' ? ending : undefined;
   }
 
   /** Whether the execution has ended or is blocked. */

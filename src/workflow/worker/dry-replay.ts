@@ -1,7 +1,8 @@
 // Takes a stored run as far as a worker would, without performing a command or writing anything.
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
+import type { Clock } from '../../ports/clock.js';
+import { applyStateChange } from '../../ports/workflow-state.js';
+import type { WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { adaptToChangedCode } from '../replay/changed-code.js';
 import { Execution, type ExecutionDependencies } from '../replay/execution.js';
@@ -9,8 +10,16 @@ import { annotate } from '../replay/new-entries.js';
 import { ConditionsFirst } from './inbox/conditions-first.js';
 import { Inbox, type AppliedItem } from './inbox/inbox.js';
 import { inputBeforeStart, takeNextInput } from './inbox/next-input.js';
+import { buildContinuation } from './leased/workflow-end.js';
 
 const MAX_SIMULATED_COMMAND_RESULTS = 1_000;
+
+export interface DryRunDependencies extends ExecutionDependencies {
+  readonly clock: Clock;
+  readonly random: () => number;
+  versions(name: string): readonly RunnableWorkflow[];
+  workflowFor(record: Pick<WorkflowRecord, 'name' | 'version'>): RunnableWorkflow | undefined;
+}
 
 /** The execution has a `problem` if a worker would block the run. */
 export async function replaySnapshot(
@@ -19,19 +28,51 @@ export async function replaySnapshot(
   deps: ExecutionDependencies,
   nowMs: number,
 ): Promise<{ readonly execution: Execution; readonly inbox: Inbox; readonly absentFields: readonly string[] }> {
-  const replayed = new Execution(workflow, record, deps);
   const inbox = new Inbox(record, hasEnded(record.status) ? [] : events);
-  const first = journal.length === 0 ? inputBeforeStart(replayed, inbox, nowMs) : undefined;
-  await replayed.replay(first === undefined ? journal : [...replayed.markersBefore(first), first]);
+  const replayed = new Execution(workflow, record, deps);
+  await replayed.replay(journal.length === 0 ? journalOfNewRun(replayed, inbox, nowMs) : journal);
   const { execution, absentFields = [] } = await adaptToChangedCode(replayed, journal, deps, nowMs);
   return { execution, inbox, absentFields };
+}
+
+function journalOfNewRun(execution: Execution, inbox: Inbox, nowMs: number): readonly JournalEntry[] {
+  const first = inputBeforeStart(execution, inbox, nowMs);
+  return first === undefined ? [] : [...execution.markersBefore(first), first];
+}
+
+/**
+ * Call after `applyPendingEvents`. If the run continues as new, gives the remaining events to the next run.
+ * @returns that run, unless it is blocked or takes no signal or update
+ */
+export async function applyEventsToNextRun(
+  execution: Execution,
+  inbox: Inbox,
+  deps: DryRunDependencies,
+): Promise<Execution | undefined> {
+  const { continuation, problem, unusedTurns } = execution;
+  if (continuation === undefined || problem !== undefined || !(inbox.has('signal') || inbox.has('update')))
+    return undefined;
+  // The next run would first receive the signals that a retry has kept, and those are not in the inbox yet.
+  if (unusedTurns.some(({ message }) => message?.kind === 'signal')) return undefined;
+  const change = await buildContinuation(execution, continuation.input, deps);
+  if ('problem' in change) return undefined;
+  const record = applyStateChange(execution.record, change, deps.clock.now());
+  const workflow = deps.workflowFor(record);
+  if (workflow === undefined) return undefined;
+  const next = new Execution(workflow, record, deps);
+  await next.replay(journalOfNewRun(next, inbox, record.runStartedMs));
+  let takenCount = 0;
+  await applyPendingEvents(next, inbox, deps, ({ item }) => {
+    if (item.kind === 'signal' || item.kind === 'update') takenCount += 1;
+  });
+  return takenCount > 0 && next.problem === undefined ? next : undefined;
 }
 
 /** Gives the code the events and conditions that a worker has yet to record. */
 export async function applyPendingEvents(
   execution: Execution,
   inbox: Inbox,
-  { clock, random }: Pick<ActivationDependencies, 'clock' | 'random'>,
+  { clock, random }: Pick<DryRunDependencies, 'clock' | 'random'>,
   onEvent?: (applied: AppliedItem) => void,
 ): Promise<void> {
   if (inbox.has('terminate')) return;

@@ -2,7 +2,6 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
 import { parseQueryResult, queryError, type QueryCall } from '../client/query-call.js';
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';
@@ -10,10 +9,10 @@ import { validateStoredValue, type DeclaredWorkflow, type RunnableWorkflow } fro
 import { WorkflowError, describeKey, workflowNotFoundError } from '../define/workflow-errors.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 import { findMissingForReplay, type HandoverDependencies } from '../releases/handover.js';
-import { applyPendingEvents, replaySnapshot } from './dry-replay.js';
+import type { Execution } from '../replay/execution.js';
+import { applyEventsToNextRun, applyPendingEvents, replaySnapshot, type DryRunDependencies } from './dry-replay.js';
 
-export type QueryDependencies = HandoverDependencies &
-  Pick<ActivationDependencies, 'records' | 'workflowFor' | 'clock' | 'random'>;
+export type QueryDependencies = HandoverDependencies & DryRunDependencies & { readonly records: WorkflowRecords };
 
 /** Only a worker of another release can answer. */
 export class MissingReleaseError extends WorkflowError {}
@@ -39,29 +38,48 @@ export async function computeStoredQueryAnswer(
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
   await requireRelease(workflow, snapshot, machine);
-  const input = await validateStoredValue(normalizeQuerySchemas(workflow.options.queries?.[name]).input, call.input);
-  if ('problem' in input) throw queryError(call, `was rejected: ${input.problem}`);
-  const { execution, inbox } = await replaySnapshot(workflow, snapshot, machine, machine.clock.now());
-  if (execution.problem !== undefined) throw execution.problem;
-  // A signal must be visible to its sender before a worker has recorded it.
-  await applyPendingEvents(execution, inbox, machine);
+  const storedRunInput = await parseQueryInput(workflow, call);
+  const execution = await replayForQuery(workflow, snapshot, name, machine);
+  const input = execution.workflow === workflow ? storedRunInput : await parseQueryInput(execution.workflow, call);
   const answer: ((input: unknown) => unknown) | undefined = execution.queryHandlers.get(name);
   if (answer === undefined) {
     const known = [...execution.queryHandlers.keys()].join(', ') || 'none';
     const message = `workflow ${describeKey(key)} has no query ${JSON.stringify(name)}; registered queries: ${known}`;
     throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
   }
-  const answering = (async () => toStoredValue(await answer(input.value), 'it'))();
+  const answering = (async () => toStoredValue(await answer(input), 'it'))();
   // The replay goes no further, so a handler that awaits an open operation of the workflow never returns.
   if (!(await endsWithin(machine.clock, Promise.allSettled([answering]), timeoutMs))) {
     const message = `query ${JSON.stringify(name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; its handler must not wait for the workflow's operations`;
     throw new PulseworkError('CALL_TIMED_OUT', message);
   }
   try {
-    return { workflow, value: await answering };
+    return { workflow: execution.workflow, value: await answering };
   } catch (error) {
     throw queryError(call, `cannot be answered: ${toError(error).message}`, { cause: error });
   }
+}
+
+async function parseQueryInput({ options }: DeclaredWorkflow, call: QueryCall): Promise<unknown> {
+  const input = await validateStoredValue(normalizeQuerySchemas(options.queries?.[call.name]).input, call.input);
+  if ('problem' in input) throw queryError(call, `was rejected: ${input.problem}`);
+  return input.value;
+}
+
+/** A signal must be visible to its sender before a worker has recorded it, even if a later run will receive it. */
+async function replayForQuery(
+  workflow: RunnableWorkflow,
+  snapshot: WorkflowSnapshot,
+  name: string,
+  deps: DryRunDependencies,
+): Promise<Execution> {
+  const { execution, inbox } = await replaySnapshot(workflow, snapshot, deps, deps.clock.now());
+  if (execution.problem !== undefined) throw execution.problem;
+  await applyPendingEvents(execution, inbox, deps);
+  let answering = execution;
+  for (let run: Execution | undefined = execution; (run = await applyEventsToNextRun(run, inbox, deps));)
+    if (run.queryHandlers.has(name)) answering = run;
+  return answering;
 }
 
 async function requireRelease(

@@ -61,14 +61,8 @@ export async function buildRunEnd(
     case 'completed':
       return buildCompletedEnd(execution, ending.value, atMs, rows);
     case 'continued': {
-      const { input } = ending;
-      const version = await versionOfNextRun(execution, input, deps);
-      if (typeof version !== 'number') return version;
-      return {
-        change: { status: 'continued', input, seed: derivedSeed(execution.record.seed), version },
-        entries: [],
-        outgoing: [],
-      };
+      const change = await buildContinuation(execution, ending.input, deps);
+      return 'problem' in change ? change : { change, entries: [], outgoing: [] };
     }
     case 'failed':
     case 'cancelled': {
@@ -81,6 +75,17 @@ export async function buildRunEnd(
   }
 }
 
+/** Returns the change that begins the next run. */
+export async function buildContinuation(
+  execution: Execution,
+  input: unknown,
+  deps: Pick<RunEndDependencies, 'versions'>,
+): Promise<WorkflowChange | { readonly problem: Error }> {
+  const version = await versionOfNextRun(execution, input, deps);
+  if (typeof version !== 'number') return version;
+  return { status: 'continued', input, seed: derivedSeed(execution.record.seed), version };
+}
+
 /**
  * Uses the newest version whose schema accepts the input, and never an older one than the run has. An input that none
  * accepts blocks this run, because corrected code can replace the input only while the history exists.
@@ -88,7 +93,7 @@ export async function buildRunEnd(
 async function versionOfNextRun(
   { record, workflow }: Execution,
   input: unknown,
-  deps: RunEndDependencies,
+  deps: Pick<RunEndDependencies, 'versions'>,
 ): Promise<number | { readonly problem: Error }> {
   for (const { options } of deps.versions(record.name))
     if (options.version > record.version && 'value' in (await validateStoredValue(options.input, input)))
