@@ -1,11 +1,10 @@
 // Replays the runs of one version, without performing a command or writing anything.
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../../workflow/base/activation-dependencies.js';
 import type { RunnableWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { Execution, ExecutionDependencies } from '../../workflow/replay/execution.js';
-import { applyPendingEvents, replaySnapshot } from '../../workflow/worker/dry-replay.js';
+import { applyPendingEvents, replaySnapshot, type DryRunDependencies } from '../../workflow/worker/dry-replay.js';
 
-export type ReplayDependencies = ExecutionDependencies & Pick<ActivationDependencies, 'clock' | 'random'>;
+export type ReplayDependencies = ExecutionDependencies & Pick<DryRunDependencies, 'clock' | 'random'>;
 
 export interface Replayer {
   readonly workflow: RunnableWorkflow;

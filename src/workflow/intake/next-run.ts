@@ -22,8 +22,8 @@ import {
   startRequestId,
   type StartItem,
 } from '../records/waiting-starts.js';
-import { withStartsForCollected } from '../replay/collect.js';
 import { latestStopSeq, unreadSignals } from '../rerun/run-origin.js';
+import { withStartsForCollected } from './collected-signals.js';
 import { idReuseOf, passesOnAllSignals } from './id-reuse.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 

@@ -1,8 +1,6 @@
-// The arguments of `flow.collect`, and what becomes of its unread signals when the workflow returns.
+// The arguments of `flow.collect`, and whether a workflow that has returned may run again for further signals.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { OptionChecker } from '../../core/base/options.js';
-import { awaitsOf, type UnreadSignal } from '../../core/records/workflow-journal.js';
-import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { CollectOptions } from '../define/flow-of.js';
 import { validateValue } from '../define/runnable-workflow.js';
 import type { Command } from './command.js';
@@ -53,28 +51,4 @@ export function mayCollectAgain(commands: readonly Command[]): boolean {
   if (last === undefined || collects[0]?.turn !== 0 || beginsWithWork) return false;
   if (last.state === 'settled') return collects.every(({ turn }) => turn === 0);
   return commands.some(({ kind, turn, state }) => kind === 'sleep' && turn === last.turn && state === 'settled');
-}
-
-/**
- * Passes the unread signals that a completed run would have collected to the next run, as if each came with a start.
- * They begin that run only if `mayCollectAgain` allowed it, because nobody has asked for other work to repeat.
- */
-export function withStartsForCollected(
-  signals: readonly UnreadSignal[],
-  { record: { status, startId, version, input, attributes, timeoutMs }, journal }: WorkflowSnapshot,
-): readonly UnreadSignal[] {
-  if (status !== 'completed' || journal.some(({ kind }) => kind === 'cancelled')) return signals;
-  const isRequested = signals.some(({ start, eventId }) => start !== undefined && eventId !== startId);
-  if (!isRequested && !journal.some((entry) => entry.kind === 'ended' && entry.collectsAgain === true)) return signals;
-  const names = new Set(
-    journal.flatMap((entry) => ('awaits' in entry && awaitsOf(entry) === 'batch' ? entry.name : [])),
-  );
-  let seq = 0;
-  return signals.map((signal) => {
-    // Only a signal with a start has a position. The others follow their predecessor.
-    seq = signal.seq ?? seq;
-    return signal.start === undefined && names.has(signal.name)
-      ? { ...signal, seq, start: { version, input, attributes, ...(timeoutMs !== undefined && { timeoutMs }) } }
-      : signal;
-  });
 }

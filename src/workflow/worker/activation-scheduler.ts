@@ -8,8 +8,7 @@ import { seconds } from '../../core/base/options.js';
 import { Alarm, type Timers } from '../../core/base/timers.js';
 import type { Timer } from '../../ports/clock.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { Activation } from './activation.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import { Activation, type ActivationDependencies } from './activation.js';
 import { ActivationQueue, type ActivationSlot } from './activation-queue.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 

@@ -2,16 +2,22 @@
 // the workflow may run and replays it, the run loop advances its code, and `leave` makes the last write.
 import { isCacheCurrent } from '../../ports/workflow-state.js';
 import type { AcquiredWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
-import type { CachedExecution } from '../base/execution-cache.js';
-import { Lease } from '../base/lease.js';
 import type { Execution } from '../replay/execution.js';
-import { Admission } from './admission/admission.js';
-import { afterReplacedWrite, leave } from './exit/leave.js';
+import { Admission, type AdmissionDependencies } from './admission/admission.js';
+import { afterReplacedWrite, leave, type LeaveDependencies } from './exit/leave.js';
 import { WriteReplaced } from './leased/failing-write.js';
-import { LeasedWorkflow } from './leased/leased-workflow.js';
+import { Lease, type LeaseDependencies } from './leased/lease.js';
+import { LeasedWorkflow, type LeasedWorkflowDependencies } from './leased/leased-workflow.js';
 import { Waker } from './leased/waker.js';
-import { RunLoop } from './running/run-loop.js';
+import type { CachedExecution } from './running/execution-cache.js';
+import { RunLoop, type RunLoopDependencies } from './running/run-loop.js';
+
+/** Each part declares the dependencies that it uses. */
+export type ActivationDependencies = LeaseDependencies &
+  LeasedWorkflowDependencies &
+  AdmissionDependencies &
+  RunLoopDependencies &
+  LeaveDependencies;
 
 export class Activation {
   readonly key: WorkflowKey;

@@ -1,7 +1,7 @@
 // Runs a controller under its lease until it is idle. It is scheduled like the activation of a workflow.
 import { days } from '../../core/base/options.js';
 import type { AcquiredWorkflow, InboxEvent, WorkflowKey } from '../../ports/workflow-store.js';
-import { Lease, type LeaseDependencies } from '../base/lease.js';
+import { Lease, type LeaseDependencies } from './leased/lease.js';
 import {
   commandsOf,
   encodePass,

@@ -3,7 +3,7 @@ import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { sleep } from '../../core/base/waits.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { Lease, type LeaseDependencies } from '../base/lease.js';
+import { Lease, type LeaseDependencies } from './leased/lease.js';
 import { rethrowIfPermanent } from '../client/workflow-result.js';
 import { createQueryEnd, queryRequestOf, type QueryReply, type QueryRequest } from '../records/queries.js';
 import type { CallPolicy } from '../records/store-calls.js';

@@ -3,11 +3,14 @@
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
 import { JOURNAL_FORMAT_VERSION } from '../../core/records/workflow-journal.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
 import type { StallReporter, RuntimeStall } from '../../ports/operation-stall-tracker.js';
 import { OperationStalls } from '../../ports/operation-stalls.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../base/activation-dependencies.js';
+import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { describeKey } from '../define/workflow-errors.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
 
 const PAGE_SIZE = 100;
 /** A workflow that stays due for this long probably has no worker. */
@@ -21,7 +24,15 @@ function wasBlockedByOlderRelease(message: string): boolean {
   return match !== null && Number(match[1] ?? 0) < JOURNAL_FORMAT_VERSION;
 }
 
-type Dependencies = Pick<ActivationDependencies, 'records' | 'clock' | 'logger' | 'wake' | 'workflowFor' | 'ownNames'>;
+interface Dependencies {
+  readonly records: WorkflowRecords;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** The workflow types that this process runs. */
+  readonly ownNames: readonly string[];
+  workflowFor(record: Pick<WorkflowRecord, 'name' | 'version'>): RunnableWorkflow | undefined;
+  wake(key: WorkflowKey, terminates: boolean): void;
+}
 
 export class StrandedWorkflowMonitor {
   readonly #deps: Dependencies;

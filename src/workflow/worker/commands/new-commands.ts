@@ -9,9 +9,11 @@ import {
   type JournalEntry,
   type WorkflowWait,
 } from '../../../core/records/workflow-journal.js';
-import type { OutgoingRow } from '../../../ports/workflow-store.js';
 import type { Clock } from '../../../ports/clock.js';
+import type { OutgoingRow } from '../../../ports/workflow-store.js';
 import { validateStoredValue, type RunnableWorkflow } from '../../define/runnable-workflow.js';
+import { messageIdOf } from '../../events/workflow-ids.js';
+import type { ParentCommand } from '../../intake/parent-replies.js';
 import { waitFlagsOf, type Command } from '../../replay/command.js';
 import type { ChildWorkflowSpec } from '../../replay/command-specs.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
@@ -19,12 +21,10 @@ import { PublishCommand } from '../../replay/commands/publish.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import { SignalCommand, SleepCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
-import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
-import type { ParentCommand } from '../../intake/parent-replies.js';
-import { extendedTimeoutEntry, nextAttemptAtMs, replyTimeoutEntry, type PublishOutages } from './remote-steps.js';
 import { permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
+import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
+import { extendedTimeoutEntry, nextAttemptAtMs, replyTimeoutEntry, type PublishOutages } from './remote-steps.js';
 import { nextDeadlineMs } from './workflow-timeout.js';
-import { messageIdOf } from '../../events/workflow-ids.js';
 
 export interface MessageDependencies {
   readonly clock: Clock;

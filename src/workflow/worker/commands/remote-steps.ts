@@ -2,6 +2,7 @@
 // without the other. A workflow that waits for a reply needs only its stored row.
 import { formatDuration } from '../../../core/base/format-duration.js';
 import { hours, minutes, seconds } from '../../../core/base/options.js';
+import { STEP_ADDRESS_PROPERTY, type StepAddress, type StepDonePayload } from '../../../core/records/step-address.js';
 import {
   createFormatVersionEntry,
   createNoteEntry,
@@ -9,18 +10,17 @@ import {
   type ParsedValue,
 } from '../../../core/records/workflow-journal.js';
 import type { OutgoingRow } from '../../../ports/workflow-store.js';
+import { fromJournalError } from '../../define/recorded-error.js';
+import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
+import { isAnswerFor, replyRunNumberOf } from '../../events/run-identity.js';
+import { idempotencyKeyOf, messageIdOf } from '../../events/workflow-ids.js';
 import { describeCommand } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
-import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
-import { isAnswerFor, replyRunNumberOf } from '../../events/run-identity.js';
-import { idempotencyKeyOf, messageIdOf } from '../../events/workflow-ids.js';
-import { STEP_ADDRESS_PROPERTY, type StepAddress, type StepDonePayload } from '../../../core/records/step-address.js';
 import { attemptFailedEntry, permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
-import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
-import { fromJournalError } from '../../define/recorded-error.js';
-import type { PublishOutage } from '../../base/activation-dependencies.js';
+import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
+import type { PublishOutage } from '../publish/relay.js';
 
 /** The broker may drop a request or its reply. Without a timeout, the request is repeated after this time, doubling. */
 const INITIAL_REQUEST_RESEND_DELAY_MS = hours(1);

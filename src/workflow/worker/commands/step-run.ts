@@ -1,15 +1,15 @@
 // Runs one step attempt with an abort signal, timeouts and heartbeats, and reports its end once.
+import { toError } from '../../../core/base/errors.js';
 import { formatDuration } from '../../../core/base/format-duration.js';
+import { resultAfterStop, type StopReason } from '../../../core/outcome/stop-reason.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
-import { describeCommand } from '../../replay/command.js';
-import type { StepCommand } from '../../replay/commands/step.js';
 import type { RunningStep } from '../../define/definition.js';
 import { toStoredValue, fromStoredValue } from '../../define/plain-value.js';
-import type { StepHeartbeats } from './step-heartbeats.js';
-import type { AttemptEnd } from '../../replay/step-end.js';
 import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
-import { resultAfterStop, type StopReason } from '../../../core/outcome/stop-reason.js';
-import { toError } from '../../../core/base/errors.js';
+import { describeCommand } from '../../replay/command.js';
+import type { StepCommand } from '../../replay/commands/step.js';
+import type { AttemptEnd } from '../../replay/step-end.js';
+import type { StepHeartbeats } from './step-heartbeats.js';
 
 /** The minimum time between two writes for the heartbeats of one attempt. */
 const HEARTBEAT_WRITE_INTERVAL_MS = 1_000;

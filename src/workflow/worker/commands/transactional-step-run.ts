@@ -8,18 +8,18 @@ import { sleep } from '../../../core/base/waits.js';
 import { dependencyDown, isOutcome } from '../../../core/outcome/outcome.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
-import type { EffectAnswer, EffectStore, EffectTransaction } from '../../../ports/effect-store.js';
-import type { WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { Clock } from '../../../ports/clock.js';
+import type { EffectAnswer, EffectStore, EffectTransaction } from '../../../ports/effect-store.js';
 import type { Logger } from '../../../ports/logger.js';
-import type { StepEffectStores, StoredResult } from '../../steps/step-effect-stores.js';
+import type { WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { RunningStep } from '../../define/definition.js';
 import { fromStoredValue } from '../../define/plain-value.js';
 import type { StoredChunk } from '../../events/stream-items.js';
 import { describeCommand } from '../../replay/command.js';
 import type { StepCommand } from '../../replay/commands/step.js';
-import { effectKeyOf } from '../../rerun/earlier-effects.js';
 import { toStoredResult, type AttemptEnd } from '../../replay/step-end.js';
+import { effectKeyOf } from '../../rerun/earlier-effects.js';
+import type { StepEffectStores, StoredResult } from '../../steps/step-effect-stores.js';
 import { StepRun } from './step-run.js';
 
 /** A store may answer `busy` without having waited. */

@@ -1,13 +1,13 @@
 // Records at the end of a run whether its branches are independent. A retry needs to know that, but the client that
 // plans it has no workflow code.
+import type { WorkflowRecords } from '../../records/workflow-records.js';
 import type { Execution, ExecutionDependencies } from '../../replay/execution.js';
-import { recordVerdict } from '../../rerun/recorded-verdict.js';
 import { judgeBranches, mayHavePool } from '../../rerun/independent-branches.js';
+import { recordVerdict } from '../../rerun/recorded-verdict.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
 import type { WorkflowEndWrite } from '../leased/workflow-end.js';
 
-export type BranchVerdictDependencies = ExecutionDependencies & Pick<ActivationDependencies, 'records'>;
+export type BranchVerdictDependencies = ExecutionDependencies & { readonly records: WorkflowRecords };
 
 export async function withBranchVerdict(
   end: WorkflowEndWrite,

@@ -1,21 +1,24 @@
 // Writes the end of a run, and deals with the events that the run has not read or that arrive during that write.
 import { toError } from '../../../core/base/errors.js';
 import { createNoteEntry, type UnreadSignal } from '../../../core/records/workflow-journal.js';
-import type { WorkflowChange } from '../../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { WorkflowChange, WorkflowKey } from '../../../ports/workflow-store.js';
 import type { IdReusePolicy } from '../../define/definition.js';
 import { allowsReuse } from '../../define/id-reuse-policy.js';
+import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { passesOnAllSignals, idReuseOf } from '../../intake/id-reuse.js';
 import { carryOverStarts, startsNextRun } from '../../intake/next-run.js';
 import { itemsOfKind, type InboxItem } from '../../records/inbox-item.js';
+import { createKeptSignalEvent } from '../../records/kept-signals.js';
 import { createFence, hasStartOptions } from '../../records/start-options.js';
 import { createAnswerCarryOverEvent } from '../../records/update-events.js';
 import { toNotedSignal } from '../../records/waiting-starts.js';
+import type { WorkflowRecords } from '../../records/workflow-records.js';
 import { mayCollectAgain } from '../../replay/collect.js';
 import { isCollect } from '../../replay/commands/collect.js';
 import type { Execution } from '../../replay/execution.js';
 import { workflowTimeoutMs } from '../commands/workflow-timeout.js';
-import { KEPT_SIGNAL_ID_PREFIX, type Inbox } from '../inbox/inbox.js';
+import type { Inbox } from '../inbox/inbox.js';
 import type { ActivationLog } from '../leased/activation-log.js';
 import type { ActivationWriter } from '../leased/activation-writer.js';
 import type { Released } from '../leased/exit.js';
@@ -26,8 +29,14 @@ import type { WorkflowEndWrite } from '../leased/workflow-end.js';
 /** How often new events may reject the last write. Signals that nothing reads must not keep a workflow alive. */
 const MAX_FINAL_WRITE_RETRIES = 3;
 
-export type RunEndWriterDependencies = Parameters<typeof carryOverStarts>[2] &
-  Pick<ActivationDependencies, 'clock' | 'versions' | 'records' | 'onEnded'>;
+export interface RunEndWriterDependencies {
+  readonly records: WorkflowRecords;
+  readonly clock: Clock;
+  newSeed(): string;
+  versions(name: string): readonly RunnableWorkflow[];
+  /** Tells the callers that wait for the workflow's result. */
+  onEnded(key: WorkflowKey): void;
+}
 
 export class RunEndWriter {
   readonly #writer: ActivationWriter;
@@ -200,11 +209,6 @@ export class RunEndWriter {
     // A replay must reach the same end, or it could read a signal twice.
     if (signals.length > 0) await this.#writer.write({ status: 'running', waits: [] });
     for (const { key, name, value } of signals)
-      await this.#writer.appendToOwnInbox({
-        kind: 'signal',
-        name,
-        eventId: `${KEPT_SIGNAL_ID_PREFIX}${record.seed}/${key}`,
-        payload: value,
-      });
+      await this.#writer.appendToOwnInbox(createKeptSignalEvent(`${record.seed}/${key}`, name, value));
   }
 }

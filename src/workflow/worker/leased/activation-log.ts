@@ -1,19 +1,19 @@
 // The log lines of an activation.
+import { toError } from '../../../core/base/errors.js';
 import { MISTAKE_WARNINGS } from '../../../core/handler/mistake-warnings.js';
+import type { StopReason } from '../../../core/outcome/stop-reason.js';
 import { noteOf, type JournalEntry, type KeptTurn, type UnreadSignal } from '../../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../../ports/logger.js';
 import type { WorkflowKey } from '../../../ports/workflow-store.js';
-import { isHistoryTooLarge } from '../../records/history-limits.js';
 import { isOperationFailure } from '../../define/workflow-errors.js';
+import { LATE_REPLY_WARNING } from '../../intake/append-event.js';
+import { isHistoryTooLarge } from '../../records/history-limits.js';
 import { describeCommand, type Command } from '../../replay/command.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { describeTurn } from '../../replay/kept-turns.js';
 import { IGNORED_PATCH_WARNING } from '../../replay/patches.js';
 import type { RunEnding } from '../../replay/run-state.js';
-import { LATE_REPLY_WARNING } from '../../intake/append-event.js';
-import type { StopReason } from '../../../core/outcome/stop-reason.js';
-import { toError } from '../../../core/base/errors.js';
 
 const MAX_LOGGED_SIGNALS = 20;
 /** Per definition. */

@@ -1,18 +1,18 @@
 // Reports an activation to listeners, plugins and telemetry. Spans are reported live; progress events wait until they are
 // persisted. No events are allocated if nobody is listening.
-import { noteOf, type JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { MessageProperties } from '../../../core/message/properties.js';
+import { noteOf, type JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { WorkflowStatusReport } from '../../../ports/plugin.js';
 import type { WorkflowProgress } from '../../../ports/workflow-progress.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { ActivationEnd, ActivationObserver, StepEnd, StepObserver } from '../../../ports/workflow-telemetry.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { WorkflowStatusReport } from '../../../ports/plugin.js';
-import type { ProgressFeed } from '../../reporting/progress-feed.js';
-import type { WorkflowTelemetry } from '../../reporting/workflow-telemetry.js';
-import type { Command } from '../../replay/command.js';
 import type { RunningStep } from '../../define/definition.js';
 import { fromJournalError } from '../../define/recorded-error.js';
+import type { Command } from '../../replay/command.js';
 import { progressOf } from '../../reporting/progress.js';
+import type { ProgressFeed } from '../../reporting/progress-feed.js';
+import type { WorkflowTelemetry } from '../../reporting/workflow-telemetry.js';
 
 export interface ReporterDependencies {
   readonly clock: Clock;

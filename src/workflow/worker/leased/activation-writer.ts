@@ -6,12 +6,12 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../../ports/workflow-store.js';
-import type { Lease } from '../../base/lease.js';
-import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import { toStreamBatches } from '../../events/stream-items.js';
 import { updateAnswersIn } from '../../records/update-events.js';
+import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
 import type { ActivationReporter } from './activation-reporter.js';
 import { FailingWrite, type FailingWriteDependencies } from './failing-write.js';
+import type { Lease } from './lease.js';
 import type { LimiterClient } from './limiter-client.js';
 import { PendingWrite } from './pending-write.js';
 import type { Waker } from './waker.js';

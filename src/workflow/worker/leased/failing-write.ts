@@ -2,12 +2,12 @@
 // After repeated failures the activation therefore tries a small write, which blocks or terminates the workflow.
 import { redactText } from '../../../core/outcome/redaction.js';
 import type { WorkflowChange } from '../../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import type { Lease } from '../../base/lease.js';
-import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
 import { allowsReuse } from '../../define/id-reuse-policy.js';
 import { idReuseOf } from '../../intake/id-reuse.js';
+import type { WorkflowRecords } from '../../records/workflow-records.js';
 import { Inbox } from '../inbox/inbox.js';
+import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
+import type { Lease } from './lease.js';
 import type { LimiterClient } from './limiter-client.js';
 import {
   BLOCKED_RETRY_MS,
@@ -21,7 +21,7 @@ const FAILURES_BEFORE_TERMINATING = 3;
 const FAILURES_BEFORE_BLOCKING = 20;
 const MAX_REASON_LENGTH = 500;
 
-export type FailingWriteDependencies = RunEndDependencies & Pick<ActivationDependencies, 'records'>;
+export type FailingWriteDependencies = RunEndDependencies & { readonly records: WorkflowRecords };
 
 /** Thrown in place of the write that a small one has replaced. The lease is released. */
 export class WriteReplaced extends Error {

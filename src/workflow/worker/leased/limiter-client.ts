@@ -1,8 +1,7 @@
 // The workflow's side of its limits, for one activation: requests permits and announces their return.
 import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../../ports/workflow-store.js';
-import type { ActivationDependencies } from '../../base/activation-dependencies.js';
-import type { Lease } from '../../base/lease.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { WorkflowKey, WorkflowRecord } from '../../../ports/workflow-store.js';
 import { isLimited } from '../../define/limit-options.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import {
@@ -23,11 +22,19 @@ import {
 } from '../../limits/limit-protocol.js';
 import { itemsOfKind, type InboxItem, type PermitGrant } from '../../records/inbox-item.js';
 import { heldPermits, roundOf, permitRunIdOf } from '../../records/permits.js';
+import type { ReleasePresence } from '../../releases/release-presence.js';
+import type { Lease } from './lease.js';
 
-export type LimiterClientDependencies = Pick<
-  ActivationDependencies,
-  'clock' | 'wake' | 'newest' | 'workflowFor' | 'presenceOf'
->;
+export interface LimiterClientDependencies {
+  readonly clock: Clock;
+  workflowFor(record: Pick<WorkflowRecord, 'name' | 'version'>): RunnableWorkflow | undefined;
+  /** Returns the highest registered version, which new runs use. */
+  newest(name: string): RunnableWorkflow | undefined;
+  /** Undefined unless this worker registers the workflow type. */
+  presenceOf(name: string): ReleasePresence | undefined;
+  /** Queues a workflow or controller on this worker. */
+  wake(key: WorkflowKey, terminates: boolean): void;
+}
 
 /** What to wait for, why the workflow is blocked, or that only another worker can request its permit. */
 export type MissingPermit = WorkflowWait | Error | 'lacks key function';

@@ -1,20 +1,20 @@
 // Builds the write that ends a workflow or starts its next run.
 import { toError } from '../../../core/base/errors.js';
 import { minutes } from '../../../core/base/options.js';
+import type { Redact } from '../../../core/outcome/redaction.js';
 import { errorCodeOfEnd } from '../../../core/outcome/stop-reason.js';
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
-import type { OutgoingRow, WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { Redact } from '../../../core/outcome/redaction.js';
-import { derivedSeed } from '../../events/workflow-ids.js';
-import type { Execution } from '../../replay/execution.js';
-import type { RunEnding } from '../../replay/run-state.js';
-import type { OutboxRowBuilder } from '../../base/outbox-row-builder.js';
+import type { OutgoingRow, WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
 import { findLostGetters } from '../../define/lost-getters.js';
 import { toStoredValue } from '../../define/plain-value.js';
 import { toJournalError } from '../../define/recorded-error.js';
 import { validateStoredValue, validateValue, type RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { replayDivergedError, timedOutError } from '../../define/workflow-errors.js';
+import { derivedSeed } from '../../events/workflow-ids.js';
+import type { Execution } from '../../replay/execution.js';
+import type { RunEnding } from '../../replay/run-state.js';
+import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
 
 export interface RunEndDependencies {
   readonly clock: Clock;

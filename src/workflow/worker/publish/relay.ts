@@ -4,15 +4,16 @@ import { toError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
 import { Alarm } from '../../../core/base/timers.js';
 import { fromRecordedMessage } from '../../../core/records/recorded-outcome.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Logger } from '../../../ports/logger.js';
 import type { StallReporter } from '../../../ports/operation-stall-tracker.js';
 import { OperationStalls } from '../../../ports/operation-stalls.js';
 import type { TakenOutgoing, WorkflowKey } from '../../../ports/workflow-store.js';
 import { stallOfTopic, isOutage, type PublishFailure } from '../../../runtime/base/publish-failure.js';
 import type { BrokerProbe } from '../../../runtime/publish/broker-probe.js';
 import type { PendingPublish } from '../../../runtime/state/pending-settlement.js';
-import type { PublishOutage } from '../../base/activation-dependencies.js';
-import type { LeaseDependencies } from '../../base/lease.js';
 import { workflowKeyString } from '../../events/workflow-ids.js';
+import type { WorkflowRecords } from '../../records/workflow-records.js';
 import { RelaySends, type SendOnce } from './relay-sends.js';
 
 /** Rows claimed per round. */
@@ -26,7 +27,13 @@ const OUTAGE_GAP_MS = seconds(60);
 const MAX_REMEMBERED_OUTAGES = 1_000;
 
 export interface RelayOptions {
-  readonly deps: Pick<LeaseDependencies, 'records' | 'clock' | 'logger' | 'owner' | 'leaseMs'>;
+  readonly deps: {
+    readonly records: WorkflowRecords;
+    readonly clock: Clock;
+    readonly logger: Logger;
+    readonly owner: string;
+    readonly leaseMs: number;
+  };
   readonly stalls?: StallReporter;
   readonly probe?: BrokerProbe;
   readonly publish: (pending: PendingPublish) => Promise<PublishFailure | undefined>;
@@ -39,6 +46,11 @@ interface PublishResult {
   readonly sentCount: number;
   /** Why the next row failed. Undefined if all were published or the lease expired. */
   readonly stopReason?: 'topic-unavailable' | PublishFailure['kind'] | undefined;
+}
+
+export interface PublishOutage {
+  readonly fromMs: number;
+  readonly untilMs: number;
 }
 
 export class WorkflowOutboxRelay {

@@ -8,12 +8,12 @@ import {
   type StreamWriter,
 } from '../../../core/records/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { LeasedWorkflow } from '../leased/leased-workflow.js';
-import type { StepFunction } from '../../steps/step-plugins.js';
 import { jsonBytesOf } from '../../events/event-limits.js';
 import { sourceOf, toStoredChunk, type StoredChunk, type StreamItem } from '../../events/stream-items.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
+import type { StepFunction } from '../../steps/step-plugins.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import { KeptChunks } from './kept-chunks.js';
 
 const BATCH_INTERVAL_MS = 50;

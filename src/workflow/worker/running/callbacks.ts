@@ -2,7 +2,6 @@
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
-import type { Lease } from '../../base/lease.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { createToken, workflowOfToken } from '../../events/callback-tokens.js';
 import { callbackSubscriptionsOf } from '../../intake/callback-triggers.js';
@@ -10,6 +9,7 @@ import { keyIdOf, type KeyWaiter, type CallbackKey } from '../../records/callbac
 import { keyAnswerIdOf } from '../../records/update-events.js';
 import { isOpenCallback, type CallbackCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
+import type { Lease } from '../leased/lease.js';
 
 export interface CallbackDependencies {
   readonly clock: Clock;

@@ -1,7 +1,7 @@
 // Reads the chunks that the steps of earlier runs have written, for a retry or fork that keeps their results.
 import type { EarlierChunks } from '../../../core/records/workflow-journal.js';
-import type { Lease } from '../../base/lease.js';
 import { STREAM_PAGE_SIZE, itemsOf, sourceOf, type StreamItem } from '../../events/stream-items.js';
+import type { Lease } from '../leased/lease.js';
 
 export class KeptChunks {
   readonly #earlier: readonly EarlierChunks[];

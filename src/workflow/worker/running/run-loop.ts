@@ -1,6 +1,5 @@
 // Advances an admitted run until it ends, is blocked or can only wait. Each iteration does one unit of work: it gives
 // the code a finished attempt, an event or a timer, or else starts steps. A change is stored before anything depends on it.
-import type { ExecutionCache } from '../../base/execution-cache.js';
 import { WorkflowError, describeKey } from '../../define/workflow-errors.js';
 import { historyTooLargeError, type HistoryLimits } from '../../records/history-limits.js';
 import { isChild } from '../../replay/commands/child.js';
@@ -16,6 +15,7 @@ import type { Exit } from '../leased/exit.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import { newTokenEntry } from './callbacks.js';
 import { CommandStarter } from './command-starter.js';
+import type { ExecutionCache } from './execution-cache.js';
 import { RunInputs, type InputDependencies } from './run-inputs.js';
 import { RunRecorder, type RecorderDependencies } from './run-recorder.js';
 import { RunTimers, type TimerDependencies } from './run-timers.js';

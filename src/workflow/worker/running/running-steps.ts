@@ -1,5 +1,9 @@
 // The local step attempts of one activation: starts and aborts them, and collects their ends.
+import type { StopReason } from '../../../core/outcome/stop-reason.js';
 import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Logger } from '../../../ports/logger.js';
+import type { WorkflowKey } from '../../../ports/workflow-store.js';
 import { workflowCancelledError } from '../../define/workflow-errors.js';
 import type { StoredChunk } from '../../events/stream-items.js';
 import { idempotencyKeyOf } from '../../events/workflow-ids.js';
@@ -9,19 +13,15 @@ import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { annotate, attemptEntry } from '../../replay/new-entries.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
-import type { Clock } from '../../../ports/clock.js';
-import type { Logger } from '../../../ports/logger.js';
-import type { WorkflowKey } from '../../../ports/workflow-store.js';
 import type { TroubleMonitor } from '../../reporting/trouble-monitor.js';
 import type { StepEffectStores } from '../../steps/step-effect-stores.js';
-import type { StepSlots } from '../../steps/step-slots.js';
-import type { LeasedWorkflow } from '../leased/leased-workflow.js';
-import type { ActivationStreams } from './activation-streams.js';
-import { describeWaits } from '../commands/new-commands.js';
 import { withPlugins, type AroundStep, type StepStub } from '../../steps/step-plugins.js';
+import type { StepSlots } from '../../steps/step-slots.js';
+import { describeWaits } from '../commands/new-commands.js';
 import { StepRun } from '../commands/step-run.js';
 import { TransactionalStepRun } from '../commands/transactional-step-run.js';
-import type { StopReason } from '../../../core/outcome/stop-reason.js';
+import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import type { ActivationStreams } from './activation-streams.js';
 
 export interface RunningStepsDependencies {
   readonly clock: Clock;

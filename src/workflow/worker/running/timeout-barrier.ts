@@ -1,9 +1,9 @@
 // Holds back a timer that competes with a signal or a remote reply, until a marker proves that the events published
 // before its deadline have been read. After an outage, those events may still be on the topic.
 import { minutes, seconds } from '../../../core/base/options.js';
+import type { TimerTimes } from '../../records/barrier-event.js';
 import type { Command } from '../../replay/command.js';
 import { isStep } from '../../replay/commands/step.js';
-import type { TimerTimes } from '../../records/barrier-event.js';
 
 /** A marker may be lost, so it is repeated. The interval grows with the delay of the timer. */
 const MIN_BARRIER_RESEND_DELAY_MS = seconds(5);

@@ -7,7 +7,7 @@ import type { Flow } from '../../../../src/workflow/define/definition.js';
 import { systemGlobalGuard } from '../../../../src/system/global-guard.js';
 import { Execution } from '../../../../src/workflow/replay/execution.js';
 import type { RunnableWorkflow } from '../../../../src/workflow/define/runnable-workflow.js';
-import { ExecutionCache } from '../../../../src/workflow/base/execution-cache.js';
+import { ExecutionCache } from '../../../../src/workflow/worker/running/execution-cache.js';
 
 const key = (id: string) => ({ name: 'job', id });
 const MB = 2 ** 20;

@@ -2,7 +2,7 @@
 import { topic } from 'pulsework';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import { OutboxRowBuilder } from '../../../../src/workflow/base/outbox-row-builder.js';
+import { OutboxRowBuilder } from '../../../../src/workflow/worker/publish/outbox-row-builder.js';
 
 const out = topic('out');
 const fullName = (name: string): string => `persistent://public/default/${name}`;

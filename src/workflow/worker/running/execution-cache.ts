@@ -1,8 +1,8 @@
 // Caches waiting executions that have long journals, because a replay for every event would take quadratic time. An
 // entry is used only if the stored workflow is unchanged. A cache miss causes a replay.
-import type { KnownWorkflow, WorkflowKey } from '../../ports/workflow-store.js';
-import type { Execution } from '../replay/execution.js';
-import { workflowKeyString } from '../events/workflow-ids.js';
+import type { KnownWorkflow, WorkflowKey } from '../../../ports/workflow-store.js';
+import { workflowKeyString } from '../../events/workflow-ids.js';
+import type { Execution } from '../../replay/execution.js';
 
 /** Shorter journals are cheap to replay. */
 const MIN_JOURNAL_ENTRIES_TO_CACHE = 100;

@@ -1,23 +1,23 @@
 // Builds outgoing rows for the relay. Rejects messages that the broker would never accept, while the error can still
 // reach the workflow.
-import { describeReservedSignalName } from '../../core/records/engine-signals.js';
-import { START_OPTIONS_EVENT_FORMAT, encodeEventPayload } from '../../core/records/workflow-codec.js';
-import { PulseworkError, toError } from '../../core/base/errors.js';
-import { estimateMessageBytes } from '../../core/message/message-bytes.js';
-import type { EncodedMessage } from '../../core/message/message.js';
-import type { OutgoingMessage } from '../../core/message/topic.js';
-import { PreEncodedMessage, toRecordedMessage } from '../../core/records/recorded-outcome.js';
-import type { MessageProperties } from '../../core/message/properties.js';
-import { truncateToBytes } from '../../core/base/text.js';
-import { toRedactedJournalError, type JournalError } from '../../core/records/workflow-journal.js';
-import type { Clock } from '../../ports/clock.js';
-import type { OutgoingRow, WorkflowRecord } from '../../ports/workflow-store.js';
-import { encodeMessage } from '../../runtime/base/message-encoder.js';
-import type { PublishSpec } from '../replay/command-specs.js';
-import { eventTopicName, type ChildResult, type EventMessage } from '../events/event-message.js';
-import { describeLimitViolation } from '../events/event-limits.js';
-import { messageIdOf } from '../events/workflow-ids.js';
-import type { EncodingContext } from '../../runtime/base/payload-encoder.js';
+import { describeReservedSignalName } from '../../../core/records/engine-signals.js';
+import { START_OPTIONS_EVENT_FORMAT, encodeEventPayload } from '../../../core/records/workflow-codec.js';
+import { PulseworkError, toError } from '../../../core/base/errors.js';
+import { estimateMessageBytes } from '../../../core/message/message-bytes.js';
+import type { EncodedMessage } from '../../../core/message/message.js';
+import type { OutgoingMessage } from '../../../core/message/topic.js';
+import { PreEncodedMessage, toRecordedMessage } from '../../../core/records/recorded-outcome.js';
+import type { MessageProperties } from '../../../core/message/properties.js';
+import { truncateToBytes } from '../../../core/base/text.js';
+import { toRedactedJournalError, type JournalError } from '../../../core/records/workflow-journal.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { OutgoingRow, WorkflowRecord } from '../../../ports/workflow-store.js';
+import { encodeMessage } from '../../../runtime/base/message-encoder.js';
+import type { PublishSpec } from '../../replay/command-specs.js';
+import { eventTopicName, type ChildResult, type EventMessage } from '../../events/event-message.js';
+import { describeLimitViolation } from '../../events/event-limits.js';
+import { messageIdOf } from '../../events/workflow-ids.js';
+import type { EncodingContext } from '../../../runtime/base/payload-encoder.js';
 
 /** Length to which an error message is truncated if the event is too large. */
 const MAX_ERROR_BYTES = 4 * 1024;

@@ -1,9 +1,9 @@
 // Acquires and renews the lease on one workflow. A lost lease is never regained. Every write carries its epoch.
-import { PulseworkError, toError } from '../../core/base/errors.js';
-import { seconds } from '../../core/base/options.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { Timer, Clock } from '../../ports/clock.js';
-import type { Logger } from '../../ports/logger.js';
+import { PulseworkError, toError } from '../../../core/base/errors.js';
+import { seconds } from '../../../core/base/options.js';
+import { hasEnded } from '../../../core/records/workflow-journal.js';
+import type { Timer, Clock } from '../../../ports/clock.js';
+import type { Logger } from '../../../ports/logger.js';
 import type {
   AcquiredWorkflow,
   InboxEvent,
@@ -14,12 +14,12 @@ import type {
   WriteAnswer,
   WorkflowChanges,
   WorkflowVersion,
-} from '../../ports/workflow-store.js';
-import { toJournalError } from '../define/recorded-error.js';
-import { WorkflowError, describeKey } from '../define/workflow-errors.js';
-import { historyTooLargeError, isHistoryTooLarge, type HistoryLimits } from '../records/history-limits.js';
-import type { StoreOperation } from '../records/store-calls.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+} from '../../../ports/workflow-store.js';
+import { toJournalError } from '../../define/recorded-error.js';
+import { WorkflowError, describeKey } from '../../define/workflow-errors.js';
+import { historyTooLargeError, isHistoryTooLarge, type HistoryLimits } from '../../records/history-limits.js';
+import type { StoreOperation } from '../../records/store-calls.js';
+import type { WorkflowRecords } from '../../records/workflow-records.js';
 
 /** Delay before retrying a write with an unknown result. */
 const WRITE_RETRY_MS = seconds(1);

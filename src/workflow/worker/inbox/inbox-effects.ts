@@ -1,0 +1,232 @@
+// Decides what each kind of event means for a run: the entry that it becomes, or that it must stay in the inbox.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import {
+  createFormatVersionEntry,
+  createNoteEntry,
+  type JournalEntry,
+  type UnreadSignal,
+  type UpdateAnswer,
+  type UpdateRequest,
+} from '../../../core/records/workflow-journal.js';
+import { isAnswerName } from '../../events/callback-tokens.js';
+import type { ChildResult } from '../../events/event-message.js';
+import { isAnswerFor } from '../../events/run-identity.js';
+import { messageIdPrefix } from '../../events/workflow-ids.js';
+import type { InboxItem } from '../../records/inbox-item.js';
+import type { CarriedUpdateAnswers } from '../../records/update-events.js';
+import type { Command } from '../../replay/command.js';
+import { isChild, type ChildCommand } from '../../replay/commands/child.js';
+import { isStep, type StepCommand } from '../../replay/commands/step.js';
+import { isOpenCallback } from '../../replay/commands/waits.js';
+import type { Execution } from '../../replay/execution.js';
+import type { TimeAndRandom } from '../../replay/step-end.js';
+import { orAccepted } from '../../values/accepted-values.js';
+import type { ParseResult } from '../../values/parsed-values.js';
+import { effectOfReply } from '../commands/remote-steps.js';
+
+/** An item without any of these fields is consumed and has no effect. */
+export interface InboxEffect {
+  readonly entry?: JournalEntry | undefined;
+  /** Why a signal was dropped. */
+  readonly dropReason?: string | undefined;
+  /** The answer to an update that leaves nothing in the journal. */
+  readonly rejection?: UpdateAnswer | undefined;
+  /** Why the code receives the result of a child as it was stored. */
+  readonly resultProblem?: string | undefined;
+  /** The start or result request of these commands must be sent again. */
+  readonly commandsToResend?: readonly ChildCommand[] | undefined;
+  /** The remote step that succeeded too late to be compensated. */
+  readonly lateStep?: Command | undefined;
+  /** The remote step whose handler took its request for expired, although the step still waits. */
+  readonly expiredStep?: StepCommand | undefined;
+  /** The item stays in the inbox for the next run. */
+  readonly isKeptForNextRun?: boolean | undefined;
+}
+
+/** Returns undefined if the item must stay in the inbox for now. */
+export function effectOf(
+  item: InboxItem,
+  seq: number,
+  execution: Execution,
+  environment: TimeAndRandom,
+): InboxEffect | undefined | Promise<InboxEffect | undefined> {
+  const { nowMs: atMs } = environment;
+  switch (item.kind) {
+    case 'signal':
+      return effectOfSignal(item, execution, atMs);
+    case 'update':
+      return effectOfUpdate(item, execution, atMs);
+    case 'answers':
+      return effectOfCarriedAnswers(item, execution, atMs);
+    case 'cancel':
+      return effectOfCancel(execution, seq, atMs);
+    case 'resume':
+      return effectOfResume(execution, atMs);
+    case 'child-ended':
+      return effectOfChildResult(item, execution, atMs);
+    case 'step-done':
+      return effectOfReply(item.reply, execution, environment);
+    case 'start':
+      return effectOfStarts(item.startIds, execution, atMs);
+    case 'barrier':
+      return effectOfBarrier(item.callbackKey, execution);
+    case 'pause':
+    case 'retry-now':
+    case 'misaddressed':
+      return {};
+    case 'permit':
+    case 'terminate':
+      return undefined;
+  }
+}
+
+/** The events for a callback wait until a retry has received its kept results. */
+function effectOfBarrier(callbackKey: string | undefined, execution: Execution): InboxEffect | undefined {
+  return callbackKey !== undefined && execution.resultsFromEarlierRun?.isActive === true ? undefined : {};
+}
+
+function effectOfCarriedAnswers(
+  item: CarriedUpdateAnswers,
+  execution: Execution,
+  atMs: number,
+): InboxEffect | undefined {
+  if (item.run >= execution.record.run) return undefined;
+  return { entry: createNoteEntry({ kind: 'answers', answers: item.answers, isCarried: true }, atMs) };
+}
+
+function effectOfResume(execution: Execution, atMs: number): InboxEffect {
+  return execution.open.some((command) => isStep(command) && command.attempt.kind === 'stuck')
+    ? { entry: { kind: 'resumed', atMs } }
+    : {};
+}
+
+function effectOfStarts(given: readonly string[], { record }: Execution, atMs: number): InboxEffect {
+  const startIds = given.filter((id) => id !== record.startId);
+  return startIds.length === 0 ? {} : { entry: { ...createFormatVersionEntry(2, atMs), startIds } };
+}
+
+/**
+ * After `continueAsNew`, a cancellation stops the pending work of this run, and then the method of the next run. If it
+ * has nothing to stop, it stays in the inbox, where its position decides which unread signals may begin a new run.
+ */
+function effectOfCancel(
+  { acceptsCancellation, continues, lastCancelSeq }: Execution,
+  seq: number,
+  atMs: number,
+): InboxEffect | undefined {
+  if (seq === lastCancelSeq) return continues ? undefined : {};
+  return acceptsCancellation ? { entry: { kind: 'cancelled', atMs, seq }, isKeptForNextRun: continues } : undefined;
+}
+
+async function effectOfSignal(
+  signal: UnreadSignal,
+  execution: Execution,
+  atMs: number,
+): Promise<InboxEffect | undefined> {
+  const { eventId, name, payload } = signal;
+  if (execution.resultsFromEarlierRun?.isActive === true) return undefined;
+  const waiting = execution.signalWait(name);
+  if (waiting === undefined && !(execution.signalHandlers.handlers.has(name) && execution.acceptsUpdates))
+    return undefined;
+  const schema = waiting === undefined ? execution.workflow.options.signals?.[name] : waiting.resultSchema;
+  const checked = await parseSignal(signal, schema, execution);
+  if ('problem' in checked) return { dropReason: checked.problem };
+  const value = { eventId, ...(payload !== undefined && { value: payload }), ...checked };
+  if (waiting === undefined) return { entry: createNoteEntry({ kind: 'signal', name, ...value }, atMs) };
+  return { entry: { kind: 'completed', at: waiting.at, atMs, ...value } };
+}
+
+export async function parseSignal(
+  { name, payload, accepted }: UnreadSignal,
+  schema: StandardSchemaV1 | undefined,
+  execution: Execution,
+): Promise<ParseResult> {
+  const { signals, version } = execution.workflow.options;
+  // The schema of a single wait has never accepted the signal, and older journals parse it again on each replay.
+  const staysAccepted = schema === signals?.[name] && execution.has('recordsDecisions');
+  const acceptance = staysAccepted ? accepted?.find((each) => each.version === version) : undefined;
+  return orAccepted(await execution.parse(schema, payload), acceptance);
+}
+
+/** An update stays in the inbox until the method registers its handler. */
+async function effectOfUpdate(
+  update: UpdateRequest,
+  execution: Execution,
+  atMs: number,
+): Promise<InboxEffect | undefined> {
+  const { id, name, value } = update;
+  if (isAnswerName(name)) return effectOfCallbackAnswer(update, execution, atMs);
+  if (execution.updates.has(id)) return {};
+  if (!execution.acceptsUpdates || execution.resultsFromEarlierRun?.isActive === true) return undefined;
+  const { updates = {}, version } = execution.workflow.options;
+  const checked = Object.hasOwn(updates, name)
+    ? await execution.parse(updates[name]?.input, value)
+    : { problem: `version ${version} of the workflow does not declare it` };
+  if ('problem' in checked)
+    return { rejection: { id, name, atMs, error: { name: 'Error', message: checked.problem }, rejected: true } };
+  if (!execution.updates.handlers.has(name)) return undefined;
+  const parsed = { ...update, ...checked };
+  const verdict = await execution.validate(parsed, atMs);
+  if (typeof verdict === 'object') return { rejection: { id, name, atMs, ...verdict, rejected: true } };
+  return { entry: createNoteEntry({ ...parsed, ...(verdict === 'accepted' && { isValidated: true }) }, atMs) };
+}
+
+/** An answer that the callback does not take is rejected like an update, which is how its caller learns of it. */
+async function effectOfCallbackAnswer(
+  { id, name, value }: UpdateRequest,
+  execution: Execution,
+  atMs: number,
+): Promise<InboxEffect | undefined> {
+  if (execution.resultsFromEarlierRun?.isActive === true) return undefined;
+  const reject = (message: string, code?: string): InboxEffect => ({
+    rejection: { id, name, atMs, error: { name: 'Error', message, code }, rejected: true },
+  });
+  const wait = execution.open.filter(isOpenCallback).find(({ work }) => work.callback.answerName === name);
+  if (wait === undefined) return reject('the callback is closed');
+  const checked = await execution.parse(wait.resultSchema, value);
+  if ('problem' in checked)
+    return reject(
+      `callback ${JSON.stringify(wait.name)} rejected the answer: ${checked.problem}`,
+      'WORKFLOW_VALUE_INVALID',
+    );
+  return {
+    entry: { kind: 'completed', at: wait.at, atMs, eventId: id, ...(value !== undefined && { value }), ...checked },
+  };
+}
+
+async function effectOfChildResult(
+  { eventId, end }: Extract<InboxItem, { kind: 'child-ended' }>,
+  execution: Execution,
+  atMs: number,
+): Promise<InboxEffect> {
+  const isThisRun = isAnswerFor(execution.record, end);
+  // A start has no effect while the child of an earlier run is unfinished.
+  // A wait for a result asks again, because the event may come from an earlier workflow with the same id.
+  const resends = execution.open
+    .filter(isChild)
+    .filter(
+      ({ child, isWait, hasStartedChild }) =>
+        (isWait || (!isThisRun && hasStartedChild)) &&
+        end.isReply !== true &&
+        eventId.startsWith(messageIdPrefix(child)),
+    );
+  const command = execution.commands[end.at];
+  const entry = isThisRun ? toChildResultEntry(execution, end, atMs) : undefined;
+  if (entry?.kind !== 'completed') return { commandsToResend: resends, entry };
+  const checked = await execution.parse(command?.resultSchema, entry.value);
+  // The child may have run under another version, and its work is done.
+  if ('problem' in checked) return { commandsToResend: resends, entry, resultProblem: checked.problem };
+  return { commandsToResend: resends, entry: { ...entry, ...checked } };
+}
+
+function toChildResultEntry(execution: Execution, end: ChildResult, atMs: number): JournalEntry | undefined {
+  const command = execution.commands[end.at];
+  if (!isChild(command) || command.state !== 'open') return undefined;
+  const { id, awaits } = command.child;
+  // The end of a detached child may overtake the confirmation of its start.
+  if (awaits === 'start' && end.isReply !== true) return undefined;
+  const started = end.startId !== undefined && execution.has('addressesRuns') ? { id, startId: end.startId } : id;
+  const { at, error, lostGetters, value = awaits === 'start' ? started : undefined } = end;
+  if (error !== undefined) return { kind: 'failed', at, atMs, error };
+  return { kind: 'completed', at, atMs, ...(value !== undefined && { value }), ...(lostGetters && { lostGetters }) };
+}
