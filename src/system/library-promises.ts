@@ -1,4 +1,6 @@
 // Follows a promise of a library that has replaced the global `Promise`, such as zone.js. V8's hooks do not see it.
+//
+// Only the promises that derive from an operation or a combinator are followed.
 
 type Then = PromiseLike<unknown>['then'];
 

@@ -1,4 +1,7 @@
 // Records which promises wait for which, in order to tell whether a promise feeds only races that are already decided.
+//
+// A wait has lost if every path from it ends in a decided race or a rejected `all`. When in doubt, it counts as needed,
+// as in a race that calls `resolve` from outside its executor.
 import type { CapturedStack } from './call-stack.js';
 import { readOrigin, type PromiseOrigin } from './promise-origin.js';
 

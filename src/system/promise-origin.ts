@@ -1,5 +1,7 @@
 // Tells from the call stack what created a promise. V8's promise hooks report an async function, `new Promise` and a
 // combinator alike.
+//
+// It reads V8's structured stack frames, never formatted text.
 import { captureStack, framesOf, type CapturedStack } from './call-stack.js';
 
 export const COMBINATORS = ['race', 'any', 'all', 'allSettled'] as const;

@@ -1,5 +1,10 @@
 // Follows the promises that one piece of code creates. V8's promise hooks and the wrappers around the combinators are
 // installed only until the microtask queue is empty, and leave all other promises alone.
+//
+// A signal wait that has lost a race must not consume a signal, and an operation must know its cancellation scope
+// across `await`. Each workflow execution therefore has a scope. The journal records which wait received a signal, so a
+// replay does not decide again. `Workflows.start` tries the mechanism and warns if it fails
+// (`promise-tracking-check.ts`). A process without workflows installs no hooks.
 import { types } from 'node:util';
 // Not a named import: an application without workflows must load where `promiseHooks` does not exist.
 import v8 from 'node:v8';

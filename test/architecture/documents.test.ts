@@ -98,3 +98,17 @@ it('source paths in the contributor documentation exist', () => {
   expect(paths).toContain('src/core');
   expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
 });
+
+it.each([
+  'The path of a workflow',
+  'Adding a flow operation',
+  'Adding a start option',
+  'Internal records',
+  'Where the features are',
+])('the files that the architecture page names under "%s" exist', (heading) => {
+  const paths = codeSpans(sectionOf('docs/internals/architecture.md', heading)).filter((code) => code.endsWith('.ts'));
+  const exists = (path: string): boolean => ['.', 'src/workflow'].some((base) => existsSync(join(ROOT, base, path)));
+
+  expect(paths).not.toEqual([]);
+  expect(paths.filter((path) => !exists(path))).toEqual([]);
+});

@@ -1,4 +1,6 @@
 // The pause of one workflow is an event that stays in its inbox. The pause of a whole type is a store record.
+//
+// A paused activation records the results of its running steps without advancing the code.
 import type { WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 

@@ -1,6 +1,8 @@
 // A worker leaves a run alone if its history needs a patch or a journal format that the worker lacks, its input has
 // a field of a later release, or its limit needs a key function. The run stays due, so the next scan of a worker with
 // that release takes it.
+//
+// A run of another workflow version needs no handover, because the store leases it only to workers with that version.
 import { seconds, minutes } from '../../core/base/options.js';
 import { readFormatVersion, JOURNAL_FORMAT_VERSION, hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot, WorkflowRecord, WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';

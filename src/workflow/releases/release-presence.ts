@@ -1,5 +1,9 @@
 // Tells a worker what the other live workers of a workflow type have in their code, and tells them what it has. The
 // workflow version cannot say this for an undeclared patch, a limit or a trigger's schema.
+//
+// With that list, a worker leaves a run to the workers with its patch (`handover.ts`), applies the strictest limit
+// (`limits/live-limits.ts`), and defers a trigger message that another release may accept
+// (`intake/trigger-schemas.ts`).
 import { minutes, seconds } from '../../core/base/options.js';
 import { shareReads } from '../../core/base/share-reads.js';
 import { Alarm } from '../../core/base/timers.js';

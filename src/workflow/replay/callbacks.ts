@@ -1,4 +1,7 @@
 // Implements `flow.callback` as two commands: one records a new token, and one waits for the answer.
+//
+// An answer by token travels as an update. An answer by key is buffered in a controller for that key, until the
+// workflow takes it (`records/callback-keys.ts`).
 import { OptionChecker } from '../../core/base/options.js';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Callback, CallbackOptions } from '../define/flow-of.js';

@@ -1,4 +1,7 @@
 // Creates and numbers the commands of a run, and compares them with the journal.
+//
+// Updates, patches, attribute changes, unread signals and the origin of a retry or fork are markers, which do not
+// affect the numbering.
 import {
   isCommandEntry,
   type CommandAwaits,

@@ -230,7 +230,7 @@ export class KeptTurns implements EarlierRun {
     );
   }
 
-  /** Whether a turn holds finished work that was no reaction to the failure. */
+  /** Whether a turn contains finished work that was no reaction to the failure. */
   #isOwed(turn: KeptTurn): boolean {
     return hasEffect(turn) && (turn.isAfterFailure !== true || this.#hasStrayed);
   }

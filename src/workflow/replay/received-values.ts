@@ -25,7 +25,7 @@ import { findRecordedSecrets } from '../values/recorded-secrets.js';
 const RECORDED_SECRET_WARNING =
   'workflow history records a field that a schema adds and that may hold a secret; if it does, rotate the secret, pass a name through the schema and look the service up inside a step';
 
-type ValueHolder = Extract<JournalEntry, { kind: 'completed' }> | HandledSignal | UpdateRequest;
+type ValueEntry = Extract<JournalEntry, { kind: 'completed' }> | HandledSignal | UpdateRequest;
 
 interface ValueHost extends Pick<JournalFormat, 'has'> {
   readonly workflow: DeclaredWorkflow;
@@ -73,14 +73,14 @@ export class ReceivedValues {
   async parseKeptEntry(entry: JournalEntry): Promise<JournalEntry | undefined> {
     const note = noteOf(entry);
     const message = note?.kind === 'signal' || note?.kind === 'update' ? note : undefined;
-    const holder = entry.kind === 'completed' ? entry : message;
-    if (holder?.parsed?.isUnrecorded !== true) return entry;
-    const checked = await parseKept(this.#schemaOf(holder), holder.value, holder.parsed);
+    const source = entry.kind === 'completed' ? entry : message;
+    if (source?.parsed?.isUnrecorded !== true) return entry;
+    const checked = await parseKept(this.#schemaOf(source), source.value, source.parsed);
     if ('problem' in checked) {
       this.#host.block(`a value of the earlier run does not match its schema: ${checked.problem}`);
       return undefined;
     }
-    const { parsed: _parsed, ...rest } = holder;
+    const { parsed: _parsed, ...rest } = source;
     const parsed = { ...rest, ...checked };
     return parsed.kind === 'completed' ? parsed : { ...(entry as CommandEntry), note: parsed };
   }
@@ -110,11 +110,11 @@ export class ReceivedValues {
     return input && (isBlocked || !input.isImplied) ? createInputEntry(input.parsed, atMs) : undefined;
   }
 
-  read(holder: ValueHolder): Promise<ValidationResult> {
-    const schema = this.#schemaOf(holder);
-    if (this.#isRecorded) return this.#readRecorded(schema, holder.value, holder.parsed);
-    const isChild = holder.kind === 'completed' && this.#host.commands[holder.at]?.kind === 'child';
-    return validateStoredValue(isChild ? undefined : schema, holder.value);
+  read(source: ValueEntry): Promise<ValidationResult> {
+    const schema = this.#schemaOf(source);
+    if (this.#isRecorded) return this.#readRecorded(schema, source.value, source.parsed);
+    const isChild = source.kind === 'completed' && this.#host.commands[source.at]?.kind === 'child';
+    return validateStoredValue(isChild ? undefined : schema, source.value);
   }
 
   #readRecorded(
@@ -131,9 +131,9 @@ export class ReceivedValues {
       warnOnce(this.#host, this.#logger(), RECORDED_SECRET_WARNING, field);
   }
 
-  #schemaOf(holder: ValueHolder): StandardSchemaV1 | undefined {
+  #schemaOf(source: ValueEntry): StandardSchemaV1 | undefined {
     const { signals, updates } = this.#host.workflow.options;
-    if (holder.kind === 'completed') return holder.timedOut ? undefined : this.#host.commands[holder.at]?.resultSchema;
-    return holder.kind === 'signal' ? signals?.[holder.name] : updates?.[holder.name]?.input;
+    if (source.kind === 'completed') return source.timedOut ? undefined : this.#host.commands[source.at]?.resultSchema;
+    return source.kind === 'signal' ? signals?.[source.name] : updates?.[source.name]?.input;
   }
 }

@@ -148,7 +148,7 @@ export function attemptFailedEntry(
   return { kind: 'attempt-failed', at, attempt, atMs: nowMs, spent: true, ...next };
 }
 
-/** A step holds the run only while the code still waits for its result. */
+/** A step makes the run stuck only while the code still waits for its result. */
 function exhaustedStepEntry(command: StepCommand, error: unknown, atMs: number): JournalEntry {
   const { context, isCancelled, stopReason } = command;
   const entry = permanentFailureEntry(command, error, atMs);

@@ -1,4 +1,4 @@
-// Reports hanging steps, failing steps, missed ticks, held timeouts, long queues and paused types as `workflow` stalls.
+// Reports hanging steps, failing steps, missed ticks, delayed timeouts, long queues and paused types as `workflow` stalls.
 import { minutes } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
@@ -64,7 +64,7 @@ export class TroubleMonitor {
     this.#report(`ticks ${workflow}`, `schedule "${schedule}" of workflow "${workflow}" has missed ticks`);
   }
 
-  /** Call once a minute for as long as the hold lasts. */
+  /** Call once a minute for as long as the trigger lag lasts. */
   onTimeoutsHeld(workflow: string, reason: string): void {
     const problem = `the timeouts of "${workflow}" workflows are held by a trigger: ${reason}`;
     this.#report(`held ${workflow}`, problem, 2 * CHECK_INTERVAL_MS);

@@ -3,6 +3,8 @@
 //
 // If one branch of a pool is held back, its items stay in the queue, and another branch requests more work than it did
 // in the run. An independent branch ends where it ended before.
+//
+// A worker makes this test when a run fails, and the last journal entry records the answer for `planRetry`.
 import type { KeptTurn } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';

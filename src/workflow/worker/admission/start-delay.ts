@@ -10,8 +10,8 @@ import { createPermitGrantEvent, heldPermits, permitRunIdOf, roundOf } from '../
 import { createStartDelayWait } from '../../records/start-options.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 
-/** Outlasts the pause of the event handler after a store outage. No marker arrives while the broker is down. */
-const MAX_MARKER_WAIT_MS = seconds(90);
+/** Outlasts the pause of the event handler after a store outage. No barrier arrives while the broker is down. */
+const MAX_BARRIER_WAIT_MS = seconds(90);
 
 export interface StartDelayDependencies {
   readonly clock: Clock;
@@ -21,7 +21,7 @@ export interface StartDelayDependencies {
 
 /**
  * When the run may begin. After a store outage its replacement may still be on the event topic, so a due run waits for a
- * marker. The `untilMs` of its wait then holds the time at which it begins without one.
+ * barrier. The `untilMs` of its wait is then the time at which it begins without one.
  */
 export function delayEndMs({ record, inbox }: LeasedWorkflow, deps: StartDelayDependencies): number {
   const { name, runStartedMs, waits } = record;
@@ -30,7 +30,7 @@ export function delayEndMs({ record, inbox }: LeasedWorkflow, deps: StartDelayDe
   if (nowMs < runStartedMs || !isStartDelay || !anyVersionPermitsIdReuse(deps.versions(name))) return runStartedMs;
   if (itemsOfKind(inbox.items, 'barrier').some(({ sentMs, deadlinesMs = sentMs }) => deadlinesMs >= runStartedMs))
     return runStartedMs;
-  return untilMs > runStartedMs ? untilMs : nowMs + MAX_MARKER_WAIT_MS;
+  return untilMs > runStartedMs ? untilMs : nowMs + MAX_BARRIER_WAIT_MS;
 }
 
 /** Also undoes the status with which a worker of release 1.1.0 has left the run. */

@@ -1,4 +1,6 @@
 // Decides when the signals in an inbox form a batch for `flow.collect`, and builds the entry of that batch.
+//
+// The signals stay in the inbox until one entry can record the whole batch.
 import type { JournalEntry, ParsedValue, UnreadSignal } from '../../../core/records/workflow-journal.js';
 import { fromStoredValue, toStoredValue } from '../../define/plain-value.js';
 import type { BatchSpec } from '../../replay/command-specs.js';

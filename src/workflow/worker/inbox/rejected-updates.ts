@@ -13,7 +13,7 @@ export class RejectedUpdates {
   /** By the `seq` of their event, oldest first. */
   readonly #answersBySeq: Map<number, readonly UpdateAnswer[]> = new Map();
 
-  /** @returns whether the item holds rejections and nothing else */
+  /** @returns whether the item contains rejections and nothing else */
   add(item: InboxItem, seq: number): boolean {
     const answers = rejectionsIn(item);
     if (answers.length > 0) this.#answersBySeq.set(seq, answers);

@@ -1,5 +1,7 @@
 // Adds chunks to the writes of an activation. They share its lease and retries, and are never stored later than the
 // result of their step.
+//
+// The store keeps chunks outside the journal. `replay/stream-writes.ts` explains the markers that accompany them.
 import { Alarm } from '../../../core/base/timers.js';
 import { deferred, type Deferred } from '../../../core/base/waits.js';
 import {

@@ -1,11 +1,11 @@
-// Holds back a timer that competes with a signal or a remote reply, until a marker proves that the events published
+// Delays a timer that competes with a signal or a remote reply, until a barrier proves that the events published
 // before its deadline have been read. After an outage, those events may still be on the topic.
 import { minutes, seconds } from '../../../core/base/options.js';
 import type { TimerTimes } from '../../records/barrier-event.js';
 import type { Command } from '../../replay/command.js';
 import { isStep } from '../../replay/commands/step.js';
 
-/** A marker may be lost, so it is repeated. The interval grows with the delay of the timer. */
+/** A barrier may be lost, so it is repeated. The interval grows with the delay of the timer. */
 const MIN_BARRIER_RESEND_DELAY_MS = seconds(5);
 const MAX_BARRIER_RESEND_DELAY_MS = minutes(1);
 
@@ -50,7 +50,7 @@ export class TimeoutBarrier {
     this.#nextBarrierResendAtMs = -Infinity;
   }
 
-  /** Returns the earliest expired timer that need not wait. Requests a marker if one is needed. */
+  /** Returns the earliest expired timer that need not wait. Requests a barrier if one is needed. */
   nextExpired(open: readonly Command[], hasSignalHandlers: boolean, nowMs: number): Command | undefined {
     const expired = open.filter((each) => dueMsOf(each) <= nowMs);
     const competes = hasSignalHandlers || open.some(awaitsSignalOrReply);
