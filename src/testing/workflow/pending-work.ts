@@ -3,7 +3,7 @@ import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { isCommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
-import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/new-commands.js';
+import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/due-times.js';
 import { workflowDeadlineMs } from '../../workflow/worker/commands/workflow-timeout.js';
 
 const MAX_CHECKED_WORKFLOWS = 1_000;

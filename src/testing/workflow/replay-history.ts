@@ -11,7 +11,7 @@ import { createDeterminismGuardFactory } from '../../workflow/define/determinism
 import type { Execution } from '../../workflow/replay/execution.js';
 import { IGNORED_PATCH_WARNING } from '../../workflow/replay/patches.js';
 import { replaySnapshot } from '../../workflow/worker/dry-replay.js';
-import { immediateResultEntry } from '../../workflow/worker/commands/new-commands.js';
+import { immediateResultEntry } from '../../workflow/worker/commands/command-results.js';
 import { validateResult } from '../../workflow/worker/leased/workflow-end.js';
 import { WorkflowError } from '../../workflow/define/workflow-errors.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';

@@ -2,7 +2,7 @@
 // otherwise end the state that the condition waits for.
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { Execution } from '../../replay/execution.js';
-import { metConditionEntry } from '../commands/new-commands.js';
+import { metConditionEntry } from '../commands/command-results.js';
 
 /** How many new conditions may overtake one result. A loop over a condition that is always met must not starve it. */
 const MAX_CHAINED_CONDITIONS = 100;

@@ -4,7 +4,7 @@ import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { Execution } from '../../replay/execution.js';
 import { annotate } from '../../replay/new-entries.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
-import { immediateResultEntry } from '../commands/new-commands.js';
+import { immediateResultEntry } from '../commands/command-results.js';
 import { deadlineEntry, nextDeadlineMs, timeoutEntry } from '../commands/workflow-timeout.js';
 import type { AppliedItem, Inbox } from './inbox.js';
 

@@ -3,7 +3,7 @@ import type { Command } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
 import type { ChildCommand } from '../../replay/commands/child.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
-import { buildChildStart, type MessageDependencies } from '../commands/new-commands.js';
+import { buildChildStart, type MessageDependencies } from '../commands/command-messages.js';
 import { buildRemoteStepAttempt, nextAttemptAtMs } from '../commands/remote-steps.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { RunRecorder } from './run-recorder.js';

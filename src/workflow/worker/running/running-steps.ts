@@ -17,7 +17,7 @@ import type { TroubleMonitor } from '../../reporting/trouble-monitor.js';
 import type { StepEffectStores } from '../../steps/step-effect-stores.js';
 import { withPlugins, type AroundStep, type StepStub } from '../../steps/step-plugins.js';
 import type { StepSlots } from '../../steps/step-slots.js';
-import { describeWaits } from '../commands/new-commands.js';
+import { describeWaits } from '../commands/due-times.js';
 import { StepRun } from '../commands/step-run.js';
 import { TransactionalStepRun } from '../commands/transactional-step-run.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';

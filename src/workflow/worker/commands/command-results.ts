@@ -1,0 +1,75 @@
+// Builds the entries that end a command without an event: kept results, met conditions and expired timers.
+import { toError } from '../../../core/base/errors.js';
+import type { EntryOfKind } from '../../../core/records/decoded-entry.js';
+import { toRedactedJournalError, type JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { Command } from '../../replay/command.js';
+import { isChild } from '../../replay/commands/child.js';
+import { isStep } from '../../replay/commands/step.js';
+import { SignalCommand, SleepCommand } from '../../replay/commands/waits.js';
+import type { Execution } from '../../replay/execution.js';
+import { permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
+import { extendedTimeoutEntry, replyTimeoutEntry, type PublishOutages } from './remote-steps.js';
+
+function isMetCondition(command: Command, drainsInbox?: true): boolean | undefined {
+  return command instanceof SignalCommand && command.work.drainsInbox === drainsInbox && command.work.condition?.();
+}
+
+/** Returns an entry that needs no event or timer: a reused result, or the end of a `flow.condition`. */
+export function immediateResultEntry(execution: Execution, atMs: number): JournalEntry | undefined {
+  const { resultsFromEarlierRun } = execution;
+  const entry =
+    resultsFromEarlierRun && (resultsFromEarlierRun.nextEntry(atMs) ?? buildSkippedCommandEntry(execution, atMs));
+  if (entry !== undefined || resultsFromEarlierRun?.isActive === true) return entry;
+  return metConditionEntry(execution, atMs);
+}
+
+/** Returns the end of the oldest `flow.condition` that is met. */
+export function metConditionEntry(execution: Execution, atMs: number): EntryOfKind<'completed'> | undefined {
+  try {
+    const met = execution.open.find((command) => isMetCondition(command));
+    return met && { kind: 'completed', at: met.at, atMs, value: true };
+  } catch (error) {
+    execution.block(`the function given to flow.condition() threw: ${toError(error).message}`);
+    return undefined;
+  }
+}
+
+/** A retry or fork does not start a step or child whose scope has already stopped it. */
+function buildSkippedCommandEntry({ runnable, nowMs }: Execution, atMs: number): JournalEntry | undefined {
+  const skipped = runnable.find(
+    (command) =>
+      command.stopReason !== undefined &&
+      command.kind !== 'publish' &&
+      !command.isCleanup &&
+      command.attempts === 0 &&
+      !(isChild(command) && command.hasStartedChild),
+  );
+  return (
+    skipped && {
+      kind: 'failed',
+      at: skipped.at,
+      atMs,
+      keptMs: nowMs,
+      error: toRedactedJournalError(skipped.stopReason),
+    }
+  );
+}
+
+/** Returns the end of a `flow.handlersFinished` call. Call it once no event in the inbox can be applied. */
+export function handlersFinishedEntry(execution: Execution, atMs: number): JournalEntry | undefined {
+  const met = execution.runnable.find((command) => isMetCondition(command, true));
+  return met && { kind: 'completed', at: met.at, atMs };
+}
+
+export function expiredWaitEntry(expired: Command, environment: TimeAndRandom, deps: PublishOutages): JournalEntry {
+  const { nowMs } = environment;
+  if (isStep(expired)) return extendedTimeoutEntry(expired, nowMs, deps) ?? replyTimeoutEntry(expired, environment);
+  if (expired instanceof SleepCommand) return expired.firedEntry(nowMs);
+  return { kind: 'completed', at: expired.at, atMs: nowMs, timedOut: true };
+}
+
+/** Ends an interrupted step that its scope has abandoned, so that it does not run again after the grace period. */
+export function outlivedStepEntry({ open }: Execution, atMs: number): JournalEntry | undefined {
+  const step = open.filter(isStep).find((each) => each.hasOutlivedBoundedScope && each.attempt.kind === 'running');
+  return step && permanentFailureEntry(step, step.stopReason, atMs);
+}
