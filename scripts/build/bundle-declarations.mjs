@@ -21,6 +21,8 @@ export async function bundleDeclarations(compiled) {
   });
   const texts = new Map(output.map(({ fileName, code }) => [fileName, code]));
   const copied = usersOfPeers(texts);
+  // An ES module cannot re-export the default export of a CommonJS declaration.
+  for (const [file, text] of texts) if (/^export \{.* as default\b/m.test(text)) copied.add(file);
   for (const [file, text] of texts) {
     write(join(COMMONJS, file), text);
     const redirect = (path) =>

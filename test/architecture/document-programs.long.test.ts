@@ -1,23 +1,14 @@
 // Compiles every TypeScript sample in the README and under docs/, and runs those followed by "It prints:".
-// A sample that starts with a comment such as `// billing.ts` gets that file name, so others on its page can import it.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { runProgram } from '../support/process/run-node.js';
-import { ROOT, repositoryFiles, textOf } from './source-files.js';
+import { documentSamples, manualPages } from './markdown.js';
+import { ROOT, textOf } from './source-files.js';
 
-const documents = repositoryFiles.filter((path) => /^(README|docs\/.+)\.md$/.test(path));
-const programs = documents.flatMap((path) =>
-  [...textOf(path).matchAll(/^```ts\n(.*?)^```$(?:\n\nIt prints:\n\n^```text\n(.*?)^```$)?/gms)].map(
-    ([, text = '', prints], index) => ({
-      name: `${path.replace(/\.md$/, '')}/${/^\/\/ ([\w-]+)\.ts\n/.exec(text)?.[1] ?? index}.ts`,
-      text,
-      prints,
-    }),
-  ),
-);
+const programs = documentSamples();
 const printing = programs.flatMap(({ name, prints }) => (prints === undefined ? [] : [{ name, prints }]));
 let folder = '';
 
@@ -41,7 +32,9 @@ afterAll(() => {
 });
 
 it('every TypeScript code block in the documentation is extracted', () => {
-  expect(programs).toHaveLength(documents.flatMap((path) => textOf(path).match(/```(ts|typescript)\b/g) ?? []).length);
+  expect(programs).toHaveLength(
+    manualPages.flatMap((path) => textOf(path).match(/```(ts|typescript)\b/g) ?? []).length,
+  );
 });
 
 it('every TypeScript sample in the documentation compiles', { timeout: 240_000 }, () => {

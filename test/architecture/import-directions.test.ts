@@ -98,6 +98,9 @@ const RULES: Readonly<Record<string, Rule>> = {
   'src/workflow': { parts: ['src/runtime', 'src/system', 'src/ports', 'src/core'], packages: [SCHEMA, 'croner'] },
   // The health endpoint needs Node's HTTP server, the slow handler warning the context of a run.
   'src/plugins': { parts: ['src/ports', 'src/core'], packages: ['node:'] },
+  // Only the types of the syntax tree. The linter that loads the rules supplies the parser.
+  'src/lint': { parts: ['src/core'], packages: ['@oxc-project/types'] },
+  'src/eslint.ts': { parts: ['src/lint'], packages: [] },
   'src/dev-server': {
     parts: ['src/transports/wire', 'src/broker', 'src/system', 'src/ports', 'src/core'],
     packages: ['node:'],

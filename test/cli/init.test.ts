@@ -72,6 +72,13 @@ it('`init` warns if a Docker build cannot reach the Pulsework package, and if ts
   expect(stderr).toMatch(/a Docker build cannot reach.*experimentalDecorators/s);
 });
 
+it("`init` keeps a project's oxlint settings, and warns that they lack the rules for workflows", async () => {
+  const cwd = project({ '.oxlintrc.json': '{}' });
+
+  expect((await runCli(['init'], { cwd })).stderr).toContain('add the rules of "pulsework/eslint"');
+  expect(readFileSync(join(cwd, '.oxlintrc.json'), 'utf8')).toBe('{}');
+});
+
 it('`init --install` keeps the project and says how to continue if npm fails', async () => {
   const cwd = project();
 

@@ -3,6 +3,8 @@ import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, vi } from 'vitest';
@@ -61,6 +63,35 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }), TIMEOUT_MS);
 test('the tutorial project compiles and passes its test', LONG, async () => {
   expect(await run(project, 'npm', 'run', '--silent', 'check')).toBe('');
   expect(await run(project, 'npm', 'test')).toContain('pass 2');
+});
+
+test("the tutorial project's tests fail on a mistake in its workflow", LONG, async () => {
+  const path = join(project, 'src/shipping.ts');
+  const correct = DEFAULT_TEMPLATE.sourceFiles['src/shipping.ts']!;
+  onTestFinished(() => writeFileSync(path, correct));
+  writeFileSync(path, correct.replace('await flow.sleep', 'flow.sleep'));
+
+  await expect(run(project, 'npm', 'test')).rejects.toThrow('pulsework(no-floating-operation)');
+});
+
+test('the tutorial project exports traces if OTEL_EXPORTER_OTLP_ENDPOINT is set', LONG, async () => {
+  let received = '';
+  const collector = createServer((request, response) => {
+    request.on('data', (chunk: Buffer) => (received += String(chunk))).on('end', () => response.end('{}'));
+  }).listen(0, '127.0.0.1');
+  await once(collector, 'listening');
+  onTestFinished(() => void collector.close());
+  onTestFinished(() => rmSync(join(project, '.pulsework'), { recursive: true }));
+  const endpoint = `http://127.0.0.1:${(collector.address() as AddressInfo).port}`;
+  const variables = { ...env, OTEL_EXPORTER_OTLP_ENDPOINT: endpoint, OTEL_SERVICE_NAME: 'my-shop' };
+  const dev = startProcess(project, variables, [bin, 'dev', '--port', '0', '--no-dashboard']);
+  await dev.prints(/runtime started/);
+
+  await pulsework('publish', 'orders', 'orders.ndjson');
+  await dev.prints(/shipped A-1/);
+  await dev.stop('SIGINT');
+
+  for (const text of ['"my-shop"', '"activate shipping"', '"step pack"']) expect(received).toContain(text);
 });
 
 test('the minimal project compiles and passes its test', LONG, async () => {

@@ -1,6 +1,6 @@
 // Packs the working tree once, and installs it into copies of the projects in ./projects, outside the checkout.
 import { execFile } from 'node:child_process';
-import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -72,6 +72,10 @@ export class ConsumerLab {
 
   run({ project, args }: Pick<Setup, 'project' | 'args'>, node: string = process.execPath): Promise<string> {
     return run(join(this.#folder, project), node, ...args);
+  }
+
+  write(project: Setup['project'], path: string, text: string): void {
+    writeFileSync(join(this.#folder, project, path), text);
   }
 
   remove(): void {

@@ -1,5 +1,7 @@
 // Runs the packed package in each supported toolchain.
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { LINT_CASES } from '../support/fixtures/lint-cases.js';
+import { announcedProblems } from '../support/oxlint.js';
 import { ConsumerLab, TIMEOUT_MS } from './consumer-lab.js';
 import { SETUPS } from './setups.js';
 
@@ -28,3 +30,12 @@ it.each(['import', 'commonjs', 'esm-bundle', 'cjs-bundle'])(
     expect(await lab.run({ project: 'esm', args: ['dashboard.mjs', loader] })).toBe('served');
   },
 );
+
+it('ESLint with TypeScript 5.9 reports the same mistakes as oxlint', { timeout: TIMEOUT_MS }, async () => {
+  const sources = Object.values(LINT_CASES);
+  lab.write('commonjs', 'lint-cases.json', JSON.stringify(sources));
+
+  const output = await lab.run({ project: 'commonjs', args: ['standard/with-eslint.mjs'] });
+
+  expect(JSON.parse(output)).toEqual(sources.map(announcedProblems));
+});

@@ -54,8 +54,7 @@ async function scaffoldProject(cli: Cli, given: string, flags: InitFlags): Promi
   const files = [...contents.map(([file]) => file), 'package.json'];
   if (files.includes('Dockerfile')) files.push(...copyPulseworkTarball(cli, folder, manifest.dependencies));
   writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`);
-  if (template === DEFAULT_TEMPLATE && !readTextFile(join(folder, 'tsconfig.json')).includes('experimentalDecorators'))
-    cli.out.printToStderr('warning: Inversify needs "experimentalDecorators": true in tsconfig.json');
+  if (template === DEFAULT_TEMPLATE) warnOfExistingSettings(cli, folder);
   if (flags.install === true) await installDependencies(cli, folder);
   const steps = [
     ...(folder === cli.host.cwd ? [] : [`cd ${given}`]),
@@ -67,6 +66,14 @@ async function scaffoldProject(cli: Cli, given: string, flags: InitFlags): Promi
       `Wrote ${files.join(', ')}\n\nNext:\n  ${steps.join('\n  ')}\n\nThen, in a second terminal:\n  npx pulsework publish orders orders.ndjson`,
     ),
   );
+}
+
+/** The project's own settings files are kept, and may lack what the new code needs. */
+function warnOfExistingSettings({ out }: Cli, folder: string): void {
+  if (!readTextFile(join(folder, 'tsconfig.json')).includes('experimentalDecorators'))
+    out.printToStderr('warning: Inversify needs "experimentalDecorators": true in tsconfig.json');
+  if (!readTextFile(join(folder, '.oxlintrc.json')).includes('pulsework/eslint'))
+    out.printToStderr('warning: to check workflow code, add the rules of "pulsework/eslint" to .oxlintrc.json');
 }
 
 async function installDependencies({ host }: Cli, folder: string): Promise<void> {

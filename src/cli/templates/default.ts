@@ -1,4 +1,4 @@
-// The default project of `pulsework init`: decorated classes, Inversify, a workflow, metrics and deployment files.
+// The default project of `pulsework init`: decorated classes, Inversify, a workflow, telemetry and deployment files.
 import { DEPLOYMENT_FILES } from './deployment.js';
 import { SAMPLE_ORDERS, TSCONFIG, type Template } from './template.js';
 
@@ -12,6 +12,7 @@ import { container } from './src/container.js';
 import { pool, workflowStore } from './src/database.js';
 import { meterProvider, scrapeMetrics } from './src/metrics.js';
 import { Shipping } from './src/shipping.js';
+import { flushTraces } from './src/tracing.js';
 
 export default defineConfig({
   namespace: process.env.PULSEWORK_NAMESPACE || 'public/default',
@@ -21,7 +22,7 @@ export default defineConfig({
   telemetry: openTelemetry({ meterProvider }),
   status: true,
   health: { metrics: scrapeMetrics },
-  onStop: () => pool?.end(),
+  onStop: () => Promise.all([flushTraces(), pool?.end()]),
 });
 `,
   'src/billing.ts': `import { inject } from 'inversify';
@@ -59,10 +60,23 @@ export class Bank {
   }
 }
 `,
-  'src/shipping.ts': `import { seconds } from 'pulsework';
+  'src/courier.ts': `import { injectable } from 'inversify';
+
+// Stands in for a parcel service.
+@injectable()
+export class Courier {
+  async ship(orderId: string): Promise<string> {
+    console.log(\`shipped \${orderId}\`);
+    return \`parcel-\${orderId}\`;
+  }
+}
+`,
+  'src/shipping.ts': `import { inject } from 'inversify';
+import { seconds } from 'pulsework';
 import { Workflow, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import type { z } from 'zod';
 import { Receipt, receipts } from './billing.js';
+import { Courier } from './courier.js';
 
 // Each receipt starts one workflow. After a restart, the workflow continues from its last finished step.
 @Workflow('shipping', {
@@ -71,20 +85,24 @@ import { Receipt, receipts } from './billing.js';
   triggers: [startOn(receipts, { id: ({ payload }) => payload.orderId })],
 })
 export class Shipping {
+  constructor(@inject(Courier) private readonly courier: Courier) {}
+
   async run(flow: ExtendedFlow<Shipping>, { orderId }: z.infer<typeof Receipt>): Promise<string> {
     await flow.step('pack', () => console.log(\`packed \${orderId}\`));
     await flow.sleep('wait for the courier', seconds(3));
-    await flow.step('ship', () => console.log(\`shipped \${orderId}\`));
-    return \`parcel-\${orderId}\`;
+    // Call services only inside a step, which records the result.
+    return flow.step('ship', () => this.courier.ship(orderId));
   }
 }
 `,
   'src/container.ts': `import { Container } from 'inversify';
 import { Bank } from './bank.js';
+import { Courier } from './courier.js';
 
 // Bind your services here. Handler and workflow classes need no binding.
 export const container = new Container();
 container.bind(Bank).toSelf().inSingletonScope();
+container.bind(Courier).toSelf().inSingletonScope();
 `,
   'src/database.ts': `import { mkdirSync } from 'node:fs';
 import pg from 'pg';
@@ -112,6 +130,32 @@ export const meterProvider = new MeterProvider({ readers: [exporter] });
 // The worker serves this at /metrics, next to its probes.
 export async function scrapeMetrics(): Promise<string> {
   return new PrometheusSerializer().serialize((await exporter.collect()).resourceMetrics);
+}
+`,
+  'src/tracing.ts': `import { context, propagation, trace } from '@opentelemetry/api';
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
+import { W3CTraceContextPropagator } from '@opentelemetry/core';
+import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http';
+import { defaultResource, detectResources, envDetector } from '@opentelemetry/resources';
+import { BatchSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
+
+// To export traces, set OTEL_EXPORTER_OTLP_ENDPOINT to a collector such as http://localhost:4318.
+// OTEL_SERVICE_NAME names this service in them.
+const provider = process.env.OTEL_EXPORTER_OTLP_ENDPOINT ? startTracing() : undefined;
+
+function startTracing(): TracerProvider {
+  const resource = defaultResource().merge(detectResources({ detectors: [envDetector] }));
+  const spanProcessors = [new BatchSpanProcessor({ exporter: new OTLPTraceExporter() })];
+  const tracerProvider = new TracerProvider({ resource, spanProcessors });
+  trace.setGlobalTracerProvider(tracerProvider);
+  propagation.setGlobalPropagator(new W3CTraceContextPropagator());
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+  return tracerProvider;
+}
+
+// Sends the last spans. An unreachable collector must not fail the shutdown.
+export async function flushTraces(): Promise<void> {
+  await provider?.forceFlush().catch((error: unknown) => console.error(\`could not export traces: \${error}\`));
 }
 `,
   'src/billing.test.ts': `import assert from 'node:assert/strict';
@@ -152,29 +196,58 @@ test('an order in flight is shipped through a rolling deploy', async (t) => {
   'orders.ndjson': SAMPLE_ORDERS,
 };
 
+const OXLINT_CONFIG = `{
+  "$schema": "./node_modules/oxlint/configuration_schema.json",
+  "jsPlugins": ["pulsework/eslint"],
+  "categories": { "correctness": "off" },
+  "ignorePatterns": ["node_modules", "dist"],
+  "rules": {
+    "pulsework/no-nondeterministic-call": "error",
+    "pulsework/no-service-call-outside-step": "error",
+    "pulsework/no-mutation-in-step": "error",
+    "pulsework/no-floating-operation": "error",
+    "pulsework/no-flow-in-step": "error",
+    "pulsework/no-swallowed-cancellation": "error"
+  }
+}
+`;
+
 export const DEFAULT_TEMPLATE: Template = {
   scripts: {
     dev: 'pulsework dev',
     build: 'tsc --noEmit false --outDir dist',
     start: 'pulsework run --config dist/pulsework.config.js',
-    test: 'tsx --test src/*.test.ts',
+    lint: 'oxlint',
+    test: 'oxlint && tsx --test src/*.test.ts',
     check: 'tsc',
     deploy: 'pulsework rehearse && kubectl apply -f deploy/kubernetes.yaml',
   },
   dependencies: {
     '@opentelemetry/api': '1.9.1',
+    '@opentelemetry/context-async-hooks': '2.12.1',
+    '@opentelemetry/core': '2.12.1',
     '@opentelemetry/exporter-prometheus': '0.223.0',
+    '@opentelemetry/exporter-trace-otlp-http': '0.223.0',
+    '@opentelemetry/resources': '2.12.1',
     '@opentelemetry/sdk-metrics': '2.12.1',
+    '@opentelemetry/sdk-trace': '2.12.1',
     inversify: '8.2.3',
     libsql: '0.5.29',
     pg: '8.23.1',
     'reflect-metadata': '0.2.2',
     zod: '4.6.7',
   },
-  devDependencies: { '@types/node': '20.19.43', '@types/pg': '8.23.1', tsx: '4.23.15', typescript: '7.0.2' },
+  devDependencies: {
+    '@types/node': '20.19.43',
+    '@types/pg': '8.23.1',
+    oxlint: '1.94.0',
+    tsx: '4.23.15',
+    typescript: '7.0.2',
+  },
   sourceFiles: SOURCE_TEXT_BY_PATH,
   settingsFiles: {
     '.gitignore': 'node_modules\ndist\n.env\n.pulsework\n',
+    '.oxlintrc.json': OXLINT_CONFIG,
     'tsconfig.json': TSCONFIG,
     ...DEPLOYMENT_FILES,
   },

@@ -1,0 +1,41 @@
+// The lint rules in oxlint. test/consumer runs the same cases in ESLint.
+import plugin from 'pulsework/eslint';
+import { beforeAll, expect, it } from 'vitest';
+import { DEFAULT_TEMPLATE } from '../../../src/cli/templates/default.js';
+import { LINT_CASES } from '../../support/fixtures/lint-cases.js';
+import { announcedProblems, lintWithOxlint, type Problem } from '../../support/oxlint.js';
+
+const cases = Object.entries(LINT_CASES).map(([title, text], index) => ({ title, text, file: `case-${index}.ts` }));
+let problems: Problem[];
+
+beforeAll(async () => {
+  problems = await lintWithOxlint(Object.fromEntries(cases.map(({ file, text }) => [file, text])));
+});
+
+it.each(cases)('the linter $title', ({ file, text }) => {
+  const withCode = ({ line, rule }: { line: number; rule: string }) => `${rule}: ${text.split('\n')[line - 1]?.trim()}`;
+
+  expect(problems.filter((problem) => problem.file === file).map(withCode)).toEqual(
+    announcedProblems(text).map(withCode),
+  );
+});
+
+it.each([
+  ['`Date.now()` returns', 'Use `flow.now()`'],
+  ['`newId()` returns', 'Use `flow.uuid()`'],
+  ['`setTimeout()` starts', 'Use `await flow.sleep(name, ms)`'],
+  ['`bank.refund(...)` is awaited', 'Write `await flow.step(name, () => bank.refund(...))`'],
+  ['This step changes `cents`', 'Return the value from the step'],
+  ['The workflow does not wait for `flow.sleep()`', 'Put `await` before it'],
+  ['`forEach` does not wait', 'Use a `for...of` loop'],
+  ['`flow.uuid()` is called inside a step', 'Call it before the step'],
+  ['This `catch`', 'if (flow.cancelled.aborted) throw error'],
+])('the message that begins with "%s" says what to write instead', (start, advice) => {
+  expect(problems.find(({ message }) => message.startsWith(start))?.message).toContain(advice);
+});
+
+it('a new project enables the rules of the recommended config', () => {
+  const { rules } = JSON.parse(DEFAULT_TEMPLATE.settingsFiles['.oxlintrc.json']!) as { rules: object };
+
+  expect(rules).toEqual(plugin.configs.recommended.rules);
+});
