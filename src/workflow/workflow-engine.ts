@@ -419,6 +419,10 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     return randomSeed(this.idRandom);
   }
 
+  get replaysAfterStep(): boolean {
+    return this.#options.replaysAfterStep;
+  }
+
   stubFor(workflow: WorkflowKey, command: StepCommand): StepStub | undefined {
     return this.#options.stepStubs(workflow, command);
   }

@@ -146,6 +146,15 @@ it('dev reports nothing at its first start, when the store has no tables yet', a
   expect(output.stdout).not.toMatch(/^(unchecked|error|warning) /m);
 });
 
+it('dev warns of a non-deterministic call in workflow code', async () => {
+  const { save, start } = await createProject(['a']);
+  save(configText('scan', 'Math.random()'));
+  const { output } = start(['dev', '--memory', '--port', '0', '--no-dashboard']);
+  await expect.poll(() => output.stdout).toContain('started');
+  await start(['workflows', 'signal', 'ship', 'a', 'paid']).done;
+  await expect.poll(() => output.stdout + output.stderr).toContain('called Math.random()');
+});
+
 it('dev reports a saved change that would block a local run', async () => {
   const { save, start } = await createProject(['a']);
   save(configText('scan'));

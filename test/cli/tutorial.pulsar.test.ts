@@ -74,6 +74,30 @@ test("the tutorial project's tests fail on a mistake in its workflow", LONG, asy
   await expect(run(project, 'npm', 'test')).rejects.toThrow('pulsework(no-floating-operation)');
 });
 
+test("the tutorial project's strict tests fail on mistakes in an imported helper", LONG, async () => {
+  const path = join(project, 'src/shipping.ts');
+  const correct = DEFAULT_TEMPLATE.sourceFiles['src/shipping.ts']!;
+  const helpers = join(project, 'src/labels.ts');
+  onTestFinished(() => writeFileSync(path, correct));
+  onTestFinished(() => rmSync(helpers));
+  writeFileSync(
+    helpers,
+    `export const today = () => new Date().toDateString();
+     export const addLabel = (parcel: { label?: string }) => void (parcel.label = 'A');`,
+  );
+  const testWith = (code: string): Promise<string> => {
+    const body = correct.replace("return flow.step('ship'", `${code}; return flow.step('ship'`);
+    writeFileSync(path, `import { addLabel, today } from './labels.js';\n${body}`);
+    return run(project, 'npm', 'test');
+  };
+
+  await expect(testWith('const day = today()')).rejects.toThrow(/called new Date\(\).*use new Date\(flow\.now/);
+  await expect(
+    testWith(`const parcel = {}; await flow.step('label', () => addLabel(parcel));
+      if (!('label' in parcel)) throw flow.failure('the label is lost')`),
+  ).rejects.toThrow('the label is lost');
+});
+
 test('the tutorial project exports traces if OTEL_EXPORTER_OTLP_ENDPOINT is set', LONG, async () => {
   let received = '';
   const collector = createServer((request, response) => {

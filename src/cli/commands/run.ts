@@ -99,7 +99,8 @@ async function startWorker(
     if (options.devRehearsal === true) await (await import('../dev-rehearsal.js')).rehearseLocalRuns(cli, config);
   };
   const only = options.only ?? config.only;
-  const worker = { ...config, ...hooks, only, onStart, plugins, logger, status, drainDeadlineMs };
+  const workflows = options.devRehearsal === true ? withDeterminismWarnings(config) : config.workflows;
+  const worker = { ...config, ...hooks, workflows, only, onStart, plugins, logger, status, drainDeadlineMs };
   const { runtime } = await assembleApplication(worker, await cli.transport({}), { standsBy: true }).catch(
     (error: unknown) => {
       // A signal drained the runtime while the workflows were starting.
@@ -108,6 +109,11 @@ async function startWorker(
     },
   );
   return runtime;
+}
+
+/** The guard slows the process, so only the development worker has it by default. */
+function withDeterminismWarnings({ workflows }: PulseworkConfig): PulseworkConfig['workflows'] {
+  return workflows && { ...workflows, determinismGuard: workflows.determinismGuard ?? 'warn' };
 }
 
 function healthPlugins({ health = {} }: PulseworkConfig, options: RunOptions): Plugin[] {

@@ -168,7 +168,8 @@ import { workflowStore } from './database.js';
 import { Shipping } from './shipping.js';
 
 test('a paid order is shipped, and an unknown currency is dead-lettered', async (t) => {
-  const kit = await testRuntime(config);
+  // "strict" continues each workflow from its history after every step, as after a restart.
+  const kit = await testRuntime({ ...config, strict: true });
   t.after(() => kit.close());
 
   await kit.publish(orders, { id: 'A-1', cents: 4200, currency: 'USD' });
@@ -183,7 +184,7 @@ test('a paid order is shipped, and an unknown currency is dead-lettered', async 
 test('an order in flight is shipped through a rolling deploy', async (t) => {
   // When you change a workflow, keep a copy of its deployed class and list that copy here.
   const deployed = { ...config, workflows: { store: workflowStore, definitions: [Shipping] } };
-  const fleet = await testFleet(deployed);
+  const fleet = await testFleet(deployed, { strict: true });
   t.after(() => fleet.close());
 
   await fleet.publish(orders, { id: 'A-1', cents: 4200, currency: 'USD' });

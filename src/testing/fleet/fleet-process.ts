@@ -132,7 +132,7 @@ export class SimulatedProcess {
       [DETERMINISM_GUARD_TEST_HOOK]: guard,
       [EFFECT_STORE_TEST_HOOK]: (store: EffectStore<object>) => this.connectStore(store),
     };
-    return {
+    const config = {
       ...plan.config,
       resolve,
       plugins: plan.config.plugins?.filter((plugin) => !listensOnFixedPort(plugin)),
@@ -141,6 +141,7 @@ export class SimulatedProcess {
       attemptStore: given.attemptStore && memoryAttemptStore({ memory: this.#disk }),
       workflows: given.workflows && { ...given.workflows, ...replaced },
     };
+    return world.determinism.adapt(config, given.strict ?? world.isStrict);
   }
 
   #createLogger(inner: Logger = mistakesOnlyLogger('testFleet')): Logger {

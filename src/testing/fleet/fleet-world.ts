@@ -5,7 +5,6 @@ import type { LogFields } from '../../ports/logger.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import type { WorkflowStore } from '../../ports/workflow-store.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
 import { embedded, type EmbeddedTransport } from '../../transports/embedded/embedded-transport.js';
 import type { CrashableClock } from '../faults/crashable-clock.js';
@@ -13,8 +12,10 @@ import { FakeClock } from '../faults/fake-clock.js';
 import { interceptMethods } from '../faults/intercept-methods.js';
 import { SimulatedDatabase } from '../faults/simulated-database.js';
 import { ClockDriver } from '../runtime/clock-driver.js';
+import { DeterminismCheck } from '../runtime/determinism-check.js';
 import { RecordingBrokerStore } from '../runtime/recording-broker-store.js';
 import { settle, type TestKitDependencies } from '../runtime/test-kit.js';
+import type { ResolvedTestRuntimeOptions } from '../runtime/test-runtime-options.js';
 import { TestTopicReader } from '../runtime/test-topic-reader.js';
 import { formatWarning, isSymptom } from '../workflow/unfinished-workflow.js';
 
@@ -46,13 +47,17 @@ export class FleetWorld implements TestKitDependencies {
   readonly logs: FleetLogLine[] = [];
   /** The handlers of every release so far, newest first. */
   readonly #plans: HandlerPlan[] = [];
-  readonly topicReader: TestTopicReader = new TestTopicReader(this.#plans, this.#record);
+  readonly #workflowOutputs: string[] = [];
+  readonly determinism: DeterminismCheck = new DeterminismCheck('testFleet');
+  readonly isStrict: boolean;
+  readonly topicReader: TestTopicReader = new TestTopicReader(this.#plans, this.#workflowOutputs, this.#record);
   #fullName: ((name: string) => string) | undefined;
   #endBrokerOutage: (() => void) | undefined;
   /** Gives each process its own random values. */
   processCount: number = 0;
 
-  constructor(workflowStore: WorkflowStore) {
+  constructor(workflowStore: WorkflowStore, isStrict: boolean) {
+    this.isStrict = isStrict;
     this.workflowStore = workflowStore;
     this.database = new SimulatedDatabase(this.clock, workflowStore);
   }
@@ -62,7 +67,8 @@ export class FleetWorld implements TestKitDependencies {
   /** Resolves a name as the first release does. */
   readonly fullTopicName = (name: string): string => this.#fullName?.(name) ?? this.broker.fullName(name);
 
-  addHandlers({ plans, fullName }: StartPlan): void {
+  addHandlers({ plans, workflowOutputs, fullName }: ResolvedTestRuntimeOptions): void {
+    this.#workflowOutputs.push(...workflowOutputs);
     this.#plans.unshift(...plans);
     this.#fullName ??= fullName;
   }

@@ -20,6 +20,11 @@ import { FleetWorld, type FleetLogLine } from './fleet-world.js';
 export interface TestFleetOptions {
   /** @default 3 */
   readonly workers?: number | undefined;
+  /**
+   * Continues each workflow from its history after every step, as after a restart, and fails the test if workflow code
+   * makes a non-deterministic call. @default false
+   */
+  readonly strict?: boolean | undefined;
   /** Replaces the workflow store of every release. It must not wait for real I/O. @default a new memory store */
   readonly workflowStore?: WorkflowStore | undefined;
 }
@@ -34,6 +39,7 @@ export interface FleetDeployOptions {
 
 const FLEET_OPTIONS = {
   workers: option.positiveInteger(),
+  strict: option.boolean(),
   workflowStore: option.methods(['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. memoryWorkflowStore()'),
 } satisfies OptionTable<TestFleetOptions>;
 
@@ -53,9 +59,9 @@ const DEPLOY_OPTIONS = {
  */
 export async function testFleet(release: FleetRelease, options: TestFleetOptions = {}): Promise<TestFleet> {
   assertValidOptions('testFleet', FLEET_OPTIONS, options);
-  const { workers = 3, workflowStore = createSharedStore() } = options;
+  const { workers = 3, strict = false, workflowStore = createSharedStore() } = options;
   await workflowStore.open();
-  const fleet = new TestFleet(new FleetWorld(workflowStore), release);
+  const fleet = new TestFleet(new FleetWorld(workflowStore, strict), release);
   try {
     await fleet.scale(workers);
     return fleet;
@@ -218,6 +224,7 @@ export class TestFleet extends TestKit implements AsyncDisposable {
     await stopAll([...this.#workers, ...this.#services], 0).finally(this.#rejectPendingLateReferences);
     for (const client of this.#clients) client.exit();
     await this.#world.workflowStore.close();
+    this.#world.determinism.throwIfFailed();
   }
 
   async #start(group: FleetWorker[], kind: string, release: FleetRelease): Promise<FleetWorker> {

@@ -7,6 +7,7 @@ import { withoutPartition } from '../../core/message/topic-name.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import { encodeMessage } from '../../runtime/base/message-encoder.js';
 import type { FakeClock } from '../faults/fake-clock.js';
+import type { DeterminismCheck } from './determinism-check.js';
 import type { TestTopicReader, TestDeadLetter, TestMessage, TestOutcome } from './test-topic-reader.js';
 
 /** Idle event loop turns after which the runtime counts as settled. A handler may wait for one or two. */
@@ -16,6 +17,7 @@ export interface TestKitDependencies {
   readonly clock: FakeClock;
   readonly broker: EmbeddedBroker;
   readonly topicReader: TestTopicReader;
+  readonly determinism: DeterminismCheck;
   readonly reports: readonly SettlementReport[];
   readonly fullTopicName: (name: string) => string;
   /** Returns a counter that increases with any activity. */
@@ -65,12 +67,13 @@ export abstract class TestKit {
   /**
    * Advances time and runs all work that becomes due.
    * @param ms Non-negative milliseconds.
-   * @throws ConfigurationError
+   * @throws ConfigurationError; in a strict test, WorkflowError WORKFLOW_DIVERGED after a non-deterministic call
    */
   async advanceBy(ms: number): Promise<void> {
     await this.settled();
     await this.clock.advanceBy(ms);
     await this.settled();
+    this.#deps.determinism.throwIfFailed();
   }
 
   /** The outcome of each delivery so far, in settlement order. Includes failures that are waiting for a retry. */
@@ -88,7 +91,7 @@ export abstract class TestKit {
 
   /**
    * All messages ever published to the topic, by handlers or by the test.
-   * @throws ConfigurationError if the topic has no messages and no handler subscribes to it or lists it in `publishes`.
+   * @throws ConfigurationError if the topic has no messages and no handler or workflow reads it or lists it in `publishes`.
    */
   published(topic: string | Topic<never>): readonly TestMessage[] {
     return this.#deps.topicReader.readPublishedMessages(

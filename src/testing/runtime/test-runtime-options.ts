@@ -16,6 +16,11 @@ import { replaceOrRejectRealStores } from './real-stores.js';
 /** A config, as for `pulsework run`. By default only mistakes in the tested code are shown, and `random` returns 0.5. */
 export interface TestRuntimeOptions
   extends Omit<PulseworkConfig, 'clock' | 'handlers'>, Pick<RuntimeOptions, 'handlers'> {
+  /**
+   * Continues each workflow from its history after every step, as after a restart, and fails the test if workflow code
+   * makes a non-deterministic call. @default false
+   */
+  readonly strict?: boolean | undefined;
   /** Replaces the store of `workflows`, because real I/O does not follow virtual time. @default a new memory store */
   readonly workflowStore?: WorkflowStore | undefined;
   /**
@@ -38,6 +43,8 @@ const RESERVED_OPTIONS: readonly string[] = ['transport', 'clock'];
 
 export interface ResolvedTestRuntimeOptions extends StartPlan {
   readonly config: PulseworkConfig;
+  /** The full names of the topics that workflows list in `publishes`. */
+  readonly workflowOutputs: readonly string[];
   /** Partition counts by full topic name. */
   readonly partitionCountByTopic: ReadonlyMap<string, number>;
 }
@@ -55,7 +62,7 @@ export function planTestRuntime(
   const check = new OptionChecker(kitName);
   const options = toOptionsObject(given, check);
   const known = CONFIG_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));
-  const accepted = [...known, 'partitions', 'workflowStore', 'realStores'];
+  const accepted = [...known, 'partitions', 'workflowStore', 'realStores', 'strict'];
   check.unknownOptions(options, [...accepted, ...RESERVED_OPTIONS], '', accepted);
   for (const name of RESERVED_OPTIONS)
     if (options[name] !== undefined) check.problem(`"${name}" is set by ${kitName}; remove it`);
@@ -67,6 +74,7 @@ export function planTestRuntime(
     check.required(config, { handlers: 'an array of handlers' });
   const plan = tryPlanStart(config, transport, check);
   check.boolean('realStores', options['realStores']);
+  check.boolean('strict', options['strict']);
   const isGuarded = plan !== undefined && options['realStores'] !== true;
   const replaced = isGuarded ? replaceOrRejectRealStores(options, plan.plans, check) : {};
   const store = (options['workflowStore'] as WorkflowStore | undefined) ?? memoryWorkflowStore();
@@ -78,8 +86,16 @@ export function planTestRuntime(
   };
   const partitions = resolvePartitionCounts(options['partitions'], plan, check);
   if (plan === undefined || check.problems.length > 0) throw new ConfigurationError(check.problems);
+  const workflowOutputs = new WorkflowHandlers(config.workflows).declaredWorkflows
+    .flatMap((workflow) => workflow.options.publishes ?? [])
+    .map((output) => plan.fullName(typeof output === 'string' ? output : output.name));
   // No operator watches a test, and a report every 5 s would slow long jumps in virtual time.
-  return { ...plan, config: { ...config, ...replaced, workflows, status: false }, partitionCountByTopic: partitions };
+  return {
+    ...plan,
+    config: { ...config, ...replaced, workflows, status: false },
+    partitionCountByTopic: partitions,
+    workflowOutputs,
+  };
 }
 
 /** Work that is due between scans has its own timer. Rare scans keep long sleeps fast. */

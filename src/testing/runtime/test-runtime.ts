@@ -15,6 +15,7 @@ import type { Workflows } from '../../workflow/workflows.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
 import { SimulatedDatabase } from '../faults/simulated-database.js';
+import { DeterminismCheck } from './determinism-check.js';
 import { TestKit, type TestKitDependencies } from './test-kit.js';
 import { TestTopicReader } from './test-topic-reader.js';
 import { planTestRuntime, type TestConfig } from './test-runtime-options.js';
@@ -45,27 +46,30 @@ export async function testRuntime(given: RuntimeOptions['handlers'] | TestConfig
   const reports: SettlementReport[] = [];
   const watcher: Plugin = { name: 'pulsework-test-runtime', onSettled: (report) => void reports.push(report) };
   const kit = { logger: mistakesOnlyLogger('testRuntime'), random: () => 0.5, transport: embedded({ broker }) };
-  const { plans, fullName, partitionCountByTopic, config, options } = planTestRuntime(
+  const { plans, fullName, partitionCountByTopic, workflowOutputs, config, options } = planTestRuntime(
     given,
     kit,
     watcher,
     'testRuntime',
   );
   for (const [topic, count] of partitionCountByTopic) broker.createPartitionedTopic(topic, count);
-  const { runtime, workflows } = await assembleApplication(config, kit.transport, {
+  const determinism = new DeterminismCheck('testRuntime');
+  const checked = determinism.adapt(config, (given as TestConfig).strict === true);
+  const { runtime, workflows } = await assembleApplication(checked, kit.transport, {
     // The connection skips the polls of an idle outbox.
     connectStore: (store) =>
       Object.is(store, config.outbox?.store)
         ? new SimulatedDatabase(clock).connect(store, new CrashableClock(clock))
         : store,
   });
-  const reading = new TestTopicReader(plans, record);
+  const reading = new TestTopicReader(plans, workflowOutputs, record);
   const activity = (): number => record.publishAndAckCount + reports.length;
   const { callTimeoutMs } = options;
   return new TestRuntime(runtime, {
     clock,
     broker,
     topicReader: reading,
+    determinism,
     reports,
     fullTopicName: fullName,
     getActivityCount: activity,
@@ -115,6 +119,7 @@ export class TestRuntime extends TestKit implements AsyncDisposable {
     const maxMs = Math.min(MAX_DURATION_MS, hours(1) + callTimeoutMs * MAX_CALL_TIMEOUTS_DURING_CLOSE);
     await this.clock.advanceUntil(() => closed, { stepMs, maxMs }).finally(rejectPendingLateReferences);
     await closing;
+    this.#deps.determinism.throwIfFailed();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -38,8 +38,14 @@ export interface TestDeadLetter extends TestMessage {
 export class TestTopicReader {
   readonly #handlerPlans: readonly HandlerPlan[];
   readonly #recordingStore: RecordingBrokerStore;
+  readonly #workflowOutputs: readonly string[];
 
-  constructor(handlerPlans: readonly HandlerPlan[], recordingStore: RecordingBrokerStore) {
+  constructor(
+    handlerPlans: readonly HandlerPlan[],
+    workflowOutputs: readonly string[],
+    recordingStore: RecordingBrokerStore,
+  ) {
+    this.#workflowOutputs = workflowOutputs;
     this.#handlerPlans = handlerPlans;
     this.#recordingStore = recordingStore;
   }
@@ -64,7 +70,8 @@ export class TestTopicReader {
   /** @param codec The topic's codec, if the test supplied one. @throws ConfigurationError */
   readPublishedMessages(topic: string, codec: Codec | undefined): readonly TestMessage[] {
     const messages = this.#recordingStore.messagesOf(topic);
-    const declared = this.#handlerPlans.some(({ publishes }) => publishes?.has(topic));
+    const declared =
+      this.#workflowOutputs.includes(topic) || this.#handlerPlans.some(({ publishes }) => publishes?.has(topic));
     if (messages === undefined && !declared && this.#handlersOf(topic).length === 0)
       throw this.#unknownTopicError(
         'published',

@@ -14,14 +14,34 @@ export async function hasPendingTimer(
   workflows: readonly DeclaredWorkflow[],
   nowMs: number,
 ): Promise<boolean> {
-  const deadlineOf = (record: WorkflowRecord): number | undefined => {
-    const workflow = workflows.find(({ name, options }) => name === record.name && options.version === record.version);
-    const deadlineMs = workflow && workflowDeadlineMs({ workflow, record });
-    return deadlineMs === undefined ? undefined : deadlineMs + (workflow?.options.graceMs ?? 0);
-  };
   return (await store.list({ status: 'running', limit: MAX_CHECKED_WORKFLOWS })).some(
-    (record) => (deadlineOf(record) ?? 0) > nowMs || record.waits.some(({ untilMs = 0 }) => untilMs > nowMs),
+    (record) => (deadlineOf(record, workflows) ?? 0) > nowMs || record.waits.some(({ untilMs = 0 }) => untilMs > nowMs),
   );
+}
+
+function deadlineOf(record: WorkflowRecord, workflows: readonly DeclaredWorkflow[]): number | undefined {
+  const workflow = workflows.find(({ name, options }) => name === record.name && options.version === record.version);
+  const deadlineMs = workflow && workflowDeadlineMs({ workflow, record });
+  return deadlineMs === undefined ? undefined : deadlineMs + (workflow?.options.graceMs ?? 0);
+}
+
+/** Whether a workflow and its children have no timer, and wait only for signals, conditions and callbacks. */
+export async function waitsOnlyForInput(
+  store: WorkflowStore,
+  workflows: readonly DeclaredWorkflow[],
+  record: WorkflowRecord,
+): Promise<boolean> {
+  const { name, id, waits } = record;
+  const isPassive = waits.every(
+    ({ command, untilMs }) => untilMs === undefined && ['signal', 'child'].includes(command),
+  );
+  if (!isPassive || waits.length >= MAX_REPORTED_WAITS || deadlineOf(record, workflows) !== undefined) return false;
+  const awaitedCount = waits.filter(({ command }) => command === 'child').length;
+  if (awaitedCount === 0) return true;
+  const running = await store.list({ status: 'running', limit: MAX_CHECKED_WORKFLOWS });
+  const children = running.filter(({ parent }) => parent?.name === name && parent.id === id);
+  const verdicts = await Promise.all(children.map((child) => waitsOnlyForInput(store, workflows, child)));
+  return children.length >= awaitedCount && verdicts.every(Boolean);
 }
 
 /** Whether a workflow wakes only to repeat a request. The test broker loses nothing, so that would not help. */

@@ -51,10 +51,12 @@ import type { Workflows } from '../../workflow/workflows.js';
 import { CrashableClock } from '../faults/crashable-clock.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { SimulatedDatabase } from '../faults/simulated-database.js';
+import { DeterminismCheck } from '../runtime/determinism-check.js';
 import { readTopic } from '../runtime/read-topic.js';
 import { advanceForStalledCalls, settleDuringQueriesAndUpdates } from '../runtime/workflow-calls.js';
 import { deadLetterReasons } from './dead-letter-reasons.js';
 import { withConstructorFallback } from './handler-fallback.js';
+import { IdleWakeCounter } from './idle-wakes.js';
 import { findNextDueWorkflow } from './next-due.js';
 import { hasMessageInProgress, hasPendingTimer, hasPromisingPoll, onlyRepeatsRequests } from './pending-work.js';
 import { StepRunTracker, type StepRunRecord } from './step-run-tracker.js';
@@ -82,6 +84,11 @@ export interface TestWorkflowOptions<Step = RunningStep> {
   readonly telemetry?: Telemetry | undefined;
   /** As for `Workflows.start`. @default 'block' */
   readonly determinismGuard?: DeterminismGuard | undefined;
+  /**
+   * Continues each workflow from its history after every step, as after a restart, and fails the test if workflow code
+   * makes a non-deterministic call. @default false
+   */
+  readonly strict?: boolean | undefined;
   /** @default only problems with the test itself are logged */
   readonly logger?: Logger | undefined;
 }
@@ -105,6 +112,7 @@ const TEST_WORKFLOW_OPTIONS = {
   workflowCodec: option.checkedSeparately(),
   telemetry: option.checkedSeparately(),
   determinismGuard: option.checkedSeparately(),
+  strict: option.boolean(),
   logger: option.checkedSeparately(),
 } satisfies OptionTable<TestWorkflowOptions>;
 
@@ -127,6 +135,8 @@ export async function testWorkflow(
   const check = new OptionChecker('testWorkflow');
   checkOptions(TEST_WORKFLOW_OPTIONS, options, check);
   for (const [name, work] of Object.entries(options.steps ?? {})) check.function(`steps.${name}`, work);
+  if (options.strict === true && (options.determinismGuard ?? 'block') !== 'block')
+    check.problem('"strict" blocks non-deterministic calls, so "determinismGuard" cannot be changed');
   check.throwIfAny();
   const test = new WorkflowTest();
   await test.startWorker(list, options);
@@ -142,6 +152,7 @@ export class WorkflowTest implements AsyncDisposable {
   readonly #random = seededRandom();
   #isStoreDown = false;
   #isClosed = false;
+  readonly #determinism = new DeterminismCheck('testWorkflow');
   readonly #lastWarningRecorder = new LastWarningRecorder();
   #definitions: readonly DefinitionOrClass[] = [];
   #declaredWorkflows: readonly DeclaredWorkflow[] = [];
@@ -236,6 +247,7 @@ export class WorkflowTest implements AsyncDisposable {
    */
   async result<W extends WorkflowReference>(workflow: W, id: string): Promise<WorkflowResult<W>> {
     const record = (await this.ended(workflow, id)) ?? (await this.describe(workflow, id));
+    this.#determinism.throwIfFailed();
     if (record === undefined || !hasEnded(record.status)) {
       const name = workflowNameOf(workflow) ?? '';
       const ranHere = (step: string): boolean =>
@@ -252,6 +264,7 @@ export class WorkflowTest implements AsyncDisposable {
     const untilMs = this.clock.now() + MAX_FAST_FORWARD_MS;
     let known = this.#stepRunTracker.journalEntryCount;
     let messageWaitMs = seconds(1);
+    const idleWakes = new IdleWakeCounter(this.#store, this.#declaredWorkflows);
     for (let looks = 0; looks < MAX_POLLS_WITHOUT_PROGRESS; looks++) {
       await this.settled();
       const hasTimer = await hasPendingTimer(this.#store, this.#declaredWorkflows, this.clock.now());
@@ -259,7 +272,8 @@ export class WorkflowTest implements AsyncDisposable {
       known = this.#stepRunTracker.journalEntryCount;
       const record = await this.describe(workflow, id);
       if (record !== undefined && hasEnded(record.status)) return record;
-      if (record?.status === 'blocked' || record?.status === 'stuck') return undefined;
+      if (needsOperator(record)) return undefined;
+      if (await idleWakes.isAtLimit(record)) break;
       const waitMs = await this.#timeToNextWake(untilMs, hasTimer);
       if (waitMs === undefined && (messageWaitMs > MAX_MESSAGE_WAIT_MS || !hasMessageInProgress(this.broker))) break;
       await this.clock.advanceBy(waitMs ?? (messageWaitMs *= 2));
@@ -329,6 +343,7 @@ export class WorkflowTest implements AsyncDisposable {
     await this.settled();
     await this.clock.advanceBy(ms);
     await this.settled();
+    this.#determinism.throwIfFailed();
   }
 
   /** Simulates a crash. Nothing is finished, released or closed. */
@@ -372,6 +387,7 @@ export class WorkflowTest implements AsyncDisposable {
     this.#isClosed = true;
     this.#warnOfUnusedStubs();
     await this.#shutDownWorker();
+    this.#determinism.throwIfFailed();
   }
 
   /** Warns about unused stubs. With a misspelled stub name, the real step runs. */
@@ -442,7 +458,13 @@ export class WorkflowTest implements AsyncDisposable {
       random: this.#random,
     };
     const { runtime, workflows } = await this.#advanceUntilSettled(
-      startApplication({ ...config, workflows: withStepStubs(given, steps, this.#stepRunTracker) }, transport),
+      startApplication(
+        this.#determinism.adapt(
+          { ...config, workflows: withStepStubs(given, steps, this.#stepRunTracker) },
+          options.strict === true,
+        ),
+        transport,
+      ),
     );
     const end = (): void => {
       clock.crash();
@@ -491,6 +513,10 @@ export class WorkflowTest implements AsyncDisposable {
     });
     return watched;
   }
+}
+
+function needsOperator(record: WorkflowRecord | undefined): boolean {
+  return record?.status === 'blocked' || record?.status === 'stuck';
 }
 
 /** Deterministic, while still producing distinct ids. */

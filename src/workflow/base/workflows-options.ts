@@ -56,7 +56,7 @@ export interface WorkflowsOptions {
    * Detects workflow methods that directly use `Date.now()`, `new Date()`, `Math.random()`, random ids, timers or
    * `fetch`. `warn` logs each call site once, and `block` blocks the workflow. Both wrap these globals and slightly
    * slow all promises in the process.
-   * @default 'off', or 'block' with `testWorkflow`
+   * @default 'off'; 'warn' under `pulsework dev`, and 'block' with `testWorkflow`
    */
   readonly determinismGuard?: DeterminismGuard | undefined;
   /** Applied to the errors of workflows, steps and triggers before they are stored or logged. @default nothing is redacted */
@@ -100,6 +100,8 @@ export const EFFECT_STORE_TEST_HOOK: unique symbol = Symbol('pulsework.effect-st
 export const STEP_STUBS_TEST_HOOK: unique symbol = Symbol('pulsework.step-stubs');
 /** Test hook that sets the minimum journal length for caching a waiting workflow. */
 export const MIN_CACHED_ENTRIES_TEST_HOOK: unique symbol = Symbol('pulsework.min-cached-entries');
+/** Test hook that discards the state of a workflow after each step, so that it continues from its history. */
+export const REPLAY_AFTER_STEP_TEST_HOOK: unique symbol = Symbol('pulsework.replay-after-step');
 /** Test hook that replaces the runtime's `random`. A constant would make ids differ from one test run to the next. */
 export const RANDOM_TEST_HOOK: unique symbol = Symbol('pulsework.random');
 
@@ -116,6 +118,7 @@ export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions,
   /** This process controls them like a client. They are not in `uninstantiatedWorkflows`. */
   readonly otherWorkflows: readonly UninstantiatedWorkflow[];
   readonly stepStubs: StepStubs;
+  readonly replaysAfterStep: boolean;
   readonly connectEffectStore: ConnectEffectStore | undefined;
 }
 
@@ -125,6 +128,7 @@ export function resolveWorkflowsOptions(
     readonly [OTHER_WORKFLOWS]?: readonly string[] | undefined;
     readonly [RANDOM_TEST_HOOK]?: (() => number) | undefined;
     readonly [EFFECT_STORE_TEST_HOOK]?: ConnectEffectStore | undefined;
+    readonly [REPLAY_AFTER_STEP_TEST_HOOK]?: boolean | undefined;
     readonly [STEP_STUBS_TEST_HOOK]?: StepStubs | undefined;
     readonly [DETERMINISM_GUARD_TEST_HOOK]?: NondeterminismDetector | undefined;
     readonly [MIN_CACHED_ENTRIES_TEST_HOOK]?: number | undefined;
@@ -152,6 +156,7 @@ export function resolveWorkflowsOptions(
     minJournalEntriesToCache: options[MIN_CACHED_ENTRIES_TEST_HOOK],
     globalGuard: options[DETERMINISM_GUARD_TEST_HOOK],
     connectEffectStore: options[EFFECT_STORE_TEST_HOOK],
+    replaysAfterStep: options[REPLAY_AFTER_STEP_TEST_HOOK] === true,
     stepStubs: options[STEP_STUBS_TEST_HOOK] ?? (() => undefined),
   };
 }

@@ -1,4 +1,5 @@
 // Handles non-deterministic calls, such as `Date.now()`, in workflow methods.
+import { isError } from '../../core/base/errors.js';
 import type { NondeterminismDetector, NondeterministicCall } from '../../ports/nondeterminism-detector.js';
 import type { Logger } from '../../ports/logger.js';
 import { replayDivergedError } from './workflow-errors.js';
@@ -6,6 +7,15 @@ import { replayDivergedError } from './workflow-errors.js';
 export type DeterminismGuard = 'off' | 'warn' | 'block';
 
 export const DETERMINISM_GUARD_MODES: readonly DeterminismGuard[] = ['off', 'warn', 'block'];
+
+/** The log message of `warn` mode. */
+export const NONDETERMINISM_WARNING = 'workflow method called a non-deterministic function';
+const NOT_DETERMINISTIC = 'which is not deterministic on replay';
+
+/** Whether `block` mode caused this error. */
+export function isNondeterminismError(error: unknown): boolean {
+  return isError(error) && error.message.includes(NOT_DETERMINISTIC);
+}
 
 /** Runs a method under the guard. @param refuse blocks the workflow with the given reason */
 export type RunWithDeterminismGuard = <T>(refuse: (sentence: string) => void, run: () => T) => T;
@@ -28,7 +38,7 @@ export function createDeterminismGuardFactory(
       const text = `${workflow} ${use.expression} ${use.sourceLocation ?? ''}`;
       if (told.has(text) || told.size >= MAX_WARNED_CALL_SITES) return;
       told.add(text);
-      logger.warn('workflow method called a non-deterministic function', {
+      logger.warn(NONDETERMINISM_WARNING, {
         workflow,
         reason: describeNondeterministicCall(use),
       });
@@ -66,5 +76,5 @@ function describeNondeterministicCall({
   sourceLocation,
 }: NondeterministicCall): string {
   const where = sourceLocation === undefined ? '' : ` (${sourceLocation})`;
-  return `the workflow code called ${expression}${where}, which is not deterministic on replay; use ${deterministicAlternative}`;
+  return `the workflow code called ${expression}${where}, ${NOT_DETERMINISTIC}; use ${deterministicAlternative}`;
 }

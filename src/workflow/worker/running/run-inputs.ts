@@ -48,7 +48,7 @@ export class RunInputs {
     this.#deps = deps;
   }
 
-  get #hasPendingCancellation(): boolean {
+  get hasPendingCancellation(): boolean {
     return this.#leased.inbox.has('cancel') && !this.#execution.isOver && this.#execution.acceptsCancellation;
   }
 
@@ -96,7 +96,7 @@ export class RunInputs {
 
   /** Gives the code the oldest finished attempt, or an input that must come before it. */
   applyFinishedAttempt(): Promise<void> {
-    if (!this.#hasPendingCancellation) return this.applyMetCondition() ?? this.#applyAttempt();
+    if (!this.hasPendingCancellation) return this.applyMetCondition() ?? this.#applyAttempt();
     // The result must not start work that a confirmed cancellation has ruled out.
     return this.applyNext('any').then((wasApplied) => (wasApplied ? undefined : this.#applyAttempt()));
   }
@@ -122,7 +122,7 @@ export class RunInputs {
     if (execution.isOver) return false;
     const nowMs = this.#deps.clock.now();
     if (this.#resultsWithoutWait < MAX_RESULTS_WITHOUT_WAIT) return isBoundDue(execution, nowMs);
-    return nextDeadlineMs(execution) <= nowMs || this.#hasPendingCancellation;
+    return nextDeadlineMs(execution) <= nowMs || this.hasPendingCancellation;
   }
 
   async #interrupt(): Promise<void> {

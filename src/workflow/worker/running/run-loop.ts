@@ -28,7 +28,11 @@ const MAX_ENTRIES_PER_WRITE = 100;
 export type RunLoopDependencies = InputDependencies &
   RecorderDependencies &
   RunOutcomeDependencies &
-  TimerDependencies & { readonly executions: ExecutionCache; readonly historyLimits: HistoryLimits };
+  TimerDependencies & {
+    readonly executions: ExecutionCache;
+    readonly historyLimits: HistoryLimits;
+    readonly replaysAfterStep: boolean;
+  };
 
 type Phase =
   /** Restarts the steps that the previous activation left in doubt. */
@@ -151,6 +155,7 @@ export class RunLoop {
   async #processOrWaitForWork(): Promise<Phase | Exit> {
     const execution = this.#execution;
     if (this.#steps.hasFinishedAttempt) {
+      if (this.#deps.replaysAfterStep && this.#mayLeaveForReplay) return this.#leaveForReplay();
       await this.#inputs.applyFinishedAttempt();
       return 'running';
     }
@@ -168,6 +173,19 @@ export class RunLoop {
     else if (!execution.isOver) return this.#suspend();
     if (this.#beginReadAfterWait()) await this.#leased.readInbox();
     return 'running';
+  }
+
+  get #mayLeaveForReplay(): boolean {
+    return this.#steps.haveAllFinished && this.#execution.problem === undefined && !this.#inputs.hasPendingCancellation;
+  }
+
+  /** Stores the results without advancing the code, so that only a replay sees them, as after a restart. */
+  async #leaveForReplay(): Promise<Phase | Exit> {
+    const condition = this.#inputs.applyMetCondition();
+    if (condition !== undefined) return condition.then(() => 'running');
+    this.recorder.recordFinishedAttempts();
+    const change = { status: 'running', waits: this.#steps.describeWaits(this.#execution.open) } as const;
+    return { kind: 'park', change, wakeMs: this.#nowMs };
   }
 
   #checkHistorySize(): void {

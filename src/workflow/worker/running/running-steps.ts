@@ -65,6 +65,10 @@ export class RunningSteps {
     return this.#runs.size === 0;
   }
 
+  get haveAllFinished(): boolean {
+    return this.#finished.length === this.#runs.size;
+  }
+
   get hasFinishedAttempt(): boolean {
     return this.#finished.length > 0;
   }

@@ -1,0 +1,37 @@
+// `test.result` beside a workflow that never ends.
+import { minutes } from 'pulsework';
+import { testWorkflow } from 'pulsework/testing';
+import { defineWorkflow } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+
+const approval = defineWorkflow({ name: 'approval', version: 1, input: z.null(), run: (flow) => flow.signal('paid') });
+const order = defineWorkflow({ name: 'order', version: 1, input: z.null(), run: (flow) => flow.child(approval, null) });
+
+/** Polls every minute, and signals when its input has counted down to 0. */
+const poller = defineWorkflow({
+  name: 'poller',
+  version: 1,
+  input: z.number(),
+  async run(flow, left): Promise<void> {
+    await flow.sleep('rest', minutes(1));
+    if (left === 0) await flow.handle(approval, 'A-1').signal('paid', 'by the poller');
+    return flow.continueAsNew(left - 1);
+  },
+});
+
+it('test.result reports a child that waits for a signal while an endless workflow runs', async () => {
+  await using test = await testWorkflow([poller, order, approval]);
+  await test.start(poller, { id: 'poller', input: -1 });
+  await test.start(order, { id: 'A-1', input: null });
+
+  await expect(test.result(order, 'A-1')).rejects.toThrow('cannot finish: it waits for child');
+});
+
+it('test.result waits for a signal that an endless workflow sends', async () => {
+  await using test = await testWorkflow([poller, approval]);
+  await test.start(poller, { id: 'poller', input: 100 });
+  await test.start(approval, { id: 'A-1', input: null });
+
+  expect(await test.result(approval, 'A-1')).toBe('by the poller');
+});

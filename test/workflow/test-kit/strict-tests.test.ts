@@ -1,0 +1,144 @@
+// The option `strict` of the three test kits, and their warnings without it.
+import { randomUUID } from 'node:crypto';
+import { minutes, poison, seconds, topic } from 'pulsework';
+import { testFleet, testRuntime, testWorkflow } from 'pulsework/testing';
+import {
+  Workflow,
+  defineWorkflow,
+  memoryWorkflowStore,
+  type ExtendedFlow,
+  type WorkflowsOptions,
+} from 'pulsework/workflow';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
+
+type Definition = WorkflowsOptions['definitions'][number];
+
+const order = (run: (flow: ExtendedFlow) => Promise<unknown>) =>
+  defineWorkflow({ name: 'order', version: 1, input: z.null(), run });
+const configOf = (definition: Definition) => ({
+  workflows: { store: memoryWorkflowStore(), definitions: [definition] },
+});
+const START = { id: 'A-1', input: null };
+
+const KITS = {
+  testWorkflow: (definition: Definition, strict: boolean) => testWorkflow(definition, { strict }),
+  testRuntime: (definition: Definition, strict: boolean) => testRuntime({ ...configOf(definition), strict }),
+  testFleet: (definition: Definition, strict: boolean) => testFleet(configOf(definition), { strict }),
+};
+
+const randomPayment = order(async (flow) => {
+  const paymentId = randomUUID();
+  return flow.step('pay', () => paymentId.length);
+});
+
+describe.each(Object.entries(KITS))('%s', (_, open) => {
+  async function run(definition: Definition, strict: boolean, forMs = 0) {
+    await using kit = await open(definition, strict);
+    await kit.workflows.start('order', START);
+    await kit.advanceBy(forMs);
+    return await kit.workflows.describe('order', 'A-1');
+  }
+
+  it('loses a value that a step has set only in a strict test, also after the last step', async () => {
+    const checkout = order(async (flow) => {
+      let cents = 0;
+      await flow.step('price', () => void (cents = 4200));
+      return cents;
+    });
+
+    expect(await run(checkout, false)).toMatchObject({ result: 4200 });
+    expect(await run(checkout, true)).toMatchObject({ result: 0 });
+  });
+
+  it('runs each step of a strict test once, without advancing the clock', async () => {
+    let runCount = 0;
+    const many = order(async (flow) => {
+      for (let step = 0; step < 30; step++) await flow.step('count', () => void runCount++);
+      return flow.map('double', [1, 2, 3, 4], (item) => item * 2, { concurrency: 2 });
+    });
+
+    expect(await run(many, true)).toMatchObject({ status: 'completed', result: [2, 4, 6, 8] });
+    expect(runCount).toBe(30);
+  });
+
+  it('keeps retries, races and compensations in a strict test', async () => {
+    const done: string[] = [];
+    const saga = order(async (flow) => {
+      const compensate = () => void done.push('refund');
+      await flow.step(
+        'charge',
+        ({ attempt }) => (attempt < 3 ? Promise.reject(new Error('busy')) : done.push('charge')),
+        { compensate },
+      );
+      const slow = flow.scope('slow', () =>
+        flow.step(
+          'slow',
+          ({ signal }) =>
+            new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error('aborted')))),
+        ),
+      );
+      const { winner } = await flow.race({ slow, fast: flow.step('fast', () => 1) });
+      await flow.step('ship', () => poison(`${winner} won`));
+    });
+
+    const record = await run(saga, true, minutes(1));
+
+    expect(record).toMatchObject({ status: 'failed', error: { message: expect.stringContaining('fast won') } });
+    expect(done).toEqual(['charge', 'refund']);
+  });
+
+  it('fails a strict test on a non-deterministic call, whatever the test asserts', async () => {
+    await expect(run(randomPayment, true, seconds(1))).rejects.toThrow(/order "A-1".*randomUUID.*use flow\./);
+  });
+
+  it('fails a strict test at its close if it never advances the clock', async () => {
+    @Workflow('order', { version: 1, input: z.null() })
+    class Stamped {
+      readonly startedMs = Date.now();
+
+      async run() {}
+    }
+    const kit = await open(Stamped, true);
+    await kit.workflows.start('order', START);
+    await kit.settled();
+
+    await expect(kit.close()).rejects.toMatchObject({ code: 'WORKFLOW_DIVERGED' });
+  });
+});
+
+describe.each(['testRuntime', 'testFleet'] as const)('%s', (name) => {
+  it('emits one process warning for a non-deterministic call, and logs nothing', async () => {
+    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+    onTestFinished(() => emitWarning.mockRestore());
+    const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+    await using kit = await { testRuntime, testFleet }[name]({ ...configOf(randomPayment), logger });
+    logger.warn.mockClear();
+
+    for (const id of ['A-1', 'A-2']) await kit.workflows.start('order', { id, input: null });
+    await kit.advanceBy(seconds(1));
+
+    expect(await kit.workflows.describe('order', 'A-2')).toMatchObject({ status: 'completed' });
+    expect(emitWarning.mock.calls).toEqual([[expect.stringMatching(/order: .*randomUUID/), 'PulseworkWarning']]);
+    expect(logger.warn).not.toHaveBeenCalled();
+  });
+
+  it("finds no message on an unused topic of a workflow's `publishes`", async () => {
+    const shipped = topic('shipped');
+    const silent = defineWorkflow({
+      name: 'order',
+      version: 1,
+      input: z.null(),
+      publishes: [shipped],
+      run: async () => 1,
+    });
+    await using kit = await KITS[name](silent, false);
+
+    expect(kit.published(shipped)).toEqual([]);
+    expect(() => kit.published('shiped')).toThrow('nothing was published');
+  });
+});
+
+it('testWorkflow rejects `strict` together with a weaker guard', async () => {
+  await expect(testWorkflow(randomPayment, { strict: true, determinismGuard: 'off' })).rejects.toThrow('"strict"');
+});
