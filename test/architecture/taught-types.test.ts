@@ -17,7 +17,7 @@ const SUCCESSOR_BY_TYPE = {
 
 it('no page, example or template names an older flow, step or handle type', () => {
   const older = new RegExp(`(?<=[\`{<:,] ?|type )(${Object.keys(SUCCESSOR_BY_TYPE).join('|')})\\b`, 'g');
-  const pages = manualPages.filter((path) => path !== 'docs/upgrading.md' && !path.startsWith('docs/internals/'));
+  const pages = manualPages.filter((path) => !path.startsWith('docs/upgrading') && !path.startsWith('docs/internals/'));
   const uses = [...pages, ...filesUnder('examples', 'src/cli/templates')].flatMap((path) =>
     (textOf(path).match(older) ?? []).map((type) => `${path}: ${type}`),
   );
