@@ -187,3 +187,38 @@ describe('a publish hook whose store is away for five minutes', () => {
     expect(byAccount(fleet.published(results).map(({ payload }) => String(payload)))).toEqual(byAccount(CHANGES));
   });
 });
+
+it('a hanging dependency does not multiply the batches in flight, and gets large batches once it answers', async () => {
+  const READINGS = ids('reading', 64);
+  const written: string[][] = [];
+  let isHanging = true;
+  let openBatches = 0;
+  let mostOpenBatches = 0;
+  const release = ({ sleep }: FleetProcess) => ({
+    status: false as const,
+    handlers: [
+      defineHandler({
+        ...common,
+        batch: { maxMessages: READINGS.length },
+        timeoutMs: seconds(10),
+        async handle(deliveries) {
+          // The messages that have failed alone are retried on their own schedule.
+          const count = deliveries.length > 1 ? 1 : 0;
+          mostOpenBatches = Math.max(mostOpenBatches, (openBatches += count));
+          await sleep(isHanging ? days(1) : 100, deliveries[0]!.signal).finally(() => (openBatches -= count));
+          written.push(deliveries.map(({ payload }) => payload));
+          return success();
+        },
+      }),
+    ],
+  });
+  const fleet = await startFleet(release, { workers: 1 });
+  for (const reading of READINGS) await fleet.publish(changes, reading);
+  await fleet.advanceBy(minutes(5));
+  isHanging = false;
+  await fleet.advanceBy(minutes(5));
+
+  expect(written.flat().sort()).toEqual(READINGS);
+  expect(Math.max(...written.map(({ length }) => length))).toBeGreaterThan(READINGS.length / 4);
+  expect(mostOpenBatches).toBeLessThan(8);
+});

@@ -23,6 +23,8 @@ export interface BatchCall {
   readonly toRepeat: Set<BatchMember>;
   /** Set if the call had one member and threw an error that is retried. */
   loneFailure: Error | undefined;
+  /** Whether the handler may still be running although `ended` has resolved. */
+  isAbandoned: boolean;
 }
 
 type Caller = Omit<CallRequest, 'payloadBytes'> & { readonly member: BatchMember };
@@ -40,11 +42,12 @@ export class BatchCaller {
   call(members: readonly BatchMember[]): BatchCall {
     const callers = members.map(toCaller).filter((caller) => caller !== undefined);
     const ended = deferred();
-    const call: BatchCall = { ended: ended.promise, toRepeat: new Set(), loneFailure: undefined };
-    let abandonCount = 0;
+    const call: BatchCall = { ended: ended.promise, toRepeat: new Set(), loneFailure: undefined, isAbandoned: false };
     const abandon = (): boolean => {
+      if (call.isAbandoned) return false;
+      call.isAbandoned = true;
       ended.resolve();
-      return ++abandonCount === 1;
+      return true;
     };
     const shared: BatchRun = { size: callers.length, abandon };
     for (const { member, run } of callers) {

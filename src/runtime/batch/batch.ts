@@ -6,7 +6,7 @@ import { Alarm } from '../../core/base/timers.js';
 import { defer } from '../../core/outcome/outcome.js';
 import type { CallRequest } from '../invoke/handler-run.js';
 import { type Disposition, POSTPONED_DISPOSITION } from '../state/disposition.js';
-import type { BatchCaller } from './batch-caller.js';
+import type { BatchCall, BatchCaller } from './batch-caller.js';
 import { type BatchMember, type BatchServices, hasLostConnection, isHandled } from './batch-member.js';
 import { BatchSettlement } from './batch-settlement.js';
 import type { BatchSplitProgress } from './batch-split-backoff.js';
@@ -169,7 +169,7 @@ export class Batch {
     this.#current = group;
     const call = ready.length === 0 ? undefined : this.#caller.call(ready);
     await Promise.all(ready.map(({ running }) => running));
-    if (ready.length > 1 && ready.some(isSplitAfterTimeout)) this.#reportTimeout(ready.length);
+    if (call !== undefined && ready.some(isSplitAfterTimeout)) this.#repeatAfterTimeout(call, ready);
     if (call !== undefined && call.toRepeat.size > 0)
       this.#split(
         group.filter(
@@ -182,11 +182,20 @@ export class Batch {
     await call?.ended;
   }
 
-  /** No message has failed, so no other line shows the timeout. */
-  #reportTimeout(batchSize: number): void {
-    const { logger, plan } = this.#services;
-    const fields = { handler: plan.name, batchSize, timeoutMs: plan.timeoutMs };
+  /**
+   * The halves run one after the other in this slot, so that a hanging dependency gets no more calls than before. They
+   * return to the scheduler instead if an abandoned call may still run, during a shutdown, or if other members of the
+   * call depend on their output.
+   */
+  #repeatAfterTimeout(call: BatchCall, called: readonly BatchMember[]): void {
+    const { logger, plan, gate } = this.#services;
+    const timedOut = called.filter(isSplitAfterTimeout);
+    // No message has failed, so no other line shows the timeout.
+    const fields = { handler: plan.name, batchSize: called.length, timeoutMs: plan.timeoutMs };
     logger.warn('a batch timed out; its messages run again in smaller batches', fields);
+    if (call.isAbandoned || gate.isDraining || timedOut.length < called.length)
+      for (const { record } of timedOut) record.limitBatchSize(Math.ceil(called.length / 2));
+    else for (const member of timedOut) call.toRepeat.add(member);
   }
 
   #mayRun(member: BatchMember): boolean {
@@ -206,6 +215,7 @@ export class Batch {
       this.#services.telemetry.dropped(member.record.observer);
       member.record.observe(undefined);
       member.state = 'idle';
+      member.hasReturnedOutput = false;
     }
     const cut = splitBackoff.isActive ? 1 : Math.ceil(members.length / 2);
     // The messages that began the backoff came first, and their neighbours may be bad too.

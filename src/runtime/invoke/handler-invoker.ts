@@ -257,14 +257,13 @@ function withoutOvertakenValues(step: InvocationStage, cursor: CompactedCursor):
   };
 }
 
-/** As after an error, only a message that ran alone uses an attempt. The signals have aborted, so the halves need new runs. */
+/** As after an error, only a message that ran alone uses an attempt. `Batch` splits the others. */
 function withBatchSplitOnTimeout(step: InvocationStage): InvocationStage {
   return (record, run) => {
     const split = (result: RunResult): RunResult => {
       if (run.batchSize === 1 || !run.isInterruptedBy('HANDLER_TIMED_OUT') || typeof result === 'string') return result;
       // An unavailable topic caused the timeout, so a smaller batch would not help.
       if (result.kind === 'dependency-down') return result;
-      record.limitBatchSize(Math.ceil(run.batchSize / 2));
       return defer(0, run.interruption);
     };
     const result = step(record, run);
