@@ -35,6 +35,9 @@ function watchHook(instance: object, onFailure: (error: unknown) => void): void 
       throw error;
     }
   };
-  // This has no effect on a frozen instance, whose failed hook then looks like a slow one.
-  Reflect.defineProperty(instance, HOOK, { value, configurable: true, writable: true });
+  try {
+    Object.defineProperty(instance, HOOK, { value, configurable: true, writable: true });
+  } catch {
+    // The instance is frozen or a read-only proxy. Its failed hook then looks like a slow one.
+  }
 }

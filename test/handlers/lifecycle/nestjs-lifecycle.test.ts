@@ -153,6 +153,20 @@ it('a bootstrap leaves the providers as they were', async () => {
   await whileTimePasses(app.close());
 });
 
+it('the handlers start although a provider with a bootstrap hook rejects changes', async () => {
+  const defineProperty = () => {
+    throw new TypeError('the settings are read-only');
+  };
+  const settings = new Proxy({ onApplicationBootstrap() {} }, { defineProperty });
+  let runs = 0;
+  await world.publish('orders', 1);
+  const app = await startApp({ providers: [hooks(() => settings)] }, { handlers: [onOrder(() => runs++)] });
+  await world.clock.advanceBy(seconds(1));
+
+  expect(runs).toBe(1);
+  await whileTimePasses(app.close());
+});
+
 it('with "standby", a handler of another subscription type takes over when the old instance stops', async () => {
   const ran: string[] = [];
   const release = (type: 'shared' | 'key-shared') => [
