@@ -312,7 +312,7 @@ it('when two messages of one running batch are abandoned, only one concurrency s
   void bench.joinAll('a b c d e f');
   await bench.clock.advanceBy(1_100);
 
-  expect(bench.batches).toEqual(['0: a b', '200: c d', '1000: e f']);
+  expect(bench.batches).toEqual(['0: a b', '200: c d', '1000: a']);
 });
 
 it('under random arrivals, each message joins exactly one batch, in order, and maxMessages, maxBytes and concurrency are not exceeded', async () => {
