@@ -1,6 +1,7 @@
 // Decides what becomes of the code's request for a command. The command joins the run, unless the request comes from
 // outside a turn, or after a cancellation, the end of its scope or the end of the method.
 import type { Logger } from '../../ports/logger.js';
+import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { replayDivergedError, workflowCancelledError } from '../define/workflow-errors.js';
 import type { Cancellation } from './cancellation.js';
@@ -14,12 +15,13 @@ import type { JournalFormat } from './journal-format.js';
 import type { Patches } from './patches.js';
 import type { RunLifecycle } from './run-lifecycle.js';
 import type { RunParts } from './run-parts.js';
-import type { CancellationScopes } from './scopes.js';
+import { currentAsyncContext, type CancellationScopes } from './scopes.js';
 
 interface IssuerHost {
   readonly record: WorkflowKey;
   readonly turn: number;
   readonly commands: readonly Command[];
+  readonly promises: PromiseScope;
   readonly scopes: CancellationScopes;
   readonly patches: Patches;
   readonly resultsFromEarlierRun: EarlierRun | undefined;
@@ -55,6 +57,7 @@ export class CommandIssuer {
     const command = this.#commandList.add(name, work);
     command.scope = scope;
     command.turn = this.#host.turn;
+    command.isOfHandler = currentAsyncContext(this.#host.promises)?.isInSignalOrUpdateHandler === true;
     if (command.isCleanup || (work.command === 'signal' && work.awaits !== undefined)) this.#format.require(5);
     if (command.isCleanup && this.#cancellation.isPendingDelivery) this.#cancellation.deferUntilSettled(command);
     this.#host.resultsFromEarlierRun?.issued(command);

@@ -50,6 +50,8 @@ export abstract class Command {
   place: number | undefined;
   /** The innermost scope of the code that issued the command. */
   scope: CancellationScope | undefined;
+  /** A signal or update handler issued the command. */
+  isOfHandler = false;
   /** Its scope has stopped the command, which rejects with this error whatever its result is. */
   stopReason: Error | undefined;
   /** The promise has rejected, but the command stays open until its result is recorded. */

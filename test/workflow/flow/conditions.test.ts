@@ -112,3 +112,46 @@ it('a retry keeps a condition that fired during a publish', async () => {
 
   expect(await kit.endAfter(minutes(1))).toMatchObject({ status: 'completed', result: 'open' });
 });
+
+it('an update that meets a condition and publishes is answered before the run continues as new', async () => {
+  await using kit = await startInKit(
+    defineWorkflow({
+      name: 'main',
+      version: 1,
+      input: z.null(),
+      updates: { add: { input: z.number() } },
+      async run(flow) {
+        let total = 0;
+        flow.onUpdate('add', async (cents) => {
+          total += cents;
+          await flow.publish('out', total);
+          return total;
+        });
+        await flow.condition('full', () => total >= 100);
+        return flow.continueAsNew(null);
+      },
+    }),
+  );
+
+  expect(await kit.test.update('main', 'A', 'add', 120)).toBe(120);
+});
+
+it('a signal handler that meets a condition finishes its publishes before the method returns', async () => {
+  await using kit = await startInKit(
+    main(async (flow) => {
+      const state = { isPaid: false, told: [] as string[] };
+      flow.onSignal('paid', async () => {
+        state.isPaid = true;
+        for (const team of ['billing', 'shipping']) {
+          await flow.publish(team, null);
+          state.told.push(team);
+        }
+      });
+      await flow.condition('paid', () => state.isPaid);
+      return state.told;
+    }),
+  );
+  await kit.test.signal('main', 'A', 'paid');
+
+  expect(await kit.endAfter(minutes(1))).toMatchObject({ status: 'completed', result: ['billing', 'shipping'] });
+});
