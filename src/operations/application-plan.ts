@@ -15,6 +15,8 @@ import { WorkflowHandlers } from './workflow-handlers.js';
 export interface ApplicationPlan {
   /** Includes the consumers of each workflow's event topic and triggers. */
   readonly plans: readonly HandlerPlan[];
+  /** The names of the plans for triggers that only older versions have. A worker can start without their topics. */
+  readonly droppedTriggers: readonly string[];
   /** Those of the config and of the handlers. */
   readonly tables: readonly TablePlan[];
   /** The sources and declared outputs of the handlers, and the topics of the tables, by full name. */
@@ -54,6 +56,7 @@ export function planApplication(config: PulseworkConfig): ApplicationPlan {
   }
   return {
     plans,
+    droppedTriggers: flows.droppedTriggers,
     tables,
     topics,
     workflows: flows.declaredWorkflows.map(({ name, options: { version } }) => ({

@@ -7,6 +7,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import type { ClientHost } from '../workflow/client/client-host.js';
 import type { DeclaredWorkflow } from '../workflow/define/runnable-workflow.js';
 import { readDefinitions } from '../workflow/define/workflow-plans.js';
+import { isDroppedTrigger } from '../workflow/intake/dropped-triggers.js';
 import { createEventHandler } from '../workflow/intake/event-handler.js';
 import { createTriggerHandlers } from '../workflow/intake/trigger-handlers.js';
 import type { PulseworkConfig } from './config.js';
@@ -19,6 +20,8 @@ export class WorkflowHandlers {
   readonly triggerHandlers: readonly HandlerDefinition[];
   /** The consumers of the event topics, and `triggers`. They can run only after `connect`. */
   readonly allHandlers: readonly HandlerDefinition[];
+  /** The names of the trigger handlers that the newest version of their workflow lacks. */
+  readonly droppedTriggers: readonly string[];
   readonly #options: PulseworkConfig['workflows'];
   #client: Promise<ClientOnlyWorkflows> | undefined;
   #clientHost: ClientHost | undefined;
@@ -32,18 +35,17 @@ export class WorkflowHandlers {
     this.#options = workflows;
     const newestFirst = this.declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);
     const names = [...new Set(this.declaredWorkflows.map(({ name }) => name))];
+    const versionsOf = (name: string): DeclaredWorkflow[] => newestFirst.filter((each) => each.name === name);
     const host = (): ClientHost => {
       if (this.#clientHost === undefined) throw new PulseworkError('ILLEGAL_STATE', 'the workflow store is not open');
       return this.#clientHost;
     };
     this.triggerHandlers = names.flatMap((name) =>
-      createTriggerHandlers(
-        name,
-        newestFirst.filter((each) => each.name === name),
-        host,
-        workflows?.redact,
-      ),
+      createTriggerHandlers(name, versionsOf(name), host, workflows?.redact),
     );
+    this.droppedTriggers = this.triggerHandlers
+      .map((handler) => handler.name)
+      .filter((handler) => names.some((name) => isDroppedTrigger(handler, name, versionsOf(name))));
     this.allHandlers = [
       ...names.map((name) => createEventHandler(name, host, workflows?.redact, codec)),
       ...this.triggerHandlers,

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { defineHandler, success, topic, type HandlerDefinition } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
+import { defineWorkflow, memoryWorkflowStore, signalOn, type WorkflowTrigger } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import type { Finding } from '../../src/operations/doctor/finding.js';
@@ -27,7 +28,7 @@ async function namespaceWith(pulsar: SharedPulsar, policies: Record<string, Json
       status === 'ok' ? [] : `${status} ${message.replace(`persistent://${namespace}/`, '')}`,
     );
   };
-  return { namespace, run, problems };
+  return { namespace, env, run, problems };
 }
 
 test('doctor passes a healthy application and creates no topics or subscriptions', async ({ pulsar }) => {
@@ -131,4 +132,26 @@ test('doctor reports whether the cluster supports transactions', async ({ pulsar
       ? []
       : [expect.stringContaining('no transaction coordinators')],
   );
+});
+
+test('doctor only warns of the deleted topic of a trigger that the newest version has dropped', async ({ pulsar }) => {
+  const { namespace, env } = await namespaceWith(pulsar, { autoTopicCreation: { allowAutoTopicCreation: false } });
+  const onFax = signalOn('faxes', { signal: 'paid', id: ({ key }) => key });
+  const findingsOfFaxes = async (...triggersByVersion: WorkflowTrigger<never>[][]) => {
+    const definitions = triggersByVersion.map((triggers, index) =>
+      defineWorkflow({ name: 'order', version: index + 1, input: z.null(), triggers, run: async () => null }),
+    );
+    const config = { namespace, connection, workflows: { store: memoryWorkflowStore(), definitions } };
+    const [{ findings }] = (await runCli(['doctor', '--json'], { env, config })).json() as [{ findings: Finding[] }];
+    return findings.filter(({ message }) => message.includes('/faxes'));
+  };
+
+  expect(await findingsOfFaxes([onFax], [])).toEqual([
+    expect.objectContaining({
+      status: 'warning',
+      isOptional: true,
+      fix: expect.stringContaining('remove the trigger'),
+    }),
+  ]);
+  expect(await findingsOfFaxes([onFax], [onFax])).toContainEqual(expect.objectContaining({ status: 'error' }));
 });

@@ -54,7 +54,7 @@ export async function diagnose(
   transport: WireTransport,
   onTopic?: (topic: string) => void,
 ): Promise<readonly Finding[]> {
-  const { plans, tables, topics } = planApplication(config);
+  const { plans, droppedTriggers, tables, topics } = planApplication(config);
   planStart(runtimeOptionsOf(config, transport));
   const selection = resolveSelection(config);
   const doctor = new Doctor(transport);
@@ -71,6 +71,7 @@ export async function diagnose(
   }
   const uses: TopicUse[] = [];
   for (const plan of plans) {
+    if (droppedTriggers.includes(plan.name) && (await doctor.warnIfTopicRetired(plan))) continue;
     uses.push(...listTopicUses(plan, await doctor.resolveSourceTopics(plan)));
     if (plan.transactional !== undefined)
       await doctor.checkTransactions(plan.name, plan.spec.topics.some(isScalableTopic));
@@ -148,6 +149,21 @@ class Doctor {
       );
       return [];
     }
+  }
+
+  /** Call for a dropped trigger. @returns whether a worker would start without it, so that it needs no further checks */
+  async warnIfTopicRetired({ spec }: HandlerPlan): Promise<boolean> {
+    const [topic = ''] = spec.topics;
+    try {
+      if ((await this.#inspector.topicExists(topic)) !== false || !(await this.#transport.isTopicMissing(topic)))
+        return false;
+    } catch (error) {
+      if (!hasCode(error, 'NOT_ALLOWED')) return false;
+    }
+    const message = `${topic} is missing or forbidden, so workers start without the trigger of an older workflow version`;
+    const fix = 'remove the trigger, or restore the topic and restart the workers';
+    this.#add({ ...createFinding('topics', 'warning', message, fix), isOptional: true });
+    return true;
   }
 
   async checkTopic(use: TopicUse): Promise<void> {
