@@ -1,16 +1,13 @@
 // Keeps the messages for one topic in order while their `aroundPublish` hooks run together. A message passes from one
 // plugin to the next, and to the transport, only after the message before it.
 import { PulseworkError } from '../../core/base/errors.js';
-import { seconds } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
 import type { PublishRequest } from '../../ports/plugin.js';
 import { worstFailure, type PublishFailure } from '../base/publish-failure.js';
+import type { HookLockDetector } from './hook-lock-detector.js';
 import { shareProducer } from './send-rounds.js';
-
-/** A hook that waits in `next` may hold a lock that the earlier message needs. */
-const MAX_WAIT_MS = seconds(5);
 
 type SendResult = Promise<PublishFailure | undefined>;
 
@@ -48,14 +45,22 @@ export class PublishLine {
   readonly #gateByPlugin: Map<number, Gate> = new Map();
   /** A plugin can change the topic. */
   readonly #runByTopic: Map<string, ProducerRun> = new Map();
+  /** A hook that waits in `next` may hold a lock that the earlier message needs. */
   readonly #giveWayAlarm: Alarm;
+  readonly #locks: HookLockDetector;
+  readonly #startedMs: number;
   #length = 0;
   #sentCount = 0;
   #waiterCount = 0;
   #firstPostponedPlace = Infinity;
 
-  constructor(clock: Clock) {
-    this.#giveWayAlarm = new Alarm(clock, () => this.#postponeFrom(this.#sentCount + 1));
+  constructor(clock: Clock, locks: HookLockDetector) {
+    this.#locks = locks;
+    this.#startedMs = clock.elapsedMs();
+    this.#giveWayAlarm = new Alarm(clock, () => {
+      locks.onGaveWay();
+      this.#postponeFrom(this.#sentCount + 1);
+    });
   }
 
   join(): PublishTurn {
@@ -86,6 +91,7 @@ export class PublishLine {
   }
 
   #pass(place: number, plugin: number, proceed: () => Promise<void>): Promise<void> {
+    this.#locks.onNext(this.#startedMs);
     if (place >= this.#firstPostponedPlace) return Promise.reject(postponedError());
     const gate = this.#gateByPlugin.get(plugin) ?? { nextPlace: 0, waiterByPlace: new Map<number, Waiter>() };
     this.#gateByPlugin.set(plugin, gate);
@@ -105,7 +111,7 @@ export class PublishLine {
       this.#giveWayAlarm.cancel();
       next.proceed();
     }
-    if (this.#waiterCount > 0) this.#giveWayAlarm.ensureSet(MAX_WAIT_MS);
+    if (this.#waiterCount > 0) this.#giveWayAlarm.ensureSet(this.#locks.maxWaitMs);
   }
 
   #postponeFrom(first: number): void {

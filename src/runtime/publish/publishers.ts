@@ -28,11 +28,14 @@ import type { EncodingContext } from '../base/payload-encoder.js';
 import { createSchemaRegistry } from '../base/schema-registry.js';
 import type { Clock } from '../../ports/clock.js';
 import { forgetReceiptsBehindFailures, splitIntoRounds } from './send-rounds.js';
+import { HookLockDetector } from './hook-lock-detector.js';
 import { PublishLine, type PublishTurn } from './publish-line.js';
 import { RejectedMessages } from './rejected-messages.js';
 
 /** Topic names can be generated at run time. */
 const MAX_TOPICS_WITH_OWN_SIZE_LIMIT = 10_000;
+/** The hooks of a round run together again after one was slow. A limit is needed, because each try repeats their work. */
+const MAX_TRIES_TOGETHER = 2;
 
 export interface PublishersDependencies {
   readonly calls: TimedCalls;
@@ -71,6 +74,7 @@ export class Publishers {
   readonly #plugins: PluginHost;
   readonly #telemetry: TelemetryHost;
   readonly #producers: ProducerCache;
+  readonly #hookLocks: HookLockDetector;
   /** Topics that have rejected a producer batch for its size. They get no more batches. */
   readonly #topicsWithOwnSizeLimit: Set<string> = new Set();
 
@@ -83,6 +87,7 @@ export class Publishers {
     this.#plugins = deps.plugins;
     this.#telemetry = deps.telemetry;
     this.#producers = new ProducerCache(transport, deps.calls, deps.clock);
+    this.#hookLocks = new HookLockDetector(deps.clock);
   }
 
   /**
@@ -169,15 +174,32 @@ export class Publishers {
       : this.#send(publish, publish, observer, where);
   }
 
-  /** Runs the hooks together, and sends the messages of each topic in order. */
+  /** Runs the hooks together if they allow it, and otherwise one message at a time. */
   async #publishRoundWithPlugins(
+    round: readonly PendingPublish[],
+    observer: RunObserver | undefined,
+    where: InTransaction | undefined,
+  ): Promise<PublishFailure | undefined> {
+    let unsent = round;
+    let failure: PublishFailure | undefined;
+    for (let tries = 0; tries < MAX_TRIES_TOGETHER && unsent.length > 0 && !this.#hookLocks.suspectsLock; tries++) {
+      failure = await this.#publishTogether(unsent, observer, where);
+      if (failure !== undefined) return failure;
+      unsent = unsent.filter(({ receipt }) => receipt === undefined);
+    }
+    for (const publish of unsent) failure ??= await this.#publish(publish, observer, where);
+    return failure;
+  }
+
+  /** Sends the messages of each topic in order. A postponed message gets neither a receipt nor a failure. */
+  async #publishTogether(
     round: readonly PendingPublish[],
     observer: RunObserver | undefined,
     where: InTransaction | undefined,
   ): Promise<PublishFailure | undefined> {
     const lineByTopic = new Map<string, PublishLine>();
     const results = round.map(async (publish) => {
-      const line = lineByTopic.get(publish.topic) ?? new PublishLine(this.#clock);
+      const line = lineByTopic.get(publish.topic) ?? new PublishLine(this.#clock, this.#hookLocks);
       lineByTopic.set(publish.topic, line);
       const turn = line.join();
       const deliver = (request: PublishRequest): Promise<PublishFailure | undefined> =>
@@ -185,11 +207,7 @@ export class Publishers {
       const failure = await this.#publishWithPlugins(publish, deliver, turn);
       return turn.leave() ? failure : undefined;
     });
-    let failure = worstFailure(await Promise.all(results));
-    // The hooks of postponed messages may be unable to run together.
-    for (const publish of round)
-      if (publish.receipt === undefined) failure ??= await this.#publish(publish, observer, where);
-    return failure;
+    return worstFailure(await Promise.all(results));
   }
 
   /** A slow plugin is a stall. Only the send has a timeout, because a long upload would otherwise never succeed. */

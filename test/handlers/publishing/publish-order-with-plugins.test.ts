@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, it } from 'vitest';
 import { sleep } from '../../../src/core/base/waits.js';
-import { embedded } from '../../../src/embedded.js';
+import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import {
   defineHandler,
   fixedBackoff,
@@ -70,6 +70,44 @@ it('a hook that holds a lock gives way to an earlier message that needs it', asy
   };
   expect(await publishThrough(world, [both], seconds(6))).toEqual([0, 1, 2]);
   expect(world.reports).toMatchObject([{ outcome: 'success', attempt: 1 }]);
+});
+
+class TransactionalWorld extends World {
+  override readonly broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
+}
+
+/** Publishes `count` messages for each input in a transaction. Returns the published messages after `ms`. */
+async function commitThrough(world: World, plugin: Plugin, inputs: number, count: number, ms: number) {
+  const handler = defineHandler({
+    ...{ name: 'h', source: topic('in'), subscription: 's', transactional: true },
+    handle: () => success(...Array.from({ length: count }, (_, n) => out.message(n))),
+  });
+  await world.start({ handlers: [handler], plugins: [plugin] });
+  for (let input = 0; input < inputs; input++) await world.publish('in', input);
+  await world.clock.advanceBy(ms);
+  return (await world.read('out')).map(payloadOf);
+}
+
+it.each([0, 100])('concurrent transactions commit if their hooks work for %i ms under one lock', async (lockedMs) => {
+  const world = new TransactionalWorld();
+  const [slow, locked] = [upload(world, [300, 200, 100]), oneAtATime()];
+  const both: Plugin = {
+    name: 'both',
+    aroundPublish: (request, next) =>
+      slow.aroundPublish!(request, (uploaded) =>
+        locked(uploaded, (held) => sleep(world.clock, lockedMs).then(() => next(held))),
+      ),
+  };
+
+  expect(await commitThrough(world, both, 6, 3, seconds(9))).toHaveLength(18);
+  expect(world.reports).toMatchObject(Array.from({ length: 6 }, () => ({ outcome: 'success', attempt: 1 })));
+});
+
+it('one slow hook does not make the others of its transaction run one at a time', async () => {
+  const world = new TransactionalWorld();
+  const durationsMs = Array.from({ length: 20 }, (_, n) => (n === 0 ? seconds(7) : 500));
+
+  expect(await commitThrough(world, upload(world, durationsMs), 1, 20, seconds(8))).toEqual([...durationsMs.keys()]);
 });
 
 it('no later message is sent after a hook has failed', async () => {
