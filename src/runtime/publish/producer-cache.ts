@@ -91,7 +91,8 @@ export class ProducerCache {
 
   /** All waiting callers fail together, so that none overtakes a failed one. The producer goes on opening. */
   #openedWithinSendTimeout(cached: CachedProducer, { topic, producerOptions }: ProducerRoute): Promise<Publisher> {
-    const timeoutMs = producerOptions?.sendTimeoutMs;
+    // Such a producer opens only when the current one has closed, which says nothing about the broker's health.
+    const timeoutMs = producerOptions?.accessMode === 'wait-for-exclusive' ? undefined : producerOptions?.sendTimeoutMs;
     const clock = this.#clock;
     if (timeoutMs === undefined || clock === undefined) return cached.openPromise;
     return new Promise((resolve, reject) => {

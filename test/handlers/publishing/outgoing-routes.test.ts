@@ -226,3 +226,16 @@ it('sendTimeoutMs ends the wait for a producer to open, and the messages are not
 
   expect([results.at(-1), await numbers('out')]).toEqual(['stored', [3]]);
 });
+
+it('sendTimeoutMs does not end the wait for exclusive access', async () => {
+  const { world, numbers } = worldWithOutbox();
+  const exclusive = topic('out', { producer: { accessMode: 'wait-for-exclusive', sendTimeoutMs: seconds(3) } });
+  const [active, standby] = [await world.start({ handlers: [] }), await world.start({ handlers: [] })];
+  await active.publisher(exclusive).publish(1);
+  const published = Promise.allSettled([standby.publisher(exclusive).publish(2)]);
+  await world.clock.advanceBy(seconds(10));
+  await Promise.all([active.close(), world.clock.advanceBy(seconds(1))]);
+
+  expect(await published).toMatchObject([{ status: 'fulfilled' }]);
+  expect(await numbers('out')).toEqual([1, 2]);
+});
