@@ -24,6 +24,7 @@ async function limitedRole(postgres: PostgresPlace, limit: number) {
   return {
     clock,
     count,
+    newPool: (max: number) => postgres.newPool({ connectionString: url, max, idleTimeoutMillis: 0 }),
     listeners: () => count(`(query LIKE 'LISTEN%' OR query LIKE '%heartbeat')`),
     /** Starts a worker with a caller that waits for a workflow. */
     async startWorker() {
@@ -83,6 +84,20 @@ test('a store returns its extra connections when the pools of later workers need
     })
     .toBe(3 * POOL_SIZE);
   expect(await role.listeners()).toBe(0);
+});
+
+test('a store returns its extra connections when a second pool of its process needs the room', async ({ postgres }) => {
+  const role = await limitedRole(postgres, POOL_SIZE + 6);
+  const { store, fillPool } = await role.startWorker();
+  await expect.poll(role.listeners).toBe(1);
+  const second = role.newPool(6);
+  for (const client of await Promise.all(Array.from({ length: 6 }, () => second.connect()))) client.release();
+  await role.clock.advanceBy(5_000);
+  await store.get(KEY);
+  await expect.poll(() => role.clock.advanceBy(1_000).then(role.listeners)).toBe(0);
+
+  for (const client of await fillPool()) client.release();
+  expect(await role.count()).toBe(POOL_SIZE + 6);
 });
 
 test('doctor warns, without failing `--strict`, if a limit leaves no room for one worker', async ({ postgres }) => {

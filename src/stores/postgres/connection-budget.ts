@@ -25,7 +25,12 @@ const MAX_RECHECK_MS = seconds(60);
 /** Missing rights, objects and features. Such a server gives no reason to do without the connections. */
 const UNANSWERABLE_SQLSTATE = /^(42|0A)/;
 
-/** Returns the limit with the least room. `$1` is a declaration that counts even before its lock is visible. */
+/**
+ * Returns the limit with the least room. `$1` is a declaration that counts even before its lock is visible.
+ *
+ * A connection without a declaration may belong to a store's pool. A host with more connections than its stores declare
+ * has another pool, which may be waiting for the places of the extra connections. Those then count on top.
+ */
 const TIGHTEST_LIMIT_SQL = `WITH declared AS (
     SELECT pid, objid::bigint AS key FROM pg_catalog.pg_locks
       WHERE locktype = 'advisory' AND objsubid = 2 AND classid = ${DECLARATION_LOCK_CLASS}
@@ -35,7 +40,9 @@ const TIGHTEST_LIMIT_SQL = `WITH declared AS (
     FROM pg_catalog.pg_stat_activity LEFT JOIN declared USING (pid)
     WHERE usename IS NOT NULL AND datname IS NOT NULL GROUP BY 1, 2, 3, 4),
   hosts AS (SELECT usename, datname,
-      greatest(count(DISTINCT pid), sum(key % ${SIZE_RANGE}) FILTER (WHERE pid = pids[1])) AS needed
+      CASE WHEN count(DISTINCT pid) <= sum(key % ${SIZE_RANGE}) FILTER (WHERE pid = pids[1])
+        THEN sum(key % ${SIZE_RANGE}) FILTER (WHERE pid = pids[1])
+        ELSE count(DISTINCT pid) + ${EXTRA_CONNECTIONS} * count(DISTINCT key) END AS needed
     FROM stores, unnest(pids) AS pid GROUP BY usename, datname, client_addr)
   SELECT scope, allowed::integer, needed::integer
   FROM pg_catalog.pg_roles, pg_catalog.pg_database, LATERAL (VALUES
