@@ -30,6 +30,9 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The comparisons with earlier releases are skipped without their commits.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: 20
