@@ -30,7 +30,8 @@ export interface HealthSample {
 
 /**
  * By full topic name and input number: when the broker confirmed the input, or when the result first arrived. A result that
- * waited for the auditor to reconnect counts from its publish time, or from the auditor's disconnect if that is later.
+ * waited for the auditor to reconnect, or for its topic to recover after that, counts from its publish time, or from the
+ * auditor's disconnect if that is later.
  */
 export type Sightings = Readonly<Record<string, Readonly<Record<number, number>>>>;
 

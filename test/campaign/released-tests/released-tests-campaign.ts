@@ -23,6 +23,8 @@ const PROJECTS_BY_NEED: Readonly<Record<string, readonly string[]>> = {
   postgres: ['postgres'],
   pulsar: ['integration'],
 };
+/** Without these, the tests of a missing server would be skipped and the campaign would pass. */
+const REQUIRE_SERVERS = { PULSEWORK_REQUIRE_BROKER: '1', PULSEWORK_REQUIRE_POSTGRES: '1' };
 const REPORTER = join(ROOT, 'test/campaign/released-tests/results-reporter.ts');
 
 let release: string | undefined;
@@ -80,7 +82,12 @@ async function runVitest(folder: string, projects: readonly string[], workers: s
     ...files.map((file) => join(folder, file)),
   ];
   // With `CI`, a missing snapshot fails. The variable for the workers also overrides a project's own setting.
-  const env = { ...process.env, CI: 'true', ...(workers !== '' && { VITEST_MAX_WORKERS: workers }) };
+  const env = {
+    ...process.env,
+    ...REQUIRE_SERVERS,
+    CI: 'true',
+    ...(workers !== '' && { VITEST_MAX_WORKERS: workers }),
+  };
   vitest = spawn(process.execPath, args, { cwd: folder, env, stdio: ['ignore', process.stderr, process.stderr] });
   const [code] = (await once(vitest, 'close')) as [number | null];
   if (!existsSync(results)) throw new Error(`Vitest exited with ${code} before it reported any result`);

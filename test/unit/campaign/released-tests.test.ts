@@ -38,6 +38,16 @@ it('reports a run in which every test was skipped', () => {
   expect(checkResults([result('on Pulsar', 'skipped')], []).violations).toEqual(['no test ran']);
 });
 
+it('reports removed internals that keep many tests, a whole file or every test from running', () => {
+  const error = `${REMOVED_INTERNAL} planOf`;
+  const violationsOf = (...results: TestResult[]) => checkResults(results, []).violations;
+  const many = Array.from({ length: 11 }, (_, n) => result(`case ${n}`, 'failed', error));
+
+  expect(violationsOf(result('retries', 'passed'), ...many)).toEqual([`11 tests could not run: ${error}`]);
+  expect(violationsOf(result('retries', 'passed'), result('', 'failed', error))).toEqual([`${file}: ${error}`]);
+  expect(violationsOf(result('plans', 'failed', error))).toEqual(['no test ran']);
+});
+
 it.each([
   ['test/unit/a.test.ts', "import { success, type Plan } from '../../src/core/outcome.js';", true],
   ['test/unit/a.test.ts', "import type { Plan } from '../../src/plan.js';", true],

@@ -94,7 +94,8 @@ public final class Auditor {
                 })
                 .subscribe();
             sampler.scheduleAtFixedRate(
-                () -> outage.sample(watcher.isConnected(), System.currentTimeMillis()), 0, 200, TimeUnit.MILLISECONDS);
+                () -> outage.sample(watcher.isConnected(), watcher::getLastMessageIdsAsync, System.currentTimeMillis()),
+                0, 200, TimeUnit.MILLISECONDS);
         }
     }
 
