@@ -9,6 +9,7 @@ import { fromStoredValue } from '../define/plain-value.js';
 import { fromJournalError } from '../define/recorded-error.js';
 import { validateStoredValue } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
+import { withStrippedFields } from '../values/stripped-fields.js';
 import { declarationFor } from './call-arguments.js';
 import type { ClientHost } from './client-host.js';
 import type { ResultOptions } from './workflow-handle.js';
@@ -141,12 +142,13 @@ async function parseResult(host: ClientHost, record: WorkflowRecord): Promise<un
   const { name, id, version, result } = record;
   const declared = declarationFor(host, name, version)?.options;
   const checked = await validateStoredValue(declared?.result, result);
-  if ('value' in checked) return checked.value;
   if (declared?.version === version) {
+    if ('value' in checked) return checked.value;
     const message = `workflow ${describeKey(record)}: its result no longer matches the schema: ${checked.problem}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { workflow: { name, id } });
   }
-  // Another version may have another form of result. That result is still right, so the call must not fail.
+  // Another version may have another form of result. That result is still right, so the call must not fail or cut it.
+  if ('value' in checked) return withStrippedFields(checked.value, fromStoredValue(result));
   host.logger.warn(
     "result() returns an unparsed value, which does not match the schema of this process's version; register the version of the run",
     { workflow: name, id, version },

@@ -42,3 +42,13 @@ it('a result that the schema of another version rejects is returned as stored, w
     logs: [expect.stringContaining('result() returns an unparsed value')],
   });
 });
+
+it('a result keeps the fields that the schema of another version does not know', async () => {
+  const contract = workflowContract({
+    ...declared,
+    version: 3,
+    result: z.object({ payBy: z.string().default('never') }),
+  });
+
+  expect(await readResult([contract as never])).toEqual({ result: { due: DUE, payBy: 'never' }, logs: [] });
+});
