@@ -49,13 +49,18 @@ export function findFlaw(before: unknown, after: unknown, path: Path = []): Flaw
 }
 
 function describeFlaw(before: unknown, after: unknown): string | undefined {
-  if (Number.isNaN(after)) return 'NaN';
-  if (after instanceof Date && Number.isNaN(after.getTime())) return 'an invalid date';
+  // JSON sends an invalid number or date as null, so the earlier code may have produced the same.
+  if (isInvalid(after) && (before === null || isInvalid(before))) return undefined;
+  if (isInvalid(after)) return after instanceof Date ? 'an invalid date' : 'NaN';
   if (before === undefined) return undefined;
   if (after === undefined) return before === null ? undefined : 'undefined';
   if (typeof after !== 'string') return undefined;
   const broken = BROKEN_TEXTS.find((text) => after.includes(text) && !showValue(before).includes(text));
   return broken && `a string that contains "${broken}"`;
+}
+
+function isInvalid(value: unknown): boolean {
+  return Number.isNaN(value instanceof Date ? value.getTime() : value);
 }
 
 /** Such as `lines[].cents`. */
