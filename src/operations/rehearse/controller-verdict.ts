@@ -5,6 +5,7 @@ import { validateEvent } from '../../workflow/intake/event-validation.js';
 import { triggerControllersOf } from '../../workflow/intake/trigger-forwarding.js';
 import { recordKindOf, workflowOfRecord } from '../../workflow/records/record-kinds.js';
 import { scheduleStateOf, schedulesOf } from '../../workflow/schedules/schedule-record.js';
+import type { RunningSchedule } from './schedule-changes.js';
 import type { StoredWorkflows } from './stored-workflows.js';
 
 export type ControllerProblemKind =
@@ -21,6 +22,8 @@ export interface ControllerVerdict {
   readonly isSchedule: boolean;
   /** The handlers of the triggers with which the version was first deployed. */
   readonly triggerHandlers?: readonly string[] | undefined;
+  /** Set for a schedule that the config of the running release keeps. */
+  readonly fromConfig?: RunningSchedule | undefined;
   readonly kind?: ControllerProblemKind | undefined;
   readonly cause?: string | undefined;
 }
@@ -50,10 +53,15 @@ async function judgeSchedule(record: WorkflowRecord, stored: StoredWorkflows): P
   const schedule = { name, version: 0, isSchedule: true };
   const snapshot = await schedulesOf(stored.records).read(record);
   if (snapshot instanceof Error) return newest && { ...schedule, kind: 'schedule-unreadable', cause: snapshot.message };
-  const { options } = scheduleStateOf(snapshot);
+  const { options, isRemoved } = scheduleStateOf(snapshot);
   if (options === undefined) return undefined;
   // The config of the new release replaces or stops such a schedule.
-  if (options.config !== undefined) return schedule;
+  if (options.config !== undefined) {
+    const { cron, timeZone, everyMs } = options;
+    return isRemoved
+      ? schedule
+      : { ...schedule, fromConfig: { workflow: name, id: record.id, cron, timeZone, everyMs } };
+  }
   if (newest === undefined) return { ...schedule, kind: 'schedule-of-unknown-type' };
   const { input, version = 1 } = options;
   if (version > newest.options.version) return { ...schedule, version, kind: 'schedule-lacks-version' };

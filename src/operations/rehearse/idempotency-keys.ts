@@ -1,14 +1,17 @@
 // Checks that the new release finds the idempotency records of the messages that the running one has finished.
 import { toError } from '../../core/base/errors.js';
+import { formatDuration } from '../../core/base/format-duration.js';
 import { formatMessageId } from '../../core/message/message-id.js';
 import { originIdOf } from '../../core/message/origin.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { idempotencyScopeOf } from '../../runtime/status/handler-identity.js';
+import { groupBy } from '../dead-letters/queues.js';
 import type { Inspection } from '../messages/inspection.js';
 import { latestOf, type IdentityCheck } from './identity-check.js';
 import type { LiveSubscription } from './live-subscriptions.js';
 import { withinCallTimeout } from './stored-workflows.js';
 import { MAX_EXAMPLES, counted, displayText } from './tally.js';
+import type { RehearsalFinding } from './types.js';
 
 interface HandledMessage {
   readonly key: string;
@@ -37,7 +40,7 @@ export function createIdempotencyCheck(
       try {
         const { id, publishTimeMs } = message;
         const key = keys.keyOf(delivery);
-        if (isHandled && hasRecords && publishTimeMs + ttlMs > clock.now())
+        if (isHandled && hasRecords)
           handled.push({ key, id: formatMessageId(id), originId: originIdOf(message), publishTimeMs });
         return undefined;
       } catch (error) {
@@ -49,13 +52,18 @@ export function createIdempotencyCheck(
       if (store.findRecorded === undefined) return `store "${store.name}" has no findRecorded method`;
       // Only in a test do the workers share this process's memory.
       if (store.name === 'memory' && start.options.transport.name !== 'embedded') return 'its store is in memory';
-      const latest = latestOf(handled);
-      if (latest.length === 0) return [];
+      const isExpired = ({ publishTimeMs }: HandledMessage): boolean => publishTimeMs + ttlMs <= clock.now();
+      const latest = latestOf(handled.filter((each) => !isExpired(each)));
+      const repeats = latestOf(findLateRepeats(handled, ttlMs).filter(isExpired));
+      if (latest.length + repeats.length === 0) return [];
       const lookup = store.findRecorded(
-        latest.map(({ key }) => key),
+        [...latest, ...repeats].map(({ key }) => key),
         { nowMs: clock.now() },
       );
       const found = new Set(await withinCallTimeout('looking up idempotency keys', lookup, start.options));
+      // A record that has outlived the new period shows that the running release keeps it longer.
+      const suppressed = repeats.filter(({ key }) => found.has(key));
+      if (suppressed.length > 0) return [shortPeriodFinding(plan, topic, ttlMs, suppressed)];
       if (latest.every(({ key }) => found.has(key))) return [];
       const failed = await deadLettered();
       const finished = latest.filter(({ originId }) => !failed.has(originId));
@@ -76,5 +84,29 @@ export function createIdempotencyCheck(
         },
       ];
     },
+  };
+}
+
+/** Returns the latest message of each key that came more than `ttlMs` after the first one. */
+function findLateRepeats(messages: readonly HandledMessage[], ttlMs: number): HandledMessage[] {
+  const oldestFirst = messages.toSorted((a, b) => a.publishTimeMs - b.publishTimeMs);
+  return [...groupBy(oldestFirst, ({ key }) => key).values()].flatMap(([first, ...repeats]) =>
+    repeats.slice(-1).filter(({ publishTimeMs }) => publishTimeMs - first.publishTimeMs > ttlMs),
+  );
+}
+
+function shortPeriodFinding(
+  { name }: HandlerPlan,
+  topic: string,
+  ttlMs: number,
+  repeats: readonly HandledMessage[],
+): RehearsalFinding {
+  return {
+    check: 'handlers',
+    status: 'warning',
+    message: `"${name}" would keep its idempotency records for a "ttlMs" of ${formatDuration(ttlMs)}, but ${counted(repeats.length, 'recent duplicate')} on ${topic} came later than that, and would run again`,
+    count: repeats.length,
+    examples: repeats.slice(0, MAX_EXAMPLES).map(({ id }) => id),
+    fix: 'check "ttlMs", which is in milliseconds',
   };
 }

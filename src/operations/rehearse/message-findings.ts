@@ -16,6 +16,7 @@ import { createIdentityCheck, type IdentitySources } from './identity-checks.js'
 import { existingTopics, type LiveSubscriptions } from './live-subscriptions.js';
 import { SILENT_LOGGER, createMessageJudge, type IntakeCheck, type MessageProblem } from './message-judge.js';
 import { sampleTopic, type SampleRequest } from './message-sample.js';
+import { retryLimitFindings } from './retry-limits.js';
 import { addToTally, counted, displayText, failedCheck, type Group, type Tally } from './tally.js';
 import type { PartialReport, RehearsalFinding, RehearseOptions, TopicSample } from './types.js';
 
@@ -123,7 +124,12 @@ async function checkTopic(
     findingOf(group, sample, plan, alsoRejected.has(normalizeReason(group.cause))),
   );
   findings.push(...unreadBacklogFindings(sample, plan, deps));
-  if (isRetryTopic) return { sample, findings, notChecked: [] };
+  if (isRetryTopic) {
+    const limits = await retryLimitFindings(plan, topic, deps.sinceMs, inspection).catch(toError);
+    if (!(limits instanceof Error)) return { sample, findings: [...findings, ...limits], notChecked: [] };
+    const reason = displayText(limits.message, plan.redact);
+    return { sample, findings, notChecked: [`the attempt limit of "${plan.name}", because ${reason}`] };
+  }
   findings.push(...renameFindings(fields, `"${plan.name}"`, `messages of ${topic}`, plan.redact));
   const compared = (await identities?.finish(deadLettered).catch((error: unknown) => toError(error).message)) ?? [];
   if (typeof compared !== 'string') return { sample, findings: [...findings, ...compared], notChecked: [] };

@@ -5,6 +5,8 @@ import { isCommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { normalizeReason } from '../dead-letters/fingerprint.js';
 import { groupBy } from '../dead-letters/queues.js';
+import { findChangedDefaults } from './changed-defaults.js';
+import { findChangedTimers, findShortTimeout, type DefinitionRisk } from './changed-durations.js';
 import { replayCompleted, type CompletedReplay, type ReplayContext } from './completed-replay.js';
 import { findFutureChanges } from './future-changes.js';
 import { findFutureHarm, findHarmWithoutDonor, type FutureHarm } from './future-harm.js';
@@ -65,12 +67,34 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
       ...{ check, status: 'warning', count: ids.length, examples: shown(ids), fix },
       message: `${runs(ids.length)} ${displayText(text, redact)}`,
     });
+  for (const { text, ids, fix } of await findDefinitionRisks(waiting, plain, context))
+    findings.push({
+      ...{ check, status: 'warning', count: ids.length, examples: shown(ids), fix },
+      message: `${workflow} ${displayText(text, redact)}`,
+    });
   const remoteSteps = plain.flatMap(({ outputs }) =>
     outputs.flatMap(({ command, message, subject }) =>
       command?.kind === 'step' && message !== undefined ? [[message.topic.name, subject] as const] : [],
     ),
   );
   return { findings, completedRuns: plain.length, remoteSteps: Object.fromEntries(remoteSteps) };
+}
+
+async function findDefinitionRisks(
+  waiting: readonly WorkflowSnapshot[],
+  completed: readonly CompletedReplay[],
+  { replayer }: OutlookContext,
+): Promise<DefinitionRisk[]> {
+  const histories = completed
+    .filter(({ divergence }) => divergence === undefined)
+    .map(({ run, projection: { execution } }) => ({ run, execution }));
+  for (const run of waiting) histories.push({ run, execution: (await replayer.replay(run)).execution });
+  const finished = completed.map(({ run }) => run);
+  return [
+    ...findChangedTimers(histories),
+    ...findShortTimeout(finished, replayer.workflow.options.timeoutMs),
+    ...(await findChangedDefaults(histories)),
+  ];
 }
 
 /** Returns at most one harm for each waiting run. */

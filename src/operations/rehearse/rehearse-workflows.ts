@@ -6,6 +6,7 @@ import type { Inspection } from '../messages/inspection.js';
 import { bindUnconnectedRefs } from '../references.js';
 import { locateRetiredPatches } from './finished-runs.js';
 import { createRunJudge } from './run-verdict.js';
+import { scheduleChangeFindings } from './schedule-changes.js';
 import { openStoredWorkflows, type StoredWorkflows } from './stored-workflows.js';
 import { failedCheck } from './tally.js';
 import type { Receivers } from './trigger-ids.js';
@@ -14,7 +15,6 @@ import { addOutlooks, versionsNotChecked } from './version-outlooks.js';
 import { workflowFindings, type TypeOwner } from './workflow-findings.js';
 import { WorkflowScan, emptyScanState, type ScanOptions, type ScanState } from './workflow-scan.js';
 import { toError } from '../../core/base/errors.js';
-import type { WorkflowsOptions } from '../../workflow/base/workflows-options.js';
 import { readScheduleDefinitions } from '../../workflow/schedules/schedule-definitions.js';
 
 export interface WorkflowRehearsalOptions extends Pick<ScanOptions, 'signal' | 'onProgress' | 'supervision'> {
@@ -44,7 +44,8 @@ export async function rehearseWorkflows(
   const workflows = { ...given, resolve: given.resolve ?? resolve };
   const { store } = workflows;
   const names = [...new Set(declared.map(({ name }) => name))];
-  const findings: RehearsalFinding[] = await findScheduleProblems(workflows.schedules, declared);
+  const schedules = await readScheduleDefinitions(workflows.schedules ?? [], declared).catch(toError);
+  const findings = schedules instanceof Error ? [invalidScheduleFinding(schedules)] : [];
   let stored: StoredWorkflows | undefined;
   let state = emptyScanState();
   try {
@@ -78,21 +79,19 @@ export async function rehearseWorkflows(
       fix: 'use sqliteWorkflowStore() or postgresWorkflowStore()',
     });
   }
+  // Applications can share a store.
+  const running = state.configSchedules.filter(
+    ({ workflow }) => names.includes(workflow) || ownerOf(workflow) === 'this application',
+  );
+  if (!(schedules instanceof Error))
+    findings.push(...scheduleChangeFindings(running, schedules, clock.now(), workflows.redact));
   findings.unshift(...workflowFindings(state, declared, ownerOf));
   return { ...state, findings, notChecked: versionsNotChecked(state), stored, receiversByWorkflow };
 }
 
-async function findScheduleProblems(
-  schedules: WorkflowsOptions['schedules'],
-  declared: readonly DeclaredWorkflow[],
-): Promise<RehearsalFinding[]> {
-  try {
-    await readScheduleDefinitions(schedules ?? [], declared);
-    return [];
-  } catch (error) {
-    const message = `the workers would not start: ${toError(error).message}`;
-    return [{ check: 'versions', status: 'error', message, fix: 'correct "workflows.schedules" in the config' }];
-  }
+function invalidScheduleFinding(error: Error): RehearsalFinding {
+  const message = `the workers would not start: ${error.message}`;
+  return { check: 'versions', status: 'error', message, fix: 'correct "workflows.schedules" in the config' };
 }
 
 /** Running workers would have created the tables. */

@@ -10,6 +10,7 @@ import { storedEventId } from '../../workflow/records/event-ids.js';
 import { latestOf, type IdentityCheck } from './identity-check.js';
 import { isStored, type StoredWorkflows } from './stored-workflows.js';
 import { MAX_EXAMPLES, counted, displayText } from './tally.js';
+import { TriggerInputs } from './trigger-inputs.js';
 import type { RehearsalFinding } from './types.js';
 
 const check = 'workflows';
@@ -42,12 +43,16 @@ interface MappedMessage {
 
 export function createTriggerIdCheck(subscription: TriggerSubscription, context: TriggerContext): IdentityCheck {
   const messages: MappedMessage[] = [];
+  const inputs = new TriggerInputs();
   const triggers = subscription.versions.flatMap((each) => each.triggers);
   return {
     subject: `the ids of the triggers of "${context.workflow}"`,
     async add(delivery, message, isHandled) {
       if (!isHandled) return undefined;
       const all = (await eventsByVersion(subscription, delivery, () => message)).flatMap(({ events }) => events);
+      for (const event of all)
+        if (event.kind === 'start')
+          inputs.add({ id: event.id, input: event.input, publishTimeMs: message.publishTimeMs });
       messages.push({
         publishTimeMs: message.publishTimeMs,
         topic: delivery.topic,
@@ -60,7 +65,7 @@ export function createTriggerIdCheck(subscription: TriggerSubscription, context:
       return undefined;
     },
     async finish() {
-      const findings = await startFindings(messages, context);
+      const findings = [...(await startFindings(messages, context)), ...(await inputFindings(inputs, context))];
       for (const signal of new Set(triggers.flatMap((each) => (each.kind === 'signal' ? each.signal : []))))
         findings.push(...(await signalFindings(signal, messages, context)));
       return findings;
@@ -107,6 +112,16 @@ async function startFindings(messages: readonly MappedMessage[], context: Trigge
       message: `the start trigger of "${name}" would give ${missing.length} of ${counted(latest.length, 'recent message')} on ${context.topic} a workflow id such as ${shown(newest.id, context)}, but their runs have ids such as ${shown(example.id, context)}, so ${harm}`,
     },
   ];
+}
+
+async function inputFindings(inputs: TriggerInputs, context: TriggerContext): Promise<RehearsalFinding[]> {
+  const { workflow, topic, stored, redact } = context;
+  return (await inputs.findChanges(workflow, stored)).map(({ text, ids }) => ({
+    ...{ check, status: 'warning', count: ids.length },
+    examples: ids.slice(0, MAX_EXAMPLES).map((id) => displayText(id, redact)),
+    message: `the start trigger of "${workflow}" would change the input for ${counted(ids.length, 'recent message')} on ${topic} ${displayText(text, redact)}`,
+    fix: 'keep the default or the "input" function, unless new runs should receive this value',
+  }));
 }
 
 async function signalFindings(

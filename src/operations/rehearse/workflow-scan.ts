@@ -15,6 +15,7 @@ import { judgeController, type ControllerProblemKind } from './controller-verdic
 import { addPatchUse, type PatchUsage } from './patch-usage.js';
 import { addWaitingId, type WaitingIds } from './run-sample.js';
 import type { RunJudge, RunProblemKind, RunVerdict } from './run-verdict.js';
+import type { RunningSchedule } from './schedule-changes.js';
 import type { StoredWorkflows } from './stored-workflows.js';
 import { addToTally, displayText, type Tally } from './tally.js';
 import type { RehearsalFinding, RehearseOptions } from './types.js';
@@ -85,6 +86,7 @@ export interface ScanState {
   suspects: number;
   runs: number;
   schedules: number;
+  readonly configSchedules: RunningSchedule[];
   readonly groups: Tally<RunSubject>;
   readonly versions: VersionUsage[];
 }
@@ -114,7 +116,7 @@ const BEHIND_ENDLESS_RUNS: RunVerdict = {
 };
 
 export function emptyScanState(): ScanState {
-  return { statusIndex: 0, suspects: 0, runs: 0, schedules: 0, groups: {}, versions: [] };
+  return { statusIndex: 0, suspects: 0, runs: 0, schedules: 0, configSchedules: [], groups: {}, versions: [] };
 }
 
 export class WorkflowScan {
@@ -248,7 +250,8 @@ export class WorkflowScan {
     const verdict = await judgeController(record, this.#stored);
     advancePast(state, record);
     if (verdict === undefined) return;
-    const { name, version, isSchedule, kind, cause, triggerHandlers } = verdict;
+    const { name, version, isSchedule, kind, cause, triggerHandlers, fromConfig } = verdict;
+    if (fromConfig !== undefined) state.configSchedules.push(fromConfig);
     if (triggerHandlers !== undefined) usageOf(state, verdict).triggerHandlers = triggerHandlers;
     if (isSchedule && this.#options.names.includes(name)) state.schedules += 1;
     if (isSchedule && findVersion(this.#stored.versions(name), version) !== undefined)
