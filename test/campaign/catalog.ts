@@ -6,6 +6,7 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     conformance: async () => (await import('./conformance/conformance-campaign.js')).conformanceCampaign,
     crash: async () => (await import('./crash/crash-campaign.js')).crashCampaign,
     faults: async () => (await import('./faults/faults-campaign.js')).faultsCampaign,
+    rehearsals: async () => (await import('./rehearsals/rehearsals-campaign.js')).rehearsalsCampaign,
     'retry-rules': async () => (await import('./retry-rules/retry-rules-campaign.js')).retryRulesCampaign,
     liveness: async () => (await import('./liveness/liveness-campaign.js')).livenessCampaign,
     'long-outages': async () => (await import('./long-outages/long-outages-campaign.js')).longOutagesCampaign,
