@@ -62,9 +62,8 @@ const deploys: Deploy[] = [
     ["['ionic', 'fastway', 'amper']", "['ionic', 'fastway', 'amper'].map((name, id) => ({ id, name }))"],
     ['network, partner, time', 'network, partner.name, time'],
   ),
-  unsafe(
-    'return an object from the child',
-    /invoice/,
+  safe(
+    'return an object from the child, and read it in the parent',
     ['return number;', 'return { number };'],
     ['const invoiceNumber =', 'const { number: invoiceNumber } ='],
   ),
@@ -90,7 +89,7 @@ const deploys: Deploy[] = [
   ),
   unsafe('rename a signal method', /metered/, ['metered', 'addReading']),
   unsafe('rename the stop signal', /stopped/, ['stopped', 'ended']),
-  unsafe('require the parts of a repair', /parts/, [
+  safe('require a signal field that no step reads', [
     'minutes: z.number() }',
     'minutes: z.number(), parts: z.array(z.string()) }',
   ]),

@@ -68,12 +68,12 @@ function workflows(world: World) {
       this.wh += amount;
     }
 
-    async run(flow: wf.ExtendedFlow<Session>, start: z.infer<typeof Plugged>) {
+    async run(flow: wf.ExtendedFlow, start: z.infer<typeof Plugged>) {
       const { sessionId } = start;
       const tariff = await flow.step('tariff', () => ({ centsPerKwh: 40, fees: [100, 25], validUntil: 1_900_000_000 }));
       const hold = await flow.step('authorise', () => ({ holdId: `H-${sessionId}`, approved: true }));
       if (!hold.approved) throw flow.failure('card declined');
-      const stop = await flow.signal('stopped');
+      const stop = await flow.signal('stopped', { payload: Unplugged });
       const fees = stop.reason === 'power-loss' ? 0 : tariff.fees.reduce((sum, fee) => sum + fee, 0);
       const netCents = (this.wh / 1000) * tariff.centsPerKwh + (start.plan === 'basic' ? fees : 0);
       await flow.step('capture', () => world.record('capture', [hold.holdId, netCents, tariff.validUntil]));

@@ -29,7 +29,7 @@ function interviews({ answerMs = seconds(60), pauseMs = seconds(4), timeoutMs, l
   const interview = defineWorkflow({
     name: 'interview',
     version: 1,
-    input: z.object({ candidate: z.object({ language: z.string().default(language ?? 'en') }) }),
+    input: z.object({ candidate: z.object({ language: z.string().default(language ?? (() => 'en')) }) }),
     timeoutMs,
     async run(flow: ExtendedFlow) {
       await flow.signal('answered', { timeoutMs: answerMs });
