@@ -25,7 +25,12 @@ export { provision } from './operations/provision/provision.js';
 export type { ProvisionStep } from './operations/provision/provision.js';
 export type { ProvisionOptions } from './operations/provision/resources.js';
 export { rehearse } from './operations/rehearse/rehearse.js';
-export type { Rehearsal, RehearsalFinding, RehearsalProgress, RehearseOptions } from './operations/rehearse/types.js';
+export type {
+  Rehearsal,
+  RehearsalFinding,
+  RehearsalProgress,
+  RehearseOptions,
+} from './operations/rehearse/base/types.js';
 export { publishJson } from './operations/publish-json.js';
 export type { PublishJsonOptions, PublishReport, RecordRange } from './operations/publish-json.js';
 export { startApplication } from './operations/start-application.js';

@@ -1,7 +1,7 @@
 // Before each start of its worker, `pulsework dev` reports what the saved code does to the local workflow runs.
 import { seconds } from '../core/base/options.js';
 import type { PulseworkConfig } from '../operations/config.js';
-import { rehearseWorkflows } from '../operations/rehearse/rehearse-workflows.js';
+import { rehearseWorkflows } from '../operations/rehearse/workflows/rehearse-workflows.js';
 import { WorkflowHandlers } from '../operations/workflow-handlers.js';
 import { systemEnvironment } from '../system/environment.js';
 import { systemClock } from '../system/system-clock.js';

@@ -1,6 +1,6 @@
 // Prints the progress and the findings of a rehearsal.
-import { counted } from '../operations/rehearse/tally.js';
-import type { Rehearsal, RehearsalFinding, RehearsalProgress } from '../operations/rehearse/types.js';
+import { counted } from '../operations/rehearse/base/tally.js';
+import type { Rehearsal, RehearsalFinding, RehearsalProgress } from '../operations/rehearse/base/types.js';
 import type { Output } from './output.js';
 
 const BAR_WIDTH = 20;

@@ -3,7 +3,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { seconds } from '../core/base/options.js';
 import { Alarm, PollingLoop } from '../core/base/timers.js';
-import type { ReplaySupervision, ScanState } from '../operations/rehearse/workflow-scan.js';
+import type { ReplaySupervision, ScanState } from '../operations/rehearse/workflows/workflow-scan.js';
 import { systemClock } from '../system/system-clock.js';
 import type { ParentProcess } from './host.js';
 

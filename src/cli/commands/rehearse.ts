@@ -2,8 +2,8 @@
 // if a workflow hangs or crashes it.
 import { Option, type Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
-import type { Rehearsal, RehearsalProgress } from '../../operations/rehearse/types.js';
-import type { ScanState } from '../../operations/rehearse/workflow-scan.js';
+import type { Rehearsal, RehearsalProgress } from '../../operations/rehearse/base/types.js';
+import type { ScanState } from '../../operations/rehearse/workflows/workflow-scan.js';
 import { limitHeapGrowth } from '../../system/heap-growth.js';
 import { parsePointInTime, parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';

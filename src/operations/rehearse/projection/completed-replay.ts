@@ -1,0 +1,235 @@
+// Replays one completed run on the new code, and notes how it would differ.
+import {
+  createInputEntry,
+  isCommandEntry,
+  type CommandEntry,
+  type JournalEntry,
+  type ParsedValue,
+} from '../../../core/records/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
+import type { Command } from '../../../workflow/replay/command.js';
+import type { Execution } from '../../../workflow/replay/execution.js';
+import { findInputEntry, parseOnce, withMissingFields } from '../../../workflow/values/parsed-values.js';
+import { asSent, readEarlierOutputs, type SentMessages, type SentValue } from './earlier-outputs.js';
+import { RESULT, findHarm, hasDiverged, outputsOf, type HarmSearch, type Output } from './run-outputs.js';
+import {
+  keysOfCommands,
+  labelOf,
+  messageOf,
+  project,
+  recordedKeysOf,
+  rewound,
+  schemaOfEvent,
+  valueHolderOf,
+  type Projection,
+} from './run-projection.js';
+import type { Replayer } from '../base/replayer.js';
+import type { StoredWorkflows } from '../base/stored-workflows.js';
+import { describePath, findDifferences, showPart, type Difference } from '../base/value-comparison.js';
+
+/** Such as `approved`. Ids and times change when commands are added or removed, but such a word does not. */
+const OUTCOME_WORD_PATTERN = /^[a-z][a-z_ -]*$/i;
+
+export interface ReplayContext {
+  readonly replayer: Replayer;
+  readonly stored: StoredWorkflows;
+  /** Undefined without a broker. */
+  readonly sent: SentMessages | undefined;
+}
+
+export interface Change {
+  /** The key of the output or command. Only a run that has yet to issue it is affected. */
+  readonly key: string;
+  /** The same for all runs that change in this way. */
+  readonly kind: string;
+  /** Such as `change the result from 150 to 160`. */
+  readonly text: string;
+}
+
+/** The first command that differs from the history. */
+export interface Divergence {
+  readonly at: number;
+  readonly key: string;
+  readonly recorded: CommandEntry;
+  /** Undefined if the code ends there. */
+  readonly requested: Command | undefined;
+  /** Whether the code never issues the recorded command. */
+  readonly skipsRecorded: boolean;
+}
+
+export interface CompletedReplay {
+  readonly run: WorkflowSnapshot;
+  readonly projection: Projection;
+  readonly search: HarmSearch;
+  readonly outputs: readonly Output[];
+  readonly harm: string | undefined;
+  readonly changes: readonly Change[];
+  readonly divergence: Divergence | undefined;
+}
+
+/**
+ * A waiting run receives a new default only for the values that are still to come. Harm is therefore sought in the history
+ * as it is, and changes in the history with the defaults.
+ * @throws store errors
+ */
+export async function replayCompleted(
+  run: WorkflowSnapshot,
+  context: ReplayContext,
+): Promise<{ readonly plain: CompletedReplay; readonly withDefaults: CompletedReplay }> {
+  const plain = await compareRun(run, context);
+  if (plain.harm === undefined && plain.changes.length === 0 && plain.divergence === undefined)
+    return { plain, withDefaults: plain };
+  const journal = await withDefaults(run, plain.projection.execution);
+  return { plain, withDefaults: journal === undefined ? plain : await compareRun({ ...run, journal }, context) };
+}
+
+async function compareRun(run: WorkflowSnapshot, context: ReplayContext): Promise<CompletedReplay> {
+  const { replayer, stored } = context;
+  const versions: HarmSearch['versions'] = (name) => stored.versions(name);
+  const recorded = run.journal.filter(isCommandEntry);
+  const keys = keysOfCommands(recorded);
+  const { execution } = await replayer.replay({ ...run, inbox: [] });
+  const issued = keysOfCommands(execution.commands);
+  const firstDifferent = keys.findIndex((key, index) => issued[index] !== key);
+  const at = firstDifferent < 0 ? keys.length : firstDifferent;
+  const isDifferent = hasDiverged(execution) || (execution.problem === undefined && issued.length > keys.length);
+  const matching = outputsOf(execution, versions).filter(({ command }) =>
+    command === undefined ? !isDifferent : command.at < at,
+  );
+  const earlier = await readEarlierOutputs(run, execution, matching, context);
+  const projection = isDifferent
+    ? await project(replayer, rewound(run, at), { donor: run.journal, parsesAgain: false })
+    : { execution, hasGuessed: false };
+  const search: HarmSearch = {
+    earlier: valuesOf(earlier, isDifferent ? projection.execution : undefined),
+    from: 0,
+    failed: new Set(run.journal.flatMap((entry) => (entry.kind === 'failed' ? (keys[entry.at] ?? []) : []))),
+    versions,
+  };
+  const harm = await findHarm(projection, search);
+  const changes = harm === undefined ? await findChanges(matching, earlier) : [];
+  const [key, entry] = [keys[at], recorded[at]];
+  const replay = { run, projection, search, outputs: outputsOf(projection.execution, versions), harm };
+  if (!isDifferent || key === undefined || entry === undefined) return { ...replay, changes, divergence: undefined };
+  const skipsRecorded = !keysOfCommands(projection.execution.commands).includes(key);
+  const divergence = { at, key, recorded: entry, requested: execution.commands[at], skipsRecorded };
+  if (harm === undefined)
+    changes.push(
+      ...findRenamedSignal(divergence, replayer),
+      ...(await findChangesOfPath(replay, divergence, replayer)),
+    );
+  return { ...replay, changes, divergence };
+}
+
+/** @param edited set if the commands differ. Code that has lost its last step may rightly return nothing. */
+function valuesOf(earlier: ReadonlyMap<string, SentValue>, edited: Execution | undefined): HarmSearch['earlier'] {
+  const values = new Map([...earlier].map(([key, { value }]) => [key, value]));
+  if (edited?.ending?.kind === 'completed' && edited.ending.value === undefined) values.delete(RESULT);
+  return values;
+}
+
+async function findChanges(outputs: readonly Output[], earlier: ReadonlyMap<string, SentValue>): Promise<Change[]> {
+  const changes: Change[] = [];
+  for (const output of outputs) {
+    const before = earlier.get(output.key);
+    const after = before && (await asSent(output));
+    if (before === undefined || after === undefined) continue;
+    for (const each of findDifferences(before.value, after.value)) changes.push(changeOf(output, each));
+    // The engine gives the request of a remote step a key.
+    if (output.command?.kind === 'publish' && before.key !== undefined && before.key !== after.key) {
+      const subject = `the key of ${output.subject}`;
+      changes.push(changeOf({ key: output.key, subject }, { path: [], before: before.key, after: after.key }));
+    }
+  }
+  return changes;
+}
+
+/** A trigger changes with the code, but another sender may keep the old name. */
+function findRenamedSignal({ key, recorded, requested, skipsRecorded }: Divergence, { workflow }: Replayer): Change[] {
+  const isSignal =
+    recorded.command === 'signal' &&
+    requested?.kind === 'signal' &&
+    (recorded.awaits ?? requested.awaits) === undefined;
+  if (!isSignal || !skipsRecorded) return [];
+  if (workflow.options.triggers?.some((each) => each.kind === 'signal' && each.signal === requested.name) === true)
+    return [];
+  return [
+    {
+      key,
+      kind: key,
+      text: `wait for ${labelOf(requested)} instead of ${labelOf(recorded)}, so the senders must change too`,
+    },
+  ];
+}
+
+/** Code after a wait may change freely. Only a lost message or another outcome is worth a warning. */
+async function findChangesOfPath(
+  { run, projection, search }: Pick<CompletedReplay, 'run' | 'projection' | 'search'>,
+  { at, skipsRecorded }: Divergence,
+  replayer: Replayer,
+): Promise<Change[]> {
+  const { ending, commands } = projection.execution;
+  if (projection.voidFrom !== undefined || ending?.kind !== 'completed') return [];
+  const recorded = run.journal.filter(isCommandEntry);
+  const keys = keysOfCommands(recorded);
+  const labels = new Set(commands.map(labelOf));
+  const changes = recorded
+    .filter((entry) => entry.command === 'publish' && !labels.has(labelOf(entry)))
+    .map((entry) => ({ key: keys[entry.at] ?? '', kind: labelOf(entry), text: `no longer ${labelOf(entry)}` }));
+  if (!skipsRecorded) return changes;
+  // A renamed step returns what it did before, and the outcome may depend on that.
+  const result = run.journal.find((entry) => entry.kind === 'completed' && entry.at === at);
+  const unknownResult = { value: result?.kind === 'completed' ? result.value : undefined };
+  const renamed = await project(replayer, rewound(run, at), { donor: run.journal, parsesAgain: false, unknownResult });
+  const [own = [], ofRenamed = []] = [ending, renamed.execution.ending].map((each) =>
+    findDifferences(search.earlier.get(RESULT), each?.kind === 'completed' ? each.value : undefined)
+      .filter(({ before, after }) => isOutcomeWord(before) && isOutcomeWord(after))
+      .map((difference) => changeOf({ key: keys[at] ?? '', subject: 'the result' }, difference)),
+  );
+  return [...changes, ...own.filter(({ text }) => ofRenamed.some((each) => each.text === text))];
+}
+
+function isOutcomeWord(value: unknown): boolean {
+  return typeof value === 'boolean' || (typeof value === 'string' && OUTCOME_WORD_PATTERN.test(value));
+}
+
+function changeOf({ key, subject }: Pick<Output, 'key' | 'subject'>, { path, before, after }: Difference): Change {
+  const text = `change ${subject} from ${showPart(path, before)} to ${showPart(path, after)}`;
+  return { key, kind: `${subject} ${describePath(path)}`, text };
+}
+
+/** Returns undefined if the new schemas add nothing. */
+async function withDefaults(
+  { record, journal }: WorkflowSnapshot,
+  execution: Execution,
+): Promise<readonly JournalEntry[] | undefined> {
+  const keys = recordedKeysOf({ journal });
+  const issued = keysOfCommands(execution.commands);
+  const filled: JournalEntry[] = [];
+  for (const entry of journal) {
+    const message = messageOf(entry);
+    const holder = valueHolderOf(entry);
+    const command = entry.kind === 'completed' ? execution.commands[issued.indexOf(keys[entry.at] ?? '')] : undefined;
+    const parsed = holder && (await fill(schemaOfEvent(entry, execution, command), holder.value, holder.parsed));
+    if (parsed === undefined) filled.push(entry);
+    else
+      filled.push(
+        message ? { ...(entry as CommandEntry), note: { ...message, parsed } } : ({ ...entry, parsed } as JournalEntry),
+      );
+  }
+  const input = await fill(execution.workflow.options.input, record.input, findInputEntry(journal)?.parsed);
+  if (input !== undefined) filled.splice(-1, 0, createInputEntry(input, record.runStartedMs));
+  return filled.some((entry, index) => entry !== journal[index]) ? filled : undefined;
+}
+
+async function fill(
+  schema: Command['resultSchema'],
+  stored: unknown,
+  recorded: ParsedValue | undefined,
+): Promise<ParsedValue | undefined> {
+  const current = await parseOnce(schema, stored);
+  if ('problem' in current || current.parsed?.value === undefined) return undefined;
+  const before = recorded === undefined ? stored : recorded.value;
+  const value = withMissingFields(before, current.parsed.value);
+  return JSON.stringify(value) === JSON.stringify(before) ? undefined : { ...current.parsed, value };
+}

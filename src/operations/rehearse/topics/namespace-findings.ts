@@ -1,0 +1,86 @@
+// Finds the unfinished runs that belong to another namespace than the release uses. Their signals and answers would keep
+// arriving there, where no worker would read them.
+import type { WireTransport } from '../../../transports/wire/wire-transport.js';
+import { EVENT_SUBSCRIPTION, eventTopicName } from '../../../workflow/events/event-message.js';
+import { groupBy } from '../../dead-letters/queues.js';
+import { namespaceOf } from '../../doctor/topic-uses.js';
+import type { Inspection } from '../../messages/inspection.js';
+import { createStatsReader } from '../../monitor/topic-stats.js';
+import { existingTopics, readsSource } from '../base/live-subscriptions.js';
+import type { TrafficContext } from './lost-consumers.js';
+import { counted } from '../base/tally.js';
+import type { RehearsalFinding } from '../base/types.js';
+import type { VersionUsage } from '../workflows/workflow-scan.js';
+
+const DEFAULT_NAMESPACE = 'public/default';
+const MAX_NAMESPACES = 50;
+
+export async function namespaceFindings(
+  usages: readonly VersionUsage[],
+  { inspection }: TrafficContext,
+): Promise<RehearsalFinding[]> {
+  const own = inspection.start.options.namespace;
+  const findings: RehearsalFinding[] = [];
+  for (const [name, versions] of groupBy(
+    usages.filter(({ runs }) => runs > 0),
+    (usage) => usage.name,
+  )) {
+    const other = await findOtherNamespace(
+      name,
+      versions.flatMap(({ triggerTopics }) => triggerTopics),
+      inspection,
+    );
+    if (other === undefined) continue;
+    const count = versions.reduce((sum, { runs }) => sum + runs, 0);
+    findings.push({
+      check: 'workflows',
+      status: 'error',
+      message: `the store has ${counted(count, 'unfinished run')} of workflow "${name}" from namespace ${other}, but the release uses namespace ${own}, so they would miss their signals and answers`,
+      count,
+      fix: `set "namespace" to ${other}, or give the release the store that belongs to ${own}`,
+      acceptName: `namespace:${other}`,
+    });
+  }
+  return findings;
+}
+
+/** @param triggerTopics the topics whose messages started the runs */
+async function findOtherNamespace(
+  workflow: string,
+  triggerTopics: readonly string[],
+  inspection: Inspection,
+): Promise<string | undefined> {
+  const { plans, options } = inspection.start;
+  const eventTopicIn = (namespace: string): string => `persistent://${namespace}/${eventTopicName(workflow)}`;
+  const hasRunHere = (await existingTopics([eventTopicIn(options.namespace)], inspection)).length > 0;
+  // A trigger may name a topic of another namespace in full.
+  const moved = triggerTopics.filter((topic) => {
+    const here = topic.replace(namespaceOf(topic), options.namespace);
+    return !plans.some((plan) => readsSource(plan, topic)) && plans.some((plan) => readsSource(plan, here));
+  });
+  const started = moved.map(namespaceOf);
+  if (!hasRunHere && started.length > 0) return started[0];
+  for (const namespace of new Set(hasRunHere ? started : await listNamespaces(inspection)))
+    if (namespace !== options.namespace && (await hasWorkers(eventTopicIn(namespace), inspection))) return namespace;
+  return undefined;
+}
+
+/** The role may have no rights in another namespace. */
+async function hasWorkers(eventTopic: string, { transport, signal }: Inspection): Promise<boolean> {
+  const readStats = createStatsReader(transport, signal);
+  const partitions = typeof readStats === 'function' ? await readStats(eventTopic).catch(() => []) : [];
+  return partitions.some(({ subscriptions }) => (subscriptions[EVENT_SUBSCRIPTION]?.consumers.length ?? 0) > 0);
+}
+
+async function listNamespaces({ transport, start, signal }: Inspection): Promise<readonly string[]> {
+  const { broker, client } = transport as Partial<
+    Pick<WireTransport, 'client'> & { broker: { topics(): readonly string[] } }
+  >;
+  if (broker !== undefined) return broker.topics().map(namespaceOf);
+  if (client?.inspector.adminUrl === undefined) return [];
+  const [tenant = ''] = start.options.namespace.split('/');
+  const listed = await client.inspector
+    .adminRequest(`namespaces/${encodeURIComponent(tenant)}`, signal)
+    .catch(() => []);
+  return [DEFAULT_NAMESPACE, ...(Array.isArray(listed) ? (listed as string[]).slice(0, MAX_NAMESPACES) : [])];
+}

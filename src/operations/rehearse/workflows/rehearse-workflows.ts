@@ -1,0 +1,104 @@
+// The part of a rehearsal that needs only the workflow store.
+import type { ResolvedRuntimeOptions } from '../../../runtime/plan/runtime-options.js';
+import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
+import type { PulseworkConfig } from '../../config.js';
+import type { Inspection } from '../../messages/inspection.js';
+import { bindUnconnectedRefs } from '../../references.js';
+import { locateRetiredPatches } from './finished-runs.js';
+import { createRunJudge } from './run-verdict.js';
+import { scheduleChangeFindings } from './schedule-changes.js';
+import { openStoredWorkflows, type StoredWorkflows } from '../base/stored-workflows.js';
+import { failedCheck } from '../base/tally.js';
+import type { Receivers } from '../identities/trigger-ids.js';
+import type { PartialReport, RehearsalFinding } from '../base/types.js';
+import { addOutlooks, versionsNotChecked } from './version-outlooks.js';
+import { workflowFindings, type TypeOwner } from './workflow-findings.js';
+import { WorkflowScan, emptyScanState, type ScanOptions, type ScanState } from './workflow-scan.js';
+import { toError } from '../../../core/base/errors.js';
+import { readScheduleDefinitions } from '../../../workflow/schedules/schedule-definitions.js';
+
+export interface WorkflowRehearsalOptions extends Pick<ScanOptions, 'signal' | 'onProgress' | 'supervision'> {
+  readonly declared: readonly DeclaredWorkflow[];
+  readonly runtime: Pick<ResolvedRuntimeOptions, 'clock' | 'environment' | 'callTimeoutMs'>;
+  readonly ownerOf: (name: string) => TypeOwner;
+  /** Without it, the messages of completed runs are not compared. */
+  readonly inspection?: Inspection | undefined;
+}
+
+export interface WorkflowRehearsal extends Pick<ScanState, 'runs' | 'schedules' | 'versions'>, PartialReport {
+  readonly receiversByWorkflow: ReadonlyMap<string, Receivers>;
+  /** Undefined if the store has no tables or did not open. The caller closes its reader. */
+  readonly stored: StoredWorkflows | undefined;
+}
+
+/** A failure of the store becomes a finding. */
+export async function rehearseWorkflows(
+  config: PulseworkConfig,
+  { declared, runtime, ownerOf, inspection, ...options }: WorkflowRehearsalOptions,
+): Promise<WorkflowRehearsal> {
+  const { workflows: given, workflowCodec, resolve } = config;
+  let receiversByWorkflow: WorkflowRehearsal['receiversByWorkflow'] = new Map();
+  if (given === undefined)
+    return { ...emptyScanState(), findings: [], notChecked: [], stored: undefined, receiversByWorkflow };
+  const { clock, environment, callTimeoutMs } = runtime;
+  const workflows = { ...given, resolve: given.resolve ?? resolve };
+  const { store } = workflows;
+  const names = [...new Set(declared.map(({ name }) => name))];
+  const schedules = await readScheduleDefinitions(workflows.schedules ?? [], declared).catch(toError);
+  const findings = schedules instanceof Error ? [invalidScheduleFinding(schedules)] : [];
+  let stored: StoredWorkflows | undefined;
+  let state = emptyScanState();
+  try {
+    stored = await openStoredWorkflows(store, declared, { clock, callTimeoutMs, workflowCodec });
+    if (stored === undefined) findings.push(missingTablesFinding(store.name, names.map(ownerOf)));
+    else {
+      await bindUnconnectedRefs(config);
+      const scanOptions = { ...options, clock, environment, callTimeoutMs, workflows, names };
+      const judge = createRunJudge(workflows, runtime);
+      const scan = new WorkflowScan(stored, judge, scanOptions);
+      ({ state } = scan);
+      try {
+        await scan.run();
+        receiversByWorkflow = await addOutlooks(state, { ...scanOptions, judge, stored, inspection });
+      } finally {
+        judge.close();
+        await options.supervision?.onReplay(undefined);
+      }
+      for (const usage of state.versions) await locateRetiredPatches(usage, stored);
+    }
+  } catch (error) {
+    findings.push(failedCheck('workflows', `all workflows in store "${store.name}"`, error, workflows.redact));
+  }
+  if (store.name === 'memory' && state.runs === 0) {
+    const message =
+      'the workflow store is in memory, so the runs of the workers are not known, and a deploy loses them';
+    findings.push({
+      check: 'workflows',
+      status: 'warning',
+      message,
+      fix: 'use sqliteWorkflowStore() or postgresWorkflowStore()',
+    });
+  }
+  // Applications can share a store.
+  const running = state.configSchedules.filter(
+    ({ workflow }) => names.includes(workflow) || ownerOf(workflow) === 'this application',
+  );
+  if (!(schedules instanceof Error))
+    findings.push(...scheduleChangeFindings(running, schedules, clock.now(), workflows.redact));
+  findings.unshift(...workflowFindings(state, declared, ownerOf));
+  return { ...state, findings, notChecked: versionsNotChecked(state), stored, receiversByWorkflow };
+}
+
+function invalidScheduleFinding(error: Error): RehearsalFinding {
+  const message = `the workers would not start: ${error.message}`;
+  return { check: 'versions', status: 'error', message, fix: 'correct "workflows.schedules" in the config' };
+}
+
+/** Running workers would have created the tables. */
+function missingTablesFinding(store: string, owners: readonly TypeOwner[]): RehearsalFinding {
+  const message = `store "${store}" has no workflow tables`;
+  if (!owners.includes('this application'))
+    return { check: 'workflows', status: 'info', message: `${message}, so there is no run to replay` };
+  const fix = 'give the rehearsal the same database settings as the workers';
+  return { check: 'workflows', status: 'unchecked', message: `${message}, so the workers use another store`, fix };
+}

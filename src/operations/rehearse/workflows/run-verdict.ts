@@ -1,0 +1,144 @@
+// Decides what a worker of the new release would do with one stored run.
+import { OptionChecker } from '../../../core/base/options.js';
+import type { WorkflowSnapshot, WorkflowVersion } from '../../../ports/workflow-store.js';
+import { normalizeResolver } from '../../../runtime/plan/handler-classes.js';
+import type { ResolvedRuntimeOptions } from '../../../runtime/plan/runtime-options.js';
+import { systemGlobalGuard } from '../../../system/global-guard.js';
+import { SystemPromiseScope } from '../../../system/promise-scope.js';
+import { findMissingRelease } from '../../../workflow/releases/handover.js';
+import { historyLimitsFor } from '../../../workflow/records/history-limits.js';
+import { createDeterminismGuardFactory } from '../../../workflow/define/determinism.js';
+import type { RunnableWorkflow } from '../../../workflow/define/runnable-workflow.js';
+import { instantiateWorkflows, readDefinitions } from '../../../workflow/define/workflow-plans.js';
+import type { Execution } from '../../../workflow/replay/execution.js';
+import { validateResult } from '../../../workflow/worker/leased/workflow-end.js';
+import { applyPendingEvents, replaySnapshot } from '../../../workflow/worker/dry-replay.js';
+import type { PulseworkConfig } from '../../config.js';
+import { patchUsesOf, type PatchUse } from './patch-usage.js';
+import { createReplayer, type ReplayDependencies, type Replayer } from '../base/replayer.js';
+import { findInvalidValues } from '../projection/stored-values.js';
+
+export type RunProblemKind =
+  | 'blocks'
+  | 'stays-blocked'
+  | 'unblocks'
+  | 'lacks-version'
+  | 'lacks-release'
+  | 'drops-signal'
+  | 'ignores-patch'
+  | 'lacks-input-field'
+  | 'has-invalid-value'
+  | 'unreadable'
+  | 'too-large'
+  | 'never-ends'
+  | 'not-replayed';
+
+export interface RunVerdict {
+  readonly problems: readonly { readonly kind: RunProblemKind; readonly cause?: string }[];
+  readonly patches?: readonly PatchUse[];
+}
+
+export interface RunJudge {
+  /** Resolves a class on its first use. @throws the errors of the resolver */
+  judge(snapshot: WorkflowSnapshot): Promise<RunVerdict>;
+  /** Returns undefined if the release lacks the version. @throws the errors of the resolver */
+  replayerOf(version: WorkflowVersion): Promise<Replayer | undefined>;
+  close(): void;
+}
+
+/** The caller closes the resolver. */
+export function createRunJudge(
+  workflows: NonNullable<PulseworkConfig['workflows']>,
+  { clock, environment }: Pick<ResolvedRuntimeOptions, 'clock' | 'environment'>,
+): RunJudge {
+  const definitions = readDefinitions(workflows.definitions, true, new OptionChecker());
+  const resolver = normalizeResolver(workflows.resolve);
+  // Only this mode changes what a worker does with a run.
+  const mode = workflows.determinismGuard === 'block' ? 'block' : 'off';
+  const guard = createDeterminismGuardFactory(mode, systemGlobalGuard, { warn: () => undefined });
+  const runnables = new Map<object, Promise<RunnableWorkflow | undefined>>();
+  const workflowFor = ({ name, version }: WorkflowVersion): Promise<RunnableWorkflow | undefined> | undefined => {
+    const own = definitions.find((each) => each.name === name && each.options.version === version);
+    if (own !== undefined && !runnables.has(own))
+      runnables.set(
+        own,
+        instantiateWorkflows([own], resolver).then(({ workflows: [one] }) => one && { ...one, watch: guard?.(name) }),
+      );
+    return own && runnables.get(own);
+  };
+  let nextTurn: Promise<void> | undefined;
+  const deps: ReplayDependencies = {
+    clock,
+    random: environment.random,
+    promiseScope: systemGlobalGuard.createPromiseScope,
+    capabilities: workflows.store.capabilities ?? {},
+    historyLimits: historyLimitsFor(environment.heapLimitBytes()),
+    names: definitions.map(({ name }) => name),
+    // Concurrent replays share each turn, so the promise hooks are installed once for all of them.
+    yieldToEventLoop: () =>
+      (nextTurn ??= new Promise((resolve) =>
+        clock.nextTurn(() => {
+          nextTurn = undefined;
+          resolve();
+        }),
+      )),
+  };
+  // Few replays depend on what created a promise. A workflow that does is replayed again, and from then on with stacks.
+  const needsOrigins = new Set<RunnableWorkflow>();
+  const judgeQuickly = async (workflow: RunnableWorkflow, snapshot: WorkflowSnapshot): Promise<RunVerdict> => {
+    if (!needsOrigins.has(workflow)) {
+      const promiseScope = (): SystemPromiseScope =>
+        new SystemPromiseScope(() => {
+          needsOrigins.add(workflow);
+          return 'other';
+        });
+      const verdict = await judgeRun(workflow, snapshot, { ...deps, promiseScope });
+      if (!needsOrigins.has(workflow)) return verdict;
+    }
+    return judgeRun(workflow, snapshot, deps);
+  };
+  return {
+    close: guard === undefined ? () => undefined : systemGlobalGuard.install(),
+    async replayerOf(version) {
+      const workflow = await workflowFor(version);
+      return workflow && createReplayer(workflow, deps);
+    },
+    async judge(snapshot) {
+      // A termination needs no definition.
+      if (snapshot.inbox.some(({ kind }) => kind === 'terminate')) return { problems: [] };
+      const workflow = await workflowFor(snapshot.record);
+      return workflow === undefined ? { problems: [{ kind: 'lacks-version' }] } : judgeQuickly(workflow, snapshot);
+    },
+  };
+}
+
+async function judgeRun(
+  workflow: RunnableWorkflow,
+  snapshot: WorkflowSnapshot,
+  deps: ReplayDependencies,
+): Promise<RunVerdict> {
+  const missing = await findMissingRelease(workflow, snapshot, deps);
+  if (missing !== undefined) return { problems: [{ kind: 'lacks-release', cause: missing }] };
+  const { execution, inbox, absentFields } = await replaySnapshot(workflow, snapshot, deps, deps.clock.now());
+  const problems: RunVerdict['problems'][number][] = [];
+  const patches = patchUsesOf(execution, snapshot);
+  await applyPendingEvents(execution, inbox, deps, ({ item, dropReason }) => {
+    if (item.kind === 'signal' && dropReason !== undefined)
+      problems.push({ kind: 'drops-signal', cause: `signal ${JSON.stringify(item.name)}: ${dropReason}` });
+  });
+  const problem = execution.problem ?? (await findResultProblem(execution));
+  const isBlocked = snapshot.record.status === 'blocked';
+  if (problem !== undefined)
+    return { problems: [{ kind: isBlocked ? 'stays-blocked' : 'blocks', cause: problem.message }], patches };
+  if (isBlocked) problems.push({ kind: 'unblocks' });
+  for (const cause of await findInvalidValues(execution, snapshot)) problems.push({ kind: 'has-invalid-value', cause });
+  for (const path of absentFields) problems.push({ kind: 'lacks-input-field', cause: JSON.stringify(path) });
+  for (const name of execution.patches.ignored) problems.push({ kind: 'ignores-patch', cause: JSON.stringify(name) });
+  return { problems, patches };
+}
+
+async function findResultProblem(execution: Execution): Promise<Error | undefined> {
+  const { ending } = execution;
+  const end = ending?.kind === 'completed' ? await validateResult(execution, ending.value) : undefined;
+  return end !== undefined && 'problem' in end ? end.problem : undefined;
+}
