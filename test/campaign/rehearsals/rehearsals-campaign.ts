@@ -2,11 +2,13 @@
 import type { Rehearsal } from 'pulsework/operations';
 import type { Campaign } from '../campaign.js';
 import { chargingRound } from './charging-round.js';
+import { hiringRound } from './hiring-round.js';
 import { insurerRound } from './insurer-round.js';
-import type { Deploy } from './round.js';
+import type { Deploy, Round } from './round.js';
 import { carryOut, compareEffects, rehearseAll } from './run-deploy.js';
 
 const MOST_ALLOWED = { 'unsafe and not named': 2, 'safe but failed': 1, 'safe but warned of': 2 };
+const ROUNDS: Readonly<Record<string, Round>> = { insurer: insurerRound, charging: chargingRound, hiring: hiringRound };
 const summaries: string[] = [];
 
 function mistakeOf({ label, cause }: Deploy, { ok, findings }: Rehearsal): keyof typeof MOST_ALLOWED | undefined {
@@ -22,9 +24,9 @@ export const rehearsalsCampaign: Campaign = {
   says: 'rehearses 60 deploys of a service and carries them out; the findings name the harmful ones and spare the others',
   defaultRuns: 1,
   runLimitMs: 1_800_000,
-  choices: { service: ['insurer', 'charging'], effects: ['check', 'skip'] },
+  choices: { service: Object.keys(ROUNDS), effects: ['check', 'skip'] },
   async run(_seed, _minutes, choices) {
-    const round = choices['service'] === 'charging' ? chargingRound : insurerRound;
+    const round = ROUNDS[choices['service']!]!;
     const { deploys } = round;
     const [unchanged, ...rehearsals] = await rehearseAll(round, [[], ...deploys.map(({ edits }) => edits)]);
     const violations = unchanged!.findings.map(({ message }) => `the unchanged release has a finding: ${message}`);
