@@ -77,8 +77,10 @@ export class CheckScheduler {
   ask<Answer>(question: CheckSubject, request: () => Promise<Answer>): Promise<Answer> {
     const pending = this.#pendingAnswers.get(question) as Promise<Answer> | undefined;
     if (pending !== undefined) return pending;
-    const answer = request().finally(() => this.#pendingAnswers.delete(question));
+    const answer = request();
+    const forget = (): void => void this.#pendingAnswers.delete(question);
     this.#pendingAnswers.set(question, answer);
+    answer.then(forget, forget);
     return answer;
   }
 }

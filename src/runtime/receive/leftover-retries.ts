@@ -47,7 +47,7 @@ export class LeftoverRetries {
   readonly #refused: Set<string> = new Set();
   readonly #loggedRefusals: Set<string> = new Set();
   /** Checks of one kind run one after the other. A slow index must not delay the default topics. */
-  #defaultsCheck: Promise<unknown> = Promise.resolve();
+  #defaultsCheck: Promise<unknown> | undefined;
   #recordedCheck: Promise<unknown> = Promise.resolve();
   #stopListening: (() => void) | undefined;
 
@@ -90,7 +90,8 @@ export class LeftoverRetries {
     const defaults = formerRetryTopics(this.#plan, []);
     const checkEach = (topics: readonly FormerRetryTopic[]): Promise<unknown> =>
       Promise.all(topics.map((topic) => this.#check(topic)));
-    this.#defaultsCheck = this.#defaultsCheck.then(() => checkEach(defaults));
+    // The first check begins during the start, so that a short-lived worker reports its result too.
+    this.#defaultsCheck = this.#defaultsCheck?.then(() => checkEach(defaults)) ?? checkEach(defaults);
     this.#recordedCheck = this.#recordedCheck.then(async () => {
       if (this.#isClosed()) return;
       const former = formerRetryTopics(this.#plan, await this.#index.refresh());
@@ -162,7 +163,9 @@ export class LeftoverRetries {
     const { subscription } = this.#plan.spec;
     const question = { client: transport, name: `backlog of ${subscription} on ${topic}` };
     try {
-      return await CheckScheduler.of(clock).ask(question, async () => transport.backlogOf?.(topic, subscription));
+      return await CheckScheduler.of(clock).ask(question, () =>
+        Promise.resolve(transport.backlogOf?.(topic, subscription)),
+      );
     } catch (error) {
       if (!(error instanceof TransportError) || error.code !== 'NOT_ALLOWED') throw error;
       this.#refused.add(topic);
