@@ -78,7 +78,7 @@ export class CheckScheduler {
     const pending = this.#pendingAnswers.get(question) as Promise<Answer> | undefined;
     if (pending !== undefined) return pending;
     const answer = request();
-    const forget = (): void => void this.#pendingAnswers.delete(question);
+    const forget = (): void => this.#pendingAnswers.delete(question);
     this.#pendingAnswers.set(question, answer);
     answer.then(forget, forget);
     return answer;
