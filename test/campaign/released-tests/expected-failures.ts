@@ -10,4 +10,35 @@ export interface ExpectedFailure {
   readonly wrongResult: string;
 }
 
-export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [];
+const REPEATED_BATCH =
+  'A batch that was too large for its timeout used every attempt at the same size before it was split.';
+const GROUP_ACKNOWLEDGEMENT =
+  'One command acknowledged several entries of a transaction. After a crash, Pulsar dropped the whole record, and results were duplicated.';
+
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
+  {
+    file: 'test/scenario/runtime/batch-timeouts.test.ts',
+    test: 'do not split the batch before the last attempt',
+    wrongResult: REPEATED_BATCH,
+  },
+  {
+    file: 'test/scenario/runtime/batch-timeouts.test.ts',
+    test: 'abandon a hanging batch with one log line',
+    wrongResult: REPEATED_BATCH,
+  },
+  {
+    file: 'test/unit/runtime/batch/batch-runner.test.ts',
+    test: 'when two messages of one running batch are abandoned',
+    wrongResult: REPEATED_BATCH,
+  },
+  {
+    file: 'test/unit/transports/wire/cluster/transaction-members.test.ts',
+    test: 'cover only the given messages',
+    wrongResult: GROUP_ACKNOWLEDGEMENT,
+  },
+  {
+    file: 'test/stories/nestjs-bootstrap.test.ts',
+    test: 'a process that outlives a failed bootstrap hook is told to exit',
+    wrongResult: 'The handlers of an application whose bootstrap had failed began to consume after ten seconds.',
+  },
+];

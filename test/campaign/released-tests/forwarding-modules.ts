@@ -1,6 +1,6 @@
 // Replaces the source of an extracted release with modules that forward to this checkout, so that none of its code runs.
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename, join, sep } from 'node:path';
 import { build } from 'esbuild';
 import { ROOT } from '../../support/repository-root.js';
 
@@ -15,29 +15,35 @@ export async function forwardToThisCheckout(release: string): Promise<ReadonlySe
   const [released, current] = await Promise.all([exportsByModule(release), exportsByModule(ROOT)]);
   const entries = entryPointsOf(release);
   for (const [path, names] of released) {
-    const kept = current.get(path);
+    const [kept, source] = [current.get(path), readFileSync(join(release, path), 'utf8')];
     // A missing export of an entry point is a break, so its tests must fail.
     const missing = entries.includes(path) ? [] : names.filter((name) => kept?.includes(name) !== true);
     const lines = missing.map((name) => {
       const home = findHome(name, path, current);
-      return home === undefined
-        ? `export function ${name}() { throw new Error('${REMOVED_INTERNAL} ${name}'); }`
-        : `export { ${name} } from ${specifierOf(home)};`;
+      return home === undefined ? standInFor(name, source) : `export { ${name} } from ${specifierOf(home)};`;
     });
-    writeFileSync(
-      join(release, path),
-      [kept ? `export * from ${specifierOf(path)};` : 'export {};', ...lines].join('\n'),
-    );
+    // A bundler drops a static import of a program, because the package declares that it has no side effects.
+    const forward = source.startsWith('#!')
+      ? `await import(${specifierOf(path)});`
+      : `export * from ${specifierOf(path)};`;
+    writeFileSync(join(release, path), [kept ? forward : 'export {};', ...lines].join('\n'));
   }
   return new Set(entries.flatMap((path) => released.get(path) ?? []));
 }
 
 const specifierOf = (path: string) => JSON.stringify(join(ROOT, path));
 
-/** Follows an export that has moved to another file. */
+/** A removed constant keeps its value, because a test that only reads it would otherwise fail in a misleading way. */
+function standInFor(name: string, source: string): string {
+  const constant = new RegExp(`^export const ${name} = (?:'[^']*'|[\\d_]+);$`, 'm').exec(source)?.[0];
+  return constant ?? `export function ${name}() { throw new Error('${REMOVED_INTERNAL} ${name}'); }`;
+}
+
+/** Follows an export that has moved to another file. The same name in another part of the source is something else. */
 function findHome(name: string, formerPath: string, current: ExportsByModule): string | undefined {
   const homes = [...current].flatMap(([path, names]) => (names.includes(name) ? [path] : []));
-  return homes.find((path) => basename(path) === basename(formerPath)) ?? homes[0];
+  const isNear = (path: string) => [formerPath.split(sep)[1], 'core'].includes(path.split(sep)[1]);
+  return homes.find((path) => basename(path) === basename(formerPath)) ?? homes.find(isNear);
 }
 
 function entryPointsOf(checkout: string): string[] {

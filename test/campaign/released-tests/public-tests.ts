@@ -10,6 +10,17 @@ const COMPONENT_TEST = /^test\/unit\/(?!cli\/)/;
 const SOURCE_IMPORT = /^import (?!type )([^;]*?) from '(?:\.\.\/)+(?:src|decorators)\/[^']*';/gm;
 const SOURCE_MOCK = /vi\.(?:mock|doMock)\((?:import\()?'(?:\.\.\/)+(?:src|decorators)\//;
 
+/** These read or instrument the files in `src`, which only forward here. */
+const SOURCE_CHECKS = [
+  ['test/dashboard/server.test.ts', 'no other entry point'],
+  ['test/scenario/option-pairs.test.ts', 'every option declared in the source'],
+  ['test/unit/broker/scale.test.ts', 'steps'],
+] as const;
+
+export function checksSource({ file, test }: { readonly file: string; readonly test: string }): boolean {
+  return SOURCE_CHECKS.some(([path, title]) => path === file && test.includes(title));
+}
+
 /** @param publicNames the values that the release's entry points export */
 export function listPublicTests(release: string, publicNames: ReadonlySet<string>): string[] {
   return ['test', 'examples']

@@ -1,7 +1,7 @@
 // `released-tests`: the last release's own tests of public behaviour, from the git history, on this checkout's source.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
@@ -13,7 +13,7 @@ import type { Campaign } from '../campaign.js';
 import { checkResults } from './check-results.js';
 import { EXPECTED_FAILURES } from './expected-failures.js';
 import { forwardToThisCheckout } from './forwarding-modules.js';
-import { listPublicTests } from './public-tests.js';
+import { checksSource, listPublicTests } from './public-tests.js';
 import { RESULTS_FILE, type TestResult } from './results-reporter.js';
 
 /** The release's Vitest projects, by what they need. */
@@ -62,6 +62,8 @@ export const releasedTestsCampaign: Campaign = {
 
 function extractRelease(): string {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'pulsework-released-tests-')));
+  // Some tests run a program as another user.
+  chmodSync(folder, 0o755);
   execFileSync('git', ['archive', '-o', join(folder, 'release.tar'), LAST_RELEASE], { cwd: ROOT });
   execFileSync('tar', ['xf', 'release.tar'], { cwd: folder });
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction');
@@ -91,5 +93,5 @@ async function runVitest(folder: string, projects: readonly string[], workers: s
   vitest = spawn(process.execPath, args, { cwd: folder, env, stdio: ['ignore', process.stderr, process.stderr] });
   const [code] = (await once(vitest, 'close')) as [number | null];
   if (!existsSync(results)) throw new Error(`Vitest exited with ${code} before it reported any result`);
-  return JSON.parse(readFileSync(results, 'utf8')) as TestResult[];
+  return (JSON.parse(readFileSync(results, 'utf8')) as TestResult[]).filter((result) => !checksSource(result));
 }
