@@ -36,7 +36,7 @@ function run(cwd: string, command: string, ...args: string[]): Promise<string> {
   });
 }
 
-function newProject(): string {
+function newProject(otherOptions: object = {}): string {
   const project = mkdtempSync(join(lab, 'project-'));
   const compilerOptions = {
     strict: true,
@@ -45,6 +45,7 @@ function newProject(): string {
     types: ['node'],
     experimentalDecorators: true,
     skipLibCheck: true,
+    ...otherOptions,
   };
   writeFileSync(join(project, 'package.json'), JSON.stringify({ type: 'module' }));
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
@@ -139,11 +140,12 @@ it.for([
     await run(ROOT, 'git', 'cat-file', '-e', release).catch(() =>
       skip(`this clone does not contain commit ${release}`),
     );
-    const project = newProject();
+    // The releases' own settings, which the agent example needs for its use of `fetch` and of Node's streams.
+    const project = newProject({ lib: ['es2023'], exactOptionalPropertyTypes: true });
     await run(project, 'npm', 'install', tarball);
     await run(ROOT, 'git', 'archive', '-o', join(project, 'examples.tar'), release, 'examples');
     await run(project, 'tar', 'xf', 'examples.tar');
-    await compile(project, ...PEERS);
+    await compile(project, ...PEERS, 'ai');
 
     const examples = readdirSync(join(project, 'examples')).filter(
       (name) => /^\d/.test(name) && !name.includes('postgres'),
@@ -178,7 +180,7 @@ it.for([
         if (prints !== undefined) outputs.set(`${name}.js`, prints.trim());
       }
     }
-    await compile(project, ...PEERS, '@nestjs', 'knex', 'pino');
+    await compile(project, ...PEERS, '@nestjs', '@valibot', 'ai', 'knex', 'pino', 'valibot');
 
     expect(outputs.size).toBe(printingSamples);
     for (const [program, prints] of outputs) expect(await run(project, 'node', program), program).toBe(prints);
