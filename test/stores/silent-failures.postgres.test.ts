@@ -15,6 +15,7 @@ import { FakeClock } from 'pulsework/testing';
 import { describe, expect, onTestFinished } from 'vitest';
 import { deferred } from '../../src/core/base/waits.js';
 import { beginWithLocksSql } from '../../src/stores/postgres/workflow-call-batcher.js';
+import { DECLARATION_LOCK_CLASS } from '../../src/stores/postgres/connection-budget.js';
 import { toWorkflowIndexKey } from '../../src/stores/postgres/workflow-rows.js';
 import {
   WORKFLOW_KEY,
@@ -28,6 +29,8 @@ import { SilentProxy } from '../support/servers/postgres/silent-proxy.js';
 
 const LEASE = { owner: 'one', nowMs: 0, leaseMs: 60_000 };
 const DONE = { version: 1, kind: 'success', messages: [] } as const;
+/** Leaves out the shared lock that only declares a store's size, and that nobody waits for. */
+const BLOCKING_LOCKS = `(SELECT * FROM pg_locks WHERE (classid, mode) IS DISTINCT FROM (${DECLARATION_LOCK_CLASS}::oid, 'ShareLock'::text)) AS locks`;
 const UNREACHABLE = { code: 'STORE_UNREACHABLE' };
 
 /** Store options with pg's default pool options, behind a proxy and on virtual time. */
@@ -122,7 +125,7 @@ describe('a worker whose PostgreSQL connection goes silent without closing', () 
         proxy.swallowsNew = true;
         proxy.silence();
 
-        const busy = `pg_stat_activity WHERE (state <> 'idle' OR pid IN (SELECT pid FROM pg_locks))`;
+        const busy = `pg_stat_activity WHERE (state <> 'idle' OR pid IN (SELECT pid FROM ${BLOCKING_LOCKS}))`;
         await expect.poll(() => countOf(postgres, busy, name), { message: `statement ${lostAt}` }).toBe(0);
       }
     },
@@ -167,7 +170,7 @@ describe('a worker whose PostgreSQL connection goes silent without closing', () 
     };
     healthy.proxy.onRequest = (text) => text.replace('lock_timeout = 5000', 'lock_timeout =   50');
     startAndAcquireLease(first).catch(() => undefined);
-    const locks = `pg_locks JOIN pg_stat_activity USING (pid) WHERE locktype = 'advisory'`;
+    const locks = `${BLOCKING_LOCKS} JOIN pg_stat_activity USING (pid) WHERE locktype = 'advisory'`;
     await expect.poll(() => countOf(postgres, locks, lost.name)).toBe(1);
 
     await expect(startAndAcquireLease(second)).rejects.toMatchObject({ code: 'STORE_LOCKED' });

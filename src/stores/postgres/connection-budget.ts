@@ -16,7 +16,7 @@ export const SPARE_CONNECTIONS = 2;
 /** The spare connections and the listener. */
 const EXTRA_CONNECTIONS = SPARE_CONNECTIONS + 1;
 /** The first key of a declaration. The second is a random id of the store times `SIZE_RANGE`, plus its size. */
-const DECLARATION_LOCK_CLASS = 0x70_77_63_62;
+export const DECLARATION_LOCK_CLASS = 0x70_77_63_62;
 const SIZE_RANGE = 4_096;
 const STORE_ID_RANGE = 2 ** 31 / SIZE_RANGE;
 /** The next check is this much later for each further store that would fit. */
