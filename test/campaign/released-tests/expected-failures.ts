@@ -14,8 +14,25 @@ const REPEATED_BATCH =
   'A batch that was too large for its timeout used every attempt at the same size before it was split.';
 const GROUP_ACKNOWLEDGEMENT =
   'One command acknowledged several entries of a transaction. After a crash, Pulsar dropped the whole record, and results were duplicated.';
+const UNDECLARED_CONNECTIONS =
+  "A workflow store held no lock that declares its size, so its extra connections took the places of other workers' pools.";
 
 export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
+  {
+    file: 'test/postgres/silent-failures.test.ts',
+    test: 'no matter at which statement of workflow calls',
+    wrongResult: UNDECLARED_CONNECTIONS,
+  },
+  {
+    file: 'test/postgres/silent-failures.test.ts',
+    test: 'of the workflow it has locked fail with STORE_LOCKED',
+    wrongResult: UNDECLARED_CONNECTIONS,
+  },
+  {
+    file: 'test/postgres/workflow-load.test.ts',
+    test: 'the listening connection closes soon',
+    wrongResult: UNDECLARED_CONNECTIONS,
+  },
   {
     file: 'test/scenario/runtime/batch-timeouts.test.ts',
     test: 'do not split the batch before the last attempt',

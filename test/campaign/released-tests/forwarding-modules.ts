@@ -22,10 +22,11 @@ export async function forwardToThisCheckout(release: string): Promise<ReadonlySe
       const home = findHome(name, path, current);
       return home === undefined ? standInFor(name, source) : `export { ${name} } from ${specifierOf(home)};`;
     });
-    // A bundler drops a static import of a program, because the package declares that it has no side effects.
+    // The package declares that it has no side effects, so a bundler drops a static import of a program, and does not
+    // initialise every module behind an `export *`.
     const forward = source.startsWith('#!')
       ? `await import(${specifierOf(path)});`
-      : `export * from ${specifierOf(path)};`;
+      : `export { ${kept?.join(', ')} } from ${specifierOf(path)};`;
     writeFileSync(join(release, path), [kept ? forward : 'export {};', ...lines].join('\n'));
   }
   return new Set(entries.flatMap((path) => released.get(path) ?? []));

@@ -10,9 +10,10 @@ const COMPONENT_TEST = /^test\/unit\/(?!cli\/)/;
 const SOURCE_IMPORT = /^import (?!type )([^;]*?) from '(?:\.\.\/)+(?:src|decorators)\/[^']*';/gm;
 const SOURCE_MOCK = /vi\.(?:mock|doMock)\((?:import\()?'(?:\.\.\/)+(?:src|decorators)\//;
 
-/** These read or instrument the files in `src`, which only forward here. */
+/** These read or instrument the files in `src`, which only forward here, or test an internal function directly. */
 const SOURCE_CHECKS = [
   ['test/dashboard/server.test.ts', 'no other entry point'],
+  ['test/postgres/workflow-upkeep.test.ts', 'a record can be removed while a worker holds its lease'],
   ['test/scenario/option-pairs.test.ts', 'every option declared in the source'],
   ['test/unit/broker/scale.test.ts', 'steps'],
 ] as const;
