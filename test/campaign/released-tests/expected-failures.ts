@@ -29,11 +29,6 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     wrongResult: UNDECLARED_CONNECTIONS,
   },
   {
-    file: 'test/postgres/workflow-load.test.ts',
-    test: 'the listening connection closes soon',
-    wrongResult: UNDECLARED_CONNECTIONS,
-  },
-  {
     file: 'test/scenario/runtime/batch-timeouts.test.ts',
     test: 'do not split the batch before the last attempt',
     wrongResult: REPEATED_BATCH,
