@@ -68,6 +68,18 @@ async function startAdminProxy(adminUrl: string, refusal?: number) {
 type Connect = (options: { serviceUrl: string; adminUrl: string; clock: SocketClock }) => Transport;
 const withWire: Connect = (options) => wire({ ...options, requestTimeoutMs: hours(1), keepAliveMs: hours(1) });
 
+/** The addon waits for messages in real time. If virtual time passed meanwhile, an early check would be counted. */
+function trackBacklogChecks(transport: Transport): Promise<unknown>[] {
+  const checks: Promise<unknown>[] = [];
+  const backlogOf = transport.backlogOf!.bind(transport);
+  transport.backlogOf = (...args) => {
+    const check = backlogOf(...args);
+    checks.push(check.catch(() => undefined));
+    return check;
+  };
+  return checks;
+}
+
 /** Runs a worker whose health is read all the time, as with `status` or metrics. Counts from its sixth minute. */
 async function measure(pulsar: SharedPulsar, kind: Kind, connect: Connect, { handlers = 1, refusal = 0 } = {}) {
   const namespace = `public/idle-${randomUUID()}`;
@@ -79,6 +91,7 @@ async function measure(pulsar: SharedPulsar, kind: Kind, connect: Connect, { han
   const admin = await startAdminProxy(pulsar.address.adminUrl, refusal);
   const clock = new SocketClock();
   const transport = connect({ serviceUrl: recorder.serviceUrl, adminUrl: admin.adminUrl, clock });
+  const backlogChecks = connect === withWire ? [] : trackBacklogChecks(transport);
   const runtime = await Runtime.start({
     ...{ transport, clock, namespace, callTimeoutMs: hours(1) },
     logger: { debug() {}, info() {}, warn() {}, error() {} },
@@ -104,7 +117,7 @@ async function measure(pulsar: SharedPulsar, kind: Kind, connect: Connect, { han
       runtime.health();
       await clock.advanceBy(STEP_MS);
       await transport.ping?.(`persistent://${namespace}/${BARRIER}`).catch(() => undefined);
-      await Promise.all(admin.calls);
+      await Promise.all([...admin.calls, ...backlogChecks]);
     }
   };
   await pass(minutes(5));
