@@ -189,11 +189,11 @@ export type JournalEntry =
     };
 
 /** The newest format that this release reads. */
-export const JOURNAL_FORMAT_VERSION = 5;
+export const JOURNAL_FORMAT_VERSION = 6;
 
 /**
- * The format of new runs. A run moves to format 5 only with an entry that release 1.1 would misread, so workers of
- * that release can take over all other runs in a rolling upgrade or a rollback.
+ * The format of new runs. A run moves to format 5 only with an entry that release 1.1 would misread, and to format 6
+ * only with one that release 1.2 would. Their workers can take over all other runs in a rolling upgrade or a rollback.
  */
 export const INITIAL_JOURNAL_FORMAT = 4;
 
