@@ -143,6 +143,7 @@ export type {
 export { consoleLogger } from './system/console-logger.js';
 export { pinoLogger } from './reporting/pino-logger.js';
 export type { PinoLike } from './reporting/pino-logger.js';
+export { waitUntimed } from './core/handler/untimed-wait.js';
 export { currentDelivery } from './system/current-delivery.js';
 export { systemClock } from './system/system-clock.js';
 export type { ConsoleLoggerOptions, LogLevel } from './system/console-logger.js';

@@ -4,11 +4,12 @@ import { assertValidOptions, numberRangePredicate, option, type OptionTable } fr
 import { OptionChecker } from '../core/base/options.js';
 import type { TokenRate } from '../core/base/token-bucket.js';
 import type { Delivery } from '../core/handler/delivery.js';
-import { waitToStart } from '../core/handler/untimed-wait.js';
+import { waitToStart } from '../core/handler/start-wait.js';
 import type { Outcome } from '../core/outcome/outcome.js';
 import type { Clock } from '../ports/clock.js';
 import type { Plugin } from '../ports/plugin.js';
-import type { RuntimeControl } from '../ports/runtime-view.js';
+import type { BuiltInPluginControl } from '../ports/runtime-view.js';
+import { FailoverLimitWarning } from './failover-limit-warning.js';
 import { TokenQueue } from './token-queue.js';
 
 export interface RateLimitOptions {
@@ -60,6 +61,7 @@ class RateLimit implements Plugin {
   readonly #limitedHandlerNames: ReadonlySet<string> | undefined;
   readonly #queues = new Map<string, TokenQueue>();
   #clock: Clock | undefined;
+  #failoverWarning: FailoverLimitWarning | undefined;
 
   constructor({ perSecond, burst, by, handlers, name }: RateLimitOptions) {
     this.name = name ?? 'rate-limit';
@@ -68,8 +70,13 @@ class RateLimit implements Plugin {
     this.#limitedHandlerNames = handlers === undefined ? undefined : new Set(handlers);
   }
 
-  onStart(runtime: RuntimeControl): void {
+  onStart(runtime: BuiltInPluginControl): void {
     this.#clock = runtime.clock;
+    const limited = runtime
+      .subscriptionsUnder?.(this)
+      .filter(({ name }) => this.#limitedHandlerNames?.has(name) !== false);
+    this.#failoverWarning = new FailoverLimitWarning(this.name, limited ?? [], runtime.logger);
+    this.#failoverWarning.checkTopics(this.#isLimitPerHandler);
     const known = runtime.handlers?.().map(({ name }) => name) ?? runtime.health().map(({ handler }) => handler);
     const missing = [...(this.#limitedHandlerNames ?? [])].filter((handler) => !known.includes(handler));
     if (missing.length === 0) return;
@@ -82,6 +89,7 @@ class RateLimit implements Plugin {
 
   aroundHandler(delivery: Delivery, next: () => Outcome | Promise<Outcome>): Outcome | Promise<Outcome> {
     if (this.#limitedHandlerNames?.has(delivery.handler) === false) return next();
+    this.#failoverWarning?.checkPartition(delivery);
     const queue = this.#queueFor(delivery.handler);
     return queue.tryTake(delivery) ? next() : waitToStart(delivery, queue.take(delivery)).then(next);
   }

@@ -2,6 +2,7 @@
 import type { HandlerDefinition } from '../core/handler/handler-definition.js';
 import type { DeadLetterCause } from '../core/outcome/failure-report.js';
 import type { MessageKey } from '../core/message/message.js';
+import type { SubscriptionSpec } from '../core/message/subscription-spec.js';
 import type { Clock } from './clock.js';
 import type { Logger } from './logger.js';
 import type { Stall } from './transport.js';
@@ -179,4 +180,10 @@ export interface RuntimeControl extends RuntimeView {
   drain(): Promise<unknown>;
   /** See `Runtime.close`. Also ends a graceful shutdown that is in progress. */
   close(): Promise<unknown>;
+}
+
+/** What the runtime also tells its built-in plugins. */
+export interface BuiltInPluginControl extends RuntimeControl {
+  /** The subscriptions of the handlers that `plugin` wraps. */
+  subscriptionsUnder?(plugin: object): readonly { readonly name: string; readonly spec: SubscriptionSpec }[];
 }

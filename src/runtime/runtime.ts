@@ -9,10 +9,10 @@ import { subscribesTo } from '../core/message/topic-pattern.js';
 import { redactedError } from '../core/outcome/redacted-error.js';
 import type {
   OutboxHealth,
-  RuntimeControl,
   StallHealth,
   SubscriptionHealth,
   TableHealth,
+  BuiltInPluginControl,
 } from '../ports/runtime-view.js';
 import type { Subscription } from '../ports/transport.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
@@ -597,7 +597,7 @@ export class Runtime {
   }
 
   /** The view of the runtime for plugins and telemetry. */
-  #createRuntimeControl(): RuntimeControl & Pick<Runtime, typeof INTERNALS> {
+  #createRuntimeControl(): BuiltInPluginControl & Pick<Runtime, typeof INTERNALS> {
     const { clock, logger, transport } = this.#startPlan.options;
     return {
       [INTERNALS]: this[INTERNALS],
@@ -611,6 +611,10 @@ export class Runtime {
             declaredBy,
             isBatch: batch !== undefined,
           })),
+        ),
+      subscriptionsUnder: (plugin) =>
+        allPlansOf(this.#startPlan).filter(({ plugins = [] }) =>
+          [...this.#startPlan.plugins, ...plugins].some((one) => one === plugin),
         ),
       health: () => this.health(),
       outboxHealth: () => this.outboxHealth(),

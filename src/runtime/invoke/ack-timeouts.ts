@@ -1,6 +1,7 @@
 // Applies `ackTimeoutMs`. Each timeout counts as an attempt and offers the message to other workers. The run continues
 // and may still settle the message, until the attempts are nearly used up.
 import { PulseworkError, toError } from '../../core/base/errors.js';
+import { setRunTimeout } from '../../core/handler/untimed-wait.js';
 import { retryAfter } from '../../core/outcome/outcome.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -63,7 +64,8 @@ export class AckTimeouts {
 
   #startTimer(watch: WatchedRun): void {
     this.#stopTimer(watch);
-    const timer = this.#options.clock.setTimer(this.#timeoutMsForAttempt(watch.attempt), () => this.#onTimeout(watch));
+    const timeoutMs = this.#timeoutMsForAttempt(watch.attempt);
+    const timer = setRunTimeout(this.#options.clock, watch.run, timeoutMs, () => this.#onTimeout(watch));
     this.#timerByRun.set(watch, timer);
   }
 

@@ -98,7 +98,7 @@ export class HandlerInvoker {
 
     this.invoke = (record, requestCall) => {
       this.#lastRunStartedMs = record.startedMs;
-      return step(record, new HandlerRun(requestCall, mayStart));
+      return step(record, new HandlerRun(requestCall, mayStart, options.clock));
     };
   }
 

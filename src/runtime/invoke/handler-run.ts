@@ -4,12 +4,14 @@ import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { HandlerFunction } from '../../core/handler/handler-definition.js';
 import { EVENT_TYPE, type EventType } from '../../core/handler/routing.js';
-import { POSTPONE_IF_STOPPED, WAIT_UNTIMED } from '../../core/handler/untimed-wait.js';
+import { POSTPONE_IF_STOPPED, RESTART_TIMEOUTS_AFTER } from '../../core/handler/start-wait.js';
+import { UntimedWaits, linkUntimedWaits } from '../../core/handler/untimed-wait.js';
 import { copyToOwnBuffer } from '../../core/message/copy-bytes.js';
 import { formatSortablePosition, type MessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import { copyUnlessFrozen, type MessageProperties } from '../../core/message/properties.js';
 import { originSegmentOf, originalIdOf } from '../../core/message/origin.js';
+import type { Clock } from '../../ports/clock.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
@@ -19,6 +21,8 @@ export interface BatchRun {
   readonly size: number;
   /** A batch handler may use the signal of any one delivery for the whole call. */
   hasReadSignal?: boolean;
+  /** An untimed wait with any one delivery stops the timeouts of the whole call. */
+  untimedWaits?: UntimedWaits;
   /** Whether only some of the handled deliveries have an output, which may then stand for the others. */
   mayHaveSummary?: boolean;
   /** Abandons the run and frees its slot. Returns false if its batch was already abandoned. */
@@ -52,6 +56,8 @@ export class HandlerRun {
   readonly requestCall: RequestCall | undefined;
   /** Whether a run that has waited may still start its handler. A batch asks for its members itself. */
   readonly mayStart: ((record: DeliveryRecord) => boolean) | undefined;
+  readonly #clock: Clock | undefined;
+  #untimedWaits: UntimedWaits | undefined;
   #abortController: AbortController | undefined;
   #interruptReason: Error | undefined;
   #phase: 'reading' | 'collecting' | 'running' | 'ended' = 'reading';
@@ -62,7 +68,8 @@ export class HandlerRun {
   #onTimeoutChange: ((isTimeoutActive: boolean) => void) | undefined;
   #onBatchWaitChange: ((collecting: boolean) => void) | undefined;
 
-  constructor(requestCall?: RequestCall, mayStart?: (record: DeliveryRecord) => boolean) {
+  constructor(requestCall?: RequestCall, mayStart?: (record: DeliveryRecord) => boolean, clock?: Clock) {
+    this.#clock = clock;
     this.requestCall = requestCall;
     this.mayStart = mayStart;
   }
@@ -82,7 +89,17 @@ export class HandlerRun {
   readSignal(): AbortSignal {
     this.#hasReadSignal = true;
     if (this.#batch !== undefined) this.#batch.hasReadSignal = true;
-    return this.signal;
+    const clock = this.#clock;
+    if (clock === undefined) return this.signal;
+    return linkUntimedWaits(this.signal, () =>
+      this.#batch === undefined
+        ? (this.#untimedWaits ??= new UntimedWaits(clock))
+        : (this.#batch.untimedWaits ??= new UntimedWaits(clock)),
+    );
+  }
+
+  get untimedWaits(): UntimedWaits | undefined {
+    return this.#batch === undefined ? this.#untimedWaits : this.#batch.untimedWaits;
   }
 
   /** The reason, if the run was interrupted. */
@@ -262,7 +279,7 @@ export class HandlerDelivery implements Delivery {
     return this.#run.route?.type;
   }
 
-  [WAIT_UNTIMED](wait: Promise<void>): Promise<void> {
+  [RESTART_TIMEOUTS_AFTER](wait: Promise<void>): Promise<void> {
     if (this.#run.interruption !== undefined) return wait;
     this.#run.limit(false);
     return wait.then(() => this.#run.limit(true));

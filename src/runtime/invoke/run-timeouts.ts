@@ -1,5 +1,6 @@
 // Applies `timeoutMs` to handler runs, and abandons a run that ignores its signal for `abandonAfterMs`.
 import { PulseworkError } from '../../core/base/errors.js';
+import { setRunTimeout } from '../../core/handler/untimed-wait.js';
 import { retry, type Outcome, dependencyDown } from '../../core/outcome/outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -56,11 +57,19 @@ export class RunTimeouts {
         run.interrupt(this.#timeoutError());
         deadline = this.#abandonDeadlines.add(abandon);
       };
+      let untimedBeforeMs = 0;
+      // Only a run with untimed waits needs a timer of its own.
+      const onDue = (): void => {
+        if (run.untimedWaits === undefined) return expired();
+        const timer = setRunTimeout(this.#options.clock, run, 0, expired, untimedBeforeMs);
+        deadline = { remove: () => timer.cancel() };
+      };
       run.onTimeoutChange((isActive) => {
         deadline?.remove();
-        if (isActive) deadline = this.#timeouts.add(expired);
+        untimedBeforeMs = run.untimedWaits?.totalMs ?? 0;
+        if (isActive) deadline = this.#timeouts.add(onDue);
       });
-      if (run.isTimeoutActive) deadline = this.#timeouts.add(expired);
+      if (run.isTimeoutActive) deadline = this.#timeouts.add(onDue);
       void running.then((result) => {
         deadline?.remove();
         if (!run.isInterruptedBy('HANDLER_TIMED_OUT')) return resolve(result);

@@ -2,7 +2,7 @@
 // singleton may read a variable that the program assigns after the start.
 import { toError } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
-import { waitUntimed } from '../../core/handler/untimed-wait.js';
+import { restartTimeoutsAfter } from '../../core/handler/start-wait.js';
 import { dependencyDown, type Outcome } from '../../core/outcome/outcome.js';
 import type { Logger } from '../../ports/logger.js';
 import { systemClock } from '../../system/system-clock.js';
@@ -46,7 +46,7 @@ export function singletonGate(
     // A singleton connects in real time, even in a test with a virtual clock.
     const isInTime = endsWithin(systemClock, current, MAX_WAIT_MS);
     const ended = isInTime.then(() => undefined);
-    await Promise.all((scope.batch ?? [scope.delivery]).map((delivery) => waitUntimed(delivery, ended)));
+    await Promise.all((scope.batch ?? [scope.delivery]).map((delivery) => restartTimeoutsAfter(delivery, ended)));
     return (await isInTime) ? current : dependencyDown(dependency, { reason: 'it is still being created' });
   };
   return (scope) => (isCreated ? undefined : wait(scope));

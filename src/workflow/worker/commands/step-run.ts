@@ -1,6 +1,7 @@
 // Runs one step attempt with an abort signal, timeouts and heartbeats, and reports its end once.
 import { toError } from '../../../core/base/errors.js';
 import { formatDuration } from '../../../core/base/format-duration.js';
+import { UntimedWaits, linkUntimedWaits, setRunTimeout } from '../../../core/handler/untimed-wait.js';
 import { resultAfterStop, type StopReason } from '../../../core/outcome/stop-reason.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
 import type { RunningStep } from '../../define/definition.js';
@@ -18,6 +19,7 @@ const MAX_PROGRESS_JSON_LENGTH = 64 * 1024;
 
 export class StepRun {
   readonly command: StepCommand;
+  untimedWaits: UntimedWaits | undefined;
   readonly #abortController = new AbortController();
   readonly #clock: Clock;
   #timeoutTimer: Timer | undefined;
@@ -62,7 +64,10 @@ export class StepRun {
   ): void {
     const readSignal = (): AbortSignal => {
       this.#hasReadSignal = true;
-      return this.#abortController.signal;
+      return linkUntimedWaits(
+        this.#abortController.signal,
+        () => (this.untimedWaits ??= new UntimedWaits(this.#clock)),
+      );
     };
     const context: RunningStep = {
       idempotencyKey,
@@ -77,7 +82,9 @@ export class StepRun {
     this.#resetHeartbeatTimeout();
     const timeoutMs = this.command.step.timeoutMs;
     if (timeoutMs !== undefined)
-      this.#timeoutTimer = this.#clock.setTimer(timeoutMs, () => this.#timeOut(timeoutMs, 'timed out after'));
+      this.#timeoutTimer = setRunTimeout(this.#clock, this, timeoutMs, () =>
+        this.#timeOut(timeoutMs, 'timed out after'),
+      );
     // The cancelled attempt was lost in a crash. Run the step again, so that it can still report a result.
     if (this.command.isCancelled) this.stop('cancellation', this.command.stopReason ?? workflowCancelledError());
     void this.#runAttempt(run, context);
@@ -142,7 +149,7 @@ export class StepRun {
     const timeoutMs = this.command.step.heartbeatTimeoutMs;
     if (timeoutMs === undefined || this.#timeoutError !== undefined) return;
     this.#heartbeatTimeoutTimer?.cancel();
-    this.#heartbeatTimeoutTimer = this.#clock.setTimer(timeoutMs, () =>
+    this.#heartbeatTimeoutTimer = setRunTimeout(this.#clock, this, timeoutMs, () =>
       this.#timeOut(timeoutMs, 'sent no heartbeat for'),
     );
   }
