@@ -72,6 +72,8 @@ export interface WorkflowEvent {
   readonly payload?: unknown;
   /** The versions whose schemas accepted the signal. */
   readonly accepted?: readonly Acceptance[] | undefined;
+  /** When the broker confirmed the event, if it came through the event topic. Deadlines go by this time. */
+  readonly publishedMs?: number | undefined;
   /** Restricts the event to the run of this start. The worker checks it. */
   readonly startId?: string | undefined;
   /** Telemetry context, such as a trace context. */

@@ -275,6 +275,11 @@ export interface StepOptions<Done, OnCancel extends StepCancelMode = 'stop' | 'r
    * @default 'stop'
    */
   readonly onCancel?: OnCancel | undefined;
+  /**
+   * What happens when the step uses up its attempts. Set `fail` on a step whose failure the workflow catches.
+   * @default the workflow's `onStepExhausted`
+   */
+  readonly onExhausted?: 'fail' | 'hold' | undefined;
 }
 
 /** A step that a message handler runs, in this process or another one. */

@@ -26,6 +26,7 @@ export interface ResolvedStepPolicy {
 export interface StepSpec extends ResolvedStepPolicy {
   readonly run?: ((context: RunningStep) => unknown) | undefined;
   readonly remote?: RemoteStepSpec | undefined;
+  readonly onExhausted?: 'fail' | 'hold' | undefined;
   readonly rerunsOnCancel?: boolean | undefined;
   /** Set by `onCancel: 'finish'`. */
   readonly isCleanup?: boolean | undefined;

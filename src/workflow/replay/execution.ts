@@ -86,6 +86,8 @@ export class Execution {
   problem: Error | undefined;
   /** The problem at the latest `flow` call from outside workflow code. */
   misuse: Error | undefined;
+  /** The time that pauses and holds have added to the workflow's timeout. The owner sets it from the inbox. */
+  timeoutExtensionMs = 0;
   readonly #deps: ExecutionDependencies;
   readonly #format = new JournalFormat();
   readonly #commandList = new CommandList(this);

@@ -44,10 +44,19 @@ export function createStepSpec(name: string, work: StepArgument, options?: StepO
 function createCheckedStepSpec(name: string, work: StepArgument, options: StepOptionsArgument = {}): StepSpec {
   const check = new OptionChecker(`step ${JSON.stringify(name)}`);
   if (typeof work !== 'function') checkRemoteStep(work, check);
-  check.options(options, ['redelivery', 'timeoutMs', 'heartbeatTimeoutMs', 'compensate', 'onCancel', 'effects']);
+  check.options(options, [
+    'redelivery',
+    'timeoutMs',
+    'heartbeatTimeoutMs',
+    'compensate',
+    'onCancel',
+    'onExhausted',
+    'effects',
+  ]);
   if (typeof work !== 'function' && options.heartbeatTimeoutMs !== undefined)
     check.problem('a remote step cannot send heartbeats; use "timeoutMs" instead of "heartbeatTimeoutMs"');
   check.oneOf('onCancel', options.onCancel, ['stop', 'rerun', 'finish']);
+  check.oneOf('onExhausted', options.onExhausted, ['fail', 'hold']);
   checkPolicy(options, check);
   const { compensate, effects } = options;
   if (effects !== undefined) checkOptions(EFFECTS_OPTION, { effects }, check);
@@ -61,6 +70,7 @@ function createCheckedStepSpec(name: string, work: StepArgument, options: StepOp
     ...done,
     rerunsOnCancel: options.onCancel === 'rerun' || options.onCancel === 'finish',
     isCleanup: options.onCancel === 'finish',
+    onExhausted: options.onExhausted,
     ...resolveStepPolicy(options),
     effects,
     compensate: compensate === undefined ? undefined : resolveCompensation(compensate, effects),

@@ -153,7 +153,9 @@ function exhaustedStepEntry(command: StepCommand, error: unknown, atMs: number):
   const { context, isCancelled, stopReason } = command;
   const entry = permanentFailureEntry(command, error, atMs);
   const isAwaited = context.acceptsUpdates && !isCancelled && stopReason === undefined;
-  return entry.kind === 'failed' && isAwaited && context.workflow.options.onStepExhausted === 'hold'
+  return entry.kind === 'failed' &&
+    isAwaited &&
+    (command.step.onExhausted ?? context.workflow.options.onStepExhausted) === 'hold'
     ? { ...entry, kind: 'stuck' }
     : entry;
 }
