@@ -5,11 +5,16 @@ import type { FullFlow, HandleOf } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe, expect } from 'vitest';
 import { z } from 'zod';
 import { STABLE_RELEASES } from '../../compat/stored-data.js';
-import { eventually, onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
+import { eventually, isPostgresRun, onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { hasCommit, releasedPackage, type Package } from '../../support/workflow/released-package.js';
 
 const OPTIONS = { scanIntervalMs: 200 };
+/**
+ * A run with an undeclared patch waits a minute for the stopped release that announced the patch. Workers that scan this
+ * rarely announce nothing, so the next worker finds the store as it is after that minute.
+ */
+const UNANNOUNCED = { scanIntervalMs: 180_000 };
 const ignore = (): void => undefined;
 let released: Package;
 
@@ -17,12 +22,13 @@ async function onRelease(
   fleet: Fleet,
   run: (flow: FullFlow) => Promise<unknown>,
   body: (handle: HandleOf<string>) => Promise<void>,
+  options = OPTIONS,
 ): Promise<void> {
   const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
   const runtime = await released.Runtime.start({ transport: embedded({ broker: fleet.broker }), handlers: [], logger });
   try {
     const definitions = [released.defineWorkflow({ name: 'main', version: 1, input: z.any(), run })];
-    const workflows = await released.Workflows.start({ runtime, store: fleet.newStore(), definitions, ...OPTIONS });
+    const workflows = await released.Workflows.start({ runtime, store: fleet.newStore(), definitions, ...options });
     await body(await workflows.start('main', { id: 'A', input: null }));
   } finally {
     await runtime.close();
@@ -56,11 +62,16 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
           const approval = await flow.signal('go');
           return flow.step('ship', () => (flow.run === 1 ? poison('down') : { recorded, values, approval }));
         };
-        await onRelease(fleet, run, async (handle) => {
-          await handle.signal('go', 'ann');
-          await expect(handle.result()).rejects.toThrow('down');
-          if (releasedRetries > 0) await expect(handle.retry().then(() => handle.result())).rejects.toThrow('down');
-        });
+        await onRelease(
+          fleet,
+          run,
+          async (handle) => {
+            await handle.signal('go', 'ann');
+            await expect(handle.result()).rejects.toThrow('down');
+            if (releasedRetries > 0) await expect(handle.retry().then(() => handle.result())).rejects.toThrow('down');
+          },
+          UNANNOUNCED,
+        );
         const handle = (await fleet.worker([define('main', run)], OPTIONS)).workflows.handle('main', 'A');
         if (releasedRetries === 0) await expect(handle.retry().then(() => handle.result())).rejects.toThrow('down');
         await handle.retry();
@@ -75,7 +86,13 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
       const values = [!asks || flow.patched('fee'), flow.patched('price'), flow.uuid()];
       return [await flow.step('quote', () => values), await flow.signal('go').then(() => values)];
     };
-    await onRelease(fleet, code(true), (handle) => fleet.waitsFor(handle, 'go'));
+    // The integration tests wait for the real minute.
+    await onRelease(
+      fleet,
+      code(true),
+      (handle) => fleet.waitsFor(handle, 'go'),
+      isPostgresRun() ? OPTIONS : UNANNOUNCED,
+    );
     const handle = (await fleet.worker([define('main', code(false))], OPTIONS)).workflows.handle('main', 'A');
     await handle.signal('go');
 
