@@ -11,6 +11,7 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     liveness: async () => (await import('./liveness/liveness-campaign.js')).livenessCampaign,
     'long-outages': async () => (await import('./long-outages/long-outages-campaign.js')).longOutagesCampaign,
     'load-balance': async () => (await import('./load-balance/load-balance-campaign.js')).loadBalanceCampaign,
+    'shared-limit': async () => (await import('./shared-limit/shared-limit-campaign.js')).sharedLimitCampaign,
     'idle-refusals': async () => (await import('./idle-refusals/idle-refusals-campaign.js')).idleRefusalsCampaign,
     kill: async () => (await import('./kill/kill-campaign.js')).killCampaign,
     'durable-kills': async () => (await import('./durable-kills/durable-kills-campaign.js')).durableKillsCampaign,
