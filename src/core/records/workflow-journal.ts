@@ -62,6 +62,10 @@ export type JournalEntry =
       readonly note?: JournalNote | undefined;
       /** In a retry or fork, identifies the earlier command, signal or update that this one repeats. */
       readonly place?: number | undefined;
+      /** In a retry, the idempotency key that the step had when an earlier run was terminated. */
+      readonly keptKey?: KeptKey | undefined;
+      /** The command has `onCancel: 'finish'`. Only the preview of a retry reads this. */
+      readonly isCleanup?: true | undefined;
       /** How many events the code had received. A format marker with a turn records the patch `name`. */
       readonly turn?: number | undefined;
       /** How the `patches` option of the definition listed this patch, if it has that option. */
@@ -329,6 +333,14 @@ export interface EarlierCommand extends PreviousRunCommand, Pick<CommandEntry, '
   /** The last heartbeat value of the failed step. */
   readonly progress?: unknown;
   readonly effects?: EarlierEffects | undefined;
+  readonly keptKey?: KeptKey | undefined;
+}
+
+/** The idempotency key of a step that had begun, but had no result, when its run was terminated. */
+export interface KeptKey {
+  readonly key: string;
+  /** The addresses of the remote requests that had this key. */
+  readonly requests: readonly { readonly run: number; readonly at: number }[];
 }
 
 /** The writes that a transactional step may have left in earlier runs, although it has no result to keep. */

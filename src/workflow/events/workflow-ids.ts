@@ -1,4 +1,5 @@
 // Unique ids for a workflow's messages and steps. They are stable across retries and replays.
+import type { KeptKey } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { sha256 } from '../../system/sha256.js';
 
@@ -6,6 +7,7 @@ interface RunIdentity {
   readonly record: Pick<WorkflowRecord, 'name' | 'id' | 'run'>;
   /** Distinguishes workflows that reuse an id after retention. */
   readonly idSeed?: string | undefined;
+  readonly commands?: readonly { readonly keptKey: KeptKey | undefined }[];
 }
 
 /** A workflow's key in in-memory maps. */
@@ -29,8 +31,8 @@ function escapeSlashes(id: string): string {
 }
 
 /** @param at the command index of the step or compensation */
-export function idempotencyKeyOf({ record: { name, id, run }, idSeed }: RunIdentity, at: number): string {
-  return `${name}/${id}/${run}/${at}${seedSuffix(idSeed)}`;
+export function idempotencyKeyOf({ record: { name, id, run }, idSeed, commands }: RunIdentity, at: number): string {
+  return commands?.[at]?.keptKey?.key ?? `${name}/${id}/${run}/${at}${seedSuffix(idSeed)}`;
 }
 
 function seedSuffix(idSeed: string | undefined): string {

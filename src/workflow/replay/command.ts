@@ -7,6 +7,7 @@ import type {
   CommandEntry,
   CommandKind,
   JournalError,
+  KeptKey,
   WorkflowWait,
 } from '../../core/records/workflow-journal.js';
 import type { CancellationScope } from './cancellation-scope.js';
@@ -48,6 +49,8 @@ export abstract class Command {
   turn = 0;
   /** In a retry or fork, identifies the earlier command that this one repeats. */
   place: number | undefined;
+  /** In a retry, the key of an attempt that may have had its effect before a termination. */
+  keptKey: KeptKey | undefined;
   /** The innermost scope of the code that issued the command. */
   scope: CancellationScope | undefined;
   /** A signal or update handler issued the command. */

@@ -187,6 +187,7 @@ export class KeptTurns implements EarlierRun {
     const doubt = index < 0 ? this.#doubtAbout(earlier, others) : undefined;
     if (doubt !== undefined) return this.#blockOnDoubt(doubt, command);
     command.place = earlier.place;
+    if (index >= 0 || others.length === 0) command.keptKey = earlier.keptKey;
     if (command instanceof StepCommand && index >= 0) command.keptProgress = earlier.progress;
     if (command instanceof StepCommand && others.length === 0) command.earlierEffects = earlier.effects;
     this.#commandByPlace.set(earlier.place, command);

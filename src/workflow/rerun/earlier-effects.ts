@@ -64,7 +64,7 @@ function findEarlierEffects(
 }
 
 /** Indexed by `at`. */
-function readCommandHistories(journal: Run['journal']): readonly CommandHistory[] {
+export function readCommandHistories(journal: Run['journal']): readonly CommandHistory[] {
   const histories = journal.filter(isCommandEntry).map((command): CommandHistory => ({ command, lastEntry: command }));
   for (const entry of journal) {
     const history = 'at' in entry ? histories[entry.at] : undefined;

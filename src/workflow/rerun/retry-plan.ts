@@ -17,6 +17,7 @@ import {
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { withEarlierEffects } from './earlier-effects.js';
 import { findFailurePoint, type FailurePoint } from './failure-point.js';
+import { findKeptKeys, withKeptKeys } from './kept-keys.js';
 import { hasEffect, isRerun } from '../replay/kept-turns.js';
 import { readVerdict, type BranchVerdict } from './recorded-verdict.js';
 import { inferUndoneSteps } from './released-turns.js';
@@ -52,7 +53,10 @@ export function planRetry(run: Run, from: string | number | undefined): RetryPla
   const certain = selectReceived(received, point, answers, selection, verdict);
   if (from === undefined) selectInherited(inherited, received, selection);
 
-  const turns = withEarlierEffects(withoutCompensatedResults([...kept.values()], journal, placeOf), run, placeOf);
+  const turns = withKeptKeys(
+    withEarlierEffects(withoutCompensatedResults([...kept.values()], journal, placeOf), run, placeOf),
+    from === undefined ? findKeptKeys(run, placeOf) : new Map(),
+  );
   const firstRerun = turns.findIndex(isRerun);
   const running = new Set(commandsRunningAt(journal, point.index).map(placeOf));
   const keepsProgress =

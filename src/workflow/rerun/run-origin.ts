@@ -1,6 +1,7 @@
 // Builds the run that retries or forks another one. Its journal begins with what it keeps.
 import {
   hasEnded,
+  createFormatVersionEntry,
   createInputEntry,
   createNoteEntry,
   isCommandEntry,
@@ -17,6 +18,7 @@ import { decodeEvent, itemsOfKind } from '../records/inbox-item.js';
 import { createSignalWithStartEvent } from '../records/waiting-starts.js';
 import { findEarlierChunks } from './earlier-chunks.js';
 import { withEffectsOfFork } from './earlier-effects.js';
+import { hasKeptKeys } from './kept-keys.js';
 import { JournalFormat, flowRunNumber } from '../replay/journal-format.js';
 import { findInputEntry } from '../values/parsed-values.js';
 import { recordedPatches } from '../replay/patches.js';
@@ -112,7 +114,9 @@ function toTurnsOfFork(turns: readonly KeptTurn[], original: WorkflowRecord): re
     ...turn,
     ...(turn.isOpen !== true && index < lastReused + Number(turn.place === undefined) && { seed, counted }),
     result: markAsShared(turn, original),
-    commands: turn.commands.map(({ child: _child, ...command }) => withEffectsOfFork(command, original)),
+    commands: turn.commands.map(({ child: _child, keptKey: _keptKey, ...command }) =>
+      withEffectsOfFork(command, original),
+    ),
   }));
 }
 
@@ -151,6 +155,8 @@ function buildFirstEntries(
   const hasInput = input !== undefined || journal.some(isCommandEntry);
   return [
     createNoteEntry(buildOrigin(source, { ...plan, turns }, isRecorded), nowMs),
+    // A worker that reads only format 5 would use new keys.
+    ...(hasKeptKeys(turns) ? [createFormatVersionEntry(6, nowMs)] : []),
     ...(hasInput ? [createInputEntry(parsesAgain ? unrecorded(input?.parsed) : input?.parsed, nowMs)] : []),
     ...(answers.length > 0 ? [createNoteEntry({ kind: 'answers', answers, isCarried: true }, nowMs)] : []),
   ];

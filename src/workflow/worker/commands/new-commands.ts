@@ -21,9 +21,16 @@ export function buildNewEntries(
 }
 
 function toCommandEntry(command: Command, atMs: number): CommandEntry {
-  const { at, kind, name, place, turn, context } = command;
+  const { at, kind, name, place, turn, keptKey, isCleanup, context } = command;
   const entry: CommandEntry = context.has('recordsDecisions')
     ? { kind: 'command', at, command: kind, name, atMs, turn }
     : { kind: 'command', at, command: kind, name, atMs };
-  return Object.assign(entry, place === undefined ? undefined : { place }, command.entryFields(atMs));
+  Object.assign(
+    entry,
+    place === undefined ? undefined : { place },
+    keptKey && { keptKey },
+    isCleanup && { isCleanup },
+    command.entryFields(atMs),
+  );
+  return entry;
 }

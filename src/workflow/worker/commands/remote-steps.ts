@@ -73,7 +73,7 @@ export async function buildRemoteStepAttempt(
 
 /** Returns the entry for a reply, or the step whose success came too late, or nothing. */
 export async function effectOfReply(
-  done: StepDonePayload,
+  reply: StepDonePayload,
   execution: Execution,
   environment: TimeAndRandom,
 ): Promise<{
@@ -81,12 +81,23 @@ export async function effectOfReply(
   readonly lateStep?: StepCommand;
   readonly expiredStep?: StepCommand;
 }> {
+  const done = readdressToKeptKey(reply, execution);
   const command = execution.commands[done.at];
   if (!isStep(command) || command.step.remote === undefined) return {};
   if (done.isExpired === true) return awaitsRequest(done, command, execution) ? { expiredStep: command } : {};
   if (!acceptsReply(done, execution)) return isRepeatedByRetry(done, command, execution) ? { lateStep: command } : {};
   if (command.state === 'open') return { entry: await replyEntry(done, command, execution, environment) };
   return done.error === undefined && !command.hasResult ? { lateStep: command } : {};
+}
+
+/** A service that deduplicates by key repeats its final reply, which has the address of the terminated run. */
+function readdressToKeptKey(done: StepDonePayload, { record, commands }: Execution): StepDonePayload {
+  const isFinal = done.error === undefined || (done.retry === false && done.onlyFor === undefined);
+  if (record.retries === undefined || !isFinal || isAnswerFor(record, done)) return done;
+  const step = commands.find(({ keptKey }) =>
+    keptKey?.requests.some(({ run, at }) => run === done.run && at === done.at),
+  );
+  return step === undefined ? done : { ...done, run: record.run, at: step.at, attempt: step.attempts };
 }
 
 /** A result from any attempt counts, because the work was done. A failure counts only for the current attempt. */
@@ -125,7 +136,7 @@ function awaitsRequest(done: StepDonePayload, command: StepCommand, execution: E
   return isWaiting && done.attempt === command.attempts && isAnswerFor(execution.record, done);
 }
 
-/** A retry sends its request with a new idempotency key, so the success of an earlier run is a second effect. */
+/** If a retry sends its request with a new idempotency key, the success of an earlier run is a second effect. */
 function isRepeatedByRetry(done: StepDonePayload, command: StepCommand, { record }: Execution): boolean {
   const isRetry = record.retriedMs === record.runStartedMs;
   return isRetry && done.error === undefined && command.attempts > 0 && !isAnswerFor(record, done);

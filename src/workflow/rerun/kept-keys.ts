@@ -1,0 +1,55 @@
+// The idempotency keys that a retry keeps. A step that a termination left without a result may have had its effect, so
+// the retry asks again with the same key, as a worker does after a crash.
+import {
+  readRunOrigin,
+  type CommandEntry,
+  type EarlierCommand,
+  type KeptKey,
+  type KeptTurn,
+} from '../../core/records/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { replyRunNumberOf } from '../events/run-identity.js';
+import { idempotencyKeyOf } from '../events/workflow-ids.js';
+import { JournalFormat } from '../replay/journal-format.js';
+import { readCommandHistories } from './earlier-effects.js';
+
+type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
+type KeysByPlace = ReadonlyMap<number, KeptKey | undefined>;
+
+/** Includes the keys that the run has inherited and not used. */
+export function findKeptKeys(run: Run, placeOf: (command: CommandEntry) => number): KeysByPlace {
+  const inherited = readRunOrigin(run.journal)?.turns?.flatMap(({ commands }) => commands) ?? [];
+  const keys = new Map(inherited.map(({ place, keptKey }) => [place, keptKey]));
+  const histories = readCommandHistories(run.journal);
+  const compensated = new Set(histories.map(({ command }) => command.undoes));
+  for (const { command, lastEntry, lastAttempt } of histories) {
+    if (command.command !== 'step' || lastEntry === command) continue;
+    const isSettled = lastEntry.kind === 'completed' || lastEntry.kind === 'failed' || compensated.has(command.at);
+    const keepsKey = run.record.status === 'terminated' && !isSettled;
+    keys.set(placeOf(command), keepsKey ? keyOf(run, command, lastAttempt?.sent === true) : undefined);
+  }
+  return keys;
+}
+
+/** All other commands get new keys. */
+export function withKeptKeys(turns: readonly KeptTurn[], keys: KeysByPlace): readonly KeptTurn[] {
+  const withKey = ({ keptKey: _inherited, ...command }: EarlierCommand): EarlierCommand => {
+    const keptKey = keys.get(command.place);
+    return keptKey === undefined ? command : { ...command, keptKey };
+  };
+  return turns.map((turn) => ({ ...turn, commands: turn.commands.map(withKey) }));
+}
+
+export function hasKeptKeys(turns: readonly KeptTurn[]): boolean {
+  return turns.some(({ commands }) => commands.some(({ keptKey }) => keptKey !== undefined));
+}
+
+function keyOf({ record, journal }: Run, { at, keptKey }: CommandEntry, wasSent: boolean): KeptKey {
+  const format = new JournalFormat(journal);
+  const idSeed = format.has('seededIds') ? record.seed : undefined;
+  const run = format.has('addressesRuns') ? replyRunNumberOf(record) : record.run;
+  return {
+    key: keptKey?.key ?? idempotencyKeyOf({ record, idSeed }, at),
+    requests: [...(keptKey?.requests ?? []), ...(wasSent ? [{ run, at }] : [])],
+  };
+}
