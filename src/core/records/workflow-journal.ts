@@ -36,6 +36,8 @@ export interface JournalError {
   /** The error's own enumerable properties. */
   readonly fields?: Readonly<Record<string, unknown>> | undefined;
   readonly cause?: JournalError | undefined;
+  /** Describes the item of `flow.map` whose step failed. */
+  readonly item?: string | undefined;
 }
 
 /** One event in a workflow's history. Times are epoch milliseconds. `at` numbers the commands in call order. */
@@ -129,6 +131,10 @@ export type JournalEntry =
       readonly value?: unknown;
       readonly parsed?: ParsedValue | undefined;
       readonly timedOut?: true | undefined;
+      /** For a step of `flow.map` whose item is a string or a number, a hash of that item. */
+      readonly inputHash?: string | undefined;
+      /** For the step that begins a `flow.map`, the length of its list. */
+      readonly itemCount?: number | undefined;
       /** The names of the getters that `value` lacks, by a hash of the field names of their object. */
       readonly lostGetters?: Readonly<Record<string, readonly string[]>> | undefined;
       /** The stored id of the signal. */
@@ -157,6 +163,7 @@ export type JournalEntry =
       readonly isStopped?: true | undefined;
       /** The step's last heartbeat value, for a retry of the workflow. */
       readonly progress?: unknown;
+      readonly checkpoint?: StreamCheckpoint | undefined;
       /** The error is the cancellation of another workflow. */
       readonly isForeign?: true | undefined;
     }
@@ -217,6 +224,15 @@ export interface StreamWriter {
   readonly turn?: number | undefined;
 }
 
+/** The chunks that a step had written when it reported its progress. They stay if it continues from there. */
+export interface StreamCheckpoint {
+  /** The attempt whose reset precedes the chunks, or 0 if none does. */
+  readonly resetBy: number;
+  readonly count: number;
+  /** Set if no chunk or reset follows them: the latest attempt for which that is known. */
+  readonly isLatestIn?: number | undefined;
+}
+
 /** The chunks that one step or the workflow code of an earlier run has written to a stream. */
 export interface EarlierChunks {
   readonly stream: string;
@@ -227,6 +243,8 @@ export interface EarlierChunks {
   /** The `at` of the step in that run, and its place across retries. Absent for the workflow code. */
   readonly step?: number | undefined;
   readonly place?: number | undefined;
+  /** Set if the step failed after it had reported progress. */
+  readonly checkpoint?: StreamCheckpoint | undefined;
 }
 
 /** The output of a schema. Since format 4, its absence means that the code received the value as it is stored. */
@@ -470,6 +488,7 @@ export interface StepHeartbeat {
   readonly at: number;
   readonly atMs: number;
   readonly progress?: unknown;
+  readonly checkpoint?: StreamCheckpoint | undefined;
 }
 
 /**
