@@ -1,4 +1,5 @@
-// Matches errors across realms. Under Jest, an error from Node itself is not an instance of the test's `Error`.
+// Matches errors across realms and bundles. Under Jest, an error from Node itself is not an instance of the test's
+// `Error`. Next.js bundles this package once for routes and once for pages.
 
 const BUILT_IN_ERROR_CLASSES: ReadonlySet<unknown> = new Set([
   Error,
@@ -19,4 +20,17 @@ export function hasErrorClass<E>(value: unknown, errorClass: abstract new (...ar
   for (let parent = Reflect.getPrototypeOf(value); parent !== null; parent = Reflect.getPrototypeOf(parent))
     if (Object.hasOwn(parent, 'constructor') && parent.constructor.name === errorClass.name) return true;
   return false;
+}
+
+/** Makes `instanceof` accept the same class from another copy of this package. Subclasses keep the ordinary check. */
+export function matchAcrossBundles(errorClass: { readonly prototype: Error }, name: string): void {
+  const brand = Symbol.for(`pulsework.error-class.${name}`);
+  Object.defineProperty(errorClass.prototype, brand, { value: true });
+  Object.defineProperty(errorClass, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
+      if (this !== errorClass || typeof value !== 'object' || value === null) return false;
+      return brand in (Reflect.getPrototypeOf(value) ?? {});
+    },
+  });
 }

@@ -1,5 +1,5 @@
 // Error classes and their stable codes. A test compares `ERROR_CODES` with docs/reference/errors.md.
-import { hasErrorClass } from './error-class.js';
+import { hasErrorClass, matchAcrossBundles } from './error-class.js';
 import { isPromise } from './is-promise.js';
 
 /** Every code an error of this library can carry, with its meaning in one sentence. */
@@ -75,6 +75,10 @@ export type ErrorCode = keyof typeof ERROR_CODES;
 
 /** The base of all errors that Pulsework throws. Match on `code`: it is stable, the message is not. */
 export class PulseworkError extends Error {
+  static {
+    matchAcrossBundles(this, 'PulseworkError');
+  }
+
   override readonly name: string = 'PulseworkError';
   readonly code: ErrorCode;
 
@@ -86,6 +90,10 @@ export class PulseworkError extends Error {
 
 /** Reports all configuration problems together. `problems` has one sentence per problem. */
 export class ConfigurationError extends PulseworkError {
+  static {
+    matchAcrossBundles(this, 'ConfigurationError');
+  }
+
   override readonly name = 'ConfigurationError';
   readonly problems: readonly string[];
 
@@ -97,6 +105,10 @@ export class ConfigurationError extends PulseworkError {
 
 /** A call to a transport failed. `retriable` says whether the same call can succeed later. */
 export class TransportError extends PulseworkError {
+  static {
+    matchAcrossBundles(this, 'TransportError');
+  }
+
   override readonly name = 'TransportError';
   readonly retriable: boolean;
   /** False if the request did not reach the broker and never will. True if it may have. @default true */

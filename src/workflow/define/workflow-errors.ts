@@ -1,6 +1,6 @@
 // Workflow errors.
 import { formatDuration } from '../../core/base/format-duration.js';
-import { hasErrorClass } from '../../core/base/error-class.js';
+import { hasErrorClass, matchAcrossBundles } from '../../core/base/error-class.js';
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
@@ -9,6 +9,10 @@ const MAX_QUOTED_ID_LENGTH = 4_096;
 
 /** An error from a workflow. Use `code` to distinguish the cases. */
 export class WorkflowError extends PulseworkError {
+  static {
+    matchAcrossBundles(this, 'WorkflowError');
+  }
+
   override readonly name = 'WorkflowError';
   /** The affected workflow, if known. */
   readonly workflow: WorkflowKey | undefined;
@@ -29,6 +33,9 @@ export class WorkflowError extends PulseworkError {
     this.step = about.step;
   }
 }
+
+/** Blocks a run whose code awaits something outside a step. */
+export class NonFlowAwaitError extends WorkflowError {}
 
 /** `"fulfil-order" "A-1"`, for messages. */
 export function describeKey({ name, id }: WorkflowKey): string {
