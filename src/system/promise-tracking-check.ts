@@ -1,6 +1,6 @@
 // Checks that this process lets a promise scope see who waits for a promise, and names the cause if it does not.
 import { types } from 'node:util';
-import { toError } from '../core/base/errors.js';
+import { PulseworkError, toError } from '../core/base/errors.js';
 import { SystemPromiseScope } from './promise-scope.js';
 
 export function findPromiseTrackingProblem(): string | undefined {
@@ -12,7 +12,8 @@ export function findPromiseTrackingProblem(): string | undefined {
     if (!isSeen) return 'the promise hooks of node:v8 report no promises';
     return hasLost ? undefined : 'Error.prepareStackTrace or Error.stackTraceLimit cannot be replaced';
   } catch (error) {
-    return `the promise hooks of node:v8 are not available: ${toError(error).message}`;
+    const message = `workflows need the promise hooks of node:v8, which this JavaScript runtime lacks (${toError(error).message}); run them on Node or Deno, and leave them out of this process with "only"`;
+    throw new PulseworkError('NOT_SUPPORTED', message, { cause: error });
   }
 }
 

@@ -26,6 +26,7 @@ export class Workflows extends WorkflowClient {
    * calls on one runtime take effect one after the other. A drain cancels a call in progress with ILLEGAL_STATE.
    * @throws ConfigurationError listing every problem in the options and definitions
    * @throws PulseworkError START_FAILED, ILLEGAL_STATE; CALL_TIMED_OUT if the store does not open within `callTimeoutMs`
+   * @throws PulseworkError NOT_SUPPORTED on a JavaScript runtime without promise hooks, such as Bun
    * @example
    * const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [checkout] });
    */
@@ -47,7 +48,7 @@ export class Workflows extends WorkflowClient {
       opened.push(resolved.store);
       let machine!: WorkflowEngine;
       await addExtension((context) => {
-        warnOfMistakes(bound, context);
+        checkProcessAndDefinitions(bound, context);
         machine = new WorkflowEngine(
           resolved,
           withGuardedConstruction(bound, resolved, context),
@@ -110,8 +111,11 @@ function withGuardedConstruction(
   return { ...bound, workflows };
 }
 
-function warnOfMistakes({ warnings }: InstantiatedWorkflows, { options, globalGuard }: ExtensionContext): void {
+function checkProcessAndDefinitions(
+  { warnings, workflows }: InstantiatedWorkflows,
+  { options, globalGuard }: ExtensionContext,
+): void {
   for (const { message, workflow } of warnings) options.logger.warn(message, { workflow });
-  const reason = globalGuard.findPromiseTrackingProblem();
+  const reason = workflows.length === 0 ? undefined : globalGuard.findPromiseTrackingProblem();
   if (reason !== undefined) options.logger.warn(MISTAKE_WARNINGS.untrackedPromises, { reason });
 }

@@ -1,7 +1,7 @@
 // Workflows in a process that has changed stack traces or promises.
 import v8 from 'node:v8';
 import { testRuntime, testWorkflow } from 'pulsework/testing';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { problemLog } from '../../support/problem-log.js';
@@ -77,6 +77,17 @@ it('startup warns if promise hooks report nothing', async () => {
   await (await testWorkflow(approval, { logger })).close();
 
   expect(problems()).toContain('the promise hooks of node:v8 report no promises');
+});
+
+it('startup fails without promise hooks, unless the process runs no workflow', async () => {
+  vi.spyOn(v8.promiseHooks, 'createHook').mockImplementation(() => {
+    throw new Error('not implemented');
+  });
+  const workflows = { store: memoryWorkflowStore(), definitions: [approval] };
+
+  await expect(testRuntime({ workflows })).rejects.toThrow(/need the promise hooks.*not implemented.*Node or Deno/);
+  await using api = await testRuntime({ workflows, only: [] });
+  expect(await api.workflows.list()).toEqual([]);
 });
 
 it('a runtime without workflows installs no promise hooks', async () => {
