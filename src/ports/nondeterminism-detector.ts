@@ -27,6 +27,8 @@ export interface PromiseScope {
   race<T>(entries: readonly unknown[], create: () => Promise<T>): Promise<T>;
   /** Calls `listener` each time that this scope's code awaits, chains or combines the promise while it is pending. */
   onAwait(promise: Promise<unknown>, listener: () => void): void;
+  /** Whether this scope's code has awaited, chained or combined the promise. */
+  wasAwaited(promise: Promise<unknown>): boolean;
   /** Whether only decided races and rejected `all` calls wait for the promise. */
   hasLostRace(promise: Promise<unknown>): boolean;
   /**
@@ -39,7 +41,11 @@ export interface PromiseScope {
 export interface NondeterminismDetector {
   /** Works without `install`. */
   readonly createPromiseScope: () => PromiseScope;
-  /** Tries a promise scope. @returns why it does not work in this process, if it does not */
+  /**
+   * Tries a promise scope.
+   * @returns why it does not work fully in this process, if it does not
+   * @throws PulseworkError NOT_SUPPORTED if it cannot work at all
+   */
   readonly findPromiseTrackingProblem: () => string | undefined;
   /**
    * Wraps the globals without changing their behaviour.

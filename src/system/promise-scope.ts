@@ -103,6 +103,10 @@ export class SystemPromiseScope implements PromiseScope {
     for (const node of trackedNodesOf([promise])) node.onAwait = listener;
   }
 
+  wasAwaited(promise: Promise<unknown>): boolean {
+    return trackedNodesOf([promise]).every(({ dependentPromises }) => dependentPromises.length > 0);
+  }
+
   hasLostRace(promise: Promise<unknown>): boolean {
     return trackedNodesOf([promise]).some(hasLostRace);
   }

@@ -2,6 +2,7 @@
 import { PulseworkError, toError } from '../core/base/errors.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
 import { pollTimersByStore } from '../ports/poll-timers.js';
+import type { MessageProperties } from '../core/message/properties.js';
 import type {
   WorkflowKey,
   WorkflowVersion,
@@ -35,7 +36,7 @@ import { createTriggerHandlers } from './intake/trigger-handlers.js';
 import { triggerSchemaTraitsOf } from './intake/trigger-schemas.js';
 import { limitTraitsOf } from './limits/live-limits.js';
 import { PausedTypes } from './pauses/pauses.js';
-import { WAKE_UP_TIME, type TimerTimes } from './records/barrier-event.js';
+import type { TimerTimes } from './records/barrier-event.js';
 import { historyLimitsFor, type HistoryLimits } from './records/history-limits.js';
 import { PlainDataWarning } from './records/plain-data-warning.js';
 import { queryOfWakeUp } from './records/queries.js';
@@ -114,7 +115,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly #activationScheduler: ActivationScheduler;
   readonly #outboxRelay: WorkflowOutboxRelay;
   readonly #countPoller: WorkflowCountPoller;
-  readonly #strandedMonitor: StrandedWorkflowMonitor;
+  readonly strandedMonitor: StrandedWorkflowMonitor;
   readonly #upkeep: StoreUpkeep;
   /** Unregistered child workflow names that were already logged. */
   readonly #unregisteredChildren = new Set<string>();
@@ -169,7 +170,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.#options = options;
     this.#context = context;
     this.configSchedules = new ConfigSchedules(this);
-    this.#strandedMonitor = new StrandedWorkflowMonitor(this, context.stalls);
+    this.strandedMonitor = new StrandedWorkflowMonitor(this, context.stalls);
     this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
     this.records = WorkflowRecords.of(options.store, {
       clock,
@@ -233,7 +234,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   #createActivationScheduler(): ActivationScheduler {
     const { scanIntervalMs, concurrency } = this.#options;
     const onScanForDueWorkflows = (): void => {
-      void this.#strandedMonitor.check();
+      void this.strandedMonitor.check();
       void this.#upkeep.runIfDue();
       this.#outboxRelay.wake();
       this.#countPoller.refreshIfDue();
@@ -363,7 +364,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.trouble.close();
     for (const presence of this.#presenceByWorkflow.values()) presence.close();
     this.configSchedules.close();
-    this.#strandedMonitor.close();
+    this.strandedMonitor.close();
     this.#uninstallDeterminismGuard?.();
     for (const delayed of this.#delayedTimeoutsByWorkflow.values()) delayed.close();
     this.#barrierPublisher.close();
@@ -461,9 +462,9 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     if (query !== undefined) this.#activationScheduler.wake(query);
   }
 
-  dispatch(key: WorkflowKey, terminates: boolean): void {
+  dispatch(key: WorkflowKey, terminates: boolean, traceContext?: MessageProperties): void {
     if (!this.ownNames.includes(key.name) || !this.#activationScheduler.wakeUnlessBusy(key, terminates))
-      void this.#barrierPublisher.send(key, WAKE_UP_TIME);
+      void this.#barrierPublisher.wake(key, traceContext);
   }
 
   requestBarrier(key: WorkflowKey, due: TimerTimes): void {

@@ -236,8 +236,12 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#advanceUntilSettled(this.workflows.fork(workflow, id, options));
   }
 
-  async cancel(workflow: WorkflowReference, id: string): Promise<void> {
-    await this.#advanceUntilSettled(this.workflows.cancel(workflow, id));
+  async cancel(
+    workflow: WorkflowReference,
+    id: string,
+    options?: Pick<SignalSendOptions, 'requireRunning'>,
+  ): Promise<void> {
+    await this.#advanceUntilSettled(this.workflows.cancel(workflow, id, options));
     await this.settled();
   }
 

@@ -1,12 +1,13 @@
 // Publishes barriers in the background. The timeout barrier repeats a barrier that does not arrive.
 import { minutes } from '../../core/base/options.js';
 import { jsonCodec } from '../../core/message/codec.js';
+import type { MessageProperties } from '../../core/message/properties.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { OperationStalls } from '../../ports/operation-stalls.js';
 import type { ExtensionContext } from '../../runtime/extension.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import { eventTopicName } from '../events/event-message.js';
-import { createBarrierEvent } from '../records/barrier-event.js';
+import { WAKE_UP_TIME, createBarrierEvent } from '../records/barrier-event.js';
 
 /** Bounds memory while the broker is unreachable. Further barriers are dropped. */
 const MAX_PENDING_PUBLISHES = 10_000;
@@ -30,14 +31,29 @@ export class BarrierPublisher {
     });
   }
 
-  async send({ name, id }: WorkflowKey, sentMs: number, deadlinesMs?: number): Promise<void> {
+  send(key: WorkflowKey, sentMs: number, deadlinesMs?: number): Promise<void> {
+    return this.#publish(key, {}, sentMs, deadlinesMs);
+  }
+
+  /** A wake-up belongs to the trace of the call that caused it. @param traceContext @default the active context */
+  wake(key: WorkflowKey, traceContext: MessageProperties | undefined): Promise<void> {
+    return this.#publish(key, traceContext, WAKE_UP_TIME);
+  }
+
+  async #publish(
+    { name, id }: WorkflowKey,
+    traceContext: MessageProperties | undefined,
+    sentMs: number,
+    deadlinesMs?: number,
+  ): Promise<void> {
     if (this.#pendingCount >= MAX_PENDING_PUBLISHES) return;
     const topic = this.#context.fullName(eventTopicName(name));
     const payload = jsonCodec.encode(
       createBarrierEvent(id, sentMs, `${this.#senderId}/${++this.#sentCount}`, deadlinesMs),
     );
-    const message = { payload, key: id, properties: {} };
-    const publish: PendingPublish = { kind: 'message', topic, message, isRelayed: true, receipt: undefined };
+    const message = { payload, key: id, properties: traceContext ?? {} };
+    const isRelayed = traceContext !== undefined;
+    const publish: PendingPublish = { kind: 'message', topic, message, isRelayed, receipt: undefined };
     this.#pendingCount += 1;
     const { publishers } = this.#context;
     let failure = await publishers.publishAll([publish], undefined);

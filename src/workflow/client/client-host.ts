@@ -1,4 +1,5 @@
 // The services behind `WorkflowClient`. A worker has them too; `StandaloneClientHost` provides them without a worker.
+import type { MessageProperties } from '../../core/message/properties.js';
 import type { WorkflowKey, WorkflowStore, WorkflowChanges } from '../../ports/workflow-store.js';
 import { TimedCalls } from '../../runtime/base/timed-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../../runtime/extension.js';
@@ -9,7 +10,6 @@ import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { randomSeed } from '../events/workflow-ids.js';
 import { DirectEventWriter } from '../intake/direct-event-writer.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
-import { WAKE_UP_TIME } from '../records/barrier-event.js';
 import { historyLimitsFor } from '../records/history-limits.js';
 import { WorkflowRecords } from '../records/workflow-records.js';
 import { ProgressFeed } from '../reporting/progress-feed.js';
@@ -121,13 +121,13 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   }
 
   wake(key: WorkflowKey): void {
-    const sending: Promise<unknown> = this.#barrierPublisher
-      .send(key, WAKE_UP_TIME)
-      .finally(() => this.#pendingSends.delete(sending));
-    this.#pendingSends.add(sending);
+    this.dispatch(key, false);
   }
 
-  dispatch(key: WorkflowKey): void {
-    this.wake(key);
+  dispatch(key: WorkflowKey, _terminates: boolean, traceContext?: MessageProperties): void {
+    const sending: Promise<unknown> = this.#barrierPublisher
+      .wake(key, traceContext)
+      .finally(() => this.#pendingSends.delete(sending));
+    this.#pendingSends.add(sending);
   }
 }

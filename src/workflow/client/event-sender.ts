@@ -3,9 +3,16 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import { hours } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import { WorkflowError, invalidValueError, runReplacedError } from '../define/workflow-errors.js';
+import {
+  WorkflowError,
+  invalidValueError,
+  runReplacedError,
+  workflowNotFoundError,
+  wrongStateError,
+} from '../define/workflow-errors.js';
 import { jsonBytesOf, describeLimitViolation } from '../events/event-limits.js';
 import { eventTopic, type EventMessage } from '../events/event-message.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
@@ -54,12 +61,14 @@ export class EventSender {
   }
 
   /** @throws WorkflowError WORKFLOW_VALUE_INVALID; WORKFLOW_NOT_FOUND if its run was replaced; the errors of `publish` */
-  async send(key: WorkflowKey, given: EventMessage): Promise<SendResult> {
+  async send(key: WorkflowKey, given: EventMessage, requireRunning = false): Promise<SendResult> {
     const event = this.#host.outgoing.audience?.creationHooks?.applyToEvent(key.name, given) ?? given;
     const problem = describeLimitViolation(event);
     if (problem !== undefined) throw invalidValueError(key, problem);
     const text = workflowKeyString(key);
-    const result = await this.#inCallOrder(text, () => this.#deliver(key, text, event));
+    const result = await this.#inCallOrder(text, () =>
+      requireRunning ? this.#deliverIfRunning(key, text, event) : this.#deliver(key, text, event),
+    );
     if (result.kind === 'invalid') {
       const { error } = result;
       const code = error instanceof PulseworkError ? error.code : 'WORKFLOW_VALUE_INVALID';
@@ -84,6 +93,19 @@ export class EventSender {
     } finally {
       if (this.#lastSendByWorkflow.get(text) === sending) this.#lastSendByWorkflow.delete(text);
     }
+  }
+
+  /** Only the store knows the status, so its failure fails the call. The event is never kept for a later start. */
+  async #deliverIfRunning(key: WorkflowKey, text: string, event: EventMessage): Promise<SendResult | InvalidResult> {
+    await this.#storeOutageEvents(key.name, text);
+    const record = await this.#host.records.quiet.runs.getOutline(key);
+    if (record === undefined) throw workflowNotFoundError(key);
+    // The write decides: the workflow may end before it, or have received this event id before its end.
+    const result = await this.#deliver(key, text, event);
+    if (result.kind === 'invalid') return result;
+    const isTooLate = result.publishedCallId === undefined ? result.ignoreReason === 'ended' : hasEnded(record.status);
+    if (isTooLate) throw wrongStateError(key, 'has already ended');
+    return result;
   }
 
   async #deliver({ name, id }: WorkflowKey, text: string, event: EventMessage): Promise<SendResult | InvalidResult> {
@@ -146,7 +168,7 @@ export class EventSender {
     if (event.kind === 'start' && !this.#unmatchedTerminations.isEmpty)
       await this.#unmatchedTerminations.withdraw({ name, id: event.id }, this.#host);
     const result = await store(name, event, traceContext, this.#host);
-    if (result.kind === 'stored') this.#host.dispatch({ name, id: event.id }, event.kind === 'terminate');
+    if (result.kind === 'stored') this.#host.dispatch({ name, id: event.id }, event.kind === 'terminate', traceContext);
     return result;
   }
 

@@ -35,7 +35,8 @@ export class RunTracker {
   }
 
   /** Sends events that no other run accepts. */
-  readonly send: EventSender['send'] = (key, event) => this.#sender.send(key, { ...event, ...this.#address });
+  readonly send: EventSender['send'] = (key, event, requireRunning) =>
+    this.#sender.send(key, { ...event, ...this.#address }, requireRunning);
 
   /** Restricts a handle whose events go through `send` to this run. */
   restrict<W>(handle: ExtendedHandle<W>): ExtendedHandle<W> {

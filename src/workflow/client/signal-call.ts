@@ -13,6 +13,7 @@ import type { SignalSendOptions } from './workflow-handle.js';
 
 const SIGNAL_OPTIONS = {
   eventId: option.nonEmptyString(),
+  requireRunning: option.boolean(),
 } satisfies OptionTable<SignalSendOptions>;
 
 /** @throws ConfigurationError; WorkflowError WORKFLOW_VALUE_INVALID */

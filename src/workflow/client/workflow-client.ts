@@ -231,7 +231,7 @@ export class WorkflowClient {
       retry: (options) => this.retry(key.name, id, options),
       fork: (options) => this.fork(key.name, id, options) as never,
       delete: () => this.delete(key.name, id),
-      cancel: () => this.#sendControlEvent(sender, key, 'cancel'),
+      cancel: (options?: SignalSendOptions) => this.#sendControlEvent(sender, key, 'cancel', options),
       terminate: () => this.#sendControlEvent(sender, key, 'terminate'),
       resume: () => this.#sendControlEvent(sender, key, 'resume'),
       describe: () => this.describe(key.name, id),
@@ -244,7 +244,7 @@ export class WorkflowClient {
 
   /**
    * Sends a signal to `flow.signal`. Resolves once it is durable, like `start`. A signal that arrives before the workflow
-   * starts is kept for 24 hours. A signal that arrives after it ends is dropped.
+   * starts is kept for 24 hours. A signal that arrives after it ends is dropped. With `requireRunning`, both throw.
    * @throws WorkflowError WORKFLOW_VALUE_INVALID if the version of the run rejects the signal name or payload
    * @example
    * await workflows.signal(checkout, 'order-1', 'packed', { by: 'dock-3' });
@@ -266,12 +266,8 @@ export class WorkflowClient {
     payload: unknown,
     options: SignalSendOptions = {},
   ): Promise<void> {
-    await sender.send(key, {
-      v: 1,
-      id: key.id,
-      kind: 'signal',
-      ...(await buildSignal(this.#host, key, name, payload, options)),
-    });
+    const signal = await buildSignal(this.#host, key, name, payload, options);
+    await sender.send(key, { v: 1, id: key.id, kind: 'signal', ...signal }, options.requireRunning);
   }
 
   /**
@@ -381,9 +377,14 @@ export class WorkflowClient {
   /**
    * Requests cancellation: pending waits reject, and completed steps are compensated. Has no effect on a finished
    * workflow. A cancellation that arrives before the workflow starts is kept for 24 hours.
+   * @throws WorkflowError with `requireRunning`: WORKFLOW_NOT_FOUND, or ILLEGAL_STATE if the workflow has ended
    */
-  async cancel(workflow: WorkflowReference, id: string): Promise<void> {
-    return this.#sendControlEvent(this.#sender, validateWorkflowKey(this.#host, workflow, id), 'cancel');
+  async cancel(
+    workflow: WorkflowReference,
+    id: string,
+    options?: Pick<SignalSendOptions, 'requireRunning'>,
+  ): Promise<void> {
+    return this.#sendControlEvent(this.#sender, validateWorkflowKey(this.#host, workflow, id), 'cancel', options);
   }
 
   /** Makes a worker end the workflow at once, without compensation. Its children keep running. */
@@ -456,10 +457,16 @@ export class WorkflowClient {
     return listWorkflows(this.#host, filter);
   }
 
-  async #sendControlEvent(sender: RunSender, key: WorkflowKey, kind: 'cancel' | 'terminate' | 'resume'): Promise<void> {
+  /** @param options not validated, because a `cancel` that serves as a callback receives any value */
+  async #sendControlEvent(
+    sender: RunSender,
+    key: WorkflowKey,
+    kind: 'cancel' | 'terminate' | 'resume',
+    options?: SignalSendOptions,
+  ): Promise<void> {
     // Workers of earlier releases store the id as it is, so it has its stored form already.
     const eventId = storedEventId({ kind, eventId: newEventId(this.#host) });
-    const { ignoreReason } = await sender.send(key, { v: 1, id: key.id, kind, eventId });
+    const { ignoreReason } = await sender.send(key, { v: 1, id: key.id, kind, eventId }, options?.requireRunning);
     if (ignoreReason !== undefined && kind === 'resume') await this.#warnIfWorkflowFailed(key, kind);
   }
 

@@ -36,6 +36,12 @@ export interface ResultOptions {
 export interface SignalSendOptions {
   /** Deduplicates the signal. Reuse the id when you retry a send. @default a new id for each call */
   readonly eventId?: string | undefined;
+  /**
+   * Throws WORKFLOW_NOT_FOUND if the workflow is unknown, and ILLEGAL_STATE if it has ended. A blocked, paused or stuck
+   * workflow counts as running. The call then also fails while the store is down.
+   * @default false
+   */
+  readonly requireRunning?: boolean | undefined;
 }
 
 export interface StreamOptions {
@@ -103,6 +109,9 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
     input: UpdateInput<W, N>,
     options?: UpdateOptions,
   ): Promise<UpdateResult<W, N>>;
+  cancel(options: Pick<SignalSendOptions, 'requireRunning'>): Promise<void>;
+  // oxlint-disable-next-line typescript/unified-signatures -- an optional parameter would not fit an event listener
+  cancel(): Promise<void>;
   retry(options?: RetryWorkflowOptions): Promise<void>;
   fork(options: ForkOptions): Promise<HandleOf<W>>;
   delete(): Promise<boolean>;

@@ -1,4 +1,5 @@
 // The services that storing an event needs. A worker and a client both provide them.
+import type { MessageProperties } from '../../core/message/properties.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -37,5 +38,5 @@ export interface IntakeDependencies {
   /** Queues the workflow on this worker. */
   wake(key: WorkflowKey, terminates: boolean): void;
   /** Queues the workflow on this worker, or lets the broker choose a worker if this one is busy. */
-  dispatch(key: WorkflowKey, terminates: boolean): void;
+  dispatch(key: WorkflowKey, terminates: boolean, traceContext?: MessageProperties): void;
 }

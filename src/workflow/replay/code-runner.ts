@@ -5,9 +5,9 @@ import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import { deepCopyData } from '../define/plain-value.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import {
+  NonFlowAwaitError,
   isCancellation,
   isProgrammingError,
-  replayDivergedError,
   timedOutError,
   workflowCancelledError,
   workflowMethodError,
@@ -114,7 +114,8 @@ export class CodeRunner {
     const next = this.#nextCancellationScopeAction() ?? this.#lifecycle.nextAction();
     if (next !== undefined) return this.runUntilWaiting(next);
     if (this.#host.isOver || this.#host.open.length > 0 || isCodeCutOff) return;
-    this.#host.problem = replayDivergedError(
+    this.#host.problem = new NonFlowAwaitError(
+      'WORKFLOW_DIVERGED',
       `the workflow method is awaiting a non-flow promise, or one that can never settle${this.#describeLastCommand()}; wrap other asynchronous work in flow.step()`,
     );
   }

@@ -6,7 +6,8 @@ import { parseQueryResult, queryError, type QueryCall } from '../client/query-ca
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type RunnableWorkflow } from '../define/runnable-workflow.js';
-import { WorkflowError, describeKey, workflowNotFoundError } from '../define/workflow-errors.js';
+import { WorkflowError, describeKey, replayDivergedError, workflowNotFoundError } from '../define/workflow-errors.js';
+import { retryHoldOf } from '../records/held-retries.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 import { findMissingForReplay, type HandoverDependencies } from '../releases/handover.js';
 import type { Execution } from '../replay/execution.js';
@@ -73,6 +74,8 @@ async function replayForQuery(
   name: string,
   deps: DryRunDependencies,
 ): Promise<Execution> {
+  // The replay would repeat the call outside a step, only to fail with the same error.
+  if (retryHoldOf(snapshot.record) !== undefined) throw replayDivergedError(snapshot.record.error?.message ?? '');
   const { execution, inbox } = await replaySnapshot(workflow, snapshot, deps, deps.clock.now());
   if (execution.problem !== undefined) throw execution.problem;
   await applyPendingEvents(execution, inbox, deps);

@@ -10,6 +10,8 @@ import { OperationStalls } from '../../ports/operation-stalls.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { describeKey } from '../define/workflow-errors.js';
+import { workflowKeyString } from '../events/workflow-ids.js';
+import { retryHoldOf } from '../records/held-retries.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 
 const PAGE_SIZE = 100;
@@ -37,6 +39,8 @@ interface Dependencies {
 export class StrandedWorkflowMonitor {
   readonly #deps: Dependencies;
   readonly #stalls: OperationStalls<string>;
+  /** The runs with a hold on retries that this worker found at its start, and has yet to try. */
+  readonly #startupRetries = new Set<string>();
   #isFirstCheck = true;
   #isChecking = false;
   /** Keeps the average cost at one page of blocked workflows per scan. */
@@ -50,6 +54,11 @@ export class StrandedWorkflowMonitor {
 
   close(): void {
     this.#stalls.close();
+  }
+
+  /** Whether this worker still owes the run the retry of its start. */
+  takeStartupRetry(key: WorkflowKey): boolean {
+    return this.#startupRetries.delete(workflowKeyString(key));
   }
 
   /** Call with each scan. */
@@ -76,9 +85,12 @@ export class StrandedWorkflowMonitor {
         after,
         limit: PAGE_SIZE,
       });
-      for (const { name, id, version, error } of page) {
+      for (const record of page) {
+        const { name, id, error } = record;
         const mayRun = this.#isFirstCheck || wasBlockedByOlderRelease(error?.message ?? '');
-        if (mayRun && this.#deps.workflowFor({ name, version }) !== undefined) this.#deps.wake({ name, id }, false);
+        if (!mayRun || this.#deps.workflowFor(record) === undefined) continue;
+        if (retryHoldOf(record) !== undefined) this.#startupRetries.add(workflowKeyString(record));
+        this.#deps.wake({ name, id }, false);
       }
       after = page.length === PAGE_SIZE ? page.at(-1) : undefined;
       if (after !== undefined) this.#checksToSkipCount += 1;

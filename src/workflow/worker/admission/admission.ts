@@ -1,10 +1,11 @@
 // Decides whether this worker may run a leased workflow now. The checks are, in order: the size of the history, a pause,
-// the start time, the version, the release and the permits. A workflow that passes them is replayed.
+// the start time, the version, the release, the permits and a hold on retries. A workflow that passes them is replayed.
 import { minutes } from '../../../core/base/options.js';
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { AcquiredWorkflow, WorkflowKey } from '../../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import type { TimerTimes } from '../../records/barrier-event.js';
+import { nextTryMs, retryHoldOf, type RetryHold } from '../../records/held-retries.js';
 import { historyTooLargeError, type HistoryLimits } from '../../records/history-limits.js';
 import { awaitsDelayedStart } from '../../records/start-options.js';
 import {
@@ -14,7 +15,7 @@ import {
   type SkippedRecords,
 } from '../../releases/handover.js';
 import type { Execution } from '../../replay/execution.js';
-import { timeoutEntry, workflowDeadlineMs } from '../commands/workflow-timeout.js';
+import { graceEndMs, timeoutEntry, workflowDeadlineMs } from '../commands/workflow-timeout.js';
 import type { AdmittedRun } from '../leased/admitted-run.js';
 import type { Exit } from '../leased/exit.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
@@ -25,12 +26,14 @@ import { delayEndMs, delayedStatus, returnEarlyPermits, type StartDelayDependenc
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const UNKNOWN_VERSION_RETRY_MS = minutes(1);
+const COMMANDS_THAT_RETRY = ['resume', 'retry-now', 'cancel'] as const;
 
 export type AdmissionDependencies = HandoverDependencies &
   ReplayRunDependencies &
   StartDelayDependencies & {
     readonly historyLimits: HistoryLimits;
     readonly skippedRecords: SkippedRecords;
+    readonly strandedMonitor: { takeStartupRetry(key: WorkflowKey): boolean };
     requestBarrier(key: WorkflowKey, due: TimerTimes): void;
   };
 
@@ -119,7 +122,22 @@ export class Admission {
       if (timeout !== undefined) log.logDeadline(timeout);
       if (wait !== undefined || timeout?.graceMs !== undefined) return this.#cancelBeforeCode(timeout?.timeoutMs);
     }
-    return replayRun(this.#leased, workflow, journal, this.#deps);
+    const hold = retryHoldOf(record);
+    return hold === undefined
+      ? replayRun(this.#leased, workflow, journal, this.#deps)
+      : this.#retryIfAllowed(workflow, hold);
+  }
+
+  /** Any event wakes a blocked run, but only a command may repeat its call outside a step. */
+  #retryIfAllowed(workflow: RunnableWorkflow, hold: RetryHold): Promise<Decision> {
+    const { record, inbox } = this.#leased;
+    const wakeMs = nextTryMs(hold, graceEndMs({ workflow, record }));
+    const isAllowed =
+      this.#deps.strandedMonitor.takeStartupRetry(record) ||
+      (wakeMs ?? Infinity) <= this.#nowMs ||
+      COMMANDS_THAT_RETRY.some((kind) => inbox.has(kind, hold.lastTrySeq));
+    if (isAllowed) return replayRun(this.#leased, workflow, this.#journal, this.#deps);
+    return this.#leased.tryRelease({ status: 'blocked', waits: record.waits, error: record.error }, wakeMs);
   }
 
   async #parkWithoutPermit(wait: MissingPermit, deadlineMs: number | undefined): Promise<Decision> {

@@ -22,6 +22,7 @@ export async function exitForEnding(
   if (ending.kind === 'failed') log.logFailedRun(ending.error);
   log.warnOfUnusedTurns(execution.unusedTurns, ending);
   log.warnOfUnawaitedFailures(execution, ending);
+  log.warnOfUnawaitedSleeps(execution, ending);
   log.logUnfinishedHandlers(execution.signalHandlers.unfinished);
   if (ending.kind === 'continued') return { kind: 'continue-as-new', change: end.change, execution };
   const entries = end.entries.flatMap((entry) => [...leased.markersBefore(execution, entry), entry]);

@@ -60,9 +60,9 @@ export class Inbox {
     return this.#seqByItem.size === 0;
   }
 
-  has(kind: InboxItem['kind']): boolean {
+  has(kind: InboxItem['kind'], afterSeq = -1): boolean {
     if (this.isEmpty) return false;
-    for (const item of this.#seqByItem.keys()) if (item.kind === kind) return true;
+    for (const [item, seq] of this.#seqByItem) if (item.kind === kind && seq > afterSeq) return true;
     return false;
   }
 

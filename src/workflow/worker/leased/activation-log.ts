@@ -122,6 +122,15 @@ export class ActivationLog {
       this.#write('warn', MISTAKE_WARNINGS.unawaitedFailure, { reason: first.message, count: failures.size });
   }
 
+  /** Until the run ends, its code may still await a sleep that it has kept. */
+  warnOfUnawaitedSleeps({ commands, promises }: Execution, { kind }: RunEnding): void {
+    if (kind === 'failed' || kind === 'cancelled') return;
+    const sleep = commands.find(
+      (each) => each.kind === 'sleep' && !each.isDeadline && !promises.wasAwaited(each.promise),
+    );
+    if (sleep !== undefined) this.#write('warn', MISTAKE_WARNINGS.unawaitedSleep, { name: sleep.name });
+  }
+
   logChildResultUnparsed(reason: string): void {
     const what = 'workflow receives the result of a child unparsed: it does not match the "result" schema';
     this.#write('warn', what, { reason });
@@ -151,6 +160,12 @@ export class ActivationLog {
         : 'workflow is blocked: its code is invalid or does not match its history; deploy corrected code',
       { error: problem },
     );
+  }
+
+  logRetriesHeld(): void {
+    const what =
+      'blocked workflow is not retried until a worker starts or you resume it, because each retry repeats its call outside a step';
+    this.#write('warn', what, {});
   }
 
   logUnwritable(error: Error): void {

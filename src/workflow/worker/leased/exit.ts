@@ -23,7 +23,7 @@ export type Exit =
   | Released
   | EndExit
   /** Releases a workflow that cannot run on this worker for now. */
-  | { readonly kind: 'park'; readonly change: WorkflowChange; readonly wakeMs: number }
+  | { readonly kind: 'park'; readonly change: WorkflowChange; readonly wakeMs: number | undefined }
   /** Releases a workflow until it is resumed. No step is running. */
   | { readonly kind: 'pause'; readonly waits: readonly WorkflowWait[] }
   | { readonly kind: 'continue-as-new'; readonly change: WorkflowChange; readonly execution: Execution }

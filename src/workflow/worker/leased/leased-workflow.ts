@@ -1,12 +1,14 @@
 // A workflow whose lease this worker holds: its inbox, its pending write and its reports. It exists before the workflow
 // is admitted, so every stage of an activation can write a status and release the lease.
 import type { MessageProperties } from '../../../core/message/properties.js';
-import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
+import type { JournalEntry, JournalError, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import type { Logger } from '../../../ports/logger.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowRecord } from '../../../ports/workflow-store.js';
 import { toJournalError } from '../../define/recorded-error.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
+import { NonFlowAwaitError } from '../../define/workflow-errors.js';
 import { pausedStatus, type PausedTypes } from '../../pauses/pauses.js';
+import { nextTryMs, retryHoldOf, withRetryHold } from '../../records/held-retries.js';
 import { isStep } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import type { TroubleMonitor } from '../../reporting/trouble-monitor.js';
@@ -31,6 +33,12 @@ export type LeasedWorkflowDependencies = ReporterDependencies &
     readonly pausedTypes: PausedTypes;
     readonly trouble: TroubleMonitor;
   };
+
+interface BlockedChange {
+  readonly status: 'blocked';
+  readonly waits: readonly WorkflowWait[];
+  readonly error: JournalError;
+}
 
 export class LeasedWorkflow {
   readonly lease: Lease;
@@ -105,7 +113,7 @@ export class LeasedWorkflow {
     return pausedStatus({ ...this.record, waits }, this.inbox.isPaused ? 'workflow' : 'type');
   }
 
-  blockedStatus(problem: Error, waits: readonly WorkflowWait[]): WorkflowChange {
+  blockedStatus(problem: Error, waits: readonly WorkflowWait[]): BlockedChange {
     if (!this.#hasReportedBlock) this.log.logBlocked(problem);
     this.#hasReportedBlock = true;
     return { status: 'blocked', waits, error: toJournalError(problem, this.#deps.redact) };
@@ -119,7 +127,12 @@ export class LeasedWorkflow {
     const nowMs = this.#deps.clock.now();
     const endMs = workflow === undefined ? Infinity : graceEndMs({ workflow, record });
     const retryMs = nowMs + BLOCKED_RETRY_MS;
-    return { kind: 'park', change, wakeMs: endMs > nowMs ? Math.min(endMs, retryMs) : retryMs };
+    if (!(problem instanceof NonFlowAwaitError))
+      return { kind: 'park', change, wakeMs: endMs > nowMs ? Math.min(endMs, retryMs) : retryMs };
+    const hold = { retryMs, ...retryHoldOf(record), lastTryMs: nowMs, lastTrySeq: this.inbox.lastSeenSeq };
+    if (hold.retryMs <= nowMs) this.log.logRetriesHeld();
+    const error = withRetryHold(change.error, hold);
+    return { kind: 'park', change: { ...change, error }, wakeMs: nextTryMs(hold, endMs) };
   }
 
   /** @returns undefined if an event has arrived. The lease is then still held, and the event is in the inbox. */
