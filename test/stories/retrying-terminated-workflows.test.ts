@@ -137,8 +137,9 @@ test.each([
   await fleet.advanceBy(pausedMs);
   await handle.terminate();
   await fleet.advanceBy(endedMs);
+  const warningsBeforeRetry = fleet.logs.length;
   await handle.retry();
   await fleet.advanceBy(minutes(5));
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: 'payment 1' });
-  expect([count, fleet.logs.filter(({ message }) => /\blate\b|succeeded/.test(message))]).toEqual([1, []]);
+  expect([count, fleet.logs.slice(warningsBeforeRetry)]).toEqual([1, []]);
 });
