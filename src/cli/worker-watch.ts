@@ -6,8 +6,7 @@ import { buildStatusSummary, type StatusSummary } from '../operations/workers/st
 import { waitUntilCaughtUp } from '../operations/workers/worker-commands.js';
 import { WorkerStatusWatcher } from '../operations/workers/worker-status-watcher.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
-import { handlerIdentityOf, isSameHandler } from '../runtime/status/handler-identity.js';
-import type { HandlerIdentity } from '../runtime/status/report-types.js';
+import { handlerIdentityOf } from '../runtime/status/handler-identity.js';
 import { systemClock } from '../system/system-clock.js';
 import type { Cli } from './cli.js';
 import { CliError, EXIT } from './exit-codes.js';
@@ -33,10 +32,6 @@ export async function watchWorkers(cli: Cli): Promise<WorkerWatch> {
   cli.addCleanup(() => watch.close());
   await waitUntilCaughtUp(watch);
   return { watch, plans, summary: buildStatusSummary(watch, plans.map(handlerIdentityOf)) };
-}
-
-export function findPlan(plans: readonly HandlerPlan[], handler: HandlerIdentity): HandlerPlan | undefined {
-  return plans.find((plan) => isSameHandler(handlerIdentityOf(plan), handler));
 }
 
 /** Names a check that was not done. One that was tried fails the command. */

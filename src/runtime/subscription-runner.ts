@@ -12,6 +12,7 @@ import { JoinedSubscription } from './receive/joined-subscription.js';
 import { LeftoverRetries, type RetryTopicHost } from './receive/leftover-retries.js';
 import { STANDBY_REASON, STANDBY_SUBSCRIPTION, openWhenFree } from './receive/standby.js';
 import type { WaitingRetry } from './state/delivery-registry.js';
+import type { FullBuffer } from './schedule/full-buffer.js';
 
 export class SubscriptionRunner {
   readonly plan: HandlerPlan;
@@ -123,6 +124,15 @@ export class SubscriptionRunner {
       deliveryPause: this.#pipeline.deliveryPause?.health,
       backlog: this.#tryReadTransportStatus('backlog', () => subscription.backlog?.()),
     };
+  }
+
+  fullBuffer(): FullBuffer | undefined {
+    return this.#pipeline.scheduler.fullBuffer();
+  }
+
+  /** Unlike the backlog in `health`, this leaves out the retry topics. */
+  sourceBacklog(): number | undefined {
+    return this.#tryReadTransportStatus('backlog', () => this.subscriptions[0]?.backlog?.());
   }
 
   /** Finishes started producer batches and stops receiving. Resolves when all runs and settlements have finished. */

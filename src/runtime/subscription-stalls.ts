@@ -11,6 +11,7 @@ import { OperationStalls } from '../ports/operation-stalls.js';
 import { STORE_RETRY_DELAY_MS } from './invoke/attempt-recorder.js';
 import type { HandlerPlan } from './plan/handler-plan.js';
 import { RECEIVE_RETRY_MS } from './receive/receive-retry.js';
+import { BACKPRESSURE_REASONS } from './schedule/backpressure-limits.js';
 
 /** A failure that has not recurred within this many retry intervals is over. */
 const STALL_TTL_IN_RETRY_INTERVALS = 3;
@@ -19,7 +20,6 @@ const ASSUMED_STORE_RETRY_INTERVAL_MS = 30_000;
 
 /** Full queues pause a healthy worker too. Its runs may be long, so only this long without progress is a stall. */
 const BACKPRESSURE_STALL_THRESHOLD_MS = 60_000;
-const BACKPRESSURE_REASONS: readonly PauseReason[] = ['held-full', 'lane-full'];
 
 /** Topic names can be generated at run time. */
 const MAX_REMEMBERED_DESTINATIONS = 10_000;
@@ -90,7 +90,7 @@ export class SubscriptionStalls {
     const names = reason === 'outage' ? ` (${dependenciesDown.join(', ') || 'the broker or an output topic'})` : '';
     const error = new Error(`the subscription is paused: ${DESCRIPTION_BY_PAUSE_REASON[reason]}${names}`);
     const graceMs =
-      BACKPRESSURE_REASONS.includes(reason) && !this.#hasDelayedDeliveries
+      BACKPRESSURE_REASONS.some((each) => each === reason) && !this.#hasDelayedDeliveries
         ? BACKPRESSURE_STALL_THRESHOLD_MS
         : undefined;
     this.#pauses.addWaiter(reason, { name: reason, error, graceMs });

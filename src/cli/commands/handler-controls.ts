@@ -7,7 +7,8 @@ import type { CommandAction, BlockedKeySelection } from '../../runtime/status/re
 import { parseDurationMs } from '../arguments.js';
 import type { Cli, CommandSpec } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { findPlan, reportMissingConsumerCheck, watchWorkers, type WorkerWatch } from '../worker-watch.js';
+import { reportMissingConsumerCheck, watchWorkers, type WorkerWatch } from '../worker-watch.js';
+import { findPlan } from '../../operations/workers/status-assessment.js';
 
 type ControlAction = Exclude<CommandAction, { action: 'retry-now' }>;
 

@@ -1,4 +1,4 @@
-// `pulsework status`: every worker, the combined figures of each handler, and the outbox.
+// `pulsework status`: every worker, the combined figures of each handler, the outbox and the problems.
 import type { Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
@@ -7,58 +7,58 @@ import { DEFAULT_NAMESPACE, retryTopicName } from '../../core/message/topic-name
 import { TopicDirectory } from '../../operations/dead-letters/queues.js';
 import { retryTopicsOf, type RetryTopicLookup } from '../../operations/messages/retry-topics.js';
 import type { ReadResult } from '../../operations/monitor/cached-read.js';
-import {
-  formatWaitingCount,
-  judgeOutbox,
-  readOutboxBacklog,
-  type StoredBacklog,
-} from '../../operations/monitor/outbox-figures.js';
-import type { OutboxFigures, WorkerRow } from '../../operations/monitor/types.js';
+import { judgeOutbox, readOutboxBacklog, type StoredBacklog } from '../../operations/monitor/outbox-figures.js';
+import type { OutboxFigures } from '../../operations/monitor/types.js';
 import { belongsToApplication } from '../../operations/monitor/worker-rows.js';
-import { checkConsumers, type ConsumerCheck } from '../../operations/workers/silent-consumers.js';
+import { checkConsumers } from '../../operations/workers/silent-consumers.js';
+import { takeRemoteReadings } from '../../operations/monitor/remote-readings.js';
+import { assessStatus, findPlan } from '../../operations/workers/status-assessment.js';
 import type { HandlerRow } from '../../operations/workers/status-summary.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
-import type { OutcomeCounts } from '../../runtime/hooks/outcome-counter.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import { handlerIdentityOf } from '../../runtime/status/handler-identity.js';
 import { systemClock } from '../../system/system-clock.js';
 import type { Cli } from '../cli.js';
 import { EXIT } from '../exit-codes.js';
-import type { Output } from '../output.js';
-import { findPlan, reportMissingConsumerCheck, watchWorkers, type WorkerWatch } from '../worker-watch.js';
-
-interface CheckedHandler extends HandlerRow {
-  /** The entries on the handler's retry topics. Undefined if the broker did not say. */
-  readonly retryBacklog: number | undefined;
-  /** Set for a paused handler. */
-  readonly consumerCheck: ConsumerCheck | undefined;
-}
+import { printStatus, type CheckedHandler } from '../status-output.js';
+import { reportMissingConsumerCheck, watchWorkers, type WorkerWatch } from '../worker-watch.js';
 
 const OUTBOX_READ_TIMEOUT_MS = seconds(10);
-const NUMBER_FORMAT = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 });
 
 export function addStatusCommand(program: Command, cli: Cli): void {
   cli
     .addCommand(program, 'status', {
-      description: 'Show every worker and the state of each handler. Needs "status" in the config.',
+      description: 'Show the workers, backlogs and problems. Needs "status" in the config.',
       examples: ['pulsework status', 'pulsework status --strict --json'],
     })
     .option('--strict', 'fail if a worker is missing, or a handler or the outbox needs attention')
     .action(async ({ strict = false }: { readonly strict?: boolean }) => {
       const known = await watchWorkers(cli);
-      const { workers } = known.summary;
-      const [handlers, outbox] = await Promise.all([checkHandlers(cli, known), checkOutbox(cli, known)]);
-      cli.printResult({ workers, handlers, outbox }, () => {
-        printWorkers(cli.out, workers);
-        printHandlers(cli.out, handlers);
-        if (outbox !== undefined) printOutbox(cli.out, outbox);
-      });
+      const {
+        watch,
+        plans,
+        summary: { workers },
+      } = known;
+      const reporting = watch.workers();
+      const config = await cli.config();
+      const [handlers, outbox, readings] = await Promise.all([
+        checkHandlers(cli, known),
+        checkOutbox(cli, known),
+        takeRemoteReadings(config, plans, watch.channel.transport),
+      ]);
+      const result = { workers, ...assessStatus(handlers, { ...readings, workers: reporting, plans, outbox }), outbox };
+      cli.printResult(result, () => printStatus(cli.out, result));
+      if (config.workflows?.store.name === 'memory')
+        cli.out.printToStderr("The workflows were not checked, because their store is in the worker's memory.");
+      else if (plans.length === 0)
+        cli.out.printToStderr("Workflows and dead letters were not checked. That needs the application's config.");
       const checks = handlers.map(({ consumerCheck }) => consumerCheck);
       reportMissingConsumerCheck(
         cli,
         checks.find((check) => check?.state === 'failed') ?? checks.find((check) => check?.state === 'skipped'),
       );
+      // Probes rely on the exit code, so backlogs, dead letters and single workflows do not affect it.
       const hasProblem =
         workers.length === 0 ||
         workers.some(({ state, problem }) => state === 'missing' || problem !== undefined) ||
@@ -124,77 +124,4 @@ async function readOutboxTable(cli: Cli): Promise<ReadResult<StoredBacklog> | un
   );
   if (await endsWithin(systemClock, reading, OUTBOX_READ_TIMEOUT_MS)) return reading;
   return { error: `the database did not answer within ${OUTBOX_READ_TIMEOUT_MS / 1_000} s` };
-}
-
-function printOutbox(out: Output, { backlog, skipped, readError, problem }: OutboxFigures): void {
-  out.printLine();
-  if (backlog !== undefined) {
-    const { waiting, refused, oldestAgeMs } = backlog;
-    const oldest = oldestAgeMs === undefined ? '' : `, the oldest for ${NUMBER_FORMAT.format(oldestAgeMs / 1_000)} s`;
-    out.printLine(
-      `Outbox: ${formatWaitingCount(waiting)} waiting${oldest}; ${NUMBER_FORMAT.format(refused)} rejected.`,
-    );
-  }
-  if (problem !== undefined) out.printLine(`${problem.title}: ${problem.cause}`);
-  const unread = readError ?? skipped;
-  if (unread !== undefined && unread !== problem?.cause) out.printLine(`The outbox table was not read: ${unread}`);
-}
-
-function printWorkers(out: Output, workers: readonly WorkerRow[]): void {
-  if (workers.length === 0) return out.printLine('No worker has reported in the last 5 minutes.');
-  out.printTable(
-    ['WORKER', 'STATE', 'VERSION', 'PULSEWORK', 'STARTED', 'LAST REPORT', 'PROBLEM'],
-    workers.map((each) => [
-      ...[each.id, each.state, each.version, each.pulseworkVersion],
-      ...[formatIsoTime(each.startedMs), formatIsoTime(each.reportedMs), each.problem],
-    ]),
-  );
-}
-
-function printHandlers(out: Output, handlers: readonly CheckedHandler[]): void {
-  if (handlers.length === 0) return;
-  const nameOf = (row: HandlerRow): string =>
-    handlers.some((other) => other !== row && other.handler === row.handler && other.subscription === row.subscription)
-      ? `${row.handler} (${row.sources?.[0]})`
-      : row.handler;
-  const rows = handlers.map((row) => ({ ...row, handler: nameOf(row) }));
-  out.printLine();
-  out.printTable(
-    ['HANDLER', 'STATUS', 'WORKERS', 'RUNS/S', 'FAILURES/S', 'P99 MS', 'WAITING RETRIES', 'BLOCKED KEYS'],
-    rows.map(({ handler, status, figures, retryBacklog }) => [
-      ...[handler, status.label.toLowerCase(), figures?.workers ?? 0],
-      ...[
-        figures && sumOutcomeCounts(figures.perSecond),
-        figures && figures.perSecond.retried + figures.perSecond.failed,
-      ]
-        .concat(
-          figures?.latency?.p99Ms,
-          figures && retryBacklog !== undefined ? figures.waitingRetries + retryBacklog : retryBacklog || undefined,
-          figures?.blockedKeys,
-        )
-        .map((value) => (value === undefined ? undefined : NUMBER_FORMAT.format(value))),
-    ]),
-  );
-  for (const { handler, status, pause, blockedKeys, consumerCheck } of rows.filter(
-    (each) => each.status.level !== 'ok',
-  )) {
-    out.printLine();
-    out.printLine(`${handler}: ${status.cause ?? status.label}`);
-    if (pause !== undefined)
-      out.printLine(`  paused at ${formatIsoTime(pause.atMs)}: ${pause.reason ?? 'no reason given'}`);
-    for (const name of consumerCheck?.state === 'checked' ? consumerCheck.silentConsumers : [])
-      out.printLine(`  the consumer ${name} reports no status, so it is not paused`);
-    for (const { key, messageId, worker, reason } of blockedKeys.rows)
-      out.printLine(`  key ${key} is blocked by message ${messageId} on ${worker ?? '-'}: ${reason}`);
-    const others = blockedKeys.total - blockedKeys.rows.length;
-    if (others > 0) out.printLine(`  and ${NUMBER_FORMAT.format(others)} more`);
-  }
-}
-
-function sumOutcomeCounts({ succeeded, skipped, deferred, retried, failed }: OutcomeCounts): number {
-  return succeeded + skipped + deferred + retried + failed;
-}
-
-function formatIsoTime(ms: number): string {
-  return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 }

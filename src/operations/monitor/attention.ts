@@ -17,8 +17,10 @@ import type {
   WorkflowProblem,
 } from './types.js';
 
+type HandlerFacts = Pick<HandlerSummary, 'name' | 'label' | 'status' | 'worker'>;
+
 export interface AttentionInputs {
-  readonly handlers: readonly HandlerSummary[];
+  readonly handlers: readonly HandlerFacts[];
   readonly stalls: readonly StallHealth[];
   readonly outbox: OutboxFigures | undefined;
   readonly tables: readonly TableFigures[];
@@ -59,6 +61,7 @@ export function buildAttentionItems(inputs: AttentionInputs): AttentionItem[] {
     ...buildStallItems(shared, inputs),
     ...buildReadErrorItems(inputs),
     ...inputs.handlers.flatMap(buildHandlerItems).filter(({ cause }) => !reasons.has(redactText(cause))),
+    ...inputs.handlers.flatMap((handler) => buildFullBufferItems(handler, inputs.workerScope)),
     ...buildWorkerItems(inputs),
     ...buildOutboxItems(inputs),
     ...inputs.tables.flatMap((table) => buildTableItems(table, inputs.workerScope)),
@@ -112,13 +115,28 @@ function buildReadErrorItems(inputs: AttentionInputs): AttentionItem[] {
   );
 }
 
-function buildHandlerItems({
-  name,
-  status: { level, label, cause = '', scope, share },
-}: HandlerSummary): AttentionItem[] {
+function buildHandlerItems({ name, label, status }: HandlerFacts): AttentionItem[] {
+  const { level, cause = '', scope, share } = status;
   if (level === 'ok' || level === 'unknown') return [];
-  const title = `${name}: ${label.toLowerCase()}`;
+  const title = `${label}: ${status.label.toLowerCase()}`;
   return [{ id: `handler ${name}`, level, title, cause, scope, share, target: { view: 'handler', handler: name } }];
+}
+
+function buildFullBufferItems({ name, label, worker }: HandlerFacts, scope: WorkerScope): AttentionItem[] {
+  if (worker?.fullBuffer === undefined) return [];
+  const { limit, keys } = worker.fullBuffer;
+  const contents = keys.map(({ key, waiting }) => `${key} (${pluralizeCount(waiting, 'message')})`).join(', ');
+  const reached = limit === 'unacknowledged' ? 'the limit on unacknowledged messages' : `"${limit}"`;
+  return [
+    {
+      id: `buffer ${name}`,
+      level: 'warning',
+      title: `${label}: buffer full`,
+      cause: `Filled by ${contents || 'waiting retries'}. At ${reached}, a worker stops fetching messages for every key.`,
+      scope,
+      target: { view: 'handler', handler: name },
+    },
+  ];
 }
 
 function buildWorkerItems({ workers, connectionError }: AttentionInputs): AttentionItem[] {
@@ -164,7 +182,7 @@ function buildWorkflowItem({ workflow, status, count, isCapped, reason }: Workfl
 
 function buildDeadLetterItems(
   queue: DeadLetterCount,
-  { lastPermanentFailureOf, workerScope }: AttentionInputs,
+  { lastPermanentFailureOf, workerScope, handlers: all }: AttentionInputs,
 ): AttentionItem[] {
   const { topic, subscription, handlers, count = 0 } = queue;
   if (count === 0) return [];
@@ -174,7 +192,7 @@ function buildDeadLetterItems(
     {
       id: ['dead-letters', topic, subscription, ...handlers].join(' '),
       level: 'warning',
-      title: `${handler ?? localName(topic)}: ${pluralizeCount(count, 'dead letter')}`,
+      title: `${all.find(({ name }) => name === handler)?.label ?? localName(topic)}: ${pluralizeCount(count, 'dead letter')}`,
       cause:
         reason === undefined
           ? `Open ${localName(topic)} to see the errors.`

@@ -6,11 +6,25 @@ import type { Clock } from '../../ports/clock.js';
 
 const MAX_CALLER_WAIT_MS = 500;
 const READ_TIMEOUT_MS = seconds(10);
+const NO_ANSWER = `no answer within ${READ_TIMEOUT_MS / 1_000} s`;
 
 /** Has neither field while a first answer is outstanding. */
 export interface ReadResult<T> {
   readonly value?: T;
   readonly error?: string;
+}
+
+/** Never rejects. For a caller that asks once, and can wait for the answer. */
+export async function readOnce<T>(clock: Clock, reading: Promise<T>): Promise<ReadResult<T>> {
+  const result = resultOf(reading);
+  return (await endsWithin(clock, result, READ_TIMEOUT_MS)) ? result : { error: NO_ANSWER };
+}
+
+function resultOf<T>(reading: Promise<T>): Promise<ReadResult<T>> {
+  return reading.then(
+    (value) => ({ value }),
+    (error: unknown) => ({ error: toError(error).message }),
+  );
 }
 
 export class CachedRead<T> {
@@ -36,14 +50,11 @@ export class CachedRead<T> {
     }
     await this.#pendingRead?.waited;
     const isOverdue = this.#pendingRead !== undefined && nowMs - this.#pendingRead.startedMs >= READ_TIMEOUT_MS;
-    return isOverdue ? { error: this.#result.error ?? `no answer within ${READ_TIMEOUT_MS / 1_000} s` } : this.#result;
+    return isOverdue ? { error: this.#result.error ?? NO_ANSWER } : this.#result;
   }
 
   async #refresh(): Promise<void> {
-    this.#result = await this.#read().then(
-      (value) => ({ value }),
-      (error: unknown) => ({ error: toError(error).message }),
-    );
+    this.#result = await resultOf(this.#read());
     this.#expiresMs = this.#clock.elapsedMs() + this.#getMaxAgeMs(this.#result.value);
     this.#pendingRead = undefined;
   }

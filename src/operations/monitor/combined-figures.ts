@@ -4,6 +4,7 @@ import type { ReportRowLimits } from '../../runtime/status/handler-activity.js';
 import { LatencyHistogram } from '../../runtime/status/latency-histogram.js';
 import type { TruncatedList, HandlerReport, ReportedHealth } from '../../runtime/status/report-types.js';
 import type { WithWorkerId, HandlerFailureLists, WorkerFigures } from './types.js';
+import { MAX_NAMED_KEYS, type FullBuffer } from '../../runtime/schedule/full-buffer.js';
 
 export const DISPLAY_ROW_LIMITS: ReportRowLimits = { maxFailures: 10, maxRetries: 10, maxBlockedKeys: 50 };
 
@@ -17,6 +18,7 @@ export function mergeReportFigures(reports: readonly HandlerReport[]): WorkerFig
     health: mergeHealth(reports.map(({ health }) => health)),
     waitingRetries: sumOf(reports, ({ waitingRetries }) => waitingRetries.total),
     blockedKeys: sumOf(reports, ({ blockedKeys }) => blockedKeys.total),
+    fullBuffer: mergeFullBuffers(reports.flatMap(({ fullBuffer }) => fullBuffer ?? [])),
     totals: sumCounts(reports.map(({ totals }) => totals)),
     lastMinute: sumCounts(reports.map(({ lastMinute }) => lastMinute)),
     perSecond: sumCounts(reports.map(({ perSecond }) => perSecond)),
@@ -63,6 +65,16 @@ function mergeHealth(all: readonly ReportedHealth[]): ReportedHealth {
     blocked: sumOf(all, ({ blocked }) => blocked),
     oldestRunMs: runAges.length === 0 ? undefined : Math.max(...runAges),
   };
+}
+
+/** Keeps the workers' order, which may go by bytes, so that the largest key of each comes first. */
+function mergeFullBuffers(all: readonly FullBuffer[]): FullBuffer | undefined {
+  const totals = new Map<string, number>();
+  for (let rank = 0; rank < MAX_NAMED_KEYS; rank++)
+    for (const { key, waiting } of all.flatMap(({ keys }) => keys[rank] ?? []))
+      totals.set(key, (totals.get(key) ?? 0) + waiting);
+  const keys = [...totals].map(([key, waiting]) => ({ key, waiting }));
+  return all[0] && { limit: all[0].limit, keys: keys.slice(0, MAX_NAMED_KEYS) };
 }
 
 export function sumCounts(all: readonly OutcomeCounts[]): OutcomeCounts {

@@ -24,6 +24,8 @@ export interface StatusInputs {
   readonly pause: AllWorkersPause | undefined;
   readonly subscription: SubscriptionFigures | undefined;
   readonly history: readonly SubscriptionSample[];
+  /** From the workers. It shows the trend while `history` is too short. */
+  readonly reportedHistory?: readonly SubscriptionSample[] | undefined;
 }
 
 type DetectedStatus = Omit<HandlerStatus, 'scope'> | undefined;
@@ -47,7 +49,7 @@ export function computeHandlerStatus(facts: StatusInputs): HandlerStatus {
 function statusWithoutBacklogRisk(facts: StatusInputs): HandlerStatus {
   const { worker, subscription, workerScope: scope, knowsAllWorkers } = facts;
   const reported = statusFromWorkerReports(facts);
-  const shared = subscription && statusFromSubscription(subscription, facts);
+  const shared = (subscription && statusFromSubscription(subscription, facts)) ?? detectFallingBehind(facts);
   if (reported !== undefined && (reported.level === 'error' || shared?.level !== 'error'))
     return { ...reported, scope };
   if (shared !== undefined) return { ...shared, scope: 'subscription' };
@@ -170,18 +172,13 @@ function statusFromSubscription(subscription: SubscriptionFigures, { worker, his
     return { level: 'error', label: 'Unacked limit', cause };
   }
   // A worker reports its own stalls, with their causes.
-  if (worker !== undefined) return detectFallingBehind(history);
+  if (worker !== undefined) return undefined;
   if (isMissing === true) {
     const cause = 'The subscription does not exist. Start a worker, or check the namespace and PULSAR_ADMIN_URL.';
     return { level: 'error', label: 'Not subscribed', cause };
   }
   if (consumers?.length !== 0)
-    return (
-      detectNoProgress(history, delayed) ??
-      detectMissingAcks(history) ??
-      detectAllMessagesRetried(history) ??
-      detectFallingBehind(history)
-    );
+    return detectNoProgress(history, delayed) ?? detectMissingAcks(history) ?? detectAllMessagesRetried(history);
   return { level: 'error', label: 'No consumers', cause: 'No worker is connected to the subscription.' };
 }
 
@@ -222,17 +219,22 @@ function detectAllMessagesRetried(history: readonly SubscriptionSample[]): Detec
 }
 
 /** Both halves of the window must show growth, so that a single burst does not count. */
-function detectFallingBehind(history: readonly SubscriptionSample[]): DetectedStatus {
+function detectFallingBehind({ history, reportedHistory = [] }: StatusInputs): DetectedStatus {
+  const [first, middle, last] = backlogsInTrendWindow(history) ?? backlogsInTrendWindow(reportedHistory) ?? [0, 0, 0];
+  if (Math.min(middle - first, last - middle) < MIN_BACKLOG_GROWTH / 2) return undefined;
+  const cause = `Messages arrive faster than they are acknowledged. The backlog has grown to ${pluralizeCount(last, 'entry', 'entries')}.`;
+  return { level: 'warning', label: 'Falling behind', cause };
+}
+
+/** The backlog at the start, in the middle and at the end. Undefined if the history does not cover the window. */
+function backlogsInTrendWindow(history: readonly SubscriptionSample[]): [number, number, number] | undefined {
   const endMs = history.at(-1)?.atMs ?? 0;
   const [first, middle, last] = [1, 0.5, 0].map(
     (share) =>
       history.findLast(({ atMs }) => endMs - atMs >= share * BACKLOG_TREND_WINDOW_MS && endMs - atMs <= minutes(2))
         ?.backlog,
   );
-  if (first === undefined || middle === undefined || last === undefined) return undefined;
-  if (Math.min(middle - first, last - middle) < MIN_BACKLOG_GROWTH / 2) return undefined;
-  const cause = `Messages arrive faster than they are acknowledged. The backlog has grown to ${pluralizeCount(last, 'entry', 'entries')}.`;
-  return { level: 'warning', label: 'Falling behind', cause };
+  return first === undefined || middle === undefined || last === undefined ? undefined : [first, middle, last];
 }
 
 function appendErrorText(text: string, error: string | undefined): string {

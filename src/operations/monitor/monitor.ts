@@ -8,7 +8,8 @@ import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import { HISTORY_RETENTION_MS, SAMPLE_INTERVAL_MS } from '../../runtime/status/handler-activity.js';
 import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
-import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
+import { handlerLabelOf, workflowOf } from '../handler-labels.js';
+import { reportedBacklogHistory } from './backlog-trend.js';
 import { buildAttentionItems } from './attention.js';
 import { BrokerStatsPoll, countDeadLetters, sumIfAllDefined } from './broker-stats-poll.js';
 import { CachedRead, type ReadResult } from './cached-read.js';
@@ -230,6 +231,7 @@ export class Monitor {
     const knowsAllWorkers =
       workerScope === 'workers' && workerSnapshot.state === 'complete' && connectionError === undefined;
     const history = this.#subscriptionHistoryByHandler.get(name) ?? [];
+    const reportedHistory = reportedBacklogHistory(sources, subscription?.backlog);
     return {
       ...describeHandlerTopology(
         plan,
@@ -237,7 +239,7 @@ export class Monitor {
       ),
       ...figures,
       deadLetters: queues && sumIfAllDefined(queues.map(({ count }) => count)),
-      status: computeHandlerStatus({ ...figures, sources, workerScope, knowsAllWorkers, history }),
+      status: computeHandlerStatus({ ...figures, sources, workerScope, knowsAllWorkers, history, reportedHistory }),
     };
   }
 
@@ -281,6 +283,7 @@ function describeHandlerTopology(
   const topology = topologyOf([plan]);
   return {
     name: plan.name,
+    label: handlerLabelOf(plan),
     subscriptionName: plan.spec.subscription,
     type: plan.spec.type,
     ...(plan.isBroadcast && { isBroadcast: true }),
@@ -291,10 +294,4 @@ function describeHandlerTopology(
     retryTopics: topology.flatMap(({ retryLetters }) => retryLetters),
     deadLetterTopics: plan.deadLetter === 'publish' ? topology.flatMap(({ deadLetters }) => deadLetters) : [],
   };
-}
-
-function workflowOf({ name, spec: { subscription } }: HandlerPlan): HandlerSummary['workflow'] {
-  const prefix = eventTopicName('');
-  if (subscription === EVENT_SUBSCRIPTION) return { name: name.slice(prefix.length), role: 'events' };
-  return subscription.startsWith(prefix) ? { name: subscription.slice(prefix.length), role: 'trigger' } : undefined;
 }

@@ -14,6 +14,7 @@ import type {
   WaitingRetryRow,
   WorkerReport,
 } from '../../runtime/status/report-types.js';
+import type { FullBuffer } from '../../runtime/schedule/full-buffer.js';
 
 /** `workers` stands for all workers, and needs the `status` option. `worker` is the one in this process. */
 export type WorkerScope = 'worker' | 'workers';
@@ -27,6 +28,8 @@ export interface WorkerFigures {
   readonly health: ReportedHealth;
   readonly waitingRetries: number;
   readonly blockedKeys: number;
+  /** Set while a full buffer keeps a worker from fetching messages. */
+  readonly fullBuffer?: FullBuffer | undefined;
   /** Since each worker started. */
   readonly totals: OutcomeCounts;
   readonly lastMinute: OutcomeCounts;
@@ -155,6 +158,8 @@ export interface HandlerStatus {
 
 export interface HandlerSummary {
   readonly name: string;
+  /** The name to show. It differs for a trigger. */
+  readonly label: string;
   readonly subscriptionName: string;
   readonly type: SubscriptionType;
   /** True for a broadcast, and otherwise omitted. */

@@ -1,8 +1,8 @@
 // Finds the workflows and schedules of a runtime.
-import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import type { Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
-import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { InboxEvent, WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import {
   registeredClientsOf,
@@ -12,6 +12,7 @@ import {
 import { findVersion } from '../../workflow/define/runnable-workflow.js';
 import { notRegisteredError } from '../../workflow/define/workflow-errors.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
+import { listProblemGroups, type ProblemWorkflowGroup } from './problem-groups.js';
 
 export interface WorkflowSearch extends Pick<
   WorkflowFilter,
@@ -28,19 +29,6 @@ export interface WorkflowPage {
   readonly order: 'newest' | 'oldest';
 }
 
-/** The workflows of one name and status that need an operator. */
-export interface ProblemWorkflowGroup {
-  readonly workflow: string;
-  readonly status: WorkflowStatus;
-  readonly count: number;
-  /** Whether there are more than `count`. */
-  readonly isCapped: boolean;
-  /** The redacted error of one of them. */
-  readonly reason: string | undefined;
-  /** When the last of the counted workflows ended or, if they are unfinished, started. */
-  readonly lastMs: number;
-}
-
 /** The number of workflows with one status. */
 export interface StatusCount {
   readonly status: WorkflowStatus;
@@ -51,8 +39,6 @@ export interface StatusCount {
 
 /** A store counts only unfinished workflows, so ended ones are listed up to this number. */
 const MAX_COUNTED_PER_END_STATUS = 100;
-/** Counting reads whole records, including their inputs. */
-const MAX_COUNTED_WORKFLOWS = 20;
 /** Leaves room in a page for the records of schedules and limits. */
 const EXTRA_RECORDS_PER_PAGE = 10;
 
@@ -105,6 +91,11 @@ export class WorkflowOperations {
     return this.#registrationOf(name).host.records.quiet.typePauses.has(name);
   }
 
+  /** The events that the workflow has not consumed. */
+  inboxOf({ name, id }: WorkflowRecord): Promise<readonly InboxEvent[]> {
+    return this.#registrationOf(name).host.records.quiet.inboxes.read({ name, id });
+  }
+
   /** Whether a workflow has a request that no worker has read yet. */
   async hasPendingEvent({ name, id }: WorkflowRecord, kind: 'cancel' | 'resume' | 'retry-now'): Promise<boolean> {
     const { inboxes } = this.#registrationOf(name).host.records.quiet;
@@ -112,20 +103,8 @@ export class WorkflowOperations {
     return (await inboxes.items({ name, id })).some((item) => item.kind === kind);
   }
 
-  async listProblemGroups(): Promise<readonly ProblemWorkflowGroup[]> {
-    const groups: ProblemWorkflowGroup[] = [];
-    for (const status of ['stuck', 'blocked', 'failed'] as const) {
-      const all = await this.search({ status, limit: MAX_COUNTED_WORKFLOWS });
-      for (const name of this.workflowNames) {
-        const page = all.hasMore ? await this.search({ name, status, limit: MAX_COUNTED_WORKFLOWS }) : all;
-        const records = page.records.filter((record) => record.name === name);
-        if (records[0] === undefined) continue;
-        const reason = records[0].error && redactText(records[0].error.message, this.redactRuleFor(name));
-        const lastMs = Math.max(...records.map(({ endedMs, runStartedMs }) => endedMs ?? runStartedMs));
-        groups.push({ workflow: name, status, count: records.length, isCapped: page.hasMore, reason, lastMs });
-      }
-    }
-    return groups;
+  listProblemGroups(): Promise<readonly ProblemWorkflowGroup[]> {
+    return listProblemGroups(this);
   }
 
   /** Omits zero counts. */

@@ -6,6 +6,7 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DelayedDeliveries } from './delayed-deliveries.js';
 import type { KeyQueues } from './key-queues.js';
 import type { ReadyDeliveries } from './ready-deliveries.js';
+import { describeFullBuffer, type FullBuffer } from './full-buffer.js';
 
 /** Resume below this fraction of the limits, to avoid pausing for each message. */
 const RESUME_BELOW_LIMIT_RATIO = 0.9;
@@ -26,6 +27,9 @@ const MANY_UNACKED_BATCHES_WARNING =
   'waiting messages keep many producer batches unacknowledged; the broker may stop delivering at 50,000 messages; set "retryTopic", enable batch index acknowledgement or raise the broker\'s maxUnackedMessagesPerConsumer';
 const MANY_ACK_HOLES_WARNING =
   'many messages are waiting unacknowledged; above 10,000 across all workers, a broker restart can repeat finished messages; set "retryTopic" or raise the broker\'s managedLedgerMaxUnackedRangesToPersist';
+
+export const BACKPRESSURE_REASONS = ['held-full', 'lane-full'] as const;
+export type BackpressureReason = (typeof BACKPRESSURE_REASONS)[number];
 
 export interface BackpressureLimitsOptions {
   readonly plan: HandlerPlan;
@@ -69,7 +73,7 @@ export class BackpressureLimits {
    */
   mayReadAhead(inSettlementWindow: number): boolean {
     const { plan, keyQueues, readyDeliveries } = this.#options;
-    const queued = (keyQueues?.waitingCount ?? 0) + readyDeliveries.throttledCount;
+    const queued = this.#queuedCount;
     if (queued === 0) return true;
     if (keyQueues?.hasHalfFullQueue === true || readyDeliveries.throttledCount >= plan.maxLaneMessages / 2)
       return false;
@@ -89,6 +93,23 @@ export class BackpressureLimits {
     );
   }
 
+  get #queuedCount(): number {
+    const { keyQueues, readyDeliveries } = this.#options;
+    return (keyQueues?.waitingCount ?? 0) + readyDeliveries.throttledCount;
+  }
+
+  get #waitingCount(): number {
+    const { registry, delayedDeliveries } = this.#options;
+    return registry.delayedNackCount + delayedDeliveries.size + this.#queuedCount;
+  }
+
+  /** The used fraction of the limit that is closest. */
+  get #usedRatio(): number {
+    const { maxHeld, maxHeldBytes, maxLaneMessages } = this.#options.plan;
+    const maxAll = Math.max(MAX_UNACKNOWLEDGED, maxHeld, maxLaneMessages);
+    return Math.max(this.#waitingRetryCount / maxHeld, this.#waitingCount / maxAll, this.#bufferedBytes / maxHeldBytes);
+  }
+
   get #bufferedBytes(): number {
     const { delayedDeliveries, keyQueues, readyDeliveries } = this.#options;
     return delayedDeliveries.totalPayloadBytes + (keyQueues?.waitingBytes ?? 0) + readyDeliveries.throttledBytes;
@@ -96,16 +117,11 @@ export class BackpressureLimits {
 
   /** Whether receiving must pause. @param waiting whether it is already paused. */
   mustPauseReceiving(waiting: boolean): boolean {
-    const { plan, registry, delayedDeliveries, keyQueues, readyDeliveries } = this.#options;
-    const retries = this.#waitingRetryCount;
-    const all =
-      registry.delayedNackCount +
-      delayedDeliveries.size +
-      (keyQueues?.waitingCount ?? 0) +
-      readyDeliveries.throttledCount;
+    const { delayedDeliveries } = this.#options;
+    const all = this.#waitingCount;
     if (all === 0 && this.#activeWarnings.size === 0) return false;
-    const maxAll = Math.max(MAX_UNACKNOWLEDGED, plan.maxHeld, plan.maxLaneMessages);
-    const used = Math.max(retries / plan.maxHeld, all / maxAll, this.#bufferedBytes / plan.maxHeldBytes);
+    const retries = this.#waitingRetryCount;
+    const used = this.#usedRatio;
     // Full queues without a failed or delayed message are ordinary backpressure.
     this.#warnOnceAtThreshold(NEAR_MAX_HELD_WARNING, retries === 0 ? 0 : used / WARN_AT_LIMIT_RATIO, all);
     this.#warnOnceAtThreshold(MANY_ACK_HOLES_WARNING, retries / ACK_HOLE_WARNING_THRESHOLD, all);
@@ -115,6 +131,22 @@ export class BackpressureLimits {
       all,
     );
     return used >= (waiting ? RESUME_BELOW_LIMIT_RATIO : 1);
+  }
+
+  /** Visits every queue, so do not call it for each message. */
+  explain(reason: BackpressureReason): FullBuffer {
+    const { plan, delayedDeliveries, keyQueues, readyDeliveries } = this.#options;
+    const describe = (limit: FullBuffer['limit'], isMostlyQueues: boolean): FullBuffer => {
+      const queues = isMostlyQueues
+        ? [...(keyQueues?.nonEmptyQueues() ?? []), ...readyDeliveries.throttledQueues()]
+        : [];
+      return describeFullBuffer(limit, queues, plan.redact);
+    };
+    if (reason === 'lane-full') return describe('maxLaneMessages', true);
+    if (this.#waitingRetryCount / plan.maxHeld >= this.#usedRatio) return describe('maxHeld', false);
+    return this.#bufferedBytes / plan.maxHeldBytes >= this.#usedRatio
+      ? describe('maxHeldBytes', delayedDeliveries.totalPayloadBytes <= this.#bufferedBytes / 2)
+      : describe('unacknowledged', this.#queuedCount >= this.#waitingCount / 2);
   }
 
   /** Warns when `level` reaches 1, and again only after it has dropped below half. */

@@ -2,7 +2,7 @@
 // only once it is first in its key queue.
 import { catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
 import type { FairnessMessage } from '../../core/handler/fairness.js';
-import { effectiveOrderingKey, keyAsString } from '../../core/message/message-key.js';
+import { effectiveOrderingKey, keyAsString, orderingKeyAsString } from '../../core/message/message-key.js';
 import { TokenBucket } from '../../core/base/token-bucket.js';
 import { copyToOwnBuffer } from '../../core/message/copy-bytes.js';
 import { copyUnlessFrozen } from '../../core/message/properties.js';
@@ -10,6 +10,7 @@ import type { Clock, Timer } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { NamedQueue } from './full-buffer.js';
 
 /** A queue counts as full until it drops below this fraction, to avoid pausing and resuming for each message. */
 const QUEUE_LOW_WATERMARK_RATIO = 0.9;
@@ -65,8 +66,13 @@ export class FairnessLimiter {
   /** A key whose quota queue is full, if any. */
   get keyWithFullQueue(): string | undefined {
     if (this.#fullQuotaCount === 0) return undefined;
-    for (const { key, isQueueFull } of this.#quotaByKey.values()) if (isQueueFull) return key;
+    for (const { key, isQueueFull } of this.#quotaByKey.values()) if (isQueueFull) return this.#nameOf(key);
     return undefined;
+  }
+
+  *nonEmptyQueues(): Iterable<NamedQueue> {
+    for (const { key, waitingRecords } of this.#quotaByKey.values())
+      if (waitingRecords.length > 0) yield [this.#nameOf(key), waitingRecords];
   }
 
   /** Number of tracked keys. */
@@ -135,6 +141,10 @@ export class FairnessLimiter {
       this.#admitWaiting(quota);
     }
     return removed;
+  }
+
+  #nameOf(key: string): string {
+    return this.#deps.plan.fairness?.by === undefined ? orderingKeyAsString(key) : key;
   }
 
   #releaseQuota(record: DeliveryRecord, quota: KeyQuota): void {

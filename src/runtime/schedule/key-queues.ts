@@ -3,6 +3,7 @@ import { effectiveOrderingKey, orderingKeyAsString } from '../../core/message/me
 import type { Ordering } from '../../core/message/subscription-spec.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { compareMessageIds } from '../../core/message/message-id.js';
+import type { NamedQueue } from './full-buffer.js';
 
 /** A queue counts as full until it drops below this fraction, to avoid pausing and resuming for each message. */
 const QUEUE_LOW_WATERMARK_RATIO = 0.9;
@@ -51,7 +52,11 @@ export class KeyQueues {
   get keyWithFullQueue(): string | undefined {
     if (this.#keysWithFullQueue.size === 0) return undefined;
     const [key = ''] = this.#keysWithFullQueue;
-    return this.isOrderedByPartition ? key : orderingKeyAsString(key);
+    return this.#nameOf(key);
+  }
+
+  *nonEmptyQueues(): Iterable<NamedQueue> {
+    for (const [key, waiting] of this.#waitingRecordsByKey) if (waiting.length > 0) yield [this.#nameOf(key), waiting];
   }
 
   get hasHalfFullQueue(): boolean {
@@ -142,6 +147,10 @@ export class KeyQueues {
 
   removeWaiting(matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {
     return [...this.#waitingRecordsByKey.keys()].flatMap((key) => this.#takeWaiting(key, matches));
+  }
+
+  #nameOf(key: string): string {
+    return this.isOrderedByPartition ? key : orderingKeyAsString(key);
   }
 
   #takeWaiting(key: string, matches: (record: DeliveryRecord) => boolean): readonly DeliveryRecord[] {

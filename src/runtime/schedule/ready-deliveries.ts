@@ -2,6 +2,7 @@
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { FairnessLimiter, type FairnessDependencies } from './fairness-limiter.js';
 import { insertByPosition } from './position-order.js';
+import type { NamedQueue } from './full-buffer.js';
 
 export class ReadyDeliveries {
   #records: DeliveryRecord[] = [];
@@ -31,6 +32,10 @@ export class ReadyDeliveries {
   /** A key whose quota queue is full, if any. */
   get keyWithFullQueue(): string | undefined {
     return this.#fairness?.keyWithFullQueue;
+  }
+
+  throttledQueues(): Iterable<NamedQueue> {
+    return this.#fairness?.nonEmptyQueues() ?? [];
   }
 
   /** The topics of the admitted deliveries. */

@@ -15,7 +15,7 @@ import type { ConcurrencySlots } from '../state/concurrency-slots.js';
 import type { TopicConnections } from '../state/topic-connections.js';
 import { BlockedKeys } from './blocked-keys.js';
 import type { DeliveryPause } from './delivery-pause.js';
-import { BackpressureLimits } from './backpressure-limits.js';
+import { BACKPRESSURE_REASONS, BackpressureLimits, type BackpressureReason } from './backpressure-limits.js';
 import { DelayedDeliveries } from './delayed-deliveries.js';
 import { KeyQueues } from './key-queues.js';
 import type { OutageController } from './outage-controller.js';
@@ -25,6 +25,7 @@ import type { StalledDeliveries } from './stalled-deliveries.js';
 import type { DeliveryStartGate } from './delivery-start-gate.js';
 import { TimeSlice } from './time-slice.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
+import type { FullBuffer } from './full-buffer.js';
 
 /** How long to wait for a redelivery after the message's transaction has timed out. */
 const REDELIVERY_TIMEOUT_MS = 30_000;
@@ -161,9 +162,20 @@ export class Scheduler {
     const isKeyQueueFull = this.limits.keyWithFullQueue !== undefined;
     if (!isLimitReached && !isKeyQueueFull && !pauses.isPaused) return true;
     this.#options.stalls.updateBackpressure(false, this.limits.hasDelayedDeliveries);
-    pauses.set('held-full', isLimitReached);
-    pauses.set('lane-full', isKeyQueueFull);
+    this.#setBackpressure('held-full', isLimitReached);
+    this.#setBackpressure('lane-full', isKeyQueueFull);
     return !pauses.stopsReceiving;
+  }
+
+  /** Set while a full buffer pauses the subscription. */
+  fullBuffer(): FullBuffer | undefined {
+    const reason = BACKPRESSURE_REASONS.find((each) => this.#options.pauses.has(each));
+    return reason && this.limits.explain(reason);
+  }
+
+  #setBackpressure(reason: BackpressureReason, isOn: boolean): void {
+    const { pauses } = this.#options;
+    if (pauses.has(reason) !== isOn) pauses.set(reason, isOn, isOn ? { ...this.limits.explain(reason) } : undefined);
   }
 
   /** Queues a new delivery, or a delivery whose awaited redelivery has arrived. */

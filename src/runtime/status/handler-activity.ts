@@ -21,6 +21,7 @@ import type { ObservedRunner } from './observed-runner.js';
 import type { HandlerReport, LatencySummary, RecentFailure } from './report-types.js';
 import { formatKeyForDisplay, redactAndTruncate } from './display-text.js';
 import { REPORT_INTERVAL_MS } from './status-messages.js';
+import { BacklogHistory } from './backlog-history.js';
 
 export const SAMPLE_INTERVAL_MS: number = REPORT_INTERVAL_MS;
 export const HISTORY_RETENTION_MS: number = minutes(30);
@@ -69,6 +70,7 @@ export class HandlerActivity implements RunListener {
   /** Those of the last minute, oldest first. */
   readonly #counterSnapshots: [CounterSnapshot, ...CounterSnapshot[]];
   readonly #failures: UnformattedFailure[] = [];
+  readonly #backlogs: BacklogHistory = new BacklogHistory();
   #lastPermanentFailureReason: string | undefined;
   #latency: LatencyHistogram = new LatencyHistogram();
   #previousLatency: LatencyHistogram = new LatencyHistogram();
@@ -151,6 +153,8 @@ export class HandlerActivity implements RunListener {
         warning: shown(warning),
         fullKey: fullKey && formatKeyForDisplay(fullKey, plan),
       },
+      backlogs: plan.isBroadcast ? undefined : this.#backlogs.add(runner.sourceBacklog(), now.elapsedMs),
+      fullBuffer: runner.fullBuffer(),
       totals: now.counts,
       lastMinute: scaledCountDifference(now.counts, this.#counterSnapshots[0].counts, 1),
       perSecond: this.#ratesPerSecond(now, RATE_WINDOW_MS),

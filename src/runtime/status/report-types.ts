@@ -2,6 +2,7 @@
 import type { OutboxHealth, StallHealth, SubscriptionHealth, TableHealth } from '../../ports/runtime-view.js';
 import type { EventType } from '../../core/handler/routing.js';
 import type { CountedOutcome, OutcomeCounts } from '../hooks/outcome-counter.js';
+import type { FullBuffer } from '../schedule/full-buffer.js';
 
 export interface LatencySummary {
   readonly p50Ms: number;
@@ -66,6 +67,13 @@ export interface ReportedRouting {
   readonly skipsUnmatched: boolean;
 }
 
+/** The unacknowledged entries on a handler's source topics, across all workers. */
+export interface BacklogPoint {
+  /** Relative to the report, so that the worker's clock does not matter. */
+  readonly ageMs: number;
+  readonly entries: number;
+}
+
 export interface HandlerReport extends HandlerIdentity {
   /** Pulsework 1.0 does not send it. */
   readonly consumerName?: string | undefined;
@@ -80,6 +88,10 @@ export interface HandlerReport extends HandlerIdentity {
   /** Omitted if the handler has no routes. @internal */
   readonly routing?: ReportedRouting | undefined;
   readonly health: ReportedHealth;
+  /** Up to a minute, oldest first. Pulsework 1.2 does not send it. @internal */
+  readonly backlogs?: readonly BacklogPoint[] | undefined;
+  /** Pulsework 1.2 does not send it. @internal */
+  readonly fullBuffer?: FullBuffer | undefined;
   /** Since the worker started. */
   readonly totals: OutcomeCounts;
   readonly lastMinute: OutcomeCounts;

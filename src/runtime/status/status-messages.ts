@@ -76,6 +76,10 @@ const isHandlerReport = objectGuard({
     fullKey: optional(isString),
     oldestRunMs: optional(isNumber),
   }),
+  backlogs: optional(listOf(objectGuard({ ageMs: isNumber, entries: isNumber }))),
+  fullBuffer: optional(
+    objectGuard({ limit: isString, keys: listOf(objectGuard({ key: isString, waiting: isNumber })) }),
+  ),
   totals: isOutcomeCounts,
   lastMinute: isOutcomeCounts,
   perSecond: isOutcomeCounts,

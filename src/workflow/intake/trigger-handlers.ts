@@ -31,6 +31,9 @@ import {
 /** How long a message waits for the forwarded messages with its key. */
 const FORWARDED_KEY_RETRY_MS = 100;
 
+/** By the `handle` function. A trigger can name its own subscription, so the handler's name does not say. */
+export const workflowByTriggerHandler: WeakMap<object, string> = new WeakMap();
+
 /** Returns one handler for each subscription in the triggers. @param versions newest first */
 export function createTriggerHandlers(
   name: string,
@@ -81,7 +84,9 @@ export function createTriggerHandlers(
       lag?.onMessageHandled(message, outcome, []);
       return outcome;
     });
-  return [...handlers, ...callbackHandlers];
+  const all = [...handlers, ...callbackHandlers];
+  for (const definition of all) workflowByTriggerHandler.set(definition.handle, name);
+  return all;
 }
 
 /** `ids` receives the ids of the workflows that the message addresses */

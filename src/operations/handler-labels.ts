@@ -1,0 +1,20 @@
+// Names the handlers of workflows in the application's own terms.
+import { localName } from '../core/message/topic-name.js';
+import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
+import { EVENT_SUBSCRIPTION, eventTopicName } from '../workflow/events/event-message.js';
+import { workflowByTriggerHandler } from '../workflow/intake/trigger-handlers.js';
+import type { HandlerSummary } from './monitor/types.js';
+
+export function workflowOf({ name, spec, definition }: HandlerPlan): HandlerSummary['workflow'] {
+  if (spec.subscription === EVENT_SUBSCRIPTION) return { name: name.slice(eventTopicName('').length), role: 'events' };
+  const triggered = workflowByTriggerHandler.get(definition.handle);
+  return triggered === undefined ? undefined : { name: triggered, role: 'trigger' };
+}
+
+/** A trigger reads "settle, from priced". Any other handler keeps its name. */
+export function handlerLabelOf(plan: HandlerPlan): string {
+  const workflow = workflowOf(plan);
+  return workflow?.role === 'trigger'
+    ? `${workflow.name}, from ${plan.spec.topics.map(localName).join(', ')}`
+    : plan.name;
+}

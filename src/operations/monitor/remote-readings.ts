@@ -1,0 +1,73 @@
+// Reads the broker and the workflow store once, for `pulsework status`. It creates and migrates nothing.
+import type { Transport } from '../../ports/transport.js';
+import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
+import type { PulseworkConfig } from '../config.js';
+import { LetterBrowser } from '../dead-letters/browsing/letter-browser.js';
+import { openStoredWorkflows } from '../rehearse/base/stored-workflows.js';
+import { WorkflowHandlers } from '../workflow-handlers.js';
+import { listProblemGroups } from '../workflows/problem-groups.js';
+import { BrokerStatsPoll, countDeadLetters } from './broker-stats-poll.js';
+import { readOnce, type ReadResult } from './cached-read.js';
+import { createStatsReader, type TopicStatsReader } from './topic-stats.js';
+import type { DeadLetterCount, SubscriptionFigures, WorkflowProblem } from './types.js';
+
+export interface RemoteReadings {
+  /** By handler name. Empty without the admin API. */
+  readonly subscriptions: ReadonlyMap<string, SubscriptionFigures>;
+  readonly brokerError: string | undefined;
+  readonly deadLetters: ReadResult<readonly DeadLetterCount[]>;
+  readonly workflows: ReadResult<readonly WorkflowProblem[]>;
+}
+
+/** A read that fails is part of the result. */
+export async function takeRemoteReadings(
+  config: PulseworkConfig,
+  plans: readonly HandlerPlan[],
+  transport: Transport,
+): Promise<RemoteReadings> {
+  const start = { ...planStart({ transport, handlers: [], namespace: config.namespace }), plans };
+  const { clock } = start.options;
+  const finished = new AbortController();
+  const reader = createStatsReader(transport, finished.signal);
+  const read = typeof reader === 'function' ? reader : undefined;
+  const poll = new BrokerStatsPoll(start, undefined, undefined);
+  const browser = new LetterBrowser(() => start);
+  const [{ error }, deadLetters, workflows] = await Promise.all([
+    readOnce(clock, poll.run(read, [])),
+    readOnce(clock, readDeadLetters(start, read, browser)),
+    readOnce(clock, readWorkflowProblems(config, start)),
+  ]);
+  finished.abort();
+  browser.close();
+  const brokerError = error ?? poll.errorByHandler.values().next().value;
+  return { subscriptions: poll.subscriptionStatsByHandler, brokerError, deadLetters, workflows };
+}
+
+async function readDeadLetters(
+  start: StartPlan,
+  read: TopicStatsReader | undefined,
+  browser: LetterBrowser,
+): Promise<readonly DeadLetterCount[]> {
+  if (start.plans.length === 0) return [];
+  const source = read ?? (await browser.countLettersByQueue());
+  return countDeadLetters(start, source, (queue) => browser.countLettersByOwner(queue));
+}
+
+async function readWorkflowProblems(
+  { workflows, workflowCodec }: PulseworkConfig,
+  { options }: StartPlan,
+): Promise<readonly WorkflowProblem[]> {
+  if (workflows === undefined || workflows.store.name === 'memory') return [];
+  const { declaredWorkflows } = new WorkflowHandlers(workflows, workflowCodec);
+  const stored = await openStoredWorkflows(workflows.store, declaredWorkflows, { ...options, workflowCodec });
+  if (stored === undefined) return [];
+  return listProblemGroups({
+    workflowNames: [...new Set(declaredWorkflows.map(({ name }) => name))].toSorted(),
+    redactRuleFor: () => workflows.redact,
+    async search({ limit, ...filter }) {
+      const records = await stored.records.runs.list({ ...filter, order: stored.newestFirst, limit: limit + 1 });
+      return { records: records.slice(0, limit), hasMore: records.length > limit };
+    },
+  }).finally(() => stored.close());
+}

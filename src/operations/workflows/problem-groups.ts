@@ -1,0 +1,42 @@
+// Counts the stuck, blocked and failed workflows of each name.
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
+import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
+
+/** Counting reads whole records, including their inputs. */
+const MAX_COUNTED_WORKFLOWS = 20;
+
+/** The workflows of one name and status that need an operator. */
+export interface ProblemWorkflowGroup {
+  readonly workflow: string;
+  readonly status: WorkflowStatus;
+  readonly count: number;
+  /** Whether there are more than `count`. */
+  readonly isCapped: boolean;
+  /** The redacted error of one of them. */
+  readonly reason: string | undefined;
+  /** When the last of the counted workflows ended or, if they are unfinished, started. */
+  readonly lastMs: number;
+}
+
+interface SearchableWorkflows {
+  readonly workflowNames: readonly string[];
+  search(filter: WorkflowFilter): Promise<{ readonly records: readonly WorkflowRecord[]; readonly hasMore: boolean }>;
+  redactRuleFor(name: string): Redact | undefined;
+}
+
+export async function listProblemGroups(workflows: SearchableWorkflows): Promise<readonly ProblemWorkflowGroup[]> {
+  const groups: ProblemWorkflowGroup[] = [];
+  for (const status of ['stuck', 'blocked', 'failed'] as const) {
+    const all = await workflows.search({ status, limit: MAX_COUNTED_WORKFLOWS });
+    for (const name of workflows.workflowNames) {
+      const page = all.hasMore ? await workflows.search({ name, status, limit: MAX_COUNTED_WORKFLOWS }) : all;
+      const records = page.records.filter((record) => record.name === name);
+      if (records[0] === undefined) continue;
+      const reason = records[0].error && redactText(records[0].error.message, workflows.redactRuleFor(name));
+      const lastMs = Math.max(...records.map(({ endedMs, runStartedMs }) => endedMs ?? runStartedMs));
+      groups.push({ workflow: name, status, count: records.length, isCapped: page.hasMore, reason, lastMs });
+    }
+  }
+  return groups;
+}
