@@ -6,11 +6,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
+import { llmsText } from '../site/llms-text.mjs';
 import { bundleCode } from './build/bundle-code.mjs';
 import { bundleDeclarations } from './build/bundle-declarations.mjs';
 import { DIST } from './build/package-layout.mjs';
 import { bundleAssets } from './dashboard-assets.mjs';
-import { EMIT, runStep } from './step.mjs';
+import { EMIT, ROOT, runStep } from './step.mjs';
 
 /**
  * Assets inside a module need no file paths, so they also work from CommonJS and from a user's bundle.
@@ -28,6 +29,7 @@ try {
     await embedDashboardAssets(compiled);
     await bundleCode(compiled);
     await bundleDeclarations(compiled);
+    writeFileSync(join(ROOT, 'llms.txt'), llmsText());
   } else process.exitCode = 1;
 } finally {
   rmSync(compiled, { recursive: true, force: true });

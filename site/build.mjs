@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import process from 'node:process';
 import { build } from 'vitepress';
 import { resolveLinks } from './links.mjs';
+import { llmsText } from './llms-text.mjs';
 import { ROOT, SITE, listPages, sitePathOf } from './sources.mjs';
 
 const PAGES = join(SITE, 'pages');
@@ -21,6 +22,8 @@ for (const page of listPages()) {
 
 if (problems.length === 0) {
   await build(SITE);
+  writeFileSync(join(SITE, 'dist/llms.txt'), llmsText());
+  for (const page of listPages()) cpSync(join(ROOT, page), join(SITE, 'dist', page));
 } else {
   console.error(problems.join('\n'));
   process.exitCode = 1;

@@ -2,6 +2,7 @@
 import { slug } from 'github-slugger';
 import process from 'node:process';
 import { defineConfig } from 'vitepress';
+import { search } from '../search.mjs';
 import { sidebar } from '../sidebar.mjs';
 
 export default defineConfig({
@@ -25,21 +26,9 @@ export default defineConfig({
     ],
     sidebar: sidebar(),
     outline: [2, 3],
-    search: {
-      provider: 'local',
-      options: {
-        detailedView: true,
-        _render: renderForSearch,
-        miniSearch: { searchOptions: { combineWith: 'AND', fuzzy: 0.1, boost: { title: 6, titles: 2, text: 1 } } },
-      },
-    },
+    search,
   },
 });
-
-/** Leaves out the changelog, because a reader who searches wants today's behaviour. Highlighting would only cost time. */
-function renderForSearch(text, page, markdown) {
-  return page.relativePath === 'CHANGELOG.md' ? '' : markdown.render(text.replace(/^```\w+$/gm, '```'), page);
-}
 
 /** Draws Mermaid blocks, and stops Vue from evaluating `{{ }}` in inline code. */
 function renderLikeGitHub({ renderer: { rules }, utils: { escapeHtml } }) {

@@ -1,7 +1,8 @@
-// The default theme, with diagrams.
+// The default theme, with diagrams and wider samples.
 import DefaultTheme from 'vitepress/theme';
 import { MermaidDiagram } from './mermaid-diagram.mjs';
 import './diagram.css';
+import './samples.css';
 
 export default {
   extends: DefaultTheme,
