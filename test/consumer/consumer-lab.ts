@@ -12,6 +12,9 @@ const BUILD_INPUTS = [
   'decorators',
   'dashboard-ui',
   'scripts',
+  // The sources of llms.txt.
+  ...['llms-text', 'sidebar', 'sources'].map((name) => `site/${name}.mjs`),
+  ...['docs', 'examples', 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'],
   'package.json',
   'tsconfig.json',
   'tsconfig.build.json',
