@@ -162,19 +162,35 @@ export class Cli {
     return transport;
   }
 
+  /** Whether a person can see and answer an optional question. */
+  get isInteractive(): boolean {
+    const { stdin, stderr } = this.host;
+    return stdin.isTTY === true && stderr.isTTY === true && this.#options.yes !== true && !this.isJsonOutput;
+  }
+
   /** Returns if the user agrees or passed `--yes`. @throws CliError otherwise */
   async confirm(question: string): Promise<void> {
-    if (this.#options.yes === true) return;
+    await this.confirmOrChoose(question, []);
+  }
+
+  /** Like `confirm`. @returns the index of the alternative that the user has chosen instead, if any */
+  async confirmOrChoose(question: string, alternatives: readonly string[]): Promise<number | undefined> {
+    if (this.#options.yes === true) return undefined;
     const { stdin, stderr } = this.host;
     this.out.printToStderr(question);
     if (stdin.isTTY !== true) throw new CliError('cannot ask without a terminal; pass --yes to confirm', EXIT.usage);
-    stderr.write('[y/N] ');
+    const numbers = alternatives.map((_, index) => String(index + 1));
+    for (const [index, text] of alternatives.entries()) this.out.printToStderr(`  ${numbers[index]}) ${text}`);
+    stderr.write(`[${[...numbers, 'y', 'N'].join('/')}] `);
     const signal = this.#interruptController?.signal;
     const lines = createInterface({ input: stdin, signal });
     const answer = await lines[Symbol.asyncIterator]().next();
     lines.close();
     signal?.throwIfAborted();
-    if (!/^y(es)?$/i.test(String(answer.value).trim())) throw new CliError('cancelled; nothing was changed');
+    const reply = String(answer.value).trim();
+    if (numbers.includes(reply)) return numbers.indexOf(reply);
+    if (/^y(es)?$/i.test(reply)) return undefined;
+    throw new CliError('cancelled; nothing was changed');
   }
 
   /** Runs `cleanup` when the command ends, in reverse order of registration. */

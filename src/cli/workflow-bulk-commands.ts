@@ -7,6 +7,7 @@ import {
   performBulkAction,
   selectWorkflows,
   type BulkAction,
+  type BulkFilter,
   type WorkflowSelection,
 } from '../operations/workflows/bulk-actions.js';
 import { nameValueCollector, parsePointInTime, rejectRepeatedFilters } from './arguments.js';
@@ -15,7 +16,7 @@ import { EXIT } from './exit-codes.js';
 import { openWorkflowOperations } from './workflow-client.js';
 import { notePausedType } from './workflow-pause-commands.js';
 
-interface BulkFlags {
+export interface BulkFlags {
   readonly status?: WorkflowStatus;
   readonly attribute?: Readonly<Record<string, string>>;
   readonly since?: Date;
@@ -23,6 +24,8 @@ interface BulkFlags {
   readonly id?: string;
   readonly dryRun?: boolean;
 }
+
+export const MORE_MATCHES_NOTE = `More than ${MAX_SELECTED_WORKFLOWS} workflows match. Run the command again for the others.`;
 
 const WORDING_BY_BULK_ACTION = {
   retry: {
@@ -49,36 +52,43 @@ export function addBulkCommands(group: Command, cli: Cli): void {
   for (const action of BULK_ACTIONS) {
     const commandName = action === 'retry-now' ? 'run-retries' : `${action}-all`;
     const examples = [`pulsework workflows ${commandName} checkout --attribute region=eu --dry-run`];
-    const command = cli
-      .addCommand(group, `${commandName} <name>`, {
-        description: WORDING_BY_BULK_ACTION[action].description,
-        examples,
-        destructive: true,
-      })
-      .addOption(new Option('--status <status>', 'only this status').choices(WORKFLOW_STATUSES));
-    rejectRepeatedFilters(command, ['status', 'since', 'until', 'id'])
-      .option('--since <time>', 'only started since this time or age', parsePointInTime)
-      .option('--until <time>', 'only started before this time or age', parsePointInTime)
-      .option('--id <id>', 'only this workflow')
-      .option('--attribute <name=value>', 'only with this search attribute (repeatable)', nameValueCollector(cli.out))
-      .option('--dry-run', 'list the workflows and change nothing')
-      .action((name: string, flags: BulkFlags) => runBulkAction(cli, action, name, flags));
+    const command = cli.addCommand(group, `${commandName} <name>`, {
+      description: WORDING_BY_BULK_ACTION[action].description,
+      examples,
+      destructive: true,
+    });
+    addBulkOptions(command, cli, WORKFLOW_STATUSES).action((name: string, flags: BulkFlags) =>
+      runBulkAction(cli, action, name, flags),
+    );
   }
+}
+
+export function addBulkOptions(command: Command, cli: Cli, statuses: readonly WorkflowStatus[]): Command {
+  command.addOption(new Option('--status <status>', 'only this status').choices(statuses));
+  return rejectRepeatedFilters(command, ['status', 'since', 'until', 'id'])
+    .option('--since <time>', 'only started since this time or age', parsePointInTime)
+    .option('--until <time>', 'only started before this time or age', parsePointInTime)
+    .option('--id <id>', 'only this workflow')
+    .option('--attribute <name=value>', 'only with this search attribute (repeatable)', nameValueCollector(cli.out))
+    .option('--dry-run', 'list the workflows and change nothing');
+}
+
+export function bulkFilterOf(name: string, { status, attribute, id, since, until }: BulkFlags): BulkFilter {
+  return {
+    name,
+    status,
+    attributes: attribute,
+    id,
+    createdFromMs: since?.getTime(),
+    createdBeforeMs: until?.getTime(),
+  };
 }
 
 async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: BulkFlags): Promise<void> {
   const { out } = cli;
   const { verb, past, none } = WORDING_BY_BULK_ACTION[action];
   const operations = await openWorkflowOperations(cli);
-  const filter = {
-    name,
-    status: flags.status,
-    attributes: flags.attribute,
-    id: flags.id,
-    createdFromMs: flags.since?.getTime(),
-    createdBeforeMs: flags.until?.getTime(),
-  };
-  const selection = await selectWorkflows(operations, action, filter);
+  const selection = await selectWorkflows(operations, action, bulkFilterOf(name, flags));
   const { workflows, hasMore } = selection;
   if (workflows.length === 0) out.printToStderr(none);
   else if (!cli.isJsonOutput)
@@ -109,11 +119,12 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
 function printWarnings({ out }: Cli, { workflows, hasMore, mayMissForks }: WorkflowSelection): void {
   for (const { id, repeats } of workflows) if (repeats !== undefined) out.printToStderr(`${id}: ${repeats}`);
   if (mayMissForks)
-    out.printToStderr('There are too many later workflows to find every fork. A retry repeats the work of a fork.');
-  if (hasMore)
-    out.printToStderr(`More than ${MAX_SELECTED_WORKFLOWS} workflows match. Run the command again for the others.`);
+    out.printToStderr(
+      'There are too many later workflows to find every unrecorded fork. A retry repeats the work of a fork.',
+    );
+  if (hasMore) out.printToStderr(MORE_MATCHES_NOTE);
 }
 
-function formatWorkflowCount(count: number): string {
+export function formatWorkflowCount(count: number): string {
   return count === 1 ? '1 workflow' : `${count} workflows`;
 }

@@ -3,7 +3,8 @@ import { hours, minutes } from 'pulsework';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { describeRepeats, requireWorkflowRecord } from '../../src/operations/workflows/actions.js';
+import { requireWorkflowRecord } from '../../src/operations/workflows/actions.js';
+import { describeRepeats } from '../../src/operations/workflows/rerun-warnings.js';
 import { running, startFleet } from './story.js';
 
 const pay = defineWorkflow({

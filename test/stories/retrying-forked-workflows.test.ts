@@ -45,10 +45,10 @@ test('a bulk retry still names the fork after the original has failed again', as
   expect(await select('forked')).toEqual({ forked: expect.stringContaining('fork "copy"') });
 });
 
-test('a bulk retry leaves out a cancelled fork', async () => {
+test('a bulk retry names a cancelled fork, whose finished steps may have no compensation', async () => {
   const { fork, select } = await forkFailedRun();
   await fork.cancel();
-  expect(await select()).toEqual({ forked: 'no warning', other: 'no warning' });
+  expect(await select()).toEqual({ forked: expect.stringContaining('fork "copy" is cancelled'), other: 'no warning' });
 });
 
 test('a bulk retry reports that its search for forks has reached its limit', async () => {

@@ -4,7 +4,6 @@ import { toError } from '../../core/base/errors.js';
 import { WORKFLOW_STATUSES, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import {
   canRetry,
-  describeRepeats,
   requireWorkflowRecord,
   parseWorkflowValue,
   performAction,
@@ -33,7 +32,8 @@ import { addPurgeCommand } from '../workflow-purge-command.js';
 import { addStreamCommand } from '../workflow-stream-command.js';
 import { openWorkflowClient, openStoreOnlyWorkflowClient } from '../workflow-client.js';
 import { addPauseCommands } from '../workflow-pause-commands.js';
-import { redactText } from '../../core/outcome/redaction.js';
+import { addForkAllCommand } from '../workflow-fork-command.js';
+import { readRerunWarning, reviewRerun } from '../workflow-retry-review.js';
 
 interface Flags {
   readonly status?: WorkflowStatus;
@@ -51,6 +51,7 @@ interface Flags {
   readonly terminate?: boolean;
   readonly from?: string;
   readonly fork?: string;
+  readonly withSignals?: boolean;
   readonly dryRun?: boolean;
 }
 
@@ -63,6 +64,7 @@ export function addWorkflowsCommand(program: Command, cli: Cli): void {
   addSendCommands(group, cli);
   addRepairCommands(group, cli);
   addBulkCommands(group, cli);
+  addForkAllCommand(group, cli);
   addPauseCommands(group, cli);
   addPurgeCommand(group, cli);
 }
@@ -167,10 +169,12 @@ function addRepairCommands(group: Command, cli: Cli): void {
         'pulsework workflows retry checkout order-1 --wait',
         'pulsework workflows retry checkout order-1 --from ship --fork order-1b',
       ],
+      destructive: true,
     })
     .option('--from <step>', 'the name or number of the first step to run again')
     .option('--dry-run', 'name the finished work that would run again, and change nothing')
-    .option('--fork <id>', 'start a copy with this id and leave the original unchanged');
+    .option('--fork <id>', 'start a copy with this id and leave the original unchanged')
+    .option('--with-signals', 'give the fork the signals that the original received after --from');
   addWaitOptions(retryCommand).action((name: string, id: string, flags: Flags) => retry(cli, name, id, flags));
   cli
     .addCommand(group, 'delete <name> <id>', {
@@ -236,22 +240,25 @@ async function show(cli: Cli, name: string, id: string): Promise<void> {
 
 async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<void> {
   const from = /^\d+$/.test(flags.from ?? '') ? Number(flags.from) : flags.from;
+  const { withSignals } = flags;
+  if (withSignals && flags.fork === undefined) throw new CliError('--with-signals needs --fork', EXIT.usage);
   const action: WorkflowAction =
-    flags.fork === undefined ? { kind: 'retry', from } : { kind: 'fork', id: flags.fork, from };
+    flags.fork === undefined ? { kind: 'retry', from } : { kind: 'fork', id: flags.fork, from, withSignals };
   const client = await openWorkflowClient(cli);
   const record = await requireWorkflowRecord(client.handle(name, id));
-  const warning = await describeRepeats(client, record, action);
-  const repeats = warning && redactText(warning, (await cli.loadWorkflowsConfig()).redact);
+  const applies = action.kind === 'fork' || canRetry(record.status);
   if (flags.dryRun === true) {
-    if (action.kind === 'retry' && !canRetry(record.status))
-      throw new CliError(`a ${record.status} workflow cannot be retried`);
+    const { text: repeats } = await readRerunWarning(cli, client, record, action);
+    if (!applies) throw new CliError(`a ${record.status} workflow cannot be retried`);
     cli.printResult({ name, id, repeats }, () =>
       cli.out.printLine(repeats ?? 'Only failed and undone work would run again.'),
     );
     return;
   }
-  if (repeats !== undefined) cli.out.printToStderr(repeats);
-  return reportAction(cli, await performAction(client, { name, id }, action), flags);
+  const reviewed = applies ? { ...action, from: await reviewRerun(cli, client, record, action) } : action;
+  // The workflow may have changed while the operator read the warning.
+  const target = cli.isInteractive ? record : { name, id };
+  return reportAction(cli, await performAction(client, target, reviewed), flags);
 }
 
 async function performAndReportAction(

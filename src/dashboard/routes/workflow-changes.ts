@@ -31,7 +31,7 @@ const ACTION_PARSER_BY_KIND: Readonly<Record<WorkflowAction['kind'], (request: R
   fork: (request) => {
     const id = request.text('forkId');
     request.addLogFields({ forkId: id });
-    return { kind: 'fork', id, from: parseResumePoint(request) };
+    return { kind: 'fork', id, ...parseForkPoint(request) };
   },
   cancel: () => ({ kind: 'cancel' }),
   pause: () => ({ kind: 'pause' }),
@@ -81,7 +81,13 @@ function parseTargets({ params: { workflows } }: RouteRequest): WorkflowTarget[]
   return workflows.map((each: RouteRequest['params'] | null) => parseTarget(createParameterReaders(each ?? {})));
 }
 
-export function parseResumePoint(request: RouteRequest): string | number | undefined {
+/** A form sends a checked box as `on`. */
+export function parseForkPoint(request: RouteRequest): { from: string | number | undefined; withSignals: boolean } {
+  const given = request.params['withSignals'];
+  return { from: parseResumePoint(request), withSignals: given === true || given === 'true' || given === 'on' };
+}
+
+function parseResumePoint(request: RouteRequest): string | number | undefined {
   const given = request.params['from'];
   const isName = typeof given === 'string' && !/^\d*$/.test(given);
   const from = isName ? given : request.optionalNumber('from');

@@ -2,12 +2,12 @@
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import {
-  describeRepeats,
   requireRecordOrOutline,
   requireWorkflowRecord,
   type UntypedWorkflowHandle,
 } from '../../operations/workflows/actions.js';
 import { selectWorkflows } from '../../operations/workflows/bulk-actions.js';
+import { describeRerun } from '../../operations/workflows/rerun-warnings.js';
 import { buildWorkflowSpans, type Span } from '../../operations/workflows/spans.js';
 import { WorkflowOperations, type WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
@@ -15,7 +15,7 @@ import type { DashboardContext } from '../context.js';
 import { previewText } from '../value-preview.js';
 import { HttpError, postRoute, getRoute, type Route, type RouteRequest } from '../route.js';
 import { ReadCache } from '../read-cache.js';
-import { parseResumePoint, workflowChangeRoutes } from './workflow-changes.js';
+import { parseForkPoint, workflowChangeRoutes } from './workflow-changes.js';
 import {
   historyPreview,
   scheduleRow,
@@ -153,9 +153,16 @@ function repairRoutes(operations: WorkflowOperations, { traceUrl }: DashboardCon
     }),
     getRoute('workflows/repeats', async (request) => {
       const record = await requireWorkflowRecord(workflowHandleOf(operations, request));
-      const action = { kind: 'fork', from: parseResumePoint(request) } as const;
-      const warning = await describeRepeats(operations.clientFor(record.name), record, action);
-      return { warning: warning && previewText(warning, operations.redactRuleFor(record.name)) };
+      const kind = request.optionalText('action') === 'retry' ? 'retry' : 'fork';
+      const { text, saferStarts } = await describeRerun(operations.clientFor(record.name), record, {
+        kind,
+        ...parseForkPoint(request),
+      });
+      const redact = operations.redactRuleFor(record.name);
+      return {
+        warning: text && previewText(text, redact),
+        saferStarts: saferStarts.map(({ at, step }) => ({ at, step: previewText(step, redact) })),
+      };
     }),
   ];
 }

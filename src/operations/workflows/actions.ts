@@ -1,17 +1,13 @@
 // The actions that an operator takes on a workflow. The CLI and the dashboard both offer all of them.
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { ForkOptions } from '../../workflow/client/rerun.js';
 import type { StartOptions } from '../../workflow/client/start-call.js';
-import { describeLeftChildren } from '../../workflow/client/unfinished-children.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import type { HandleOf } from '../../workflow/client/workflow-handle.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
 import { runReplacedError, workflowNotFoundError, wrongStateError } from '../../workflow/define/workflow-errors.js';
-import { findCleanupOfKeptWork } from '../../workflow/rerun/repeated-work.js';
 import { parseExactJson } from './exact-json.js';
-
-const MAX_NAMED_CHILDREN = 5;
-const MAX_NAMED_CLEANUP_STEPS = 3;
 
 export type UntypedWorkflowHandle = HandleOf<string>;
 
@@ -25,7 +21,7 @@ export type WorkflowAction =
     }
   /** Resumes a stuck workflow, unless `from` is set. */
   | { readonly kind: 'retry'; readonly from?: string | number | undefined }
-  | { readonly kind: 'fork'; readonly id: string; readonly from?: string | number | undefined }
+  | ({ readonly kind: 'fork' } & Omit<ForkOptions, 'version'>)
   | { readonly kind: 'cancel' | 'terminate' | 'delete' | 'pause' | 'resume' | 'retry-now' };
 
 /** A workflow as the operator saw it. The action is rejected if one of the optional fields has changed since. */
@@ -75,7 +71,10 @@ async function actOnRun(
       if (record.status === 'stuck' && action.from === undefined) return handle.resume().then(done('resumed'));
       return handle.retry({ from: action.from }).then(done('retried'));
     case 'fork':
-      return { handle: await handle.fork({ id: action.id, from: action.from }), outcome: 'forked' };
+      return {
+        handle: await handle.fork({ id: action.id, from: action.from, withSignals: action.withSignals }),
+        outcome: 'forked',
+      };
     case 'cancel':
       await handle.cancel();
       if (record.status !== 'blocked') return { handle, outcome: 'cancellation requested' };
@@ -148,31 +147,6 @@ export async function requireRecordOrOutline(
   const record = await client.describeOrOutline(name, id);
   if (record === undefined) throw workflowNotFoundError({ name, id });
   return record;
-}
-
-/** Warns of the work that a retry or fork would do twice. */
-export async function describeRepeats(
-  client: WorkflowClient,
-  { name, id, status }: Pick<WorkflowRecord, 'name' | 'id' | 'status'>,
-  action: Pick<Extract<WorkflowAction, { kind: 'retry' | 'fork' }>, 'kind' | 'from'>,
-): Promise<string | undefined> {
-  if (action.kind === 'retry' && !hasEnded(status)) return undefined;
-  const repeats = await client.previewRetry(name, id, { from: action.from });
-  const cleanup =
-    repeats.length > 0 && action.from === undefined ? findCleanupOfKeptWork(await client.history(name, id)) : [];
-  const children =
-    action.kind === 'fork' && status === 'terminated'
-      ? await describeLeftChildren(await client.history(name, id), (key) => client.describeOrOutline(key.name, key.id))
-      : [];
-  const warnings = [
-    repeats.length > 0 && `Finished work that may run again (${repeats.length}): ${[...new Set(repeats)].join(', ')}.`,
-    cleanup.length > 0 &&
-      `If ${cleanup.slice(0, MAX_NAMED_CLEANUP_STEPS).join(' or ')} has undone an earlier step, set "from" to that step, or its result is reused.`,
-    children.length > 0 &&
-      `The fork would repeat the work of children that the termination did not undo (${children.length}): ${children.slice(0, MAX_NAMED_CHILDREN).join(', ')}. To keep their work, retry the original once they have ended.`,
-    !hasEnded(status) && 'The original has not ended, so both workflows will run the remaining steps.',
-  ];
-  return warnings.filter(Boolean).join(' ') || undefined;
 }
 
 /** Whether the `retry` action accepts the status. */

@@ -11,17 +11,11 @@ import {
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeKey, wrongStateError } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
-import {
-  canRetry,
-  describeRepeats,
-  checkActionApplies,
-  performAction,
-  requireWorkflowRecord,
-  type WorkflowTarget,
-} from './actions.js';
+import { canRetry, checkActionApplies, performAction, requireWorkflowRecord, type WorkflowTarget } from './actions.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
 import { describeWaitingRetry, isHandledByParent, latestRequestMsOf } from './bulk-eligibility.js';
 import { findForks, type ForkSearch } from './fork-search.js';
+import { describeRepeats } from './rerun-warnings.js';
 
 export const BULK_ACTIONS = ['retry', 'cancel', 'retry-now'] as const;
 export type BulkAction = (typeof BULK_ACTIONS)[number];
@@ -32,7 +26,7 @@ const PAGE_SIZE = 100;
 /** The dashboard selects each of its rows by id, so those searches are shorter. */
 const MAX_RECORDS_IN_FORK_SEARCH = { byFilter: 10_000, byId: 500 };
 const MAX_ERROR_DETAIL_LENGTH = 200;
-const MAX_WARNING_LENGTH = 600;
+export const MAX_WARNING_LENGTH = 600;
 
 export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs'> {
   /** The redacted start of its error. */
@@ -41,7 +35,7 @@ export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | '
   readonly repeats?: string | undefined;
 }
 
-type BulkFilter = Omit<WorkflowSearch, 'after' | 'limit'>;
+export type BulkFilter = Omit<WorkflowSearch, 'after' | 'limit'>;
 
 interface Candidate extends SelectedWorkflow, Pick<WorkflowRecord, 'parent'> {
   /** When the workflow last had the request, or 0. */
@@ -103,7 +97,7 @@ async function findCandidates(
 ): Promise<Map<string, Candidate>> {
   const found = new Map<string, Candidate>();
   let last: Candidate | undefined;
-  for await (const record of searchMatches(operations, action, filter)) {
+  for await (const record of searchAll(operations, filter, eligibleStatusesFor(action, filter.status))) {
     if ((record.retriedMs ?? 0) > (last?.requestMs ?? Infinity)) continue;
     const candidate = await toCandidate(operations, action, record);
     if (candidate === undefined) continue;
@@ -121,12 +115,12 @@ function lastInLine(found: ReadonlyMap<string, Candidate>, limit: number): Candi
   return [...found.values()].reduce((last, each) => ((each.requestMs ?? 0) >= (last.requestMs ?? 0) ? each : last));
 }
 
-async function* searchMatches(
+export async function* searchAll(
   operations: WorkflowOperations,
-  action: BulkAction,
   filter: BulkFilter,
+  statuses: readonly WorkflowStatus[],
 ): AsyncGenerator<WorkflowRecord> {
-  for (const status of eligibleStatusesFor(action, filter.status))
+  for (const status of statuses)
     for (let after: WorkflowRecord | undefined, hasMore = true; hasMore;) {
       const page = await operations.search({ ...filter, status, after, limit: PAGE_SIZE });
       yield* page.records;
@@ -156,18 +150,14 @@ async function withRepeats(
   workflow: SelectedWorkflow,
   forks: ForkSearch['forks'],
 ): Promise<SelectedWorkflow> {
-  const repeats = await describeRepeats(operations.clientFor(workflow.name), workflow, { kind: 'retry' }).catch(
+  const fork = forks.get(workflowKeyString(workflow));
+  const warning = await describeRepeats(operations.clientFor(workflow.name), workflow, { kind: 'retry' }, fork).catch(
     (error: unknown) => void skipReasonOf(workflow, error),
   );
-  const fork = forks.get(workflowKeyString(workflow));
-  const forked =
-    fork &&
-    `Its fork ${JSON.stringify(fork.id)} is ${fork.status}, so both would do the work. If the fork replaces this workflow, delete this workflow first.`;
-  const warning = [forked, repeats].filter(Boolean).join(' ') || undefined;
   return { ...workflow, repeats: redactDetail(operations, workflow.name, warning, MAX_WARNING_LENGTH) };
 }
 
-function redactDetail(
+export function redactDetail(
   operations: WorkflowOperations,
   name: string,
   text: string | undefined,
@@ -279,7 +269,7 @@ export async function performBulkAction(
 }
 
 /** @throws `error`, unless it concerns only this workflow. */
-function skipReasonOf(key: WorkflowKey, error: unknown): string {
+export function skipReasonOf(key: WorkflowKey, error: unknown): string {
   if (error instanceof PulseworkError && ['ILLEGAL_STATE', 'WORKFLOW_NOT_FOUND'].includes(error.code))
     return error.message;
   if (isUnreadableData(error)) return `${describeKey(key)}: ${error.message}`;

@@ -1,5 +1,5 @@
-// Finds the forks that have taken over the work of some workflows. A fork leaves no trace in its original, so the search
-// reads the histories of later workflows with the same input.
+// Finds the forks that their originals do not record, because release 1.2 or earlier made them. The search reads the
+// histories of later workflows with the same input.
 import { isUnreadableData } from '../../core/records/workflow-codec.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { readRunOrigin } from '../../core/records/workflow-journal.js';

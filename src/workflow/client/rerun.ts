@@ -12,13 +12,15 @@ import {
   wrongStateError,
 } from '../define/workflow-errors.js';
 import { describeIdLimitViolation } from '../events/event-limits.js';
+import { startIdOfFork } from '../events/run-identity.js';
 import { idReuseOf, willPassOnAllSignals } from '../intake/id-reuse.js';
 import { startsNextRun } from '../intake/next-run.js';
 import { withEventIdsOf } from '../records/event-ids.js';
 import { withStartOptions } from '../records/start-options.js';
-import { findCleanupOfKeptWork, findRepeatedWork } from '../rerun/repeated-work.js';
+import type { RerunRequest } from '../rerun/repeated-work.js';
 import { buildForkedWorkflow, buildRetriedWorkflow, type NextRunOptions } from '../rerun/run-origin.js';
 import type { ClientHost } from './client-host.js';
+import { MAX_LOGGED_REPEATS, logPreview, previewRerun } from './rerun-preview.js';
 import { awaitChildren, describeLeftChildren } from './unfinished-children.js';
 
 export interface RetryWorkflowOptions {
@@ -35,6 +37,8 @@ export interface RetryWorkflowOptions {
 export interface ForkOptions extends RetryWorkflowOptions {
   /** The id of the new workflow. */
   readonly id: string;
+  /** With `from`, gives the fork the signals that the original received after that step. @default false */
+  readonly withSignals?: boolean | undefined;
 }
 
 /** A fork of an unfinished workflow would run its remaining steps twice. */
@@ -44,7 +48,6 @@ const ALTERNATIVE_TO_RETRY = {
   blocked: 'deploy corrected code, or terminate it first',
   running: 'use retryNow() or "pulsework workflows run-retries" for a step that waits for its next attempt',
 } as const;
-const MAX_LOGGED_REPEATS = 20;
 
 const RETRY_OPTIONS = {
   from: option.satisfying('the name or number of a step', (from) => typeof from === 'string' || Number.isInteger(from)),
@@ -54,6 +57,7 @@ const RETRY_OPTIONS = {
 const FORK_OPTIONS = {
   ...RETRY_OPTIONS,
   id: option.nonEmptyString({ required: 'the id of the new workflow' }),
+  withSignals: option.boolean(),
 } satisfies OptionTable<ForkOptions>;
 
 export async function retryWorkflow(host: ClientHost, key: WorkflowKey, options: RetryWorkflowOptions): Promise<void> {
@@ -69,7 +73,7 @@ export async function retryWorkflow(host: ClientHost, key: WorkflowKey, options:
   await awaitChildren(host, source);
   const next = await buildNextRunOptions(host, source, 'retry', { ...options, id: key.id });
   // If a concurrent retry was faster, the workflow exists and is already running again.
-  if (!(await storeRerunWorkflow(host, source, buildRetriedWorkflow(source, next), options)))
+  if (!(await storeRerunWorkflow(host, source, buildRetriedWorkflow(source, next), { ...options, kind: 'retry' })))
     await readWorkflow(host, key);
 }
 
@@ -84,10 +88,12 @@ export async function forkWorkflow(host: ClientHost, key: WorkflowKey, options: 
   const passesOn = willPassOnAllSignals(source, idReuseOf(source, host.versions(key.name)));
   const next = await buildNextRunOptions(host, source, 'fork', options);
   const fork = buildForkedWorkflow(source, next, (signal) => passesOn && startsNextRun(signal, source.record));
-  const record = { ...fork.record, startId: fork.record.seed };
-  if (await storeRerunWorkflow(host, source, { ...fork, record }, options))
-    return warnOfLeftChildren(host, source, options.id);
+  const record = { ...fork.record, startId: startIdOfFork(fork.record.seed) };
   const target = { name: key.name, id: options.id };
+  const { runs, forkLinks } = host.records.quiet;
+  if ((await runs.getOutline(target)) === undefined) await forkLinks.add(source.record, record);
+  if (await storeRerunWorkflow(host, source, { ...fork, record }, { ...options, kind: 'fork' }))
+    return warnOfLeftChildren(host, source, options.id);
   if (readRunOrigin((await readWorkflow(host, target)).journal)?.id !== key.id)
     throw wrongStateError(target, 'already exists; choose another id for the fork');
 }
@@ -120,7 +126,7 @@ async function buildNextRunOptions(
   kind: string,
   options: ForkOptions,
 ): Promise<NextRunOptions> {
-  const { id, from, version = record.version } = options;
+  const { id, from, withSignals, version = record.version } = options;
   const key = { name: record.name, id };
   if (version !== record.version) {
     const declared = host.versions(key.name).find((workflow) => workflow.options.version === version);
@@ -132,6 +138,7 @@ async function buildNextRunOptions(
   const context = host.telemetry.contextOf({}, { workflow: key.name, id, kind });
   return {
     from,
+    withSignals,
     seed: host.newSeed(),
     nowMs: host.clock.now(),
     recordOverrides: { id, version, ...(context && { context }) },
@@ -142,31 +149,19 @@ async function storeRerunWorkflow(
   host: ClientHost,
   source: WorkflowSnapshot,
   next: RestoredWorkflow,
-  { from }: RetryWorkflowOptions,
+  request: RerunRequest,
 ): Promise<boolean> {
+  const preview = await previewRerun(host, source, request);
   const workflow = withEventIdsOf(source, withStartOptions(next, source.record), {
     capabilities: host.records.capabilities,
     permitsIdReuse: permitsIdReuse(idReuseOf(source, host.versions(source.record.name))),
-    keepsAllSignals: from === undefined,
+    keepsAllSignals: request.from === undefined,
   });
   const isStored = await host.records.quiet.runs.restore(workflow);
   if (isStored === undefined) throw unsupportedByStoreError(host.records.storeName, 'retry and fork', 'restore');
   if (!isStored) return false;
   const { name, id, run, version, runStartedMs } = next.record;
-  const repeats = findRepeatedWork(source, from);
-  if (repeats.length > 0)
-    host.logger[from === undefined ? 'warn' : 'info']('workflow may repeat finished work, with new idempotency keys', {
-      workflow: name,
-      id,
-      repeats: repeats.slice(0, MAX_LOGGED_REPEATS),
-      count: repeats.length,
-    });
-  const cleanup = repeats.length > 0 && from === undefined ? findCleanupOfKeptWork(source) : [];
-  if (cleanup.length > 0)
-    host.logger.warn(
-      'workflow reuses results that its cleanup may have undone; if so, cancel it and retry it with "from" set to the undone step',
-      { workflow: name, id, cleanup: cleanup.slice(0, MAX_LOGGED_REPEATS) },
-    );
+  logPreview(host.logger, next.record, preview, request);
   host.feed.emit({ workflow: name, id, run, atMs: runStartedMs, kind: 'started', version });
   host.dispatch({ name, id }, false);
   return true;

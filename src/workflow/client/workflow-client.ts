@@ -29,7 +29,8 @@ import type { StartEvent } from '../events/event-message.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { idReuseOf } from '../intake/id-reuse.js';
 import { storedEventId } from '../records/event-ids.js';
-import { findRepeatedWork } from '../rerun/repeated-work.js';
+import type { KnownFork } from '../records/fork-links.js';
+import type { RerunRequest } from '../rerun/repeated-work.js';
 import { Schedules } from '../schedules/schedules.js';
 import { withoutInputAcceptance } from '../values/accepted-values.js';
 import {
@@ -48,6 +49,7 @@ import { purgeWorkflows } from './purge.js';
 import { createQueryCall, type QueryCall } from './query-call.js';
 import { runQueryOnWorker } from './remote-query.js';
 import { forkWorkflow, readWorkflow, retryWorkflow, type ForkOptions, type RetryWorkflowOptions } from './rerun.js';
+import { listPreview, previewRerun, type RerunPreview } from './rerun-preview.js';
 import { resolveCallback, type ResolveOptions, type ResolveOutcome } from './resolve.js';
 import { RunTracker } from './run-handle.js';
 import { buildSignal } from './signal-call.js';
@@ -327,7 +329,8 @@ export class WorkflowClient {
 
   /**
    * Runs a failed, cancelled or terminated workflow again under its id. Failed and compensated steps run again, with
-   * new idempotency keys. So does the work that followed from the failure; see `previewRetry`.
+   * new idempotency keys. So does the work that followed from the failure; see `previewRetry`. A step that a
+   * termination interrupted keeps its key, unless `from` is set.
    * @throws WorkflowError WORKFLOW_NOT_FOUND, or ILLEGAL_STATE for any other status
    */
   async retry(workflow: WorkflowReference, id: string, options: RetryWorkflowOptions = {}): Promise<void> {
@@ -414,13 +417,27 @@ export class WorkflowClient {
     return sendOperatorCommand(this.#host, validateWorkflowKey(this.#host, workflow, id), 'retry-now');
   }
 
-  /** Names the finished work that `retry` or `fork` may do again, although it was not undone. */
+  /**
+   * Names the finished work that `retry` or `fork` may do again, although it was not undone. Then it names the cleanup
+   * that the new run would skip, the signals that it would wait for again, and the workflow's forks.
+   */
   async previewRetry(
     workflow: WorkflowReference,
     id: string,
     { from }: RetryWorkflowOptions = {},
   ): Promise<readonly string[]> {
-    return findRepeatedWork(await this.history(workflow, id), from);
+    return listPreview(await this.previewRerun(workflow, id, { kind: 'retry', from }));
+  }
+
+  /** @internal */
+  async previewRerun(workflow: WorkflowReference, id: string, request: RerunRequest): Promise<RerunPreview> {
+    const source = await readWorkflow(this.#host, validateWorkflowKey(this.#host, workflow, id));
+    return previewRerun(this.#host, source, request);
+  }
+
+  /** @internal */
+  forksOf(record: WorkflowRecord): Promise<readonly KnownFork[]> {
+    return this.#host.records.quiet.forkLinks.list(record);
   }
 
   /** Continues a paused or `stuck` workflow. Resets the attempts of the step or compensation that holds it. */

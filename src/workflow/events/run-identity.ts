@@ -17,6 +17,7 @@ export interface RunAddress {
 
 /** Above every real run number, and within a signed 32-bit integer. */
 const MIN_REPLY_RUN_NUMBER = 2 ** 30;
+const FORK_START_PREFIX = '/fork/';
 
 /** Another service may add a `requestId` of its own to an event, but only a handle sends `requestMs` with it. */
 export function namesRun({ startId, requestId, requestMs }: RunAddress): boolean {
@@ -26,6 +27,14 @@ export function namesRun({ startId, requestId, requestMs }: RunAddress): boolean
 /** Stays the same across `continueAsNew` and retries. Earlier releases and some custom stores do not store `startId`. */
 export function startIdOf({ startId, createdMs, runOffset = 0 }: WorkflowRecord): string {
   return startId ?? `${createdMs}/${runOffset}`;
+}
+
+export function startIdOfFork(seed: string): string {
+  return FORK_START_PREFIX + seed;
+}
+
+export function isStartOfFork({ startId = '' }: WorkflowRecord): boolean {
+  return startId.startsWith(FORK_START_PREFIX);
 }
 
 export function isEventFor(record: WorkflowRecord, { startId }: WorkflowEvent): boolean {

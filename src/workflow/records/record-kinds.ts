@@ -10,7 +10,7 @@ export const RECORD_FORMAT_VERSION = 1;
 type StoredForm =
   /** A running workflow. Its input is the state, its inbox contains the commands, and its lease admits one writer. */
   | 'controller'
-  /** A running workflow that no worker activates. Its input or its seed is the value. */
+  /** A running workflow that no worker activates. Its input, its seed or its inbox is the value. */
   | 'value'
   /** A workflow whose input is a question, and whose result is the answer. */
   | 'request'
@@ -22,6 +22,8 @@ type Cleanup =
   | 'when-idle'
   /** Upkeep deletes it once its workflow version has neither a worker nor an unfinished run. */
   | 'with-version'
+  /** Upkeep deletes it once the workflow with its id is gone. */
+  | 'with-workflow'
   /** It stays until `purge` deletes the workflow type. */
   | 'with-type'
   /** Its user deletes it. Upkeep removes the pages and queries that a crash has left. */
@@ -83,6 +85,8 @@ export const RECORD_KINDS = {
   releases: { prefix: 'pulsework/presence/', form: 'value', cleanup: 'with-type' },
   /** The random part of the seeds that derive from a tick or a message. */
   seedSecret: { prefix: 'pulsework/seeds/', form: 'value', cleanup: 'with-type' },
+  /** The forks of a workflow, by its id. */
+  forks: { prefix: 'pulsework/forks/', form: 'value', cleanup: 'with-workflow' },
   /** A client's query. It has the version of its workflow, so only a worker with that code leases it. */
   query: { prefix: 'pulsework/query/', form: 'request', controller: 'worker/query-task.ts', cleanup: 'after-use' },
   /** An immutable part of a limiter's waiters or holders. An attribute names the workflow type. */

@@ -7,6 +7,7 @@ import type { WorkflowStore, WorkflowStoreCapabilities } from '../../ports/workf
 import { CallbackKeys } from './callback-keys.js';
 import { Controllers } from './controllers.js';
 import { withPayloadCodec } from './encoded-store.js';
+import { ForkLinks } from './fork-links.js';
 import { Inboxes } from './inboxes.js';
 import { Leases } from './leases.js';
 import { LimiterPageRecords } from './limiter-page-records.js';
@@ -99,6 +100,10 @@ export class WorkflowRecords {
 
   get waitingStarts(): WaitingStarts {
     return new WaitingStarts(this.#calls);
+  }
+
+  get forkLinks(): ForkLinks {
+    return new ForkLinks(this.#calls);
   }
 
   get permits(): Permits {

@@ -1,38 +1,132 @@
 // Tells an operator what a retry or fork would do with the work of a run.
-import { isCommandEntry } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { describeTurn, hasEffect } from '../replay/kept-turns.js';
+import { isCommandEntry, type CommandEntry, type KeptTurn } from '../../core/records/workflow-journal.js';
+import type { WorkflowEvent, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { describeCommand } from '../replay/command.js';
+import { describeTurn, hasEffect, isRerun } from '../replay/kept-turns.js';
+import { findDroppedInputs } from './dropped-inputs.js';
 import { findFailurePoint } from './failure-point.js';
+import { findKeptKeys } from './kept-keys.js';
 import { planRetry } from './retry-plan.js';
-import { readRunTurns } from './run-turns.js';
+import { readRunTurns, type RunTurn, type RunTurns } from './run-turns.js';
 
 type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
+type KeptByKey = ReadonlyMap<number, KeptTurn>;
 
-/** The finished steps, children and publishes whose results are dropped, although no compensation has undone them. */
-export function findRepeatedWork(run: Run, from: string | number | undefined): readonly string[] {
-  const kept = new Set(planRetry(run, from).turns.flatMap(({ key, result }) => (result === undefined ? [] : key)));
-  const commands = run.journal.filter(isCommandEntry);
-  const undone = new Set(
-    run.journal.flatMap((entry) => (entry.kind === 'completed' ? (commands[entry.at]?.undoes ?? []) : [])),
-  );
-  return readRunTurns(run)
-    .received.filter(({ turn, command }) => hasEffect(turn) && !kept.has(turn.key) && !undone.has(command?.at ?? -1))
-    .map(({ turn }) => describeTurn(turn));
+const MAX_SAFER_STARTS = 9;
+
+export interface RerunRequest {
+  readonly kind: 'retry' | 'fork';
+  readonly from?: string | number | undefined;
+  readonly withSignals?: boolean | undefined;
 }
 
-/**
- * The finished work that the code began because of the failure or cancellation, such as a step in a `finally` block. A
- * history does not show whether it has undone one of the steps that a retry without `from` keeps.
- */
-export function findCleanupOfKeptWork(run: Run): readonly string[] {
-  const { turns } = planRetry(run, undefined);
-  if (!turns.some(hasEffect)) return [];
-  const kept = new Set(turns.map(({ key }) => key));
-  const laterEntries = new Set(run.journal.slice(findFailurePoint(run, undefined).index));
-  const cleanup = readRunTurns(run).received.filter(
-    ({ turn, command }) => hasEffect(turn) && !kept.has(turn.key) && command !== undefined && laterEntries.has(command),
+/** A first step that makes a step run again together with its cleanup. */
+export interface SaferStart {
+  /** The step's name, or `at` if the name would select another step. */
+  readonly from: string | number;
+  readonly at: number;
+  readonly step: string;
+}
+
+/** The strings are descriptions such as `step "charge"`. */
+export interface RerunRisks {
+  /** The finished steps, children and publishes whose results are dropped, although no compensation has undone them. */
+  readonly repeats: readonly string[];
+  /** The steps that a termination left without a result, and that get new keys. */
+  readonly interrupted: readonly string[];
+  /** The finished work that followed from the failure. A history does not show whether it has undone a kept step. */
+  readonly cleanup: readonly string[];
+  /** The cleanup that keeps its result, although a step before it runs again. That step is the first of `saferStarts`. */
+  readonly skippedCleanup: readonly string[];
+  readonly saferStarts: readonly SaferStart[];
+  /** The signals, updates and callback answers that the new run does not receive again. */
+  readonly awaited: readonly string[];
+  /** The signals whose time of arrival may have decided the path of the original, and which the fork has at once. */
+  readonly earlySignals: readonly string[];
+}
+
+/** @throws WorkflowError WORKFLOW_NOT_FOUND if the journal does not have `from` */
+export function findRerunRisks(run: Run, request: RerunRequest): RerunRisks {
+  const { kind, from } = request;
+  const { turns } = planRetry(run, from);
+  const kept = new Map(turns.map((turn) => [turn.key, turn]));
+  const runTurns = readRunTurns(run);
+  const work = runTurns.received.filter(({ turn }) => hasEffect(turn));
+  const repeats = findRepeatedWork(run, work, kept);
+  const mayReuseUndoneWork = from === undefined && repeats.length > 0 && turns.some(hasEffect);
+  const cleanup = mayReuseUndoneWork ? findReactionsToFailure(run, work, kept) : [];
+  const keptWork = work.filter(({ turn }) => hasEffect(kept.get(turn.key)));
+  const reruns = work.filter(({ turn }) => isRerun(kept.get(turn.key) ?? turn));
+  const skipped = keptWork.filter(
+    ({ command, index }) => command?.isCleanup === true && index > (reruns[0]?.index ?? Infinity),
   );
-  return [...new Set(cleanup.map(({ turn }) => describeTurn(turn)))];
+  const starts = [
+    ...reruns.filter(({ index }) => index < (skipped[0]?.index ?? -1)).slice(-1),
+    ...(cleanup.length > 0
+      ? keptWork.filter(({ turn, command }) => turn.command !== 'publish' && !command?.isCleanup)
+      : []),
+  ];
+  return {
+    repeats: repeats.map(({ turn }) => describeTurn(turn)),
+    interrupted: kind === 'retry' && from === undefined ? [] : describeInterruptedSteps(run, runTurns),
+    cleanup: describeOnce(cleanup),
+    skippedCleanup: describeOnce(skipped),
+    saferStarts: toSaferStarts(run, starts),
+    ...describeInputs(runTurns, turns, request),
+  };
+}
+
+function findRepeatedWork({ journal }: Run, work: readonly RunTurn[], kept: KeptByKey): readonly RunTurn[] {
+  const commands = journal.filter(isCommandEntry);
+  const undone = new Set(
+    journal.flatMap((entry) => (entry.kind === 'completed' ? (commands[entry.at]?.undoes ?? []) : [])),
+  );
+  return work.filter(({ turn, command }) => kept.get(turn.key)?.result === undefined && !undone.has(command?.at ?? -1));
+}
+
+/** Such as a step in a `finally` block. */
+function findReactionsToFailure(run: Run, work: readonly RunTurn[], kept: KeptByKey): readonly RunTurn[] {
+  const laterEntries = new Set(run.journal.slice(findFailurePoint(run, undefined).index));
+  return work.filter(({ turn, command }) => !kept.has(turn.key) && command !== undefined && laterEntries.has(command));
+}
+
+function describeInterruptedSteps(run: Run, { placeOf }: RunTurns): readonly string[] {
+  const keys = findKeptKeys(run, placeOf);
+  const steps = run.journal.filter(isCommandEntry).filter((step) => keys.get(placeOf(step)) !== undefined);
+  return [...new Set(steps.map(({ name }) => describeCommand({ kind: 'step', name })))];
+}
+
+/** In a loop, only the latest step of each name is offered. */
+function toSaferStarts({ journal }: Run, starts: readonly RunTurn[]): readonly SaferStart[] {
+  const latestByName = new Map(starts.flatMap(({ command }) => (command ? [[command.name, command] as const] : [])));
+  const commands = [...latestByName.values()];
+  return [...commands.slice(0, 1), ...commands.slice(1).slice(1 - MAX_SAFER_STARTS)].map((command: CommandEntry) => {
+    const { at, name } = command;
+    const isFirst = journal.find((entry) => entry.kind === 'command' && entry.name === name) === command;
+    return { from: isFirst && /\D/.test(name) ? name : at, at, step: describeCommand({ kind: command.command, name }) };
+  });
+}
+
+function describeInputs(
+  runTurns: RunTurns,
+  kept: readonly KeptTurn[],
+  { from, withSignals }: RerunRequest,
+): Pick<RerunRisks, 'awaited' | 'earlySignals'> {
+  if (from === undefined) return { awaited: [], earlySignals: [] };
+  const { signals, others, timedOut, handled } = findDroppedInputs(runTurns, kept);
+  const early = withSignals ? signals.filter(({ name }) => timedOut.has(name) || handled.has(name)) : [];
+  return {
+    awaited: [...new Set([...(withSignals ? [] : signals.map(describeSignal)), ...others])],
+    earlySignals: [...new Set(early.map(describeSignal))],
+  };
+}
+
+function describeSignal({ name = '' }: WorkflowEvent): string {
+  return describeCommand({ kind: 'signal', name });
+}
+
+function describeOnce(turns: readonly RunTurn[]): readonly string[] {
+  return [...new Set(turns.map(({ turn }) => describeTurn(turn)))];
 }
 
 /** Whether the parent went on after the child's failure, so that its own retry would keep that failure. */

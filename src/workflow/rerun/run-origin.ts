@@ -16,6 +16,7 @@ import {
 import type { RestoredWorkflow, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { decodeEvent, itemsOfKind } from '../records/inbox-item.js';
 import { createSignalWithStartEvent } from '../records/waiting-starts.js';
+import { findDroppedInputs } from './dropped-inputs.js';
 import { findEarlierChunks } from './earlier-chunks.js';
 import { withEffectsOfFork } from './earlier-effects.js';
 import { hasKeptKeys } from './kept-keys.js';
@@ -24,6 +25,7 @@ import { findInputEntry } from '../values/parsed-values.js';
 import { recordedPatches } from '../replay/patches.js';
 import { EMPTY_RELEASED_PLAN, countedSeedsOf } from './released-turns.js';
 import { planRetry, type RetryPlan } from './retry-plan.js';
+import { readRunTurns } from './run-turns.js';
 
 type SourceRun = Pick<WorkflowSnapshot, 'record' | 'journal' | 'inbox'>;
 
@@ -32,6 +34,8 @@ export interface NextRunOptions {
   readonly nowMs: number;
   /** The name or number of the first command to run again. @default the cause of the failure */
   readonly from?: string | number | undefined;
+  /** Whether a fork receives the signals that `from` drops. @default false */
+  readonly withSignals?: boolean | undefined;
   /** Overrides fields of the new record. */
   readonly recordOverrides: Partial<RestoredWorkflow['record']>;
 }
@@ -92,10 +96,16 @@ export function buildForkedWorkflow(
 ): RestoredWorkflow {
   const plan = planRetry(source, next.from);
   const journal = buildFirstEntries(source, { ...plan, turns: toTurnsOfFork(plan.turns, source.record) }, next);
-  const inbox = (next.from === undefined ? unreadSignals(withoutEventsOfNextRun(source)) : [])
+  const unread = unreadSignals(withoutEventsOfNextRun(source))
     .filter((signal) => !isPassedOn(signal))
     .map(({ start: _start, seq: _seq, ...signal }) => signal);
-  return { record: { ...buildNextRunRecord(source, next), ...next.recordOverrides }, journal, inbox };
+  const record = { ...buildNextRunRecord(source, next), ...next.recordOverrides };
+  if (next.from === undefined) return { record, journal, inbox: unread };
+  if (next.withSignals !== true) return { record, journal, inbox: [] };
+  const { signals, timedOut } = findDroppedInputs(readRunTurns(source), plan.turns);
+  // A signal that came too late for the original must not be in time for the fork.
+  const pending = source.record.status === 'completed' ? [] : unread.filter(({ name }) => !timedOut.has(name));
+  return { record, journal, inbox: [...signals, ...pending] };
 }
 
 /** The journal for a copy of the code that receives exactly these turns of a run. It is never stored. */

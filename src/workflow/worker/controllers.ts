@@ -58,6 +58,7 @@ export function createInternalTask(key: WorkflowKey, deps: Dependencies): Activa
     case 'triggerLags':
     case 'releases':
     case 'seedSecret':
+    case 'forks':
     case undefined:
       return undefined;
   }

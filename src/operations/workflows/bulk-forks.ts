@@ -1,0 +1,118 @@
+// Forks many ended workflows from one step. The id of each fork derives from its original, so a repeated request
+// continues with the others and forks nothing twice.
+import { ConfigurationError } from '../../core/base/errors.js';
+import { isCommandEntry, readRunOrigin, type WorkflowEndStatus } from '../../core/records/workflow-journal.js';
+import type { WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
+import { describeKey } from '../../workflow/define/workflow-errors.js';
+import { isStartOfFork } from '../../workflow/events/run-identity.js';
+import { performAction } from './actions.js';
+import {
+  MAX_SELECTED_WORKFLOWS,
+  MAX_WARNING_LENGTH,
+  redactDetail,
+  searchAll,
+  skipReasonOf,
+  type BulkFilter,
+  type BulkResult,
+  type SelectedWorkflow,
+} from './bulk-actions.js';
+import { describeRepeats } from './rerun-warnings.js';
+import type { WorkflowOperations } from './workflow-operations.js';
+
+export const DEFAULT_FORK_SUFFIX = '-fork';
+
+export interface BulkFork {
+  /** The name of the first step to run again. */
+  readonly from: string;
+  readonly withSignals: boolean;
+  /** Follows the original's id. Without it, a workflow that has any fork is left out. */
+  readonly suffix?: string | undefined;
+}
+
+export interface SelectedOriginal extends Omit<SelectedWorkflow, 'detail'> {
+  readonly forkId: string;
+}
+
+export type LeftOutReason = 'alreadyForked' | 'isFork' | 'lacksStep';
+
+export interface ForkSelection extends Pick<BulkResult, 'skipped'> {
+  readonly workflows: readonly SelectedOriginal[];
+  readonly hasMore: boolean;
+  /** The numbers of matching workflows that need no fork. */
+  readonly leftOut: Readonly<Record<LeftOutReason, number>>;
+}
+
+/** @param filter matches completed workflows, unless it has another status */
+export async function selectOriginals(
+  operations: WorkflowOperations,
+  filter: BulkFilter & { readonly status?: WorkflowEndStatus | undefined },
+  fork: BulkFork,
+  limit: number = MAX_SELECTED_WORKFLOWS,
+): Promise<ForkSelection> {
+  const workflows: SelectedOriginal[] = [];
+  const skipped: BulkResult['skipped'][number][] = [];
+  const leftOut = { alreadyForked: 0, isFork: 0, lacksStep: 0 };
+  for await (const record of searchAll(operations, filter, [filter.status ?? 'completed'])) {
+    const { name, id, status, createdMs } = record;
+    const client = operations.clientFor(name);
+    try {
+      const reason = await findReasonToLeaveOut(client, record, fork);
+      if (reason !== undefined) leftOut[reason] += 1;
+      else if (workflows.length >= limit) return { workflows, hasMore: true, leftOut, skipped };
+      else {
+        const warning = await describeRepeats(client, record, { ...fork, kind: 'fork' });
+        const repeats = redactDetail(operations, name, warning, MAX_WARNING_LENGTH);
+        workflows.push({ name, id, status, createdMs, forkId: id + (fork.suffix ?? DEFAULT_FORK_SUFFIX), repeats });
+      }
+    } catch (error) {
+      skipped.push({ name, id, reason: skipReasonOf(record, error) });
+    }
+  }
+  return { workflows, hasMore: false, leftOut, skipped };
+}
+
+async function findReasonToLeaveOut(
+  client: WorkflowClient,
+  record: WorkflowRecord,
+  { from, suffix }: BulkFork,
+): Promise<LeftOutReason | undefined> {
+  const forks = (await client.forksOf(record)).filter(({ status }) => status !== 'gone');
+  if (forks.some(({ id }) => suffix === undefined || id === record.id + suffix)) return 'alreadyForked';
+  const history = await client.history(record.name, record.id);
+  if (isFork(history)) return 'isFork';
+  return history.journal.some((entry) => isCommandEntry(entry) && entry.name === from) ? undefined : 'lacksStep';
+}
+
+/** The start id outlives a retry and `continueAsNew`. Older forks have only their origin. */
+function isFork({ record, journal }: Pick<WorkflowSnapshot, 'record' | 'journal'>): boolean {
+  return isStartOfFork(record) || (readRunOrigin(journal)?.id ?? record.id) !== record.id;
+}
+
+/**
+ * @param onProgress receives the number of workflows that are done, and may throw to stop.
+ * @throws the errors of the store or the broker.
+ */
+export async function forkOriginals(
+  operations: WorkflowOperations,
+  originals: readonly SelectedOriginal[],
+  { from, withSignals }: BulkFork,
+  onProgress?: (done: number) => void,
+): Promise<BulkResult> {
+  const skipped: BulkResult['skipped'][number][] = [];
+  for (const [index, original] of originals.entries()) {
+    const { name, id, forkId } = original;
+    try {
+      await performAction(operations.clientFor(name), original, { kind: 'fork', id: forkId, from, withSignals });
+    } catch (error) {
+      // The suffix may make an id too long.
+      const reason =
+        error instanceof ConfigurationError
+          ? `${describeKey(original)}: ${error.message}`
+          : skipReasonOf(original, error);
+      skipped.push({ name, id, reason });
+    }
+    onProgress?.(index + 1);
+  }
+  return { completed: originals.length - skipped.length, skipped };
+}

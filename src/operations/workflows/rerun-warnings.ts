@@ -1,0 +1,103 @@
+// Puts the preview of a retry or fork into words, for the CLI and the dashboard.
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { describeFork, type RerunPreview } from '../../workflow/client/rerun-preview.js';
+import { describeLeftChildren } from '../../workflow/client/unfinished-children.js';
+import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
+import type { KnownFork } from '../../workflow/records/fork-links.js';
+import type { RerunRequest, SaferStart } from '../../workflow/rerun/repeated-work.js';
+
+const MAX_NAMED = 5;
+const MAX_NAMED_CLEANUP_STEPS = 3;
+
+type Original = Pick<WorkflowRecord, 'name' | 'id' | 'status'>;
+
+export interface RerunWarning {
+  /** Undefined if only failed and undone work runs again. */
+  readonly text: string | undefined;
+  /** Whether the new run may do harm that the operator has not asked for with `from`. */
+  readonly isSurprising: boolean;
+  readonly saferStarts: readonly SaferStart[];
+}
+
+/** @param foundFork from a search, which also finds the forks that their original does not record */
+export async function describeRerun(
+  client: WorkflowClient,
+  original: Original,
+  request: RerunRequest,
+  foundFork?: KnownFork,
+): Promise<RerunWarning> {
+  const { name, id, status } = original;
+  const preview = await client.previewRerun(name, id, request);
+  const isUnrecorded = foundFork !== undefined && !preview.forks.some((fork) => fork.id === foundFork.id);
+  const forks = describeForks(isUnrecorded ? [...preview.forks, foundFork] : preview.forks, request);
+  // A stuck workflow resumes, which repeats nothing of its own.
+  if (request.kind === 'retry' && !hasEnded(status))
+    return { text: forks || undefined, isSurprising: forks !== '', saferStarts: [] };
+  const sentences = [
+    forks,
+    ...describeWork(preview),
+    ...describeInputs(preview, request),
+    request.kind === 'fork' && status === 'terminated' && (await describeChildren(client, original)),
+    !hasEnded(status) && 'The original has not ended, so both workflows will run the remaining steps.',
+  ];
+  const { saferStarts, repeats } = preview;
+  const repeatsUnasked = forks !== '' || (request.from === undefined && repeats.length > 0);
+  return {
+    text: sentences.filter(Boolean).join(' ') || undefined,
+    isSurprising: saferStarts.length > 0 || (request.kind === 'retry' && repeatsUnasked),
+    saferStarts,
+  };
+}
+
+/** Warns of the work that a retry or fork would do twice. */
+export async function describeRepeats(...args: Parameters<typeof describeRerun>): Promise<string | undefined> {
+  return (await describeRerun(...args)).text;
+}
+
+function describeForks(forks: readonly KnownFork[], { kind }: RerunRequest): string {
+  if (forks.length === 0) return '';
+  const advice = kind === 'retry' ? ' If a fork replaces this workflow, delete this workflow instead.' : '';
+  return `Its ${forks.slice(-MAX_NAMED).map(describeFork).join(' and its ')}, so the work may be done twice.${advice}`;
+}
+
+function describeWork({
+  repeats,
+  interrupted,
+  cleanup,
+  skippedCleanup,
+  saferStarts,
+}: RerunPreview): (string | false)[] {
+  return [
+    skippedCleanup.length > 0 &&
+      `The new run repeats ${saferStarts[0]?.step}, but skips the cleanup that followed it: ${listSome(skippedCleanup)}. Set "from" to ${JSON.stringify(saferStarts[0]?.from)} to run both.`,
+    repeats.length > 0 && `Finished work that may run again (${repeats.length}): ${[...new Set(repeats)].join(', ')}.`,
+    cleanup.length > 0 &&
+      `If ${cleanup.slice(0, MAX_NAMED_CLEANUP_STEPS).join(' or ')} has undone an earlier step, set "from" to that step, or its result is reused.`,
+    interrupted.length > 0 &&
+      `Interrupted work that may have had its effect gets a new idempotency key: ${listSome(interrupted)}. A retry without "from" keeps the key.`,
+  ];
+}
+
+function describeInputs({ awaited, earlySignals }: RerunPreview, { kind }: RerunRequest): (string | false)[] {
+  return [
+    awaited.length > 0 && `The ${kind} would wait again for ${listSome(awaited)}.`,
+    earlySignals.length > 0 &&
+      `The fork has ${listSome(earlySignals)} from its start, so it may take another path than the original.`,
+  ];
+}
+
+async function describeChildren(client: WorkflowClient, { name, id }: Original): Promise<string | false> {
+  const children = await describeLeftChildren(await client.history(name, id), (key) =>
+    client.describeOrOutline(key.name, key.id),
+  );
+  return (
+    children.length > 0 &&
+    `The fork would repeat the work of children that the termination did not undo (${children.length}): ${listSome(children)}. To keep their work, retry the original once they have ended.`
+  );
+}
+
+function listSome(names: readonly string[]): string {
+  const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : '';
+  return names.slice(0, MAX_NAMED).join(', ') + more;
+}
