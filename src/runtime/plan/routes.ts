@@ -1,5 +1,6 @@
 // Merges the definitions that have `when` or `whenProperty` into one handler per subscription, and plans its routes.
 import { describeValue } from '../../core/base/errors.js';
+import { isPlainObject } from '../../core/base/is-plain-object.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type {
   HandlerDefinition,
@@ -182,8 +183,4 @@ function isSameValue(a: unknown, b: unknown, depth = 0): boolean {
     return a.length === b.length && a.every((item, at) => isSameValue(item, b[at], depth + 1));
   if (!isPlainObject(a) || !isPlainObject(b)) return false;
   return Object.keys({ ...a, ...b }).every((name) => isSameValue(a[name], b[name], depth + 1));
-}
-
-function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }

@@ -1,4 +1,5 @@
 // Restores the fields that a schema has removed from a value.
+import { isPlainObject } from '../../core/base/is-plain-object.js';
 
 /** Returns a copy of `parsed` that also has the fields of `original` that it lacks, at any depth. */
 export function withStrippedFields(parsed: unknown, original: unknown): unknown {
@@ -7,8 +8,4 @@ export function withStrippedFields(parsed: unknown, original: unknown): unknown 
   if (!isPlainObject(parsed) || !isPlainObject(original)) return parsed;
   const fields = Object.entries(parsed).map(([name, value]) => [name, withStrippedFields(value, original[name])]);
   return { ...original, ...Object.fromEntries(fields) };
-}
-
-function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
