@@ -369,6 +369,27 @@ export interface WorkflowStoreCapabilities {
   readonly ordersCommands?: boolean | undefined;
 }
 
+/** A test of the JSON text of a journal entry or an event. @advanced */
+export interface TextMatch {
+  readonly contains: string;
+  readonly lacks?: string | undefined;
+}
+
+/** @advanced */
+export interface ReadLimits extends Pick<AcquireRequest, 'maxJournalBytes'> {
+  /**
+   * The caller needs only the entries and events that pass one of these tests, and not the record's input, result or
+   * waits. A store may return more. @default everything
+   */
+  readonly matching?: readonly TextMatch[] | undefined;
+}
+
+/** A signal whose workflow did not start in time. @advanced */
+export interface ExpiredSignal extends Pick<WorkflowEvent, 'eventId' | 'name'> {
+  /** Undefined if the store has kept only a hash of a long key. */
+  readonly key: WorkflowKey | undefined;
+}
+
 /** A store that was opened for reading. */
 export type WorkflowReader = Pick<WorkflowStore, 'get' | 'read' | 'list' | 'count' | 'close'>;
 
@@ -453,7 +474,7 @@ export interface WorkflowStore {
   /** Returns undefined if the workflow does not exist. */
   get(key: WorkflowKey): Promise<WorkflowRecord | undefined>;
   /** Reads a workflow without leasing it. Returns undefined if it does not exist. */
-  read(key: WorkflowKey, limits?: Pick<AcquireRequest, 'maxJournalBytes'>): Promise<WorkflowSnapshot | undefined>;
+  read(key: WorkflowKey, limits?: ReadLimits): Promise<WorkflowSnapshot | undefined>;
   /** Returns workflows sorted by creation time, then name and id. */
   list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]>;
   /** Counts unfinished workflows by name and status. Omits zero counts. */
@@ -473,6 +494,11 @@ export interface WorkflowStore {
    * @returns false, and changes nothing, if the condition of `replacesSeed` does not hold
    */
   restore?(workflow: RestoredWorkflow): Promise<boolean>;
+  /**
+   * Deletes and returns up to `limit` buffered signals that have expired, even if their workflow has started since.
+   * Without this method, no worker warns of them.
+   */
+  takeExpiredSignals?(nowMs: number, limit: number): Promise<readonly ExpiredSignal[]>;
   /** Deletes an ended workflow, but not its unsent messages. Returns false if it is unfinished or does not exist. */
   delete?(key: WorkflowKey): Promise<boolean>;
   /**

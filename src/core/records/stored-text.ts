@@ -7,3 +7,7 @@ const UNSTORABLE_CHARACTERS = /\0|[\ud800-\udfff]/u;
 export function toStorableText(text: string): string {
   return UNSTORABLE_CHARACTERS.test(text) || text.startsWith('"') ? JSON.stringify(text) : text;
 }
+
+export function fromStorableText(text: string): string {
+  return text.startsWith('"') ? (JSON.parse(text) as string) : text;
+}

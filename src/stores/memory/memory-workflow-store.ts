@@ -7,14 +7,17 @@ import type {
   AcquiredWorkflow,
   DueQuestion,
   DueWorkflow,
+  ExpiredSignal,
   InboxEvent,
   LeaseRequest,
   NewWorkflow,
   OutgoingRequest,
+  ReadLimits,
   RestoredWorkflow,
   StoredStreamBatch,
   StreamRange,
   TakenOutgoing,
+  TextMatch,
   WorkflowChanges,
   WorkflowNews,
   WorkflowEvent,
@@ -100,9 +103,8 @@ class MemoryWorkflowStore implements WorkflowStore {
     const text = workflowKeyToString(key);
     if (this.#workflows.has(text)) return false;
     const stored = newWorkflow(key, structuredClone(workflow), nowMs);
-    for (const { event, untilMs } of this.#bufferedSignals.get(text)?.events ?? [])
-      if (untilMs > nowMs && !stored.seenEventIds.has(event.eventId)) this.#addToInbox(stored, event);
-    this.#bufferedSignals.delete(text);
+    for (const event of this.#takeBufferedSignals(key, ({ untilMs }) => untilMs > nowMs))
+      if (!stored.seenEventIds.has(event.eventId)) this.#addToInbox(stored, event);
     this.#workflows.set(text, stored);
     this.#setWakeTime(stored, nowMs);
     return true;
@@ -213,10 +215,10 @@ class MemoryWorkflowStore implements WorkflowStore {
     return stored && structuredClone(toWorkflowRecord(stored));
   }
 
-  async read(key: WorkflowKey): Promise<WorkflowSnapshot | undefined> {
+  async read(key: WorkflowKey, { matching }: ReadLimits = {}): Promise<WorkflowSnapshot | undefined> {
     this.#requireOpen();
     const stored = this.#workflows.get(workflowKeyToString(key));
-    return stored && snapshotOf(stored);
+    return stored && (matching === undefined ? snapshotOf(stored) : excerptOf(stored, matching));
   }
 
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
@@ -249,11 +251,13 @@ class MemoryWorkflowStore implements WorkflowStore {
       this.#workflows.delete(text);
       purged += 1;
     }
-    for (const [text, stored] of this.#bufferedSignals) {
-      stored.events = stored.events.filter(({ untilMs }) => untilMs > times.nowMs);
-      if (stored.events.length === 0) this.#bufferedSignals.delete(text);
-    }
+    this.#takeExpiredSignals(times.nowMs, Infinity);
     return purged;
+  }
+
+  async takeExpiredSignals(nowMs: number, limit: number): Promise<readonly ExpiredSignal[]> {
+    this.#requireOpen();
+    return this.#takeExpiredSignals(nowMs, limit);
   }
 
   async restore(workflow: RestoredWorkflow): Promise<boolean> {
@@ -288,10 +292,34 @@ class MemoryWorkflowStore implements WorkflowStore {
 
   /** Gives a restored workflow the signals that were sent to its id before it existed. */
   #deliverEarlySignals(stored: StoredWorkflow, { record, isStart = false }: RestoredWorkflow): void {
-    for (const { event, untilMs } of this.#bufferedSignals.get(workflowKeyToString(record))?.events ?? [])
-      if (untilMs > record.createdMs && (isStart || appliesToFork(event)) && !stored.seenEventIds.has(event.eventId))
+    for (const event of this.#takeBufferedSignals(record, ({ untilMs }) => untilMs > record.createdMs))
+      if ((isStart || appliesToFork(event)) && !stored.seenEventIds.has(event.eventId))
         this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq });
-    this.#bufferedSignals.delete(workflowKeyToString(record));
+  }
+
+  #takeExpiredSignals(nowMs: number, limit: number): readonly ExpiredSignal[] {
+    const expired: ExpiredSignal[] = [];
+    for (const { key } of this.#bufferedSignals.values())
+      for (const { eventId, name } of this.#takeBufferedSignals(
+        key,
+        ({ untilMs }) => untilMs <= nowMs,
+        limit - expired.length,
+      ))
+        expired.push({ key, eventId, name });
+    return expired;
+  }
+
+  #takeBufferedSignals(
+    key: WorkflowKey,
+    which: (signal: { readonly untilMs: number }) => boolean,
+    limit = Infinity,
+  ): readonly InboxEvent[] {
+    const stored = this.#bufferedSignals.get(workflowKeyToString(key));
+    if (stored === undefined) return [];
+    const taken = new Set(stored.events.filter(which).slice(0, limit));
+    stored.events = stored.events.filter((signal) => !taken.has(signal));
+    if (stored.events.length === 0) this.#bufferedSignals.delete(workflowKeyToString(key));
+    return [...taken].map(({ event }) => event);
   }
 
   async delete(key: WorkflowKey): Promise<boolean> {
@@ -321,7 +349,7 @@ class MemoryWorkflowStore implements WorkflowStore {
 
   #bufferSignal(key: WorkflowKey, event: InboxEvent, untilMs: number): 'added' | 'known' {
     const text = workflowKeyToString(key);
-    const stored = this.#bufferedSignals.get(text) ?? { events: [] };
+    const stored = this.#bufferedSignals.get(text) ?? { key: { name: key.name, id: key.id }, events: [] };
     if (stored.events.some((other) => other.event.eventId === event.eventId && other.untilMs > event.atMs))
       return 'known';
     stored.events.push({ event, untilMs });
@@ -363,6 +391,18 @@ function newestInboxSeq({ inbox }: StoredWorkflow): number {
 
 function snapshotOf(stored: StoredWorkflow, journal: readonly JournalEntry[] = stored.journal): WorkflowSnapshot {
   return structuredClone({ record: toWorkflowRecord(stored), journal, inbox: stored.inbox });
+}
+
+function excerptOf(stored: StoredWorkflow, matching: readonly TextMatch[]): WorkflowSnapshot {
+  const matches = (item: object): boolean => {
+    const text = JSON.stringify(item);
+    return matching.some(
+      ({ contains, lacks }) => text.includes(contains) && (lacks === undefined || !text.includes(lacks)),
+    );
+  };
+  const { input: _input, result: _result, ...record } = toWorkflowRecord(stored);
+  const [journal, inbox] = [stored.journal.filter(matches), stored.inbox.filter(matches)];
+  return structuredClone({ record: { ...record, waits: [] }, journal, inbox });
 }
 
 function compareByCreation(a: WorkflowRecord, b: WorkflowRecord): number {

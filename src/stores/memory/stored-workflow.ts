@@ -39,6 +39,7 @@ export interface StoredWorkflow {
 
 /** Signals for a workflow that has not started. */
 export interface BufferedSignals {
+  readonly key: WorkflowKey;
   events: { readonly event: InboxEvent; readonly untilMs: number }[];
 }
 

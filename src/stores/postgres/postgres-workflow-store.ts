@@ -12,10 +12,12 @@ import type {
   AcquiredWorkflow,
   DueQuestion,
   DueWorkflow,
+  ExpiredSignal,
   InboxEvent,
   LeaseRequest,
   NewWorkflow,
   OutgoingRequest,
+  ReadLimits,
   RestoredWorkflow,
   StoredStreamBatch,
   StreamRange,
@@ -53,6 +55,7 @@ import type { BatchableOperation } from './workflow-batch-statements.js';
 import { WorkflowCallBatcher, beginWithLocksSql } from './workflow-call-batcher.js';
 import {
   parseInboxEvents,
+  toExpiredSignal,
   toWorkflowRecord,
   toWorkflowSnapshot,
   parseOutgoingMessageRow,
@@ -273,11 +276,12 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return row && toWorkflowRecord(row);
   }
 
-  async read(
-    key: WorkflowKey,
-    limits?: Pick<AcquireRequest, 'maxJournalBytes'>,
-  ): Promise<WorkflowSnapshot | undefined> {
+  async read(key: WorkflowKey, limits?: ReadLimits): Promise<WorkflowSnapshot | undefined> {
     this.#requireOpen();
+    if (limits?.matching !== undefined) {
+      const [excerpt] = await this.#query('reading a workflow', this.#statements.selectExcerpt(key, limits.matching));
+      return excerpt && toWorkflowSnapshot(toWorkflowRecord(excerpt), excerpt);
+    }
     const call = buildWorkflowCall(key, { max_bytes: limits?.maxJournalBytes });
     const isSmall = (limits?.maxJournalBytes ?? Infinity) <= MAX_BATCHED_JOURNAL_BYTES;
     const [row] = await (isSmall || key.name.startsWith(INTERNAL_WORKFLOW_NAME_PREFIX)
@@ -308,6 +312,11 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const statement = this.#statements.purgeEndedWorkflows(times.endedBeforeMs, times.limit, times.names);
     const [row] = await this.#database.transaction(doing, (client) => queryRows(client, statement), BEGIN_PURGE_SQL);
     return Number(row?.['purged']);
+  }
+
+  async takeExpiredSignals(nowMs: number, limit: number): Promise<readonly ExpiredSignal[]> {
+    const rows = await this.#query('deleting expired signals', this.#statements.takeExpiredSignals(nowMs, limit));
+    return rows.map(toExpiredSignal);
   }
 
   async restore(workflow: RestoredWorkflow): Promise<boolean> {

@@ -69,10 +69,10 @@ export function takeEarlySignalsStatement(schema: string, { record, isStart }: R
   const table = `${quoteIdentifier(schema)}.workflow`;
   // PostgreSQL cannot decode the escapes of NUL and of lone surrogates, so Unicode escapes are replaced first.
   const appliesToFork = String.raw`replace(early.event, E'\\u', E'\\n')::json ->> 'name' IS DISTINCT FROM $3::text`;
-  const text = `WITH early AS (DELETE FROM ${table}_signal WHERE key = $1 RETURNING *),
+  const text = `WITH early AS (DELETE FROM ${table}_signal WHERE key = $1 AND until_ms - $2::double precision > 0 RETURNING *),
     added AS (INSERT INTO ${table}_event (workflow, seq, event_id, event)
       SELECT w.number, w.last_event + row_number() OVER (ORDER BY early.seq), early.event_id, early.event
-      FROM early JOIN ${table} w USING (key) WHERE early.until_ms > $2::double precision AND ${appliesToFork}
+      FROM early JOIN ${table} w USING (key) WHERE ${appliesToFork}
       ON CONFLICT DO NOTHING RETURNING seq)
     UPDATE ${table} SET last_event = coalesce((SELECT max(seq) FROM added), last_event) WHERE key = $1`;
   return {

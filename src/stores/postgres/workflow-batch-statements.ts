@@ -114,14 +114,14 @@ export class WorkflowBatchStatements {
         WHERE key = g.key AND until_ms - g.wake_ms > 0 ORDER BY event_id, seq) s),
       begun AS (INSERT INTO ${this.#workflowsTable} (${columns}, last_event)
         SELECT ${columns}, (SELECT count(*) FROM early WHERE early.key = given.key) FROM given
-        ON CONFLICT (key) DO NOTHING RETURNING key, number),
+        ON CONFLICT (key) DO NOTHING RETURNING key, number, wake_ms),
       indexed AS (INSERT INTO ${this.#attributesTable} (attribute, workflow)
         SELECT a, (SELECT number FROM begun WHERE key = g.key) FROM given g, unnest(g.attributes) a
         WHERE g.attributes <> '{}' AND g.key = ANY (ARRAY(SELECT key FROM begun))),
       arrived AS (INSERT INTO ${this.#eventsTable} (workflow, seq, event_id, event)
         SELECT number, row_number() OVER (PARTITION BY number ORDER BY seq), event_id, event
         FROM early JOIN begun USING (key)),
-      gone AS (DELETE FROM ${this.#signalsTable} s USING begun WHERE s.key = begun.key)
+      gone AS (DELETE FROM ${this.#signalsTable} s USING begun WHERE s.key = begun.key AND s.until_ms - begun.wake_ms > 0)
       SELECT key FROM begun`;
   }
 

@@ -3,6 +3,7 @@
 import { toStorableText } from '../../core/records/stored-text.js';
 import type { JournalEntry, JournalError, WorkflowStatus, WorkflowWait } from '../../core/records/workflow-journal.js';
 import type {
+  ExpiredSignal,
   InboxEvent,
   OutgoingRow,
   TakenOutgoing,
@@ -121,6 +122,13 @@ export function serializeWorkflowKey({ name, id }: WorkflowKey): string {
 export function parseOutgoingMessageRow(row: PostgresRow): TakenOutgoing {
   const [name, id] = JSON.parse(String(row['key'])) as [string, string];
   return { key: { name, id }, ...(JSON.parse(String(row['message'])) as OutgoingRow) };
+}
+
+export function toExpiredSignal(row: PostgresRow): ExpiredSignal {
+  const text = String(row['key']);
+  const key = text.startsWith('[') ? (JSON.parse(text) as [string, string]) : undefined;
+  const { eventId, name } = JSON.parse(String(row['event'])) as InboxEvent;
+  return { key: key && { name: key[0], id: key[1] }, eventId, name };
 }
 
 /** Numeric columns arrive as numbers or strings, depending on the driver's configuration. */

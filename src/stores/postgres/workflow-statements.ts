@@ -1,5 +1,5 @@
 // SQL for the workflow operations that are not grouped. `workflow-batch-statements.ts` explains the locking.
-import type { DueQuestion, OutgoingRequest, WorkflowKey } from '../../ports/workflow-store.js';
+import type { DueQuestion, OutgoingRequest, TextMatch, WorkflowKey } from '../../ports/workflow-store.js';
 import { toStorableText } from '../../core/records/stored-text.js';
 import { toIndexableKey } from './indexable-key.js';
 import { quoteIdentifier } from './postgres-migrations.js';
@@ -161,6 +161,24 @@ export class WorkflowStatements {
     };
   }
 
+  /** A row of the journal has all entries of one write. OFFSET 0 keeps the server from parsing the other rows. */
+  selectExcerpt(key: WorkflowKey, matching: readonly TextMatch[]): Statement {
+    const { boundValues: values, put } = new StatementParameters();
+    const passes = (column: string, { contains, lacks }: TextMatch): string =>
+      `strpos(${column}, ${put(contains, 'text')}) > 0 AND coalesce(strpos(${column}, ${put(lacks ?? null, 'text')}), 0) = 0`;
+    const matches = (column: string, tests = matching): string =>
+      `(${['false', ...tests.map((test) => passes(column, test))].join(' OR ')})`;
+    const rowTests = matching.map(({ contains }) => ({ contains }));
+    const text = `SELECT beginning, version, run, run_started_ms, seed, status, '[]' AS waits, error, ended_ms, wake_ms,
+        (SELECT string_agg(e.entry::text, ',' ORDER BY j.seq, e.place)
+          FROM (SELECT seq, entry FROM ${this.#journalTable} WHERE workflow = w.number AND ${matches('entry', rowTests)} OFFSET 0) j,
+            json_array_elements(('[' || j.entry || ']')::json) WITH ORDINALITY AS e (entry, place)
+          WHERE ${matches('e.entry::text')}) AS journal,
+        ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL} AND ${matches('i.event')}`)}
+      FROM ${this.workflowsTable} w WHERE w.key = ${put(toWorkflowIndexKey(key), 'text')}`;
+    return { text, values };
+  }
+
   countUnfinished(names: readonly string[]): Statement {
     const text = `SELECT name, status, count(*) AS count FROM ${this.workflowsTable}
       WHERE ended_ms IS NULL AND name = ANY ($1::text[]) GROUP BY name, status`;
@@ -168,10 +186,16 @@ export class WorkflowStatements {
   }
 
   /** A null limit is no limit. The planner cannot see its value, so it prefers the index even with stale statistics. */
-  purgeExpiredSignals(nowMs: number): Statement {
+  purgeExpiredSignals(nowMs: number, limit: number | null = null): Statement {
     const text = `DELETE FROM ${this.#signalsTable} WHERE seq = ANY (ARRAY(
-      SELECT seq FROM ${this.#signalsTable} WHERE until_ms <= $1 ORDER BY until_ms LIMIT (SELECT NULL::bigint)))`;
-    return { text, values: [nowMs] };
+      SELECT seq FROM ${this.#signalsTable} WHERE until_ms <= $1 ORDER BY until_ms LIMIT (SELECT $2::bigint)
+      FOR UPDATE SKIP LOCKED))`;
+    return { text, values: [nowMs, limit] };
+  }
+
+  takeExpiredSignals(nowMs: number, limit: number): Statement {
+    const { text, values } = this.purgeExpiredSignals(nowMs, limit);
+    return { text: `${text} RETURNING key, event`, values };
   }
 
   /** Skips workflows that another process is purging. */

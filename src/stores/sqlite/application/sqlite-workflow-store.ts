@@ -20,10 +20,12 @@ import type {
   AcquiredWorkflow,
   DueQuestion,
   DueWorkflow,
+  ExpiredSignal,
   InboxEvent,
   LeaseRequest,
   NewWorkflow,
   OutgoingRequest,
+  ReadLimits,
   RestoredWorkflow,
   StoredStreamBatch,
   StreamRange,
@@ -212,10 +214,12 @@ export class SqliteWorkflowStore implements WorkflowStore {
     });
   }
 
-  read(key: WorkflowKey, limits?: Pick<AcquireRequest, 'maxJournalBytes'>): Promise<WorkflowSnapshot | undefined> {
+  read(key: WorkflowKey, limits?: ReadLimits): Promise<WorkflowSnapshot | undefined> {
     return this.#read((statements) =>
       statements.inReadTransaction(() => {
         const row = statements.find(key);
+        if (row !== undefined && limits?.matching !== undefined)
+          return { record: toWorkflowRecord(row), ...statements.readExcerpt(row.number, limits.matching) };
         return row && readWorkflowSnapshot(statements, row, limits?.maxJournalBytes);
       }),
     );
@@ -240,6 +244,10 @@ export class SqliteWorkflowStore implements WorkflowStore {
 
   purge(times: Parameters<WorkflowStore['purge']>[0]): Promise<number> {
     return this.#write((statements) => statements.purgeEndedWorkflows(times));
+  }
+
+  takeExpiredSignals(nowMs: number, limit: number): Promise<readonly ExpiredSignal[]> {
+    return this.#write((statements) => statements.takeExpiredSignals(nowMs, limit));
   }
 
   restore(workflow: RestoredWorkflow): Promise<boolean> {

@@ -1,11 +1,12 @@
 // SQL for the workflow tables. Call each method in a transaction. Values are stored as JSON, with separate columns for
 // searchable fields.
-import { toStorableText } from '../../../core/records/stored-text.js';
+import { fromStorableText, toStorableText } from '../../../core/records/stored-text.js';
 import type { JournalEntry, WorkflowStatus } from '../../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import type {
   DueQuestion,
   DueWorkflow,
+  ExpiredSignal,
   InboxEvent,
   OutgoingRequest,
   OutgoingRow,
@@ -13,10 +14,12 @@ import type {
   StreamBatch,
   StreamRange,
   TakenOutgoing,
+  TextMatch,
   WorkflowFilter,
   WorkflowKey,
   WorkflowNews,
   WorkflowRecord,
+  WorkflowSnapshot,
   WorkflowStore,
 } from '../../../ports/workflow-store.js';
 import { SINGLE_RUN_EVENT_ID_PATTERNS, type WorkflowState } from '../../../ports/workflow-state.js';
@@ -150,6 +153,22 @@ export class WorkflowStatements {
     return rows.map((row) => JSON.parse(String(row['entry'])) as JournalEntry);
   }
 
+  readExcerpt(number: number, matching: readonly TextMatch[]): Pick<WorkflowSnapshot, 'journal' | 'inbox'> {
+    const select = (column: 'entry' | 'event'): readonly SqliteRow[] => {
+      const tests = matching.map(() => `instr(${column}, ?) AND NOT coalesce(instr(${column}, ?), 0)`);
+      const sql = `SELECT seq, ${column} FROM pulsework_workflow_${column}
+        WHERE workflow = ? AND ${column} IS NOT NULL AND (${['0', ...tests].join(' OR ')}) ORDER BY seq`;
+      return this.#prepareCached(sql).all(
+        number,
+        ...matching.flatMap(({ contains, lacks }) => [contains, lacks ?? null]),
+      );
+    };
+    return {
+      journal: select('entry').map((row) => JSON.parse(String(row['entry'])) as JournalEntry),
+      inbox: select('event').map(toInboxEvent),
+    };
+  }
+
   readJournalBytes(number: number): number {
     const sql = 'SELECT total(length(CAST(entry AS BLOB))) AS bytes FROM pulsework_workflow_entry WHERE workflow = ?';
     return Number(this.#prepareCached(sql).get(number)?.['bytes']);
@@ -202,9 +221,7 @@ export class WorkflowStatements {
   readInboxEvents(number: number, afterSeq: number): readonly InboxEvent[] {
     const sql = `SELECT seq, event FROM pulsework_workflow_event
       WHERE workflow = ? AND event IS NOT NULL AND seq > ? ORDER BY seq`;
-    return this.#prepareCached(sql)
-      .all(number, afterSeq)
-      .map((row) => ({ ...(JSON.parse(String(row['event'])) as InboxEvent), seq: Number(row['seq']) }));
+    return this.#prepareCached(sql).all(number, afterSeq).map(toInboxEvent);
   }
 
   readNewestInboxSeq(number: number): number {
@@ -254,13 +271,30 @@ export class WorkflowStatements {
     return true;
   }
 
-  /** Removes the buffered signals and returns those that have not expired. */
+  /** Removes and returns the buffered signals that have not expired. */
   takeBufferedSignals({ name, id }: WorkflowKey, nowMs: number): readonly Omit<InboxEvent, 'seq'>[] {
     const key = [toStorableText(name), toStorableText(id)] as const;
     const sql = 'SELECT event FROM pulsework_workflow_signal WHERE name = ? AND id = ? AND until_ms > ? ORDER BY seq';
     const rows = this.#prepareCached(sql).all(...key, nowMs);
-    this.#prepareCached('DELETE FROM pulsework_workflow_signal WHERE name = ? AND id = ?').run(...key);
+    this.#prepareCached('DELETE FROM pulsework_workflow_signal WHERE name = ? AND id = ? AND until_ms > ?').run(
+      ...key,
+      nowMs,
+    );
     return rows.map((row) => JSON.parse(String(row['event'])) as Omit<InboxEvent, 'seq'>);
+  }
+
+  takeExpiredSignals(nowMs: number, limit: number): readonly ExpiredSignal[] {
+    const expired = 'FROM pulsework_workflow_signal WHERE until_ms <= ? ORDER BY until_ms, seq LIMIT ?';
+    const rows = this.#prepareCached(`SELECT seq, name, id, event ${expired}`).all(nowMs, limit);
+    this.#prepareCached(`DELETE FROM pulsework_workflow_signal WHERE seq IN (SELECT seq ${expired})`).run(nowMs, limit);
+    return rows.map((row) => {
+      const { eventId, name } = toInboxEvent(row);
+      return {
+        key: { name: fromStorableText(String(row['name'])), id: fromStorableText(String(row['id'])) },
+        eventId,
+        name,
+      };
+    });
   }
 
   listDueWorkflows({ names, versions, beforeMs, limit }: DueQuestion): readonly DueWorkflow[] {
@@ -397,4 +431,8 @@ function parseWorkflowRow(row: SqliteRow): WorkflowRow {
     lastEpoch: Number(row['last_epoch']),
     wasReleased: Number(row['was_released']) === 1,
   };
+}
+
+function toInboxEvent(row: SqliteRow): InboxEvent {
+  return { ...(JSON.parse(String(row['event'])) as InboxEvent), seq: Number(row['seq']) };
 }

@@ -146,6 +146,20 @@ export const QUERY_AND_RETENTION_CASES: readonly StoreCase[] = [
     },
   },
   {
+    description: 'takeExpiredSignals returns each expired signal once, even if its workflow has started since',
+    run: async (store) => {
+      if (store.takeExpiredSignals === undefined) return;
+      const signals = [createSignalEvent('first'), createSignalEvent('second'), createSignalEvent('in time')];
+      for (const [index, signal] of signals.entries())
+        await store.append(WORKFLOW_KEY, signal, { nowMs: 0, keepMs: 100 * (index + 1) });
+      expectEqual(await store.takeExpiredSignals(99, 9), []);
+      await store.start(WORKFLOW_KEY, NEW_WORKFLOW, 200);
+      for (const { eventId, name } of signals.slice(0, 2))
+        expectEqual(await store.takeExpiredSignals(900, 1), [{ key: WORKFLOW_KEY, eventId, name }]);
+      expectEqual(await store.takeExpiredSignals(900, 9), []);
+    },
+  },
+  {
     description: 'purge keeps unfinished workflows and removes expired signals of workflows that never started',
     releasedTitle: 'what has not ended is never forgotten; signals for what never began are, after their time',
     run: async (store) => {
