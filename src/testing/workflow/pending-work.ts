@@ -3,6 +3,7 @@ import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { isCommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
+import { isTimeoutExtensionEvent } from '../../workflow/records/timeout-extension.js';
 import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/due-times.js';
 import { workflowDeadlineMs } from '../../workflow/worker/commands/workflow-timeout.js';
 
@@ -14,14 +15,18 @@ export async function hasPendingTimer(
   workflows: readonly DeclaredWorkflow[],
   nowMs: number,
 ): Promise<boolean> {
-  return (await store.list({ status: 'running', limit: MAX_CHECKED_WORKFLOWS })).some(
-    (record) => (deadlineOf(record, workflows) ?? 0) > nowMs || record.waits.some(({ untilMs = 0 }) => untilMs > nowMs),
-  );
+  for (const record of await store.list({ status: 'running', limit: MAX_CHECKED_WORKFLOWS })) {
+    const deadlineMs = deadlineOf(record, workflows);
+    if ((deadlineMs ?? 0) > nowMs || record.waits.some(({ untilMs = 0 }) => untilMs > nowMs)) return true;
+    const mayBeExtended = deadlineMs !== undefined && (record.wakeMs ?? 0) > nowMs;
+    if (mayBeExtended && (await store.inbox(record, 0)).some(isTimeoutExtensionEvent)) return true;
+  }
+  return false;
 }
 
 function deadlineOf(record: WorkflowRecord, workflows: readonly DeclaredWorkflow[]): number | undefined {
   const workflow = workflows.find(({ name, options }) => name === record.name && options.version === record.version);
-  const deadlineMs = workflow && workflowDeadlineMs({ workflow, record });
+  const deadlineMs = workflow && workflowDeadlineMs({ workflow, record, timeoutExtensionMs: 0 });
   return deadlineMs === undefined ? undefined : deadlineMs + (workflow?.options.graceMs ?? 0);
 }
 

@@ -11,20 +11,28 @@ export function isParkedByPause({ error }: WorkflowRecord): boolean {
   return error?.name === PAUSED_ERROR_NAME;
 }
 
+/** When the pause that has parked the workflow began. Release 1.2 does not record this. */
+export function pausedSinceMs({ error }: Pick<WorkflowRecord, 'error'>): number | undefined {
+  const sinceMs = error?.name === PAUSED_ERROR_NAME ? error.fields?.['sinceMs'] : undefined;
+  return typeof sinceMs === 'number' ? sinceMs : undefined;
+}
+
 /** A stuck or blocked workflow keeps its status and its reason. */
 export function pausedStatus(
   { status, error, waits }: Pick<WorkflowRecord, 'status' | 'error' | 'waits'>,
   scope: 'workflow' | 'type',
+  sinceMs: number,
 ): WorkflowChange {
   const message = status !== 'running' && error ? error.message : `paused until the ${scope} is resumed`;
-  return { status, waits, error: { name: PAUSED_ERROR_NAME, message } };
+  const fields = { sinceMs: pausedSinceMs({ error }) ?? sinceMs };
+  return { status, waits, error: { name: PAUSED_ERROR_NAME, message, fields } };
 }
 
 /** A worker's view of the paused types. An idle worker reads it only while it knows of a pause. */
 export class PausedTypes {
   readonly #records: WorkflowRecords;
   readonly #onRead: () => void;
-  #names: ReadonlySet<string> = new Set();
+  #sinceMsByName: ReadonlyMap<string, number> = new Map();
   #isStale = true;
   #reading: Promise<void> | undefined;
 
@@ -34,14 +42,18 @@ export class PausedTypes {
   }
 
   has(name: string): boolean {
-    return this.#names.has(name);
+    return this.#sinceMsByName.has(name);
+  }
+
+  sinceMs(name: string): number | undefined {
+    return this.#sinceMsByName.get(name);
   }
 
   /** Call with each scan. @param isBusy whether activations are running, which do not ask again */
   expire(isBusy: boolean): void {
     this.#isStale = true;
     // The scan reports an outage of the store.
-    if (isBusy || this.#names.size > 0) this.refresh('')?.catch(() => undefined);
+    if (isBusy || this.#sinceMsByName.size > 0) this.refresh('')?.catch(() => undefined);
   }
 
   /** Returns a promise if the view is old, or says that the type is paused. @throws store errors */
@@ -51,7 +63,7 @@ export class PausedTypes {
   }
 
   async #read(): Promise<void> {
-    this.#names = await this.#records.typePauses.list();
+    this.#sinceMsByName = await this.#records.typePauses.list();
     this.#isStale = false;
     this.#onRead();
   }

@@ -7,6 +7,7 @@ import type { WorkflowEvent, WorkflowRecord } from '../../ports/workflow-store.j
 import type { ChildResult } from '../events/event-message.js';
 import { isEventFor } from '../events/run-identity.js';
 import { barrierSentMs } from './barrier-event.js';
+import { isTimeoutExtensionEvent, type TimeoutExtension } from './timeout-extension.js';
 import { updateNameOf, type CarriedUpdateAnswers } from './update-events.js';
 import { decodeStartRequest, type StartItem } from './waiting-starts.js';
 
@@ -27,6 +28,7 @@ export type InboxItem =
   | UnreadSignal
   | UpdateRequest
   | ({ readonly kind: 'answers' } & CarriedUpdateAnswers)
+  | ({ readonly kind: 'timeout-extension' } & TimeoutExtension)
   | ({ readonly kind: 'permit' } & PermitGrant)
   | { readonly kind: 'barrier'; readonly sentMs: number; readonly deadlinesMs?: number; readonly callbackKey?: string }
   | { readonly kind: 'child-ended'; readonly eventId: string; readonly end: ChildResult }
@@ -64,6 +66,7 @@ function decodeSignal(event: WorkflowEvent): InboxItem {
   if (name === OPERATOR_SIGNAL_NAMES.pause) return { kind: 'pause' };
   if (name === OPERATOR_SIGNAL_NAMES['retry-now']) return { kind: 'retry-now' };
   if (name === ENGINE_SIGNAL_NAMES.permit) return { ...(payload as PermitGrant), kind: 'permit' };
+  if (isTimeoutExtensionEvent(event)) return { ...(payload as TimeoutExtension), kind: 'timeout-extension' };
   // The ids of callers' signals contain a slash, so a caller cannot send answers.
   if (name === ENGINE_SIGNAL_NAMES.answers && !eventId.includes('/'))
     return { ...(payload as CarriedUpdateAnswers), kind: 'answers' };
@@ -92,9 +95,11 @@ export function decodeEventFor(record: WorkflowRecord, event: WorkflowEvent): In
   return isEventFor(record, event) ? decodeEvent(event) : { kind: 'misaddressed', eventId: event.eventId };
 }
 
-/** These stay in the inbox of an ended workflow, where a retry or the next run looks for them. */
+/** These stay in the inbox of an ended workflow, where a retry, the next run or a rehearsal looks for them. */
 export function outlivesRun({ kind }: InboxItem): boolean {
-  return kind === 'update' || kind === 'start' || kind === 'cancel' || kind === 'terminate';
+  return (
+    kind === 'update' || kind === 'start' || kind === 'cancel' || kind === 'terminate' || kind === 'timeout-extension'
+  );
 }
 
 export function itemsOfKind<Kind extends InboxItem['kind']>(

@@ -29,12 +29,12 @@ export class TypePauses {
     return (await this.#calls.read('reading a pause', ({ plain }) => plain.get(keyOf(workflow)))) !== undefined;
   }
 
-  /** Returns the names of the paused types. */
-  async list(): Promise<ReadonlySet<string>> {
-    const names = new Set<string>();
+  /** Returns when each paused type was paused. */
+  async list(): Promise<ReadonlyMap<string, number>> {
+    const sinceMsByName = new Map<string, number>();
     for await (const page of new Runs(this.#calls).outlinePages({ name: RECORD_KINDS.typePause.prefix }))
-      for (const { id } of page) names.add(id);
-    return names;
+      for (const { id, createdMs } of page) sinceMsByName.set(id, createdMs);
+    return sinceMsByName;
   }
 }
 

@@ -10,6 +10,7 @@ import { annotate } from '../replay/new-entries.js';
 import { ConditionsFirst } from './inbox/conditions-first.js';
 import { Inbox, type AppliedItem } from './inbox/inbox.js';
 import { inputBeforeStart, takeNextInput } from './inbox/next-input.js';
+import { extensionForPause, extensionMsOf, storedExtension } from './inbox/timeout-extensions.js';
 import { buildContinuation } from './leased/workflow-end.js';
 
 const MAX_SIMULATED_COMMAND_RESULTS = 1_000;
@@ -30,8 +31,12 @@ export async function replaySnapshot(
 ): Promise<{ readonly execution: Execution; readonly inbox: Inbox; readonly absentFields: readonly string[] }> {
   const inbox = new Inbox(record, hasEnded(record.status) ? [] : events);
   const replayed = new Execution(workflow, record, deps);
+  const extension = extensionForPause(replayed, journal, inbox, nowMs) ?? storedExtension(record, inbox);
+  // An ended run has recorded any timeout that it had.
+  replayed.timeoutExtensionMs = hasEnded(record.status) ? Infinity : extensionMsOf(extension);
   await replayed.replay(journal.length === 0 ? journalOfNewRun(replayed, inbox, nowMs) : journal);
   const { execution, absentFields = [] } = await adaptToChangedCode(replayed, journal, deps, nowMs);
+  execution.timeoutExtensionMs = replayed.timeoutExtensionMs;
   return { execution, inbox, absentFields };
 }
 
@@ -60,6 +65,7 @@ export async function applyEventsToNextRun(
   const workflow = deps.workflowFor(record);
   if (workflow === undefined) return undefined;
   const next = new Execution(workflow, record, deps);
+  next.timeoutExtensionMs = execution.timeoutExtensionMs;
   await next.replay(journalOfNewRun(next, inbox, record.runStartedMs));
   let takenCount = 0;
   await applyPendingEvents(next, inbox, deps, ({ item }) => {

@@ -2,6 +2,7 @@
 import { formatDuration } from '../../../core/base/format-duration.js';
 import { isCommandEntry } from '../../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
+import { decodeEvent, itemsOfKind } from '../../../workflow/records/inbox-item.js';
 import type { Execution } from '../../../workflow/replay/execution.js';
 import { groupBy } from '../../dead-letters/queues.js';
 import { keysOfCommands, labelOf } from './run-projection.js';
@@ -91,8 +92,9 @@ export function findShortTimeout(completed: readonly WorkflowSnapshot[], timeout
   ];
 }
 
-/** Leaves out the time in a queue. */
-function workingTimeOf({ journal }: WorkflowSnapshot): number {
+/** Leaves out the time in a queue, a pause or a hold. */
+function workingTimeOf({ journal, inbox }: WorkflowSnapshot): number {
+  const delayedMs = itemsOfKind(inbox.map(decodeEvent), 'timeout-extension').at(-1)?.totalMs ?? 0;
   const last = journal.findLast(({ kind }) => kind === 'completed');
-  return (last?.atMs ?? -Infinity) - (journal.find(isCommandEntry)?.atMs ?? Infinity);
+  return (last?.atMs ?? -Infinity) - (journal.find(isCommandEntry)?.atMs ?? Infinity) - delayedMs;
 }

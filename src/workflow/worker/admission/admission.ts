@@ -16,6 +16,7 @@ import {
 } from '../../releases/handover.js';
 import type { Execution } from '../../replay/execution.js';
 import { graceEndMs, timeoutEntry, workflowDeadlineMs } from '../commands/workflow-timeout.js';
+import { extensionForPause } from '../inbox/timeout-extensions.js';
 import type { AdmittedRun } from '../leased/admitted-run.js';
 import type { Exit } from '../leased/exit.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
@@ -68,11 +69,15 @@ export class Admission {
   }
 
   async #decide(): Promise<Decision> {
-    const { definition, record, isPaused } = this.#leased;
+    const { definition, record, inbox, isPaused } = this.#leased;
     if (this.#omittedJournalBytes !== undefined) return this.#parkWithoutJournal(this.#omittedJournalBytes);
     if (isPaused) return { kind: 'pause', waits: record.waits };
     if (this.#isDelayed) return this.#awaitStartTime();
     if (definition === undefined) return this.#parkWithoutDefinition();
+    const extension = extensionForPause({ workflow: definition, record }, this.#journal, inbox, this.#nowMs);
+    if (extension !== undefined) await this.#leased.extendTimeout(extension);
+    // That call reads the inbox.
+    if (inbox.has('terminate')) return undefined;
     const missing = await findMissingRelease(definition, { record, journal: this.#journal }, this.#deps);
     return missing === undefined ? this.#replayWithPermits(definition) : this.#leaveToOtherWorkers(missing);
   }
@@ -115,9 +120,10 @@ export class Admission {
     // A cancelled workflow needs no permit to compensate.
     const needsPermits = !journal.some(({ kind }) => kind === 'cancelled');
     const wait = needsPermits ? await limiterClient?.requestPermit(workflow, inbox.items) : undefined;
-    const timeout = timeoutEntry({ workflow, record }, this.#nowMs);
+    const run = { workflow, record, timeoutExtensionMs: this.#leased.timeoutExtensionMs };
+    const timeout = timeoutEntry(run, this.#nowMs);
     if (wait !== undefined && !inbox.has('cancel') && timeout === undefined)
-      return this.#parkWithoutPermit(wait, workflowDeadlineMs({ workflow, record }));
+      return this.#parkWithoutPermit(wait, workflowDeadlineMs(run));
     if (journal.length === 0) {
       if (timeout !== undefined) log.logDeadline(timeout);
       if (wait !== undefined || timeout?.graceMs !== undefined) return this.#cancelBeforeCode(timeout?.timeoutMs);
@@ -130,8 +136,8 @@ export class Admission {
 
   /** Any event wakes a blocked run, but only a command may repeat its call outside a step. */
   #retryIfAllowed(workflow: RunnableWorkflow, hold: RetryHold): Promise<Decision> {
-    const { record, inbox } = this.#leased;
-    const wakeMs = nextTryMs(hold, graceEndMs({ workflow, record }));
+    const { record, inbox, timeoutExtensionMs } = this.#leased;
+    const wakeMs = nextTryMs(hold, graceEndMs({ workflow, record, timeoutExtensionMs }));
     const isAllowed =
       this.#deps.strandedMonitor.takeStartupRetry(record) ||
       (wakeMs ?? Infinity) <= this.#nowMs ||

@@ -26,10 +26,12 @@ export async function replayRun(
   deps: ReplayRunDependencies,
 ): Promise<AdmittedRun | Exit> {
   const replayed = new Execution(workflow, leased.record, deps);
+  replayed.timeoutExtensionMs = leased.timeoutExtensionMs;
   const first = journal.length === 0 ? inputBeforeStart(replayed, leased.inbox, deps.clock.now()) : undefined;
   if (first !== undefined) leased.addEntry(replayed, first);
   await replayed.replay(journal.length === 0 ? [...leased.writer.pending.entries] : journal);
   const { execution, amendments } = await adaptToChangedCode(replayed, journal, deps, deps.clock.now());
+  execution.timeoutExtensionMs = replayed.timeoutExtensionMs;
   leased.useAttributesOf(execution);
   for (const entry of amendments) leased.addEntry(execution, entry);
   leased.log.warnOfIgnoredPatches(execution);

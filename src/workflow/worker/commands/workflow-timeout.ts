@@ -14,28 +14,33 @@ const MAX_OVERDUE_WARNING_DELAY_MS = hours(1);
 
 type Cancelled = Extract<JournalEntry, { kind: 'cancelled' }>;
 
-interface Run {
+export interface TimedRun {
   readonly workflow: DeclaredWorkflow;
   readonly record: WorkflowRecord;
+  /** Infinity while a step holds the run. */
+  readonly timeoutExtensionMs: number;
 }
 
 /** The timeout of the start replaces that of the definition. */
-export function workflowTimeoutMs({ workflow, record }: Run): number | undefined {
+export function workflowTimeoutMs({ workflow, record }: Pick<TimedRun, 'workflow' | 'record'>): number | undefined {
   return record.timeoutMs ?? workflow.options.timeoutMs;
 }
 
-export function workflowDeadlineMs(run: Run): number | undefined {
-  const timeoutMs = workflowTimeoutMs(run);
-  const { retriedMs, startAtMs, createdMs } = run.record;
-  return timeoutMs === undefined ? undefined : (retriedMs ?? startAtMs ?? createdMs) + timeoutMs;
+export function timeoutStartMs({ retriedMs, startAtMs, createdMs }: WorkflowRecord): number {
+  return retriedMs ?? startAtMs ?? createdMs;
 }
 
-export function graceEndMs(run: Run): number {
+export function workflowDeadlineMs(run: TimedRun): number | undefined {
+  const deadlineMs = timeoutStartMs(run.record) + (workflowTimeoutMs(run) ?? Infinity) + run.timeoutExtensionMs;
+  return deadlineMs === Infinity ? undefined : deadlineMs;
+}
+
+export function graceEndMs(run: TimedRun): number {
   return (workflowDeadlineMs(run) ?? Infinity) + (run.workflow.options.graceMs ?? Infinity);
 }
 
 /** Returns the entry that cancels the workflow, if its deadline has passed. */
-export function timeoutEntry(run: Run, atMs: number): Cancelled | undefined {
+export function timeoutEntry(run: TimedRun, atMs: number): Cancelled | undefined {
   if ((workflowDeadlineMs(run) ?? Infinity) > atMs) return undefined;
   const { graceMs } = run.workflow.options;
   return { kind: 'cancelled', atMs, timeoutMs: workflowTimeoutMs(run), ...(graceEndMs(run) <= atMs && { graceMs }) };
@@ -61,6 +66,13 @@ export function deadlineEntry(execution: Execution, atMs: number): JournalEntry 
   const overdue = firstOverdue(execution);
   if (overdue === undefined || overdue.warnMs > atMs) return undefined;
   return createNoteEntry({ kind: 'overdue', subject: overdue.subject }, atMs);
+}
+
+/** Returns when the deadline behind an entry of `deadlineEntry` passed, or undefined for a warning. */
+export function dueMsOfDeadline(execution: Execution, entry: JournalEntry): number | undefined {
+  if (entry.kind === 'completed') return execution.commands[entry.at]?.dueMs;
+  if (entry.kind !== 'cancelled') return undefined;
+  return execution.acceptsTimeout ? workflowDeadlineMs(execution) : graceEndMs(execution);
 }
 
 /** Whether the grace period of the workflow or of a scope is over, or the timeout that it follows is due. */

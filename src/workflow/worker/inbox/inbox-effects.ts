@@ -75,6 +75,7 @@ export function effectOf(
     case 'misaddressed':
       return {};
     case 'permit':
+    case 'timeout-extension':
     case 'terminate':
       return undefined;
   }

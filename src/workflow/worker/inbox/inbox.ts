@@ -25,6 +25,7 @@ export class Inbox {
   /** The items that were sent through a handle of this run. */
   readonly #addressedItems = new WeakSet<InboxItem>();
   readonly #arrivalMsByItem = new WeakMap<InboxItem, number>();
+  readonly #publishedMsByItem = new WeakMap<InboxItem, number>();
   #lastSeenSeq = 0;
   readonly #reportedBufferedSignalNames = new Set<string>();
   readonly #record: WorkflowRecord;
@@ -66,6 +67,16 @@ export class Inbox {
     return false;
   }
 
+  /** When the sender learned that the event was stored or published. */
+  confirmedMs(item: InboxItem): number {
+    return Math.min(this.#publishedMsByItem.get(item) ?? Infinity, this.#arrivalMsByItem.get(item) ?? 0);
+  }
+
+  /** @returns the `seq` of each removed item */
+  removeAll(kind: InboxItem['kind']): readonly number[] {
+    return itemsOfKind(this.items, kind).map((item) => this.#remove(item));
+  }
+
   /** The position of the first cancellation. Undefined if there is none, or if it must wait for a signal or update. */
   firstCancelSeq({ overtakesMessages }: { readonly overtakesMessages: boolean }): number | undefined {
     for (const [{ kind }, seq] of this.#seqByItem) {
@@ -79,6 +90,7 @@ export class Inbox {
     for (const event of events) {
       const item = decodeEventFor(this.#record, event);
       this.#arrivalMsByItem.set(item, event.atMs);
+      if (event.publishedMs !== undefined) this.#publishedMsByItem.set(item, event.publishedMs);
       if (event.startId !== undefined) this.#addressedItems.add(item);
       if (!this.rejectedUpdates.add(item, event.seq)) this.#seqByItem.set(item, event.seq);
     }
@@ -87,17 +99,17 @@ export class Inbox {
 
   /**
    * Removes and returns the first applicable item. Signals stay until the workflow waits for them.
-   * @param kind @default any kind
+   * @param which @default any item
    */
   async takeNextApplicable(
     execution: Execution,
     environment: TimeAndRandom,
-    kind?: InboxItem['kind'],
+    which?: (item: InboxItem) => boolean,
   ): Promise<AppliedItem | undefined> {
     const withheld = this.#signalsToWithhold(execution);
     const seenCollectors = new Set<CollectCommand>();
     for (const [item, seq] of this.#seqByItem) {
-      if (kind !== undefined && item.kind !== kind) continue;
+      if (which?.(item) === false) continue;
       if (withheld?.has(item) === true || this.#isForNextRun(item, seq, execution)) continue;
       const collector = item.kind === 'signal' ? collectorOf(execution, item.name) : undefined;
       const applied =

@@ -4,8 +4,14 @@ import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { Execution } from '../../replay/execution.js';
 import { annotate } from '../../replay/new-entries.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
-import { immediateResultEntry } from '../commands/command-results.js';
-import { deadlineEntry, nextDeadlineMs, timeoutEntry } from '../commands/workflow-timeout.js';
+import { handlersFinishedEntry, immediateResultEntry, metConditionEntry } from '../commands/command-results.js';
+import {
+  deadlineEntry,
+  dueMsOfDeadline,
+  nextDeadlineMs,
+  timeoutEntry,
+  workflowDeadlineMs,
+} from '../commands/workflow-timeout.js';
 import type { AppliedItem, Inbox } from './inbox.js';
 
 export type NextInput =
@@ -17,12 +23,23 @@ export type NextInput =
 export function inputBeforeStart(execution: Execution, inbox: Inbox, atMs: number): JournalEntry | undefined {
   // The signals that an earlier run left unread do not delay its cancellation.
   const seq = inbox.firstCancelSeq({ overtakesMessages: execution.record.run > 1 });
-  const entry = seq === undefined ? timeoutEntry(execution, atMs) : ({ kind: 'cancelled', atMs, seq } as const);
+  const entry =
+    seq === undefined ? timeoutBeforeStart(execution, inbox, atMs) : ({ kind: 'cancelled', atMs, seq } as const);
   return entry && annotate(execution, entry);
 }
 
+/** A run that began in time first receives the messages that were confirmed in time. */
+function timeoutBeforeStart(execution: Execution, inbox: Inbox, atMs: number): JournalEntry | undefined {
+  const timeout = timeoutEntry(execution, atMs);
+  const dueMs = workflowDeadlineMs(execution) ?? Infinity;
+  if (timeout === undefined || execution.record.runStartedMs >= dueMs) return timeout;
+  const messages = inbox.items.filter(({ kind }) => kind === 'signal' || kind === 'update');
+  return messages.some((item) => inbox.confirmedMs(item) < dueMs) ? undefined : timeout;
+}
+
 /**
- * The order is: kept results, deadlines, met conditions, and events in the order of their arrival.
+ * The order is: kept results, met conditions, and events in the order of their arrival. A deadline that has passed
+ * comes after the events that were confirmed before it.
  * @param wanted `stop` accepts only a deadline or a cancellation
  */
 export async function takeNextInput(
@@ -39,8 +56,32 @@ export async function takeNextInput(
   const result = takesResult ? immediateResultEntry(execution, nowMs) : undefined;
   if (result !== undefined) return { kind: 'result', entry: await execution.values.parseKeptEntry(result) };
   if (execution.isOver) return undefined;
-  if (deadline !== undefined) return { kind: 'deadline', entry: deadline };
+  if (deadline !== undefined) {
+    const dueMs = wanted === 'any' && !hasKeptResults ? dueMsOfDeadline(execution, deadline) : undefined;
+    const earlier = dueMs === undefined ? undefined : await takeInputBefore(dueMs, execution, inbox, environment);
+    return earlier ?? (execution.problem === undefined ? { kind: 'deadline', entry: deadline } : undefined);
+  }
   if (inbox.isEmpty) return undefined;
-  const event = await inbox.takeNextApplicable(execution, environment, wanted === 'stop' ? 'cancel' : undefined);
+  const event = await inbox.takeNextApplicable(
+    execution,
+    environment,
+    ({ kind }) => wanted === 'any' || kind === 'cancel',
+  );
   return event && { kind: 'event', ...event };
+}
+
+/** A signal that a handler receives counts only once the conditions that wait for it have ended too. */
+async function takeInputBefore(
+  dueMs: number,
+  execution: Execution,
+  inbox: Inbox,
+  environment: TimeAndRandom,
+): Promise<NextInput | undefined> {
+  const condition = metConditionEntry(execution, environment.nowMs);
+  if (condition !== undefined) return { kind: 'result', entry: condition };
+  if (execution.isOver) return undefined;
+  const event = await inbox.takeNextApplicable(execution, environment, (item) => inbox.confirmedMs(item) < dueMs);
+  if (event !== undefined) return { kind: 'event', ...event };
+  const finished = handlersFinishedEntry(execution, environment.nowMs);
+  return finished && { kind: 'result', entry: finished };
 }

@@ -9,12 +9,15 @@ import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { NonFlowAwaitError } from '../../define/workflow-errors.js';
 import { pausedStatus, type PausedTypes } from '../../pauses/pauses.js';
 import { nextTryMs, retryHoldOf, withRetryHold } from '../../records/held-retries.js';
+import { itemsOfKind } from '../../records/inbox-item.js';
+import { createTimeoutExtensionEvent, type TimeoutExtension } from '../../records/timeout-extension.js';
 import { isStep } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import type { TroubleMonitor } from '../../reporting/trouble-monitor.js';
 import { StepHeartbeats } from '../commands/step-heartbeats.js';
 import { graceEndMs } from '../commands/workflow-timeout.js';
 import { Inbox } from '../inbox/inbox.js';
+import { extensionMsOf, storedExtension } from '../inbox/timeout-extensions.js';
 import { OutboxRowBuilder, type OutboxRowBuilderOptions } from '../publish/outbox-row-builder.js';
 import { ActivationLog } from './activation-log.js';
 import { ActivationReporter, type ReporterDependencies } from './activation-reporter.js';
@@ -80,6 +83,24 @@ export class LeasedWorkflow {
     return this.inbox.isPaused || this.#deps.pausedTypes.has(this.record.name);
   }
 
+  get timeoutExtensionMs(): number {
+    return extensionMsOf(storedExtension(this.record, this.inbox));
+  }
+
+  /** Call before the write that ends the pause or hold, so that a crash cannot lose the extension. */
+  async extendTimeout(extension: TimeoutExtension): Promise<void> {
+    const { key, records } = this.lease;
+    await records.inboxes.append(key, createTimeoutExtensionEvent(extension, this.#deps.newSeed()));
+    this.writer.pending.consumedInboxSeqs.push(...this.inbox.removeAll('timeout-extension'));
+    await this.readInbox();
+    if (!extension.isHeld)
+      this.#deps.logger.info('workflow timeout extended after a pause or hold', {
+        workflow: key.name,
+        id: key.id,
+        totalMs: extension.totalMs,
+      });
+  }
+
   /** Whether this activation has built a `blocked` status. */
   get hasReportedBlock(): boolean {
     return this.#hasReportedBlock;
@@ -110,7 +131,11 @@ export class LeasedWorkflow {
   }
 
   pausedStatus(waits: readonly WorkflowWait[]): WorkflowChange {
-    return pausedStatus({ ...this.record, waits }, this.inbox.isPaused ? 'workflow' : 'type');
+    const { inbox, record } = this;
+    const [pause] = itemsOfKind(inbox.items, 'pause');
+    const typeSinceMs = this.#deps.pausedTypes.sinceMs(record.name) ?? this.#deps.clock.now();
+    const sinceMs = Math.min(typeSinceMs, pause === undefined ? Infinity : inbox.confirmedMs(pause));
+    return pausedStatus({ ...record, waits }, inbox.isPaused ? 'workflow' : 'type', sinceMs);
   }
 
   blockedStatus(problem: Error, waits: readonly WorkflowWait[]): BlockedChange {
@@ -121,11 +146,11 @@ export class LeasedWorkflow {
 
   /** Returns the exit that blocks the workflow until its next retry, or until its grace period is over. */
   blockedExit(problem: Error): Exit {
-    const { definition: workflow, record } = this;
+    const { definition: workflow, record, timeoutExtensionMs } = this;
     const change = this.blockedStatus(problem, this.heartbeats.waitsWithHeartbeat);
     if (this.inbox.has('cancel')) this.log.logStopDeferred('cancellation');
     const nowMs = this.#deps.clock.now();
-    const endMs = workflow === undefined ? Infinity : graceEndMs({ workflow, record });
+    const endMs = workflow === undefined ? Infinity : graceEndMs({ workflow, record, timeoutExtensionMs });
     const retryMs = nowMs + BLOCKED_RETRY_MS;
     if (!(problem instanceof NonFlowAwaitError))
       return { kind: 'park', change, wakeMs: endMs > nowMs ? Math.min(endMs, retryMs) : retryMs };

@@ -32,6 +32,8 @@ export class RunInputs {
   readonly #deps: InputDependencies;
   readonly #conditions = new ConditionsFirst();
   #resultsWithoutWait = 0;
+  /** The latest input has gone before a deadline that is due, so the code may publish its reaction. */
+  #isAheadOfDeadline = false;
 
   constructor(
     leased: LeasedWorkflow,
@@ -71,6 +73,7 @@ export class RunInputs {
     if (wanted === 'any')
       this.#resultsWithoutWait = input?.kind === 'result' && isLive ? this.#resultsWithoutWait + 1 : 0;
     if (input === undefined) return execution.isOver;
+    this.#isAheadOfDeadline = input.kind !== 'deadline' && isLive && isBoundDue(execution, this.#deps.clock.now());
     if (input.kind === 'event') await this.#applyEvent(input);
     else if (input.entry !== undefined) {
       if (input.kind === 'deadline') this.#leased.log.logDeadline(input.entry);
@@ -82,7 +85,11 @@ export class RunInputs {
 
   /** Records the update answers that the previous run has passed on. @returns false if there are none */
   async applyCarriedAnswers(): Promise<boolean> {
-    const applied = await this.#leased.inbox.takeNextApplicable(this.#execution, this.#timeAndRandom, 'answers');
+    const applied = await this.#leased.inbox.takeNextApplicable(
+      this.#execution,
+      this.#timeAndRandom,
+      ({ kind }) => kind === 'answers',
+    );
     if (applied !== undefined) await this.#applyEvent(applied);
     return applied !== undefined;
   }
@@ -121,7 +128,8 @@ export class RunInputs {
     const execution = this.#execution;
     if (execution.isOver) return false;
     const nowMs = this.#deps.clock.now();
-    if (this.#resultsWithoutWait < MAX_RESULTS_WITHOUT_WAIT) return isBoundDue(execution, nowMs);
+    if (this.#resultsWithoutWait < MAX_RESULTS_WITHOUT_WAIT)
+      return !this.#isAheadOfDeadline && isBoundDue(execution, nowMs);
     return nextDeadlineMs(execution) <= nowMs || this.hasPendingCancellation;
   }
 

@@ -11,6 +11,7 @@ import { childStartResendAtMs, stepInCrashBackoff } from '../commands/due-times.
 import { nextAttemptAtMs } from '../commands/remote-steps.js';
 import { isBoundDue, nextDeadlineMs } from '../commands/workflow-timeout.js';
 import { exitForEnding, type RunOutcomeDependencies } from '../exit/run-outcome.js';
+import { extensionForHold, extensionMsOf } from '../inbox/timeout-extensions.js';
 import type { AdmittedRun } from '../leased/admitted-run.js';
 import type { Exit } from '../leased/exit.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
@@ -101,6 +102,11 @@ export class RunLoop {
     if (isPaused || phase === 'pausing') return this.#pause();
     if (writer.pending.entries.length >= MAX_ENTRIES_PER_WRITE) return this.#flush().then(() => phase);
     if (this.recorder.hasQueuedResults) return this.#inputs.applyQueuedResult().then(() => phase);
+    const extension = extensionForHold(this.#execution, this.#leased.inbox, this.#nowMs);
+    if (extension !== undefined) {
+      this.#execution.timeoutExtensionMs = extensionMsOf(extension);
+      return this.#leased.extendTimeout(extension).then(() => phase);
+    }
     return phase === 'running' ? this.#processOrWaitForWork() : this.#recoverInterruptedSteps();
   }
 
@@ -128,11 +134,13 @@ export class RunLoop {
     if (this.#leased.inbox.has('answers') && (await this.#inputs.applyCarriedAnswers())) return 'recovering';
     if (execution.isOver) return 'running';
     // No step may start again once a grace period is over.
-    if (isBoundDue(execution, this.#nowMs) && (await this.#inputs.applyNext('stop'))) return 'recovering';
+    if (isBoundDue(execution, this.#nowMs) && (await this.#inputs.applyNext('any'))) return 'recovering';
     const outlived = outlivedStepEntry(execution, this.#nowMs);
     if (outlived !== undefined) return this.recorder.record(outlived).then(() => 'recovering');
     const crashed = stepInCrashBackoff(execution, this.#nowMs);
-    if (crashed !== undefined) return (await this.#inputs.applyNext('stop')) ? 'recovering' : this.#backOff(crashed);
+    // A deadline brings the events that were confirmed before it.
+    const wanted = nextDeadlineMs(execution) <= this.#nowMs ? 'any' : 'stop';
+    if (crashed !== undefined) return (await this.#inputs.applyNext(wanted)) ? 'recovering' : this.#backOff(crashed);
     await this.#starter.startSteps(({ inDoubt }) => inDoubt);
     return 'running';
   }

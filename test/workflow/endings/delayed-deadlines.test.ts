@@ -1,0 +1,182 @@
+// What a deadline does when workers were away, or when an operator has paused or held the run.
+import { hours, minutes, seconds, topic } from 'pulsework';
+import { defineWorkflow, type FullFlow } from 'pulsework/workflow';
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { running, startFleet } from '../../stories/story.js';
+
+type Code = (flow: FullFlow) => Promise<unknown>;
+interface Options {
+  readonly timeoutMs?: number;
+  readonly graceMs?: number;
+  readonly onStepExhausted?: 'hold';
+}
+
+const TIMEOUT = { timeoutMs: minutes(10) };
+const BOUNDED = { ...TIMEOUT, graceMs: minutes(1) };
+const ONCE = { redelivery: { maxDeliveries: 1 } };
+const fail = () => Promise.reject(new Error('bug'));
+
+async function deploy(run: Code, options: Options) {
+  const booking = defineWorkflow({ name: 'booking', version: 1, input: z.null(), run, ...options });
+  const fleet = await startFleet({ ...running(booking), status: false }, { workers: 1 });
+  const api = await fleet.connectClient([booking]);
+  return {
+    fleet,
+    api,
+    start: () => api.start('booking', { id: 'a', input: null }),
+    status: async () => (await api.describe('booking', 'a'))?.status,
+    /** The minutes from the start to the timeout. */
+    async lifetime() {
+      await fleet.advanceBy(minutes(15));
+      const { createdMs = 0, endedMs = NaN, status } = (await api.describe('booking', 'a')) ?? {};
+      expect(status).toBe('cancelled');
+      return Math.round((endedMs - createdMs) / minutes(1));
+    },
+  };
+}
+
+describe.each<[string, Code, Options]>([
+  ['a workflow', (flow) => flow.signal('paid'), TIMEOUT],
+  ['a workflow with a grace period', (flow) => flow.signal('paid'), BOUNDED],
+  ['a scope', (flow) => flow.scope('pay', () => flow.signal('paid'), BOUNDED), {}],
+  [
+    'a workflow that handles the signal and publishes',
+    async (flow) => {
+      let isPaid = false;
+      flow.onSignal('paid', () => void (isPaid = true));
+      await flow.condition('paid', () => isPaid);
+      await flow.publish(topic<string>('confirmed'), flow.id);
+      await flow.handlersFinished();
+    },
+    BOUNDED,
+  ],
+])('the deadline of %s', (_subject, run, options) => {
+  it.each([
+    ['comes after', 7, 'workers'],
+    ['comes before', 10.5, 'workers'],
+  ])('%s a signal of minute %d, with the %s down', async (order, minute, away) => {
+    const { fleet, api, start, status } = await deploy(run, options);
+    await start();
+    await fleet.advanceBy(minutes(6));
+    const end = away === 'store' ? fleet.isolateDatabase() : await fleet.scale(0).then(() => () => fleet.scale(1));
+    await fleet.advanceBy(minutes(minute - 6));
+    await api.signal('booking', 'a', 'paid');
+    await fleet.advanceBy(minutes(12 - minute));
+    await end();
+    await fleet.advanceBy(minutes(1));
+
+    const timedOut = options.timeoutMs === undefined ? 'failed' : 'cancelled';
+    expect(await status()).toBe(order === 'comes after' ? 'completed' : timedOut);
+  });
+});
+
+it('a run that no worker has begun receives a signal from before its deadline', async () => {
+  const { fleet, api, start, status } = await deploy((flow) => flow.signal('paid'), TIMEOUT);
+  await fleet.scale(0);
+  await start();
+  await api.signal('booking', 'a', 'paid');
+  await fleet.advanceBy(minutes(12));
+  await fleet.scale(1);
+  await fleet.advanceBy(minutes(1));
+
+  expect(await status()).toBe('completed');
+});
+
+describe.each(['type', 'workflow'])('a pause of a %s from minute 1 to minute 30', (scope) => {
+  const thenWait =
+    (first: Code): Code =>
+    (flow) =>
+      first(flow).then(() => flow.signal('never'));
+
+  it.each<[string, Code, number]>([
+    ['a sleep that ends in minute 4', thenWait((flow) => flow.sleep('scan', minutes(4))), 36],
+    ['a signal of minute 7', thenWait((flow) => flow.signal('paid')), 33],
+    ['a signal timeout in minute 2', thenWait((flow) => flow.signal('other', { timeoutMs: minutes(2) })), 38],
+    [
+      'a sleep before continueAsNew',
+      (flow) =>
+        flow.run > 1 ? flow.signal('never') : flow.sleep('scan', minutes(4)).then(() => flow.continueAsNew(null)),
+      36,
+    ],
+    ['nothing, if no work was due before the deadline', (flow) => flow.sleep('scan', minutes(20)), 30],
+  ])('extends the timeout by the delay of %s', async (work, run, expected) => {
+    const { fleet, api, start, lifetime } = await deploy(run, BOUNDED);
+    await start();
+    await fleet.advanceBy(minutes(1));
+    await (scope === 'type' ? api.pauseType('booking') : api.pause('booking', 'a'));
+    await fleet.advanceBy(minutes(6));
+    if (work.includes('minute 7')) await api.signal('booking', 'a', 'paid');
+    await fleet.advanceBy(minutes(23));
+    await (scope === 'type' ? api.resumeType('booking') : api.resume('booking', 'a'));
+    await fleet.advanceBy(seconds(20));
+    await fleet.restart();
+
+    expect(await lifetime()).toBe(expected);
+  });
+});
+
+it('a run that starts during a pause gets its whole timeout, and its retry gets no more', async () => {
+  const { fleet, api, start, lifetime } = await deploy((flow) => flow.signal('never'), BOUNDED);
+  await api.pauseType('booking');
+  await fleet.advanceBy(minutes(1));
+  await start();
+  await fleet.advanceBy(minutes(30));
+  await api.resumeType('booking');
+  expect(await lifetime()).toBe(40);
+  await api.retry('booking', 'a');
+
+  expect(await lifetime()).toBe(55);
+});
+
+describe('a hold', () => {
+  const HOLDS = { ...BOUNDED, onStepExhausted: 'hold' } as const;
+
+  it('stops the timeout each time, and a pause during it is not counted twice', async () => {
+    let attempts = 0;
+    const { fleet, api, start, status, lifetime } = await deploy(async (flow) => {
+      await flow.sleep('scan', minutes(4));
+      await flow.step('extract', () => (++attempts < 3 ? fail() : null), ONCE);
+      await flow.signal('never');
+    }, HOLDS);
+    await start();
+    await fleet.advanceBy(minutes(30));
+    await api.resume('booking', 'a');
+    await fleet.advanceBy(minutes(10));
+    await api.pause('booking', 'a');
+    await fleet.advanceBy(minutes(20));
+    expect(await status()).toBe('stuck');
+    await api.resume('booking', 'a');
+
+    expect(await lifetime()).toBe(66);
+  });
+
+  it('ends with a cancellation, which compensates', async () => {
+    let undone = 0;
+    const { fleet, api, start, status } = await deploy(async (flow) => {
+      await flow.step('store', () => null, { compensate: () => void undone++ });
+      await flow.step('extract', fail, ONCE);
+    }, HOLDS);
+    await start();
+    await fleet.advanceBy(hours(1));
+    expect(undone).toBe(0);
+    await api.cancel('booking', 'a');
+    await fleet.advanceBy(seconds(10));
+
+    expect([await status(), undone]).toEqual(['cancelled', 1]);
+  });
+
+  it.each([
+    ['fail', 'completed', HOLDS],
+    ['hold', 'stuck', {}],
+  ] as const)('follows a step with onExhausted: %s', async (onExhausted, expected, options) => {
+    const { fleet, start, status } = await deploy(
+      (flow) => flow.step('sms', fail, { ...ONCE, onExhausted }).catch(() => flow.step('email', () => null)),
+      options,
+    );
+    await start();
+    await fleet.advanceBy(seconds(10));
+
+    expect(await status()).toBe(expected);
+  });
+});
