@@ -84,6 +84,8 @@ export interface RuntimeInternals {
   readonly activity: () => WorkerActivity;
   /** Undefined without the `status` option. */
   readonly statusReporter: () => StatusReporter | undefined;
+  /** Publishes encoded messages through the plugins. */
+  readonly publishers: () => Publishers;
   readonly resolvers: RefCountedResolvers;
   /** Objects that higher layers register, so that they can find them by runtime. */
   readonly registeredServices: Set<object>;
@@ -188,6 +190,7 @@ export class Runtime {
       runners: () => this.#runners,
       activity: () => (this.#activity ??= new WorkerActivity(() => this.#runners, clock, plan.fullName)),
       statusReporter: () => this.#statusReporter,
+      publishers: () => this.#publishers,
       resolvers: new RefCountedResolvers(),
       registeredServices: new Set(),
       addExtension: (create) => this.#addExtension(create),

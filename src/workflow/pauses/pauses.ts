@@ -3,6 +3,7 @@
 // A paused activation records the results of its running steps without advancing the code.
 import type { WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { InboxItem } from '../records/inbox-item.js';
 
 const PAUSED_ERROR_NAME = 'WorkflowPaused';
 
@@ -15,6 +16,11 @@ export function isParkedByPause({ error }: WorkflowRecord): boolean {
 export function pausedSinceMs({ error }: Pick<WorkflowRecord, 'error'>): number | undefined {
   const sinceMs = error?.name === PAUSED_ERROR_NAME ? error.fields?.['sinceMs'] : undefined;
   return typeof sinceMs === 'number' ? sinceMs : undefined;
+}
+
+/** A pause is consumed only together with the resume that ends it. */
+export function hasOpenPause(inbox: readonly InboxItem[]): boolean {
+  return inbox.findLast(({ kind }) => kind === 'pause' || kind === 'resume')?.kind === 'pause';
 }
 
 /** A stuck or blocked workflow keeps its status and its reason. */

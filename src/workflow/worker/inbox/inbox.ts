@@ -9,6 +9,7 @@ import type { TimeAndRandom } from '../../replay/step-end.js';
 import { batchDueMs, batchEntry, collectorOf } from './batches.js';
 import { effectOf, parseSignal, type InboxEffect } from './inbox-effects.js';
 import { RejectedUpdates } from './rejected-updates.js';
+import { hasOpenPause } from '../../pauses/pauses.js';
 
 export interface AppliedItem extends InboxEffect {
   readonly item: InboxItem;
@@ -50,11 +51,8 @@ export class Inbox {
     return [...this.#seqByItem].flatMap(([item, seq]) => (outlivesRun(item) || passedOn.has(item) ? [] : seq));
   }
 
-  /** A pause is consumed only together with the resume that ends it. */
   get isPaused(): boolean {
-    return (
-      this.has('pause') && this.items.findLast(({ kind }) => kind === 'pause' || kind === 'resume')?.kind === 'pause'
-    );
+    return this.has('pause') && hasOpenPause(this.items);
   }
 
   get isEmpty(): boolean {
