@@ -39,7 +39,9 @@ it('the minimal template writes no deployment files', async () => {
   const result = await runCli(['init', '--template', 'minimal', '--json'], { cwd: project() });
 
   const sources = ['pulsework.config.ts', 'src/billing.ts', 'src/billing.test.ts', 'orders.ndjson'];
-  expect(result.json()).toMatchObject([{ files: [...sources, '.gitignore', 'tsconfig.json', 'package.json'] }]);
+  expect(result.json()).toMatchObject([
+    { files: [...sources, '.gitignore', 'tsconfig.json', 'AGENTS.md', 'package.json'] },
+  ]);
 });
 
 it.each(['../pulsework.tgz', 'pulsework.tgz'])(
@@ -87,4 +89,14 @@ it('`init --install` keeps the project and says how to continue if npm fails', a
   expect(result).toMatchObject({ code: 1, stdout: '' });
   expect(result.stderr).toContain(`"npm install" failed; repeat it in ${cwd}`);
   expect(existsSync(join(cwd, 'pulsework.config.ts'))).toBe(true);
+});
+
+it("`init` writes an AGENTS.md that leads to the installed manual, and keeps a project's own", async () => {
+  const folders = [project(), project({ 'AGENTS.md': 'Our rules' })];
+  for (const cwd of folders) await runCli(['init'], { cwd });
+  const [written = '', kept] = folders.map((cwd) => readFileSync(join(cwd, 'AGENTS.md'), 'utf8'));
+
+  expect(written).toContain('node_modules/pulsework/llms.txt');
+  expect(textOf(/docs\/\S+\.md/.exec(written)![0])).toContain('flow.patched');
+  expect(kept).toBe('Our rules');
 });

@@ -1,4 +1,5 @@
 // The default project of `pulsework init`: decorated classes, Inversify, a workflow, telemetry and deployment files.
+import { AGENT_INSTRUCTIONS } from './agent-instructions.js';
 import { DEPLOYMENT_FILES } from './deployment.js';
 import { SAMPLE_ORDERS, TSCONFIG, type Template } from './template.js';
 
@@ -250,6 +251,7 @@ export const DEFAULT_TEMPLATE: Template = {
     '.gitignore': 'node_modules\ndist\n.env\n.pulsework\n',
     '.oxlintrc.json': OXLINT_CONFIG,
     'tsconfig.json': TSCONFIG,
+    'AGENTS.md': AGENT_INSTRUCTIONS,
     ...DEPLOYMENT_FILES,
   },
 };

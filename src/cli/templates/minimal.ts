@@ -1,4 +1,5 @@
 // The project of `pulsework init --template minimal`: one function handler and its test.
+import { AGENT_INSTRUCTIONS } from './agent-instructions.js';
 import { SAMPLE_ORDERS, TSCONFIG, type Template } from './template.js';
 
 const SOURCE_TEXT_BY_PATH = {
@@ -58,5 +59,9 @@ export const MINIMAL_TEMPLATE: Template = {
   dependencies: { tsx: '4.23.15', zod: '4.6.7' },
   devDependencies: { '@types/node': '20.19.43', libsql: '0.5.29', typescript: '7.0.2' },
   sourceFiles: SOURCE_TEXT_BY_PATH,
-  settingsFiles: { '.gitignore': 'node_modules\n.env\n.pulsework\n', 'tsconfig.json': TSCONFIG },
+  settingsFiles: {
+    '.gitignore': 'node_modules\n.env\n.pulsework\n',
+    'tsconfig.json': TSCONFIG,
+    'AGENTS.md': AGENT_INSTRUCTIONS,
+  },
 };

@@ -1,0 +1,27 @@
+// The AGENTS.md of a new project, which coding assistants read.
+
+export const AGENT_INSTRUCTIONS = `# Working in this project
+
+This service uses Pulsework, a framework for Apache Pulsar handlers and durable workflows.
+Look up its API in the installed manual: \`node_modules/pulsework/llms.txt\` lists the
+pages in \`node_modules/pulsework/docs\`.
+
+Run \`npm run check\` and \`npm test\` after each change.
+
+## Rules for workflow code
+
+A workflow's code is replayed from its history, and the replay skips finished steps.
+
+- Do all I/O, and call services, inside \`flow.step\`. Outside a step, await only \`flow\`.
+- Use \`flow.now()\`, \`flow.uuid()\`, \`flow.random()\` and \`flow.sleep()\` in place of the
+  system's clock, random values and timers.
+- Return a step's result as plain data. A step must not change a variable or field
+  that workflow code reads.
+- Await each \`flow\` operation. Use \`flow.map\` or \`for...of\`, not \`forEach(async ...)\`.
+- Inside a step, call nothing on \`flow\` apart from \`flow.log\`.
+- A step can run more than once. Pass its \`idempotencyKey\` to the service that it calls.
+- A \`catch\` block must rethrow a cancellation.
+- To add, remove, rename or reorder the steps of a deployed workflow, use \`flow.patched\`
+  or a new \`version\`. Read \`node_modules/pulsework/docs/guides/workflow-versioning.md\`.
+- Test workflows with \`strict: true\`.
+`;
