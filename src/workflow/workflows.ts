@@ -51,7 +51,7 @@ export class Workflows extends WorkflowClient {
         checkProcessAndDefinitions(bound, context);
         machine = new WorkflowEngine(
           resolved,
-          withGuardedConstruction(bound, resolved, context),
+          withGuardedConstruction(withWrappedFlows(bound, resolved), resolved, context),
           withStoreTime(context),
         );
         opened = [];
@@ -91,6 +91,15 @@ export class Workflows extends WorkflowClient {
   events(options: ProgressOptions = {}): AsyncIterableIterator<ProgressEvent> {
     return this.#engine.feed.listen(options);
   }
+}
+
+function withWrappedFlows(bound: InstantiatedWorkflows, { wrapFlow }: ResolvedWorkflowsOptions): InstantiatedWorkflows {
+  if (wrapFlow === undefined) return bound;
+  const workflows = bound.workflows.map((workflow): typeof workflow => ({
+    ...workflow,
+    method: () => workflow.method().then((run) => (flow, input) => run(wrapFlow(flow, workflow.name), input)),
+  }));
+  return { ...bound, workflows };
 }
 
 /** Only a test kit blocks these calls. A worker warns, because earlier releases ran such workflows. */

@@ -19,7 +19,11 @@ import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.j
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { embedded } from '../../transports/embedded/embedded-transport.js';
-import { DETERMINISM_GUARD_TEST_HOOK, EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js';
+import {
+  DETERMINISM_GUARD_TEST_HOOK,
+  EFFECT_STORE_TEST_HOOK,
+  FLOW_TEST_HOOK,
+} from '../../workflow/base/workflows-options.js';
 import type { ForkOptions, RetryWorkflowOptions } from '../../workflow/client/rerun.js';
 import type { ResolveOptions, ResolveOutcome } from '../../workflow/client/resolve.js';
 import type { SignalWithStartOptions, StartOptions } from '../../workflow/client/start-call.js';
@@ -55,8 +59,9 @@ import { DeterminismCheck } from '../runtime/determinism-check.js';
 import { readTopic } from '../runtime/read-topic.js';
 import { advanceForStalledCalls, settleDuringQueriesAndUpdates } from '../runtime/workflow-calls.js';
 import { deadLetterReasons } from './dead-letter-reasons.js';
+import { FlowUseTracker } from './flow-use-tracker.js';
 import { withConstructorFallback } from './handler-fallback.js';
-import { IdleWakeCounter } from './idle-wakes.js';
+import { IdleWakeWatch } from './idle-wakes.js';
 import { findNextDueWorkflow } from './next-due.js';
 import { hasMessageInProgress, hasPendingTimer, hasPromisingPoll, onlyRepeatsRequests } from './pending-work.js';
 import { StepRunTracker, type StepRunRecord } from './step-run-tracker.js';
@@ -153,6 +158,7 @@ export class WorkflowTest implements AsyncDisposable {
   #isStoreDown = false;
   #isClosed = false;
   readonly #determinism = new DeterminismCheck('testWorkflow');
+  readonly #flowUses = new FlowUseTracker();
   readonly #lastWarningRecorder = new LastWarningRecorder();
   #definitions: readonly DefinitionOrClass[] = [];
   #declaredWorkflows: readonly DeclaredWorkflow[] = [];
@@ -268,7 +274,10 @@ export class WorkflowTest implements AsyncDisposable {
     const untilMs = this.clock.now() + MAX_FAST_FORWARD_MS;
     let known = this.#stepRunTracker.journalEntryCount;
     let messageWaitMs = seconds(1);
-    const idleWakes = new IdleWakeCounter(this.#store, this.#declaredWorkflows);
+    const idleWakes = new IdleWakeWatch(
+      { name: workflowNameOf(workflow) ?? '', id },
+      { store: this.#store, broker: this.broker, workflows: this.#declaredWorkflows, flowUses: this.#flowUses },
+    );
     for (let looks = 0; looks < MAX_POLLS_WITHOUT_PROGRESS; looks++) {
       await this.settled();
       const hasTimer = await hasPendingTimer(this.#store, this.#declaredWorkflows, this.clock.now());
@@ -277,7 +286,7 @@ export class WorkflowTest implements AsyncDisposable {
       const record = await this.describe(workflow, id);
       if (record !== undefined && hasEnded(record.status)) return record;
       if (needsOperator(record)) return undefined;
-      if (await idleWakes.isAtLimit(record)) break;
+      if (await idleWakes.isEndless(record)) break;
       const waitMs = await this.#timeToNextWake(untilMs, hasTimer);
       if (waitMs === undefined && (messageWaitMs > MAX_MESSAGE_WAIT_MS || !hasMessageInProgress(this.broker))) break;
       await this.clock.advanceBy(waitMs ?? (messageWaitMs *= 2));
@@ -449,6 +458,7 @@ export class WorkflowTest implements AsyncDisposable {
       definitions,
       determinismGuard,
       [DETERMINISM_GUARD_TEST_HOOK]: guard,
+      [FLOW_TEST_HOOK]: this.#flowUses.wrapFlow,
       [EFFECT_STORE_TEST_HOOK]: (store: EffectStore<object>) => database.connect(store, clock),
     };
     const given = { ...shared, scanIntervalMs: STORE_SCAN_INTERVAL_MS };

@@ -98,6 +98,9 @@ export const DETERMINISM_GUARD_TEST_HOOK: unique symbol = Symbol('pulsework.glob
 export const EFFECT_STORE_TEST_HOOK: unique symbol = Symbol('pulsework.effect-store');
 /** Test hook that stubs steps. */
 export const STEP_STUBS_TEST_HOOK: unique symbol = Symbol('pulsework.step-stubs');
+/** Test hook that wraps the `flow` argument of each execution. */
+export const FLOW_TEST_HOOK: unique symbol = Symbol('pulsework.wrap-flow');
+export type WrapFlow = <F extends { readonly id: string }>(flow: F, workflow: string) => F;
 /** Test hook that sets the minimum journal length for caching a waiting workflow. */
 export const MIN_CACHED_ENTRIES_TEST_HOOK: unique symbol = Symbol('pulsework.min-cached-entries');
 /** Test hook that discards the state of a workflow after each step, so that it continues from its history. */
@@ -118,6 +121,7 @@ export interface ResolvedWorkflowsOptions extends WithDefaults<WorkflowsOptions,
   /** This process controls them like a client. They are not in `uninstantiatedWorkflows`. */
   readonly otherWorkflows: readonly UninstantiatedWorkflow[];
   readonly stepStubs: StepStubs;
+  readonly wrapFlow: WrapFlow | undefined;
   readonly replaysAfterStep: boolean;
   readonly connectEffectStore: ConnectEffectStore | undefined;
 }
@@ -129,6 +133,7 @@ export function resolveWorkflowsOptions(
     readonly [RANDOM_TEST_HOOK]?: (() => number) | undefined;
     readonly [EFFECT_STORE_TEST_HOOK]?: ConnectEffectStore | undefined;
     readonly [REPLAY_AFTER_STEP_TEST_HOOK]?: boolean | undefined;
+    readonly [FLOW_TEST_HOOK]?: WrapFlow | undefined;
     readonly [STEP_STUBS_TEST_HOOK]?: StepStubs | undefined;
     readonly [DETERMINISM_GUARD_TEST_HOOK]?: NondeterminismDetector | undefined;
     readonly [MIN_CACHED_ENTRIES_TEST_HOOK]?: number | undefined;
@@ -157,6 +162,7 @@ export function resolveWorkflowsOptions(
     globalGuard: options[DETERMINISM_GUARD_TEST_HOOK],
     connectEffectStore: options[EFFECT_STORE_TEST_HOOK],
     replaysAfterStep: options[REPLAY_AFTER_STEP_TEST_HOOK] === true,
+    wrapFlow: options[FLOW_TEST_HOOK],
     stepStubs: options[STEP_STUBS_TEST_HOOK] ?? (() => undefined),
   };
 }
