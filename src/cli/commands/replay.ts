@@ -1,7 +1,8 @@
 // `pulsework replay`: runs one handler again on retained messages.
 import { randomUUID } from 'node:crypto';
 import type { Command } from 'commander';
-import type { ReplayOptions, ReplayProgress } from '../../operations/messages/types.js';
+import { formatFlags, formatReplayCommand } from '../../operations/messages/replay/command-line.js';
+import type { ReplayOptions, ReplayProgress, ReplayResult } from '../../operations/messages/types.js';
 import { pluralizeCount } from '../../operations/monitor/handler-status.js';
 import { systemClock } from '../../system/system-clock.js';
 import { parsePointInTime, rejectRepeatedFilters } from '../arguments.js';
@@ -9,30 +10,51 @@ import type { Cli } from '../cli.js';
 import { openMessages, reportFindings } from '../open-messages.js';
 import { createProgressPrinter } from '../progress-printer.js';
 
+interface Flags extends Omit<ReplayOptions, 'types'>, Partial<Record<'config' | 'namespace' | 'url', string>> {
+  readonly type?: readonly string[];
+  readonly yes?: boolean;
+}
+
 export function addReplayCommand(program: Command, cli: Cli): void {
   const command = cli
     .addCommand(program, 'replay', {
       description: 'Deliver retained messages again to one handler, which runs in this process.',
-      examples: ['pulsework replay --handler Search.index --since 1h --again'],
+      examples: [
+        'pulsework replay --handler Search.index --since 1h --again',
+        'pulsework replay --handler pulsework-workflow-shipping:receipts --since 1h --again --newest',
+      ],
       destructive: true,
     })
     .requiredOption('--handler <name>', 'the handler to run')
     .requiredOption('--since <time>', 'only published from this time on: 2h, or 2025-03-01T14:00Z', parsePointInTime)
     .option('--until <time>', 'only published before this time', parsePointInTime)
     .option('--key <key>', 'only this message key')
+    .option('--type <type>', 'only this event type (repeatable)', (type: string, types: string[] = []) => [
+      ...types,
+      type,
+    ])
     .option('--again', 'repeat work that "idempotent", "effects" or a trigger has already recorded')
-    .option('--replay-id <id>', 'continue an interrupted replay with --again')
+    .option('--newest', 'for a trigger: only the newest start of each workflow id, if its run has another input')
+    .option('--replace', 'with --newest: cancel an unfinished run that has another input, and start after it')
+    .option('--replay-id <id>', 'with --again: recorded work runs once for each id (default: a new id)')
+    .option('--from <position>', 'continue from the position that an interrupted replay printed')
     .option('--dry-run', 'count the messages and change nothing');
-  rejectRepeatedFilters(command, ['handler', 'since', 'until', 'key']).action((flags: ReplayOptions) =>
-    replay(cli, flags),
-  );
+  rejectRepeatedFilters(command, ['handler', 'since', 'until', 'key']).action((flags: Flags) => replay(cli, flags));
 }
 
-async function replay(cli: Cli, flags: ReplayOptions & { readonly yes?: boolean }): Promise<void> {
-  const { handler, since, until = new Date(systemClock.now()), key, again, replayId = randomUUID() } = flags;
+async function replay(cli: Cli, flags: Flags): Promise<void> {
+  const { handler, since, until = new Date(systemClock.now()), key, type: types, from } = flags;
+  const { again, newest, replace, replayId = randomUUID() } = flags;
   const { out } = cli;
   const messages = await openMessages(cli);
-  const options = { handler, since, until, key, again, replayId, signal: cli.interruptSignal };
+  const signal = cli.interruptSignal;
+  const options = { handler, since, until, key, types, from, again, newest, replace, replayId, signal };
+  // A printed command must reach the same application and broker.
+  const target = formatFlags({
+    config: flags.config,
+    namespace: flags.namespace,
+    url: flags.url?.replace(/\/\/[^/]*@/, '//'),
+  });
   if (flags.dryRun === true || flags.yes !== true) {
     const preview = await messages.replay({
       ...options,
@@ -40,23 +62,45 @@ async function replay(cli: Cli, flags: ReplayOptions & { readonly yes?: boolean 
       onProgress: ({ scanned }) => out.showProgress(`Scanned ${scanned}`),
     });
     const action = `replay ${pluralizeCount(preview.selected, 'message')} to ${handler}`;
-    cli.interruptSignal.throwIfAborted();
+    signal.throwIfAborted();
     if (flags.dryRun === true) {
-      cli.printResult(preview, () => out.printLine(`Would ${action}.`));
-      reportFindings(cli, preview);
+      report(cli, preview, `Would ${action}.`, target);
       return;
     }
-    await cli.confirm([...preview.notes, `This will ${action}. Continue?`].join('\n'));
+    await cli.confirm([...preview.notes, ...summarizeWorkflows(preview), `This will ${action}. Continue?`].join('\n'));
   }
-  if (again === true)
-    out.printToStderr(
-      `If this replay stops early, continue it with --since ${since.toISOString()} --until ${until.toISOString()} --replay-id ${replayId}`,
-    );
+  if (again === true) out.printToStderr(`Running: ${formatReplayCommand(options)}${target}`);
   await cli.runLifecycleHooks();
   const showProgress = createProgressPrinter(cli);
-  const result = await messages.replay({ ...options, onProgress: (progress) => showProgress(summarize(progress)) });
-  cli.printResult(result, () => out.printLine(summarize(result)));
+  const onProgress = (progress: ReplayProgress): void => {
+    if (progress.position === undefined) showProgress(summarize(progress));
+    else
+      out.printToStderr(
+        `If this replay stops here, continue with: ${formatReplayCommand({ ...options, from: progress.position })}${target}`,
+      );
+  };
+  const result = await messages.replay({ ...options, onProgress });
+  report(cli, result, summarize(result), target);
+}
+
+function report(cli: Cli, result: ReplayResult, summary: string, target: string): void {
+  const nextCommands = result.nextCommands?.map((command) => command + target) ?? [];
+  cli.printResult({ ...result, nextCommands }, () => {
+    for (const line of [summary, ...summarizeWorkflows(result)]) cli.out.printLine(line);
+  });
   reportFindings(cli, result);
+  for (const command of nextCommands) cli.out.printToStderr(`Next: ${command}`);
+}
+
+function summarizeWorkflows({ workflows }: ReplayResult): string[] {
+  if (workflows === undefined) return [];
+  const counts = [
+    `${pluralizeCount(workflows.runsStarted, 'run')} started`,
+    `${pluralizeCount(workflows.runsReplaced, 'run')} replaced`,
+    `${pluralizeCount(workflows.startsIgnored, 'start')} ignored`,
+    `${pluralizeCount(workflows.signalsNeeded, 'signal')} needed`,
+  ];
+  return [`Workflows: ${counts.join(', ')}.`];
 }
 
 function summarize({ completed, selected, suppressed, failed, skipped }: ReplayProgress): string {

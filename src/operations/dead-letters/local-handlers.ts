@@ -12,6 +12,7 @@ import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { RuntimeRef } from '../../runtime/runtime-ref.js';
 import { Runtime } from '../../runtime/runtime.js';
+import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { bindRuntimeAndWorkflowsRefs } from '../references.js';
@@ -83,6 +84,11 @@ export class LocalHandlers {
     const feed = this.#getOrCreateSubscription(name);
     await feed.whenEmpty();
     return feed;
+  }
+
+  /** Opens the workflow store until the handlers stop. */
+  async workflowClient(): Promise<WorkflowClient> {
+    return this.#workflows.connect(await this.ensureStarted(), this.#options.resolve);
   }
 
   /** Lets running handlers finish. Letters that wait for a retry stay in their queue. */

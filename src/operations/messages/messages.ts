@@ -2,7 +2,9 @@
 import { ConfigurationError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { hours } from '../../core/base/options.js';
+import { isEventType } from '../../core/handler/routing.js';
 import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
+import type { RuntimeClientRegistration } from '../../workflow/client/workflow-client.js';
 import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { dateOption } from '../dead-letters/query.js';
 import type { DeadLettersOptions } from '../dead-letters/types.js';
@@ -11,7 +13,7 @@ import { Inspection } from './inspection.js';
 import { MessageSearch } from './message-search.js';
 import { buildStory } from './message-story.js';
 import type { WorkflowLookup } from './related-workflows.js';
-import { Replay } from './replay.js';
+import { Replay } from './replay/replay.js';
 import type { TimeRange } from './topic-range.js';
 import type {
   FindOptions,
@@ -43,7 +45,14 @@ const REPLAY_OPTIONS = {
   since: { ...dateOption, required: 'a Date' },
   handler: option.nonEmptyString({ required: 'the name of a handler' }),
   key: option.nonEmptyString(),
+  types: option.custom((check, name, value) => {
+    if (value !== undefined && !(Array.isArray(value) && value.length > 0 && value.every(isEventType)))
+      check.problem(`"${name}" must be an array of one or more event types`);
+  }),
   again: option.boolean(),
+  newest: option.boolean(),
+  replace: option.boolean(),
+  from: option.nonEmptyString(),
   replayId: option.nonEmptyString(),
   dryRun: option.boolean(),
 } satisfies OptionTable<ReplayOptions>;
@@ -118,10 +127,15 @@ export class Messages {
   }
 
   /** Runs a handler in this process on retained messages. No subscription receives them again. */
-  async replay(options: ReplayOptions): Promise<ReplayResult> {
+  replay(options: ReplayOptions): Promise<ReplayResult> {
+    return this.replayWith([], options);
+  }
+
+  /** Like `replay`, for a worker whose workflows are already running. @internal */
+  async replayWith(running: readonly RuntimeClientRegistration[], options: ReplayOptions): Promise<ReplayResult> {
     assertValidOptions('replay', REPLAY_OPTIONS, options);
     return this.#inspect(options, (inspection) =>
-      new Replay(inspection, this.#config, options).run(this.#rangeOf(options)),
+      new Replay(inspection, this.#config, { ...options, ...this.#rangeOf(options) }, running).run(),
     );
   }
 

@@ -64,7 +64,18 @@ export interface ReplayOptions extends MessageRange {
   readonly key?: string | undefined;
   /** Runs `idempotent` and `effects` once more, gives outputs new ids and lets triggers start new runs. @default false */
   readonly again?: boolean | undefined;
-  /** Pass the id of an interrupted replay with `again`, so that its finished work is suppressed. @default a new id */
+  /** Only these event types of a handler with routes. @default all */
+  readonly types?: readonly (string | number | boolean)[] | undefined;
+  /**
+   * For a trigger: keeps only the newest start of each workflow id, and only if its run has another input. Signals reach
+   * only the runs that this `replayId` began. @default false
+   */
+  readonly newest?: boolean | undefined;
+  /** With `again` and `newest`: cancels an unfinished run that has another input, and starts after it. @default false */
+  readonly replace?: boolean | undefined;
+  /** The `position` of an interrupted replay with the same options. Its finished messages are left out. */
+  readonly from?: string | undefined;
+  /** With `again`, recorded work runs once for each replay id. @default a new id */
   readonly replayId?: string | undefined;
   /** Counts the messages without running the handler. @default false */
   readonly dryRun?: boolean | undefined;
@@ -82,10 +93,26 @@ export interface ReplayProgress {
   readonly failed: number;
   /** Matching messages that are unreadable, unfinished or dead-lettered, or whose workflow is still running. */
   readonly skipped: number;
+  /** The value for `from`. Progress has it every 10 seconds and before an error, and a result if it was interrupted. */
+  readonly position?: string | undefined;
+}
+
+export interface ReplayWorkflowCounts {
+  /** Starts of an id that had no run. */
+  readonly runsStarted: number;
+  /** Runs whose history was deleted for a new run. */
+  readonly runsReplaced: number;
+  readonly startsIgnored: number;
+  /** The signals that the replaced runs had received. A new run does not inherit them. */
+  readonly signalsNeeded: number;
 }
 
 export interface ReplayResult extends ReplayProgress, Findings {
   readonly replayId: string;
+  /** The effect of a replay to a trigger, or of a handler's outputs on triggers. A dry run predicts only the former. */
+  readonly workflows?: ReplayWorkflowCounts | undefined;
+  /** The commands that continue the repair, in order. */
+  readonly nextCommands?: readonly string[] | undefined;
 }
 
 export interface RetriesOptions {

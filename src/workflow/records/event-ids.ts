@@ -102,7 +102,7 @@ function messageIdsIn(history: History): readonly string[] {
 }
 
 /** The signals and updates that a run has received, inherited or not yet read. */
-function messagesIn({ journal, inbox = [] }: History): readonly Message[] {
+export function messagesIn({ journal, inbox = [] }: History): readonly Message[] {
   const names = new Map(
     journal.flatMap((entry) => (entry.kind === 'command' ? [[entry.at, entry.name] as const] : [])),
   );

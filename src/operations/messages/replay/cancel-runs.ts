@@ -1,0 +1,39 @@
+// Cancels the unfinished runs that a replay replaces, and waits for their compensations.
+import { seconds } from '../../../core/base/options.js';
+import { sleep } from '../../../core/base/waits.js';
+import { hasEnded } from '../../../core/records/workflow-journal.js';
+import type { WorkflowRecord } from '../../../ports/workflow-store.js';
+import type { WorkflowClient } from '../../../workflow/client/workflow-client.js';
+import type { HandlerOperation } from '../../dead-letters/handler-operation.js';
+import type { Trigger } from './triggers.js';
+
+const POLL_INTERVAL_MS = 500;
+/** A paused, blocked or stuck run does not end. The replay then reports it as unfinished. */
+const MAX_WAIT_WITHOUT_PROGRESS_MS = seconds(30);
+
+/** @returns the number of cancellations */
+export async function cancelRuns(
+  runs: AsyncIterable<WorkflowRecord>,
+  trigger: Trigger,
+  client: WorkflowClient,
+  { clock, signal }: HandlerOperation,
+): Promise<number> {
+  const unfinishedIds = new Set<string>();
+  for await (const record of runs) {
+    await client.handleOfRecord(record).cancel();
+    unfinishedIds.add(record.id);
+  }
+  const count = unfinishedIds.size;
+  let progressMs = clock.elapsedMs();
+  while (unfinishedIds.size > 0 && clock.elapsedMs() - progressMs < MAX_WAIT_WITHOUT_PROGRESS_MS) {
+    await sleep(clock, POLL_INTERVAL_MS);
+    for (const id of unfinishedIds) {
+      if (signal.aborted) return count;
+      const record = await trigger.recordOf(id);
+      if (record !== undefined && !hasEnded(record.status)) continue;
+      unfinishedIds.delete(id);
+      progressMs = clock.elapsedMs();
+    }
+  }
+  return count;
+}

@@ -1,0 +1,135 @@
+// Follows the outputs of a replayed handler to the triggers that read them. A worker ignores the start of an existing
+// workflow, so a corrected output alone corrects no workflow.
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import { subscribesTo } from '../../../core/message/topic-pattern.js';
+import type { WorkflowRecord } from '../../../ports/workflow-store.js';
+import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
+import { allowsReuse } from '../../../workflow/define/id-reuse-policy.js';
+import type { StartEvent } from '../../../workflow/events/event-message.js';
+import { anyVersionPermitsIdReuse, idReuseOf } from '../../../workflow/intake/id-reuse.js';
+import { hasEnded } from '../../../core/records/workflow-journal.js';
+import { messagesIn } from '../../../workflow/records/event-ids.js';
+import { pluralizeCount } from '../../monitor/handler-status.js';
+import type { Inspection } from '../inspection.js';
+import { readRange } from '../topic-range.js';
+import type { ReplayOptions } from '../types.js';
+import { hasInputOf, isStartedBy, type Trigger } from './triggers.js';
+import { WorkflowTally, type StartEffect } from './workflow-tally.js';
+
+interface OutputCounts {
+  outputs: number;
+  /** The starts that were ignored by a run with another input. */
+  outdated: number;
+  /** Those of them whose run has not ended. */
+  unfinished: number;
+}
+
+export class DownstreamTriggers {
+  /** Undefined until an output is found on the topic of a trigger. */
+  tally: WorkflowTally | undefined;
+  readonly #plan: HandlerPlan;
+  readonly #triggers: readonly Trigger[];
+  readonly #options: ReplayOptions;
+  readonly #inspection: Inspection;
+  readonly #suffix: string;
+  readonly #beganMs: number;
+
+  /** Create it before the handler runs. @param suffix ends the ids of the outputs of a replay with `again` */
+  constructor(all: readonly Trigger[], options: ReplayOptions, suffix: string, inspection: Inspection) {
+    this.#plan = inspection.planOf(options.handler);
+    this.#triggers = findDownstream(this.#plan, all, inspection.start.plans);
+    this.#options = options;
+    this.#inspection = inspection;
+    this.#suffix = options.again === true ? suffix : '';
+    this.#beganMs = inspection.clock.now();
+  }
+
+  /** Names the triggers, for a dry run. */
+  describe(): void {
+    for (const trigger of this.#triggers) this.#describe(trigger);
+  }
+
+  /** Counts what the outputs did. @returns the replays that correct the workflows @throws store errors */
+  async report(): Promise<ReplayOptions[]> {
+    const { since, from, replayId } = this.#options;
+    const next: ReplayOptions[] = [];
+    for (const trigger of this.#triggers) {
+      const { outputs, outdated, unfinished } = await this.#countOutputs(trigger);
+      // An outbox or another handler publishes later, and an earlier part of this replay has published before.
+      const isPartial = outputs === 0 || from !== undefined || this.#inspection.start.options.outbox !== undefined;
+      if (isPartial || !trigger.canStart || anyVersionPermitsIdReuse(trigger.versions)) this.#describe(trigger);
+      if (isPartial && trigger.canStart)
+        this.#inspection.note(
+          `Not every start of ${trigger.workflow} may be counted. A dry run of the replay to its trigger counts them.`,
+        );
+      if (outdated > 0)
+        this.#inspection.note(
+          `The workflows are not corrected yet: the trigger "${trigger.label}" ignores ${pluralizeCount(outdated, 'start')} whose run exists with another input.`,
+        );
+      const mayHaveStarts = isPartial && trigger.canStart && (outputs > 0 || this.#plan.publishes !== undefined);
+      if (outdated > 0 || mayHaveStarts)
+        next.push({ handler: trigger.plan.name, since, again: true, newest: true, replace: unfinished > 0, replayId });
+    }
+    return next;
+  }
+
+  #describe({ label, plan, canStart, signalNames, versions }: Trigger): void {
+    const { name, publishes } = this.#plan;
+    const isAgain = this.#options.again === true;
+    const sentences = [
+      `${name} ${publishes === undefined ? 'declares no "publishes", and may feed' : 'feeds'} the trigger "${label}" (${plan.name}).`,
+      canStart &&
+        (isAgain && anyVersionPermitsIdReuse(versions)
+          ? 'Because of "idReuse", each output can replace an ended run, even a correct one.'
+          : 'Existing workflows keep their old input until you replay to that trigger too.'),
+      isAgain && signalNames.length > 0 && 'Its workflows can receive each output as a further signal.',
+    ];
+    this.#inspection.note(sentences.filter(Boolean).join(' '));
+  }
+
+  async #countOutputs(trigger: Trigger): Promise<OutputCounts> {
+    const counts = { outputs: 0, outdated: 0, unfinished: 0 };
+    for await (const message of this.#outputsFor(trigger)) {
+      counts.outputs += 1;
+      for (const start of (await trigger.eventsOf(message)) ?? []) {
+        if (start.kind !== 'start') continue;
+        const history = await trigger.historyOf(start.id);
+        const effect = history === undefined ? 'started' : this.#effectOn(history.record, start, trigger);
+        (this.tally ??= new WorkflowTally()).add(effect, history && messagesIn(history).map(({ name }) => name));
+        if (history === undefined || effect !== 'ignored' || hasInputOf(history.record, start) === true) continue;
+        counts.outdated += 1;
+        if (!hasEnded(history.record.status)) counts.unfinished += 1;
+      }
+    }
+    return counts;
+  }
+
+  /** The answer is the same whether or not a worker has handled the start yet. */
+  #effectOn(record: WorkflowRecord, start: StartEvent, { versions }: Trigger): StartEffect {
+    if (!isStartedBy(record, start))
+      return this.#options.again === true && allowsReuse(idReuseOf({ record }, versions), record.status)
+        ? 'replaced'
+        : 'ignored';
+    if (this.#options.again !== true && record.createdMs < this.#beganMs) return 'ignored';
+    return record.runOffset === undefined ? 'started' : 'replaced';
+  }
+
+  async *#outputsFor({ plan }: Trigger): AsyncGenerator<ReceivedMessage> {
+    const inspection = this.#inspection;
+    for (const partition of await inspection.partitionsOf(plan.spec))
+      for await (const message of readRange(partition, { sinceMs: this.#beganMs, untilMs: Infinity }, inspection)) {
+        const id = message.properties['pulsework-message-id'] ?? '';
+        if (id.includes(`/${this.#plan.name}/`) && id.endsWith(this.#suffix)) yield message;
+      }
+  }
+}
+
+/** Follows `publishes` through other handlers. Without that option, a handler may feed any topic but its source. */
+function findDownstream(origin: HandlerPlan, triggers: readonly Trigger[], plans: readonly HandlerPlan[]): Trigger[] {
+  if (origin.publishes === undefined)
+    return triggers.filter(({ plan }) => !plan.spec.topics.some((topic) => subscribesTo(origin.spec, topic)));
+  const reached = new Set([origin]);
+  for (const { publishes = [] } of reached)
+    for (const topic of publishes) for (const plan of plans) if (subscribesTo(plan.spec, topic)) reached.add(plan);
+  return triggers.filter(({ plan }) => reached.has(plan));
+}

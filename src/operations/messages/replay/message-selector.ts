@@ -1,0 +1,82 @@
+// Decides which messages in the range of a replay the handler receives.
+import { keyAsString } from '../../../core/message/message-key.js';
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import { originOf } from '../../../core/message/origin.js';
+import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
+import type { Inspection } from '../inspection.js';
+import type { OpenLetter, OpenLetterLookup } from '../open-letters.js';
+import type { ReplayOptions } from '../types.js';
+import { MessageDecoder } from './message-decoder.js';
+import { DELIVER, type Selection, type TriggerReplay } from './trigger-replay.js';
+
+const OPEN_LETTER_SKIP_REASONS: Readonly<Record<OpenLetter, string>> = {
+  retry: 'wait on a retry topic. To run them now, use "pulsework retries run"',
+  'dead-letter': 'have a dead letter. To run them, use "pulsework dead-letters redrive"',
+};
+
+export class MessageSelector {
+  /** Set if the workflow store has failed, so that the counts of workflows are not known. */
+  storeFailure: { readonly error: unknown } | undefined;
+  readonly #inspection: Inspection;
+  readonly #options: ReplayOptions;
+  readonly #plan: HandlerPlan;
+  readonly #decoder: MessageDecoder;
+  readonly #openLetterOf: OpenLetterLookup;
+  readonly #triggerReplay: TriggerReplay | undefined;
+
+  constructor(
+    inspection: Inspection,
+    options: ReplayOptions,
+    openLetterOf: OpenLetterLookup,
+    triggerReplay: TriggerReplay | undefined,
+  ) {
+    this.#inspection = inspection;
+    this.#options = options;
+    this.#plan = inspection.planOf(options.handler);
+    this.#decoder = new MessageDecoder(this.#plan, inspection);
+    this.#openLetterOf = openLetterOf;
+    this.#triggerReplay = triggerReplay;
+  }
+
+  /** @returns the decision, and the message with its schema */
+  async select(received: ReceivedMessage): Promise<readonly [Selection, ReceivedMessage]> {
+    const { key } = this.#options;
+    if (key !== undefined && key !== keyAsString(received.key)) return [{ kind: 'omit' }, received];
+    const message = await this.#decoder.withSchema(received);
+    if (message === undefined) return [{ kind: 'skip', reason: 'cannot be read' }, received];
+    const selection = (await this.#selectForTrigger(message)) ?? (await this.#selectByType(message));
+    const reason = selection.kind === 'deliver' ? await this.#describeOpenWork(message) : undefined;
+    return [reason === undefined ? selection : { kind: 'skip', reason }, message];
+  }
+
+  async #selectForTrigger(message: ReceivedMessage): Promise<Selection | undefined> {
+    if (this.storeFailure !== undefined) return undefined;
+    try {
+      return await this.#triggerReplay?.select(message);
+    } catch (error) {
+      if (this.#options.newest === true) throw error;
+      // Only the counts depend on the read, and the trigger itself waits for the store.
+      this.storeFailure = { error };
+      return undefined;
+    }
+  }
+
+  async #selectByType(message: ReceivedMessage): Promise<Selection> {
+    const { types } = this.#options;
+    if (types === undefined) return DELIVER;
+    const { type, isUnmatched = false } = await this.#decoder.decode(message);
+    if (isUnmatched) return { kind: 'omit' };
+    if (type === undefined) return { kind: 'skip', reason: 'cannot be read as an event type of the handler' };
+    return types.map(String).includes(String(type)) ? DELIVER : { kind: 'omit' };
+  }
+
+  /** Returns why the message would run twice, if it would. */
+  async #describeOpenWork(message: ReceivedMessage): Promise<string | undefined> {
+    const inspection = this.#inspection;
+    const isAcknowledged = await inspection.isAcknowledged(this.#plan.spec.subscription, message.id);
+    if (isAcknowledged === false || (message.deliverAtMs ?? 0) > inspection.clock.now())
+      return 'the workers have yet to handle';
+    const openLetter = this.#openLetterOf(originOf(message));
+    return openLetter && OPEN_LETTER_SKIP_REASONS[openLetter];
+  }
+}

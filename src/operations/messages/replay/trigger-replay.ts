@@ -1,0 +1,148 @@
+// Decides which messages of a replay reach a trigger, and counts what they do to its workflows.
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import { hasEnded } from '../../../core/records/workflow-journal.js';
+import type { WorkflowRecord } from '../../../ports/workflow-store.js';
+import type { SuppressionCause } from '../../../runtime/base/replay-marks.js';
+import type { InboxMessage, StartEvent } from '../../../workflow/events/event-message.js';
+import { messagesIn, storedEventId } from '../../../workflow/records/event-ids.js';
+import type { ReplayOptions } from '../types.js';
+import { MAX_WORKFLOW_IDS, NewestStarts } from './newest-starts.js';
+import { hasInputOf, isStartedBy, type Trigger } from './triggers.js';
+import { WorkflowTally, type StartEffect } from './workflow-tally.js';
+
+export interface PlannedStart {
+  readonly id: string;
+  /** The run that has the id before the start. */
+  readonly record: WorkflowRecord | undefined;
+  readonly signals: readonly string[];
+  /** That run began with another input. */
+  readonly isOutdated: boolean;
+  /** Its message has no other event, so the result of the message is the result of the start. */
+  readonly isAlone: boolean;
+}
+
+export type Selection =
+  | { readonly kind: 'deliver'; readonly starts: readonly PlannedStart[] }
+  /** The options leave the message out. */
+  | { readonly kind: 'omit'; readonly why?: Omission }
+  /** The replay falls short of the request. */
+  | { readonly kind: 'skip'; readonly reason: string };
+
+type Omission = 'older-start' | 'same-input' | 'signal-of-other-run';
+
+export const DELIVER: Selection = { kind: 'deliver', starts: [] };
+
+export class TriggerReplay {
+  readonly trigger: Trigger;
+  readonly tally: WorkflowTally = new WorkflowTally();
+  readonly omitted: Record<Omission, number> = { 'older-start': 0, 'same-input': 0, 'signal-of-other-run': 0 };
+  /** Whether a start has another input than its run. */
+  hasOutdatedRuns = false;
+  /** Whether a message addresses a run that this replay id began. */
+  hasOwnRuns = false;
+  /** The unfinished runs that `replace` has cancelled, or would cancel. */
+  cancelledCount = 0;
+  oldestReplacedMs: number = Infinity;
+  readonly #options: ReplayOptions;
+  readonly #suffix: string;
+  readonly #newest: NewestStarts = new NewestStarts();
+  readonly #startedIds: Set<string> = new Set();
+
+  /** @param suffix ends the ids of this replay's events */
+  constructor(trigger: Trigger, options: ReplayOptions, suffix: string) {
+    this.trigger = trigger;
+    this.#options = options;
+    this.#suffix = suffix;
+  }
+
+  /** With `newest`, call this before `select`. */
+  async findNewestStarts(messages: AsyncIterable<ReceivedMessage>): Promise<void> {
+    for await (const message of messages)
+      for (const event of (await this.trigger.eventsOf(message)) ?? [])
+        if (event.kind === 'start') this.#newest.add(message, event);
+  }
+
+  /** Counts nothing, so it may be called twice for a message. @throws store errors */
+  async select(message: ReceivedMessage): Promise<Selection> {
+    const events = await this.trigger.eventsOf(message);
+    if (this.#options.newest !== true) {
+      const starts = events?.filter((event) => event.kind === 'start') ?? [];
+      return {
+        kind: 'deliver',
+        starts: await Promise.all(starts.map((start) => this.#plan(start, events?.length === 1))),
+      };
+    }
+    if (events === undefined) return { kind: 'skip', reason: 'the trigger cannot read' };
+    if (events.length > 1)
+      return {
+        kind: 'skip',
+        reason: 'match several triggers, because "newest" (--newest) cannot replay part of a message',
+      };
+    const [event] = events;
+    if (event?.kind === 'signal') return this.#selectSignal(message, event);
+    if (event?.kind !== 'start') return { kind: 'omit' };
+    if (!this.#newest.isNewest(message, event)) return { kind: 'omit', why: 'older-start' };
+    const start = await this.#plan(event, true);
+    if (start.record === undefined) return { kind: 'deliver', starts: [start] };
+    if (!start.isOutdated) return { kind: 'omit', why: 'same-input' };
+    if (!this.#isOwn(start.record)) return { kind: 'deliver', starts: [start] };
+    return { kind: 'skip', reason: 'would replace a run that this replay id began. Use a new replay id' };
+  }
+
+  countOmission(why: Omission): void {
+    this.omitted[why] += 1;
+    if (why !== 'signal-of-other-run') this.tally.add('ignored');
+  }
+
+  /** Call before the message is delivered. @returns the function that counts the start */
+  expect(start: PlannedStart): (fate: 'dry-run' | 'completed' | SuppressionCause) => void {
+    const { id, record, signals, isOutdated, isAlone } = start;
+    const expected = this.#predict(start);
+    if (this.#startedIds.size < MAX_WORKFLOW_IDS) this.#startedIds.add(id);
+    this.hasOutdatedRuns ||= isOutdated;
+    const begun = record === undefined ? 'started' : 'replaced';
+    const completed = isAlone || expected === begun ? begun : 'ignored';
+    const effects = { 'dry-run': expected, completed, recorded: 'ignored', 'unfinished-run': 'unfinished' } as const;
+    return (fate) => {
+      this.tally.add(effects[fate], signals);
+      if (effects[fate] !== 'replaced' || record === undefined) return;
+      this.oldestReplacedMs = Math.min(this.oldestReplacedMs, record.createdMs);
+      if (fate === 'dry-run' && !hasEnded(record.status)) this.cancelledCount += 1;
+    };
+  }
+
+  #predict({ id, record, isAlone }: PlannedStart): StartEffect {
+    if (this.#startedIds.has(id)) return 'ignored';
+    if (record === undefined) return 'started';
+    if (this.#options.again !== true || this.#isOwn(record)) return 'ignored';
+    if (hasEnded(record.status) || this.#options.replace === true) return 'replaced';
+    return isAlone ? 'unfinished' : 'ignored';
+  }
+
+  async #plan(start: StartEvent, isAlone: boolean): Promise<PlannedStart> {
+    const { id } = start;
+    const history = await this.trigger.historyOf(id);
+    if (history === undefined) return { id, record: undefined, signals: [], isOutdated: false, isAlone };
+    const { record } = history;
+    this.hasOwnRuns ||= this.#isOwn(record);
+    const isCurrent =
+      hasInputOf(record, start) ?? (isStartedBy(record, start) || !this.#newest.haveInputsDiffered(start));
+    return { id, record, signals: messagesIn(history).map(({ name }) => name), isOutdated: !isCurrent, isAlone };
+  }
+
+  /** Only a run that this replay began lacks signals, and only those from before its start. */
+  async #selectSignal({ publishTimeMs }: ReceivedMessage, signal: InboxMessage): Promise<Selection> {
+    // The run's earlier signals may have been passed over, so the next command sends all of them in order.
+    if (this.#startedIds.has(signal.id)) return { kind: 'omit' };
+    const history = await this.trigger.historyOf(signal.id);
+    if (history === undefined || !this.#isOwn(history.record)) return { kind: 'omit', why: 'signal-of-other-run' };
+    this.hasOwnRuns = true;
+    const ids = ['', this.#suffix].map((suffix) => storedEventId({ ...signal, eventId: signal.eventId + suffix }));
+    const isReceived = messagesIn(history).some(({ eventId }) => ids.includes(eventId));
+    return isReceived || publishTimeMs > history.record.createdMs ? { kind: 'omit' } : DELIVER;
+  }
+
+  #isOwn({ startId = '' }: WorkflowRecord): boolean {
+    return startId.endsWith(this.#suffix);
+  }
+}

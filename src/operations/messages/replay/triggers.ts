@@ -1,0 +1,121 @@
+// The workflow triggers of an application, and the runs that their messages address.
+import { isDeepStrictEqual } from 'node:util';
+import { PulseworkError } from '../../../core/base/errors.js';
+import type { ReceivedMessage } from '../../../core/message/message.js';
+import type { WorkflowRecord, WorkflowSnapshot } from '../../../ports/workflow-store.js';
+import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
+import type { RuntimeClientRegistration } from '../../../workflow/client/workflow-client.js';
+import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
+import type { EventMessage, StartEvent } from '../../../workflow/events/event-message.js';
+import type { ValidationDependencies } from '../../../workflow/intake/event-validation.js';
+import {
+  eventsByVersion,
+  selectEvents,
+  triggerSubscriptionsOf,
+  type TriggerSubscription,
+} from '../../../workflow/intake/trigger-versions.js';
+import { startRequestId } from '../../../workflow/records/waiting-starts.js';
+import type { PulseworkConfig } from '../../config.js';
+import { openStoredWorkflows, type StoredWorkflows } from '../../rehearse/base/stored-workflows.js';
+import { WorkflowHandlers } from '../../workflow-handlers.js';
+import type { Inspection } from '../inspection.js';
+import { MessageDecoder } from './message-decoder.js';
+
+/** Resolves to undefined if the store has no tables yet. */
+type OpenStore = () => Promise<ValidationDependencies | undefined>;
+
+/** The triggers of one workflow type that share a subscription, and therefore a handler. */
+export class Trigger {
+  readonly workflow: string;
+  readonly plan: HandlerPlan;
+  /** Such as `settle, from priced`. */
+  readonly label: string;
+  /** Newest first. */
+  readonly versions: readonly DeclaredWorkflow[];
+  readonly canStart: boolean;
+  readonly signalNames: readonly string[];
+  readonly #subscription: TriggerSubscription;
+  readonly #decoder: MessageDecoder;
+  readonly #openStore: OpenStore;
+
+  constructor(workflow: string, subscription: TriggerSubscription, inspection: Inspection, openStore: OpenStore) {
+    const { name, first, versions } = subscription;
+    this.workflow = workflow;
+    this.plan = inspection.planOf(name);
+    this.label = `${workflow}, from ${first.topic.name}`;
+    this.versions = versions.map((each) => each.workflow);
+    this.canStart = versions[0]?.triggers.some(({ kind }) => kind === 'start') === true;
+    this.signalNames = versions.flatMap(({ triggers }) =>
+      triggers.flatMap((each) => (each.kind === 'signal' ? each.signal : [])),
+    );
+    this.#subscription = subscription;
+    this.#decoder = new MessageDecoder(this.plan, inspection);
+    this.#openStore = openStore;
+  }
+
+  /** The events as a worker derives them. Undefined if the trigger cannot read the message. @throws store errors */
+  async eventsOf(received: ReceivedMessage): Promise<readonly EventMessage[] | undefined> {
+    const message = await this.#decoder.withSchema(received);
+    const delivery = message && (await this.#decoder.decode(message)).delivery;
+    if (message === undefined || delivery === undefined) return undefined;
+    const versions = await eventsByVersion(this.#subscription, delivery, () => message).catch(() => undefined);
+    const store = await this.#openStore();
+    return versions && (store === undefined ? versions[0]?.events : selectEvents(this.workflow, versions, [], store));
+  }
+
+  async recordOf(id: string): Promise<WorkflowRecord | undefined> {
+    return (await this.#openStore())?.records.runs.get({ name: this.workflow, id });
+  }
+
+  async historyOf(id: string): Promise<WorkflowSnapshot | undefined> {
+    return (await this.#openStore())?.records.runs.read({ name: this.workflow, id });
+  }
+}
+
+export class ApplicationTriggers {
+  readonly all: readonly Trigger[];
+  #opening: Promise<StoredWorkflows | undefined> | undefined;
+
+  /** @param running the workflows of this process, for a config that was taken from a running worker */
+  constructor(inspection: Inspection, config: PulseworkConfig, running: readonly RuntimeClientRegistration[]) {
+    const { store, declaredWorkflows } = new WorkflowHandlers(config.workflows, config.workflowCodec);
+    const openConfigured: OpenStore = async () => {
+      if (store === undefined || store.name === 'memory')
+        throw new PulseworkError('NOT_SUPPORTED', 'the workflow store is in the memory of a worker');
+      return (this.#opening ??= openStoredWorkflows(store, declaredWorkflows, inspection.start.options));
+    };
+    const newestFirst = declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);
+    const names = new Set([...newestFirst.map(({ name }) => name), ...running.flatMap(({ host }) => host.names)]);
+    this.all = [...names].flatMap((name) => {
+      const host = registrationOf(name, running)?.host;
+      return triggerSubscriptionsOf(host?.versions(name) ?? newestFirst.filter((each) => each.name === name))
+        .filter((subscription) => inspection.start.plans.some((plan) => plan.name === subscription.name))
+        .map((subscription) => new Trigger(name, subscription, inspection, host ? async () => host : openConfigured));
+    });
+  }
+
+  async close(): Promise<void> {
+    await (await this.#opening?.catch(() => undefined))?.close();
+  }
+}
+
+/** A client may have only a contract, which lacks the triggers. */
+export function registrationOf(
+  name: string,
+  running: readonly RuntimeClientRegistration[],
+): RuntimeClientRegistration | undefined {
+  return running.find(({ host }) => host.versions(name).some(({ options }) => (options.triggers ?? []).length > 0));
+}
+
+/** Whether the message of this start began the run, in a worker or in any replay. */
+export function isStartedBy({ startEventId, startId = '' }: WorkflowRecord, { eventId = '' }: StartEvent): boolean {
+  return startEventId === eventId || `${startId}/`.startsWith(`${startRequestId(eventId)}/`);
+}
+
+/** Returns undefined for a run that has continued as new, because it no longer has its first input. */
+export function hasInputOf(record: WorkflowRecord, { input }: StartEvent): boolean | undefined {
+  const { run, runOffset = 0, retries = 0 } = record;
+  if (run - runOffset - retries > 1) return undefined;
+  const asStored = (value: unknown): unknown => JSON.parse(JSON.stringify({ value }));
+  return isDeepStrictEqual(asStored(record.input), asStored(input));
+}

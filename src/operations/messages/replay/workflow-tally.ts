@@ -1,0 +1,24 @@
+// Counts what the starts of a replay do to workflows.
+import type { ReplayWorkflowCounts } from '../types.js';
+
+/** `unfinished`: the start is ignored, because the run that it should replace has not ended. */
+export type StartEffect = 'started' | 'replaced' | 'ignored' | 'unfinished';
+
+export class WorkflowTally {
+  readonly starts: Record<StartEffect, number> = { started: 0, replaced: 0, ignored: 0, unfinished: 0 };
+  /** The signals that the replaced runs had received. */
+  readonly signalCountByName: Map<string, number> = new Map();
+
+  /** @param signals the name of each signal that the earlier run has received */
+  add(effect: StartEffect, signals: readonly string[] = []): void {
+    this.starts[effect] += 1;
+    if (effect !== 'replaced') return;
+    for (const name of signals) this.signalCountByName.set(name, (this.signalCountByName.get(name) ?? 0) + 1);
+  }
+
+  get counts(): ReplayWorkflowCounts {
+    const { started, replaced, ignored, unfinished } = this.starts;
+    const signalsNeeded = [...this.signalCountByName.values()].reduce((sum, count) => sum + count, 0);
+    return { runsStarted: started, runsReplaced: replaced, startsIgnored: ignored + unfinished, signalsNeeded };
+  }
+}
