@@ -6,6 +6,7 @@ import type { LogFields } from '../../ports/logger.js';
 import type { DashboardContext } from '../context.js';
 import { previewText } from '../value-preview.js';
 import { HttpError, type Route } from '../route.js';
+import { hideTokens } from './hidden-tokens.js';
 import { createParameterReaders, readBody } from './parameters.js';
 import { ValuePreviewCache } from './value-preview-cache.js';
 
@@ -29,7 +30,12 @@ export class Api {
     this.#context = context;
   }
 
-  reply(request: IncomingMessage, path: string, query: URLSearchParams, signal: AbortSignal): Promise<Reply> {
+  async reply(request: IncomingMessage, path: string, query: URLSearchParams, signal: AbortSignal): Promise<Reply> {
+    const reply = await this.#route(request, path, query, signal).catch(errorReply);
+    return this.#context.readOnly ? { ...reply, body: hideTokens(reply.body) } : reply;
+  }
+
+  async #route(request: IncomingMessage, path: string, query: URLSearchParams, signal: AbortSignal): Promise<Reply> {
     const name = `${request.method ?? ''} ${path}`;
     const route = this.#routes.get(name);
     if (route === undefined) throw new HttpError(404, `the dashboard has no route ${name}; reload the page`);

@@ -10,6 +10,11 @@ import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { isWorkflowName } from '../define/definition.js';
 
 const ANSWER_NAME_PREFIX = 'pulsework.callback.';
+/** The key begins with `["`, which is `Wy` in base64url. */
+const TOKEN_PATTERN = /^Wy[\w-]+$/;
+const KEY_PATTERN = /^\["[^"\\]+","(?:[^"\\]|\\.)+"\]/;
+/** Bounds the work for each place in a text where a token may begin. */
+const MAX_KEY_LENGTH = 16_384;
 
 export function createToken({ name, id }: WorkflowKey): string {
   return Buffer.from(JSON.stringify([name, id])).toString('base64url') + randomSecret();
@@ -17,12 +22,27 @@ export function createToken({ name, id }: WorkflowKey): string {
 
 /** Returns undefined unless the text has the form of a token. */
 export function workflowOfToken(token: string): WorkflowKey | undefined {
+  if (!TOKEN_PATTERN.test(token)) return undefined;
   try {
     const [name, id] = JSON.parse(Buffer.from(token.slice(0, -SECRET_LENGTH), 'base64url').toString()) as unknown[];
     return isWorkflowName(name) && typeof id === 'string' && id !== '' ? { name, id } : undefined;
   } catch {
     return undefined;
   }
+}
+
+/** Replaces the secret of each token, including one that is cut short. The text keeps its length. */
+export function maskTokens(text: string): string {
+  let masked = '';
+  for (const { index } of text.matchAll(/Wy[IJ][\w-]/g)) {
+    const [word = ''] = /^[\w-]*/.exec(text.slice(index, index + MAX_KEY_LENGTH)) ?? [];
+    const [key] = KEY_PATTERN.exec(Buffer.from(word, 'base64url').toString('latin1')) ?? [];
+    if (key === undefined || index < masked.length) continue;
+    const keyLength = Math.ceil((key.length * 4) / 3);
+    masked +=
+      text.slice(masked.length, index + keyLength) + '*'.repeat(Math.min(SECRET_LENGTH, word.length - keyLength));
+  }
+  return masked + text.slice(masked.length);
 }
 
 /** The name of the update that answers a callback. */
