@@ -2,7 +2,13 @@
 import { hours } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { KEY_LOG_RETENTION_MS, type KeyLogEntry, type KeyWaiter } from '../records/callback-keys.js';
+import {
+  EXPIRED_ANSWER_WARNING,
+  KEY_LOG_RETENTION_MS,
+  untakenEvents,
+  type KeyLogEntry,
+  type KeyWaiter,
+} from '../records/callback-keys.js';
 import type { Controller } from '../records/controller-record.js';
 import { workflowOfRecord } from '../records/record-kinds.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
@@ -12,7 +18,7 @@ const MIN_CLEANUP_INTERVAL_MS = hours(1);
 /** Removes old entries from a log. A paused or blocked workflow keeps the events that it has not read. */
 export function createKeyLogController(
   key: WorkflowKey,
-  deps: Pick<IntakeDependencies, 'records' | 'clock'>,
+  deps: Pick<IntakeDependencies, 'records' | 'clock' | 'logger'>,
 ): Controller<null, KeyLogEntry> {
   const name = workflowOfRecord(key);
   const isRunning = async ({ id, seed }: KeyWaiter): Promise<boolean> => {
@@ -36,6 +42,9 @@ export function createKeyLogController(
       if (await hasUnreadEvent(waiter)) return { state, keptCommands: log, nextRunAt };
       kept.add(waiter);
     }
+    const expired = untakenEvents(log.filter((entry) => entry.kind === 'taken' || !kept.has(entry)));
+    for (const source of new Set(expired.map((event) => event.source)))
+      deps.logger.warn(EXPIRED_ANSWER_WARNING, { workflow: name, source });
     return { state, keptCommands: [...kept], nextRunAt: kept.size > 0 ? nextRunAt : undefined };
   };
 }

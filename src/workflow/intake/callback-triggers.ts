@@ -1,34 +1,33 @@
-// Consumes the topics of `resolveOn`. Each callback name has its own subscription, so a worker that lacks the trigger
-// never receives its messages. A message is acknowledged once it is in the log of its key.
-import { toError } from '../../core/base/errors.js';
+// Turns the messages of `resolveOn` into events in the logs of their keys. Each callback name has its own subscription,
+// so a worker that lacks the trigger never receives its messages.
 import type { Delivery } from '../../core/handler/delivery.js';
-import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
-import { poison, skip, success, type Outcome } from '../../core/outcome/outcome.js';
-import type { Redact } from '../../core/outcome/redaction.js';
+import type { EncodedPayload } from '../../core/message/codec.js';
 import { replaySuffix } from '../../runtime/base/replay-marks.js';
 import { toStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { asCallbackTrigger, type CallbackTrigger } from '../define/triggers.js';
 import { describeLimitViolation } from '../events/event-limits.js';
-import { MAX_BUFFERED_EVENTS, keyIdOf, type KeyEvent } from '../records/callback-keys.js';
+import {
+  LATE_ANSWER_WARNING,
+  MAX_BUFFERED_EVENTS,
+  keyIdOf,
+  type KeyEvent,
+  type KeyEventAudience,
+  type KeyEventValue,
+} from '../records/callback-keys.js';
 import { isChangedBySecondParse } from '../values/parsed-values.js';
 import { shortHash } from '../values/run-values.js';
-import { outcomeOfStoreError } from './event-intake.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { messageIdentityOf, requireString } from './trigger-events.js';
-import type { TriggerLagTracker } from './trigger-lag-tracker.js';
+import { readByVersion, type TriggerSubscription } from './trigger-versions.js';
 
-interface KeyedEvent {
+export interface KeyedEvent {
   readonly event: KeyEvent;
   readonly keyIds: ReadonlySet<string>;
 }
 
-interface CallbackSubscription {
-  /** The name of the handler. */
-  readonly name: string;
+export interface CallbackSubscription extends TriggerSubscription<CallbackTrigger> {
   readonly subscription: string;
-  /** Supplies the topic, its schema and the subscription's settings. */
-  readonly first: CallbackTrigger;
   readonly group: readonly CallbackTrigger[];
 }
 
@@ -44,87 +43,78 @@ export function callbackSubscriptionsOf(
   const all = [...declared].flatMap((each) => asCallbackTrigger(each) ?? []);
   return all.flatMap((first) => {
     const group = all.filter((each) => handlerOf(each) === handlerOf(first));
-    return group[0] === first ? { name: handlerOf(first), subscription: subscriptionOf(first), first, group } : [];
+    if (group[0] !== first) return [];
+    const byVersion = versions.map((workflow) => ({
+      workflow,
+      triggers: group.filter((trigger) =>
+        workflow.options.triggers?.some((each) => asCallbackTrigger(each) === trigger),
+      ),
+    }));
+    return { name: handlerOf(first), subscription: subscriptionOf(first), first, group, versions: byVersion };
   });
 }
 
-/** @param versions newest first */
-export function createCallbackHandlers(
-  name: string,
-  versions: readonly DeclaredWorkflow[],
-  deps: () => IntakeDependencies,
-  redact: Redact | undefined,
-  lag: TriggerLagTracker | undefined,
-): HandlerDefinition[] {
-  return callbackSubscriptionsOf(name, versions).map(({ name: handler, subscription, first, group }) => {
-    lag?.handlers.add(handler);
-    return defineHandler({
-      name: handler,
-      source: first.topic,
-      subscription,
-      initialPosition: first.initialPosition,
-      type: 'key-shared',
-      ordering: 'key',
-      redact,
-      async handle(message) {
-        const outcome = await handle(name, group, message, deps());
-        lag?.onMessageHandled(message, outcome, []);
-        return outcome;
-      },
-    });
-  });
-}
-
-async function handle(
-  name: string,
-  triggers: readonly CallbackTrigger[],
+/** Runs of older versions wait under the keys that their own triggers find. @throws the errors of the newest trigger */
+export async function keyedEventOf(
+  subscription: CallbackSubscription,
   message: Delivery,
-  deps: IntakeDependencies,
-): Promise<Outcome> {
-  let keyed: KeyedEvent | undefined;
-  try {
-    keyed = await keyedEventOf(triggers, message);
-  } catch (error) {
-    // The functions depend only on the message, so a retry would fail again.
-    return poison(toError(error));
+  encoded: () => EncodedPayload,
+  publishedMs: number,
+): Promise<KeyedEvent | undefined> {
+  const keyIds = new Set<string>();
+  const results = await readByVersion(subscription, message, encoded, async ({ workflow, triggers }, own) => {
+    for (const trigger of triggers)
+      try {
+        const key = trigger.key(own);
+        if (key === undefined) continue;
+        requireString('key', key);
+        keyIds.add(keyIdOf(trigger.callback, key));
+      } catch (error) {
+        if (trigger === subscription.first) throw error;
+      }
+    return triggers[0] && { version: workflow.options.version, trigger: triggers[0], own };
+  });
+  if (keyIds.size === 0) return undefined;
+  const newest = await answerOf(subscription.first, message);
+  const olderValues: (KeyEventValue & { version: number })[] = [];
+  for (const { version, trigger, own } of results.flatMap((each) => each ?? [])) {
+    const answer = own === message ? newest : await answerOf(trigger, own).catch(() => newest);
+    if (answer !== newest && JSON.stringify(answer) !== JSON.stringify(newest))
+      olderValues.push({ ...answer, version });
   }
-  if (keyed === undefined) return skip('no trigger returned a key');
-  const { event, keyIds } = keyed;
-  try {
-    for (const keyId of keyIds) {
-      const ids = await deps.records.callbackKeys.addEvent(name, keyId, event);
-      if (ids === 'full')
-        return poison(
-          `${MAX_BUFFERED_EVENTS} events with this key are already waiting for a callback; return undefined from "key" for events that no workflow needs`,
-        );
-      for (const id of ids) deps.wake({ name, id }, false);
-    }
-    return success();
-  } catch (error) {
-    return outcomeOfStoreError(error, deps);
-  }
+  const eventId = shortHash(messageIdentityOf(message) + replaySuffix(message));
+  const source = `${message.topic} ${message.originId}`;
+  return {
+    event: { kind: 'event', eventId, source, publishedMs, ...newest, ...(olderValues.length > 0 && { olderValues }) },
+    keyIds,
+  };
 }
 
-/** Runs of older versions wait under the keys that their own triggers find. @throws the errors of the first trigger */
-async function keyedEventOf(triggers: readonly CallbackTrigger[], message: Delivery): Promise<KeyedEvent | undefined> {
-  const keyIds = new Set<string>();
-  for (const trigger of triggers)
-    try {
-      const key = trigger.key(message);
-      if (key === undefined) continue;
-      requireString('key', key);
-      keyIds.add(keyIdOf(trigger.callback, key));
-    } catch (error) {
-      if (trigger === triggers[0]) throw error;
-    }
-  if (keyIds.size === 0) return undefined;
-  const eventId = shortHash(messageIdentityOf(message) + replaySuffix(message));
-  const value = toStoredValue(message.payload, 'the answer to a callback');
-  const problem = describeLimitViolation({ v: 1, id: eventId, kind: 'signal', eventId, payload: value });
+async function answerOf({ topic: { schema } }: CallbackTrigger, { payload }: Delivery): Promise<KeyEventValue> {
+  const value = toStoredValue(payload, 'the answer to a callback');
+  const problem = describeLimitViolation({ v: 1, id: 'key', kind: 'signal', eventId: 'answer', payload: value });
   if (problem !== undefined) throw new RangeError(problem);
-  const schema = triggers[0]?.topic.schema;
   // A tombstone has not passed the schema.
-  const isTransformed =
-    schema !== undefined && value !== null && (await isChangedBySecondParse(schema, message.payload));
-  return { event: { kind: 'event', eventId, value, ...(isTransformed && { isTransformed }) }, keyIds };
+  const isTransformed = schema !== undefined && value !== null && (await isChangedBySecondParse(schema, payload));
+  return { value, ...(isTransformed && { isTransformed }) };
+}
+
+/** @returns why the event was rejected. @throws store errors */
+export async function storeKeyedEvent(
+  name: string,
+  { event, keyIds }: KeyedEvent,
+  audience: KeyEventAudience | undefined,
+  deps: IntakeDependencies,
+): Promise<Error | undefined> {
+  for (const keyId of keyIds) {
+    const added = await deps.records.callbackKeys.addEvent(name, keyId, { ...event, ...(audience && { audience }) });
+    if (added === 'full')
+      return new Error(
+        `${MAX_BUFFERED_EVENTS} events with this key are already waiting for a callback; return undefined from "key" for events that no workflow needs`,
+      );
+    for (const id of added.notifiedIds) deps.wake({ name, id }, false);
+    if (added.missedId !== undefined)
+      deps.logger.warn(LATE_ANSWER_WARNING, { workflow: name, id: added.missedId, source: event.source });
+  }
+  return undefined;
 }

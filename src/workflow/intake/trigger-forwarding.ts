@@ -16,9 +16,16 @@ import type { ControllerOutline, Controllers } from '../records/controllers.js';
 import { recordKeyOf, workflowOfRecord } from '../records/record-kinds.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 import { shortHash } from '../values/run-values.js';
+import {
+  callbackSubscriptionsOf,
+  keyedEventOf,
+  storeKeyedEvent,
+  type CallbackSubscription,
+} from './callback-triggers.js';
 import type { CopySummary, ForwardingBacklogs } from './forwarding-backlog.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { messageIdentityOf, applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
+import { hashOfSchema } from './trigger-schemas.js';
 import {
   triggerSubscriptionsOf,
   withPayload,
@@ -26,7 +33,7 @@ import {
   decodeForTrigger,
   selectEvents,
   versionOfRun,
-  type TriggerSubscription,
+  type AnySubscription,
   type VersionEvents,
 } from './trigger-versions.js';
 
@@ -47,6 +54,8 @@ export interface TriggerState {
   readonly fingerprints: Readonly<Record<string, string>>;
   /** A hash of the `id` function of each trigger, by the name of its handler. */
   readonly idFunctions: Readonly<Record<string, readonly string[]>>;
+  /** A hash of the topic's schema, by the name of each handler that sends signals or answers. */
+  readonly schemas?: Readonly<Record<string, string>> | undefined;
   /** Any other wake time means that copies may be waiting. */
   readonly idleUntilMs?: number | undefined;
 }
@@ -103,19 +112,36 @@ export async function registerTriggers(
 }
 
 function stateOf(workflow: DeclaredWorkflow): TriggerState {
-  const subscriptions = triggerSubscriptionsOf([workflow]);
+  const subscriptions = [...triggerSubscriptionsOf([workflow]), ...callbackSubscriptionsOf(workflow.name, [workflow])];
+  const reachRuns = subscriptions.filter(({ versions }) => versions[0]?.triggers.some(({ kind }) => kind !== 'start'));
   return {
+    schemas: Object.fromEntries(reachRuns.map((each) => [each.name, schemaIdOf(each)])),
     fingerprints: Object.fromEntries(subscriptions.map((each) => [each.name, fingerprintOf(each)])),
     idFunctions: Object.fromEntries(subscriptions.map((each) => [each.name, idFunctionsOf(each)])),
   };
 }
 
-function idFunctionsOf({ versions: [newest] }: TriggerSubscription): readonly string[] {
+/** A schema that does not reveal its shape may differ in each version. */
+function schemaIdOf({ first: { topic }, versions: [newest] }: AnySubscription): string {
+  return topic.schema === undefined
+    ? ''
+    : (hashOfSchema(topic.schema) ?? `version ${newest?.workflow.options.version}`);
+}
+
+function readsAlike(subscription: AnySubscription, { fingerprints, schemas }: TriggerState): boolean {
+  const schemaId = schemas?.[subscription.name];
+  return (
+    fingerprints[subscription.name] === fingerprintOf(subscription) &&
+    (schemaId === undefined || schemaId === schemaIdOf(subscription))
+  );
+}
+
+function idFunctionsOf({ versions: [newest] }: AnySubscription): readonly string[] {
   return newest?.triggers.map(({ id }) => shortHash(String(id))) ?? [];
 }
 
 /** Covers the options of the newest version's triggers, including the source text of their functions. */
-function fingerprintOf({ versions: [newest] }: TriggerSubscription): string {
+function fingerprintOf({ versions: [newest] }: AnySubscription): string {
   return shortHash(
     newest?.triggers.map(({ topic: _topic, ...options }) => Object.entries(options).map(String).toSorted()),
   );
@@ -124,7 +150,7 @@ function fingerprintOf({ versions: [newest] }: TriggerSubscription): string {
 /** @throws store errors */
 export async function planForwarding(
   name: string,
-  subscription: TriggerSubscription,
+  subscription: AnySubscription,
   backlogs: ForwardingBacklogs,
   deps: IntakeDependencies,
 ): Promise<ForwardingPlan> {
@@ -140,7 +166,7 @@ export async function planForwarding(
   const addNewerVersion = async (record: ControllerOutline, state: TriggerState): Promise<void> => {
     const { version, wakeMs } = record;
     plan.newest = Math.max(plan.newest ?? 0, version);
-    if (state.fingerprints[subscription.name] !== fingerprintOf(subscription)) plan.targets.push(version);
+    if (!readsAlike(subscription, state)) plan.targets.push(version);
     const ownHashes = idFunctionsOf(subscription);
     if (!state.idFunctions[subscription.name]?.every((hash) => ownHashes.includes(hash)))
       plan.withOtherIds.add(version);
@@ -159,7 +185,7 @@ export async function planForwarding(
     const { fingerprints, idFunctions = {}, idleUntilMs } = state;
     if (fingerprints?.[subscription.name] === undefined) continue;
     if (versions.every(({ options }) => options.version < version))
-      await addNewerVersion(record, { fingerprints, idFunctions, idleUntilMs });
+      await addNewerVersion(record, { ...state, fingerprints, idFunctions });
     if (wakeMs === idleUntilMs || findVersion(versions.filter(isRunnable), version) === undefined) continue;
     const key = triggerRecordKey(name, version);
     const copies = await controllers.commands(key);
@@ -259,15 +285,16 @@ async function applyCopy(
     name,
     options: { version },
   } = workflow;
-  const { delivery, encoded } = fromStoredValue(copy.message) as CopiedMessage;
-  const message = { ...delivery, signal: new AbortController().signal };
   const served = copy.isUnread ? deps.versions(name).filter(({ options }) => options.version <= version) : [workflow];
+  const callbacks = callbackSubscriptionsOf(name, served).find((each) => each.name === copy.handler);
+  if (callbacks !== undefined) return applyCopyOfAnswer(workflow, callbacks, copy, deps);
+  const { message, encoded } = readCopy(copy);
   const subscription = triggerSubscriptionsOf(served).find((each) => each.name === copy.handler);
   if (subscription === undefined) return copy.isUnread && new Error(`version ${version} no longer has this trigger`);
   let versions: readonly VersionEvents[];
   try {
     const decoded = withPayload(message, await decodeForTrigger(subscription.first, encoded));
-    versions = (await eventsByVersion(subscription, decoded, () => encoded)).map((each) => ({
+    versions = (await eventsByVersion(subscription, decoded, () => encoded, deps.logger)).map((each) => ({
       ...each,
       events: applyCreationHooks(name, each.events, message, deps),
     }));
@@ -279,6 +306,25 @@ async function applyCopy(
     : await selectEventsOfVersion(workflow, versions[0]?.events ?? [], copy, deps);
   const events = selected.map((event) => (event.kind === 'start' ? { ...event, version } : event));
   return storeTriggerEvents(name, events, message, deps);
+}
+
+async function applyCopyOfAnswer(
+  { name, options: { version } }: DeclaredWorkflow,
+  subscription: CallbackSubscription,
+  copy: MessageCopy,
+  deps: IntakeDependencies,
+): Promise<Error | undefined> {
+  const { message, encoded } = readCopy(copy);
+  const keyed = await decodeForTrigger(subscription.first, encoded)
+    .then((payload) => keyedEventOf(subscription, withPayload(message, payload), () => encoded, copy.publishedMs))
+    .catch(toError);
+  if (keyed === undefined || !('keyIds' in keyed)) return keyed;
+  return storeKeyedEvent(name, keyed, copy.isUnread ? undefined : { only: version }, deps);
+}
+
+function readCopy(copy: MessageCopy): { readonly message: Delivery; readonly encoded: ArrivedMessage } {
+  const { delivery, encoded } = fromStoredValue(copy.message) as CopiedMessage;
+  return { message: { ...delivery, signal: new AbortController().signal }, encoded };
 }
 
 /** The forwarding worker has served the runs of its own versions. */

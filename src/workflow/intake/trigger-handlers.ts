@@ -10,13 +10,19 @@ import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { triggerSignalsByHandler } from '../../runtime/status/handler-identity.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { eventTopicName } from '../events/event-message.js';
-import { createCallbackHandlers } from './callback-triggers.js';
+import { eventTopicName, type EventMessage } from '../events/event-message.js';
+import {
+  callbackSubscriptionsOf,
+  keyedEventOf,
+  storeKeyedEvent,
+  type CallbackSubscription,
+  type KeyedEvent,
+} from './callback-triggers.js';
 import { outcomeOfStoreError } from './event-intake.js';
 import { ForwardingBacklogs } from './forwarding-backlog.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
-import { withAddedInputFields } from './trigger-fields.js';
+import { guardAddedFields, withAddedInputFields } from './trigger-fields.js';
 import { planForwarding, forwardMessage, triggerRecordKey, type ForwardingPlan } from './trigger-forwarding.js';
 import { publishedMsOf, type TriggerLagTracker } from './trigger-lag-tracker.js';
 import { deferToOtherRelease } from './trigger-schemas.js';
@@ -24,6 +30,7 @@ import {
   triggerSubscriptionsOf,
   eventsByVersion,
   selectEvents,
+  type AnySubscription,
   type TriggerSubscription,
   type VersionEvents,
 } from './trigger-versions.js';
@@ -42,12 +49,14 @@ export function createTriggerHandlers(
   redact: Redact | undefined,
   lag?: TriggerLagTracker,
 ): HandlerDefinition[] {
-  const handlers = triggerSubscriptionsOf(versions).map((shared) => {
-    const group = shared.versions.flatMap(({ triggers }) => triggers);
+  return [...triggerSubscriptionsOf(versions), ...callbackSubscriptionsOf(name, versions)].map((shared) => {
+    const { versions: byVersion }: AnySubscription = shared;
+    const group = byVersion.flatMap(({ triggers }) => triggers);
     const backlogs = new ForwardingBacklogs();
     const readPlan = shareReads(() => planForwarding(name, shared, backlogs, deps()));
-    const { topic, subscription = eventTopicName(name), initialPosition } = shared.first;
-    const signalLag = group.some(({ kind }) => kind === 'signal') ? lag : undefined;
+    const { topic, initialPosition } = shared.first;
+    const { subscription = eventTopicName(name) } = 'group' in shared ? shared : shared.first;
+    const signalLag = group.some(({ kind }) => kind !== 'start') ? lag : undefined;
     signalLag?.handlers.add(shared.name);
     const definition = defineHandler({
       name: shared.name,
@@ -59,7 +68,9 @@ export function createTriggerHandlers(
       redact,
       async handle(message) {
         const ids: string[] = [];
-        const outcome = await handle(name, shared, readPlan, { message, ids }, deps());
+        const outcome = await ('group' in shared
+          ? handleAnswer(name, shared, readPlan, message, deps())
+          : handle(name, shared, readPlan, { message, ids }, deps()));
         signalLag?.onMessageHandled(message, outcome, ids);
         return outcome;
       },
@@ -69,24 +80,15 @@ export function createTriggerHandlers(
       signalLag?.onMessageHandled(message, outcome, []);
       return outcome;
     });
-    const signals = shared.versions.flatMap(({ workflow: { options }, triggers }) =>
+    const signals = byVersion.flatMap(({ workflow: { options }, triggers }) =>
       triggers.flatMap((each) =>
         each.kind === 'signal' ? { workflow: name, version: options.version, signal: each.signal } : [],
       ),
     );
-    triggerSignalsByHandler.set(definition, signals);
+    if (!('group' in shared)) triggerSignalsByHandler.set(definition, signals);
+    workflowByTriggerHandler.set(definition.handle, name);
     return definition;
   });
-  const callbackHandlers = createCallbackHandlers(name, versions, deps, redact, lag);
-  for (const definition of callbackHandlers)
-    undecodableFallbacks.set(definition.handle, async (message, rejection) => {
-      const outcome = await deferUnread(name, message, rejection, deps());
-      lag?.onMessageHandled(message, outcome, []);
-      return outcome;
-    });
-  const all = [...handlers, ...callbackHandlers];
-  for (const definition of all) workflowByTriggerHandler.set(definition.handle, name);
-  return all;
 }
 
 /** `ids` receives the ids of the workflows that the message addresses */
@@ -100,31 +102,86 @@ async function handle(
   const encoded = (): ArrivedMessage => encodedOf(message);
   let versions: readonly VersionEvents[];
   try {
-    versions = await eventsByVersion(subscription, message, encoded);
+    versions = await eventsByVersion(subscription, message, encoded, deps.logger);
   } catch (error) {
     // The functions depend only on the message, so a retry would fail again.
     return forwardUnread(name, readPlan, message, poison(toError(error)), deps);
   }
   ids.push(...versions.flatMap(({ events }) => events.map(({ id }) => id)));
   versions = versions.map((each) => ({ ...each, events: applyCreationHooks(name, each.events, message, deps) }));
+  const store: OwnVersions['store'] = async (targets) => {
+    const selected = await selectEvents(name, versions, targets, deps);
+    if (selected.length === 0) return undefined;
+    const events = await withAddedInputFields(selected, subscription, encoded, deps.presenceOf?.(name));
+    const deferral = await guardAddedFields({ subscription, message, encoded }, events, targets.length > 0, deps);
+    if (deferral !== undefined) return deferral;
+    const reason = await storeTriggerEvents(name, events, message, deps);
+    return reason === undefined ? { events } : poison(reason);
+  };
+  return storeAndForward(name, readPlan, message, { ids, store }, deps);
+}
+
+async function handleAnswer(
+  name: string,
+  subscription: CallbackSubscription,
+  readPlan: () => Promise<ForwardingPlan>,
+  message: Delivery,
+  deps: IntakeDependencies,
+): Promise<Outcome> {
+  const encoded = (): ArrivedMessage => encodedOf(message);
+  let keyed: KeyedEvent | undefined;
+  try {
+    // The producer's clock may be ahead.
+    keyed = await keyedEventOf(subscription, message, encoded, Math.min(publishedMsOf(message), deps.clock.now()));
+  } catch (error) {
+    return forwardUnread(name, readPlan, message, poison(toError(error)), deps);
+  }
+  const store: OwnVersions['store'] = async (targets) => {
+    if (keyed === undefined) return undefined;
+    await guardAddedFields({ subscription, message, encoded }, [], targets.length > 0, deps);
+    const reason = await storeKeyedEvent(name, keyed, targets.length > 0 ? { except: targets } : undefined, deps);
+    return reason === undefined ? { events: [] } : poison(reason);
+  };
+  return storeAndForward(name, readPlan, message, { ids: undefined, store }, deps);
+}
+
+/** What a message means for the versions that this worker has. */
+interface OwnVersions {
+  /** The workflows that the message addresses. Undefined for an answer, which has only a key. */
+  readonly ids: readonly string[] | undefined;
+  /**
+   * @param targets the versions that receive a copy of the message
+   * @returns an outcome if the message must go no further, and undefined if there is nothing to store
+   */
+  readonly store: (
+    targets: readonly number[],
+  ) => Promise<{ readonly events: readonly EventMessage[] } | Outcome | undefined>;
+}
+
+async function storeAndForward(
+  name: string,
+  readPlan: () => Promise<ForwardingPlan>,
+  message: Delivery,
+  { ids, store }: OwnVersions,
+  deps: IntakeDependencies,
+): Promise<Outcome> {
   try {
     const { targets, full, withOtherIds, waitingKeys } = await readPlan();
     if (message.key !== undefined && waitingKeys.has(message.key))
       return defer(FORWARDED_KEY_RETRY_MS, 'an older worker has forwarded an earlier message with this key');
-    const selected = await selectEvents(name, versions, targets, deps);
-    const events = await withAddedInputFields(selected, subscription, encoded, deps.presenceOf?.(name));
-    const reason = await storeTriggerEvents(name, events, message, deps);
-    if (reason !== undefined) return poison(reason);
+    const stored = await store(targets);
+    if (stored !== undefined && 'kind' in stored) return stored;
     for (const version of targets.filter((each) => !full.has(each)))
-      await forwardMessage(triggerRecordKey(name, version), message, encoded(), events, deps);
+      await forwardMessage(triggerRecordKey(name, version), message, encodedOf(message), stored?.events ?? [], deps);
     for (const missed of targets.filter((each) => full.has(each)))
-      if (withOtherIds.has(missed) || !(await areOwnRuns(name, ids, deps)))
+      if (ids === undefined || withOtherIds.has(missed) || !(await areOwnRuns(name, ids, deps)))
         return poison(
           new Error(
             `the message may be meant for version ${missed} of workflow "${name}", which has no worker; deploy that version, then redrive the message`,
           ),
         );
-    return events.length + targets.length === 0 ? skip('no trigger returned a workflow id') : success();
+    if (stored !== undefined || targets.length > 0) return success();
+    return skip(`no trigger returned a ${ids === undefined ? 'key' : 'workflow id'}`);
   } catch (error) {
     return outcomeOfStoreError(error, deps);
   }
@@ -140,25 +197,13 @@ async function forwardUnread(
 ): Promise<Outcome> {
   try {
     const { newest, full } = await readPlan();
-    if (newest === undefined) return await deferUnread(name, message, rejection, deps);
+    if (newest === undefined)
+      return (await deferToOtherRelease(name, message, publishedMsOf(message), deps)) ?? rejection;
     if (full.has(newest)) return rejection;
     await forwardMessage(triggerRecordKey(name, newest), message, encodedOf(message), undefined, deps);
     const fields = { workflow: name, version: newest, topic: message.topic, messageId: message.originId };
     deps.logger.warn('this worker cannot read a trigger message, and has left it to a newer version', fields);
     return success();
-  } catch (error) {
-    return outcomeOfStoreError(error, deps);
-  }
-}
-
-async function deferUnread(
-  name: string,
-  message: Delivery,
-  rejection: Outcome,
-  deps: IntakeDependencies,
-): Promise<Outcome> {
-  try {
-    return (await deferToOtherRelease(name, message, publishedMsOf(message), deps)) ?? rejection;
   } catch (error) {
     return outcomeOfStoreError(error, deps);
   }

@@ -1,23 +1,22 @@
 // A release may change the schema of a trigger's topic without a new workflow version. Only a version can receive
 // forwarded messages, so a worker keeps a message that it cannot read in the broker until the rollout is over.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { minutes, seconds } from '../../core/base/options.js';
+import { seconds } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defer, type Outcome } from '../../core/outcome/outcome.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { WorkflowTrigger } from '../define/triggers.js';
 import type { ReleaseTrait } from '../releases/presence-entries.js';
+import { mayAwaitRollout } from '../releases/rollout-wait.js';
 import { shortHash } from '../values/run-values.js';
 import { shapeOf } from '../values/schema-shape.js';
 import { callbackSubscriptionsOf } from './callback-triggers.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { triggerSubscriptionsOf } from './trigger-versions.js';
 
-const RETRY_MS = seconds(5);
-/** Since the message was published. It may be invalid for every release, and holds up its key. */
-const MAX_WAIT_MS = minutes(30);
+export const ROLLOUT_RETRY_MS: number = seconds(5);
 
-/** The answers to callbacks are never forwarded, so their schemas are compared across versions. */
+/** Release 1.2 does not forward the answers to callbacks, so their schemas are compared across versions. */
 const ANY_VERSION = 0;
 /** A time in a schema, such as the bound `Date.now()`, differs between the workers of one release. */
 const TIMESTAMP = /\d{10,}(\.\d+)?|\d{4}-\d\d-\d\dT[\d:.]+Z/g;
@@ -49,7 +48,7 @@ export async function deferToOtherRelease(
   deps: Pick<IntakeDependencies, 'clock' | 'logger' | 'presenceOf'>,
 ): Promise<Outcome | undefined> {
   const presence = deps.presenceOf?.(name);
-  if (presence === undefined || deps.clock.now() >= publishedMs + MAX_WAIT_MS) return undefined;
+  if (presence === undefined || !mayAwaitRollout(publishedMs, deps.clock.now())) return undefined;
   await presence.refresh();
   const schemas = presence.traits.filter((each) => each.kind === 'trigger-schema' && each.handler === message.handler);
   const own = schemas.find(({ isOwn }) => isOwn);
@@ -62,11 +61,11 @@ export async function deferToOtherRelease(
     'this worker cannot read a trigger message, which waits for a release with another schema; finish the rollout or roll it back',
     fields,
   );
-  return defer(RETRY_MS, 'another release has a different schema for this topic');
+  return defer(ROLLOUT_RETRY_MS, 'another release has a different schema for this topic');
 }
 
 /** Covers the shape of a schema, but not its functions. Undefined if the validator does not reveal the shape. */
-function hashOfSchema(schema: StandardSchemaV1): string | undefined {
+export function hashOfSchema(schema: StandardSchemaV1): string | undefined {
   const shape = shapeOf(schema);
   try {
     return shape && shortHash(JSON.stringify(shape, omitAnnotation).replaceAll(TIMESTAMP, ''));

@@ -1,6 +1,7 @@
 // A workflow parses its stored input and signals. If a trigger's topic has the same schema, and a second run of that
 // schema would change its output, the event therefore holds the payload as it was before the first run.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { Logger } from '../../ports/logger.js';
 import { withKnownFields } from '../releases/input-fields.js';
 import { fieldsOfSchema } from '../values/schema-shape.js';
 import { toStoredValue } from '../define/plain-value.js';
@@ -8,6 +9,9 @@ import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { WorkflowTrigger } from '../define/triggers.js';
 import type { EventMessage } from '../events/event-message.js';
 import { isChangedBySecondParse, parseOnce, withMissingFields } from '../values/parsed-values.js';
+import { SECOND_TRANSFORM_WARNING, warnOnce } from '../values/field-warnings.js';
+import { findTransformedFields } from '../values/transformed-fields.js';
+import { valueAt } from '../values/value-paths.js';
 
 interface TriggerPayload {
   /** The output of the topic's schema. */
@@ -18,16 +22,36 @@ interface TriggerPayload {
 export async function withoutRepeatedTransform(
   event: EventMessage,
   trigger: WorkflowTrigger,
-  { options }: DeclaredWorkflow,
+  workflow: DeclaredWorkflow,
   payload: TriggerPayload,
+  logger: Logger | undefined,
 ): Promise<EventMessage> {
+  const { options } = workflow;
   const [field, map, schema] =
     trigger.kind === 'start'
       ? (['input', trigger.input, options.input] as const)
       : (['payload', trigger.payload, options.signals?.[trigger.signal]] as const);
-  if (map !== undefined || schema === undefined || schema !== trigger.topic.schema) return event;
+  if (schema === undefined || trigger.topic.schema === undefined) return event;
+  if (map !== undefined || schema !== trigger.topic.schema) {
+    for (const path of await findFieldsTransformedTwice(schema, valueAt(event, [field]), payload))
+      warnOnce({ workflow, record: event }, logger, SECOND_TRANSFORM_WARNING, path);
+    return event;
+  }
   if (!(await isChangedBySecondParse(schema, payload.output))) return event;
   return { ...event, [field]: await storedInputOf(schema, payload) };
+}
+
+/** A trigger's function may move a field, so fields are matched by their values. */
+async function findFieldsTransformedTwice(
+  schema: StandardSchemaV1,
+  stored: unknown,
+  payload: TriggerPayload,
+): Promise<readonly string[]> {
+  const checked = await parseOnce(schema, stored);
+  const second = 'parsed' in checked ? findTransformedFields(stored, checked.parsed.value) : [];
+  if (second.length === 0) return [];
+  const first = new Set(findTransformedFields(await payload.readUnparsed(), payload.output).map(({ after }) => after));
+  return second.flatMap(({ path, before }) => (first.has(before) ? path : []));
 }
 
 /** Keeps the defaults that the trigger has seen, and drops unknown fields, unless that changes the schema's output. */

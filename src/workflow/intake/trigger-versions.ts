@@ -4,12 +4,13 @@
 // `trigger-forwarding.ts` passes messages to the versions that a worker lacks.
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
+import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { decodePayload, DecodeFailure } from '../../runtime/base/payload.js';
 import { PayloadWithRoundedIntegers } from '../../runtime/base/rounded-integers.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { asCallbackTrigger, type WorkflowTrigger } from '../define/triggers.js';
+import { asCallbackTrigger, type CallbackTrigger, type WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, type EventMessage, type InboxMessage } from '../events/event-message.js';
 import { takesSignal, type ValidationDependencies } from './event-validation.js';
 import { idReuseOf } from './id-reuse.js';
@@ -17,19 +18,22 @@ import { eventOf } from './trigger-events.js';
 import { withoutRepeatedTransform } from './trigger-transforms.js';
 
 /** The triggers of one version on one subscription. */
-export interface VersionTriggers {
+export interface VersionTriggers<Trigger = WorkflowTrigger> {
   readonly workflow: DeclaredWorkflow;
-  readonly triggers: readonly WorkflowTrigger[];
+  readonly triggers: readonly Trigger[];
 }
 
-export interface TriggerSubscription {
+export interface TriggerSubscription<Trigger = WorkflowTrigger> {
   /** The name of the handler. */
   readonly name: string;
   /** Supplies the topic, its schema and the subscription's settings. */
-  readonly first: WorkflowTrigger;
+  readonly first: Trigger;
   /** Every registered version, newest first. */
-  readonly versions: readonly VersionTriggers[];
+  readonly versions: readonly VersionTriggers<Trigger>[];
 }
+
+type AnyTrigger = WorkflowTrigger | CallbackTrigger;
+export type AnySubscription = TriggerSubscription<AnyTrigger>;
 
 export interface VersionEvents extends VersionTriggers {
   readonly events: readonly EventMessage[];
@@ -66,13 +70,13 @@ export function handlerNameOf(
 }
 
 /** Reads a message with the codec and schema of another version. @throws PulseworkError PAYLOAD_UNDECODABLE */
-export async function decodeForTrigger({ topic }: WorkflowTrigger, encoded: EncodedPayload): Promise<unknown> {
+export async function decodeForTrigger({ topic }: AnyTrigger, encoded: EncodedPayload): Promise<unknown> {
   const payload = await decodePayload(encoded, topic);
   if (payload instanceof DecodeFailure) throw payload.error;
   return payload instanceof PayloadWithRoundedIntegers ? payload.payload : payload;
 }
 
-export function decodeWithoutSchema(trigger: WorkflowTrigger, encoded: EncodedPayload): Promise<unknown> {
+export function decodeWithoutSchema(trigger: AnyTrigger, encoded: EncodedPayload): Promise<unknown> {
   return decodeForTrigger({ ...trigger, topic: { ...trigger.topic, schema: undefined } }, encoded);
 }
 
@@ -82,35 +86,55 @@ export function withPayload(message: Delivery, payload: unknown): Delivery {
   return { ...message, originId, position, signal, payload };
 }
 
-/** @throws the errors of the newest version that has triggers on the subscription */
-export function eventsByVersion(
-  { first, versions }: TriggerSubscription,
+/**
+ * Gives each version the message as its own schema parses it. A version that cannot read it has no result, because the
+ * message may have a form that only the newest triggers know.
+ * @throws the errors of the newest version that has triggers on the subscription
+ */
+export function readByVersion<Trigger extends AnyTrigger, Result>(
+  { first, versions }: TriggerSubscription<Trigger>,
   message: Delivery,
   encoded: () => EncodedPayload,
-): Promise<VersionEvents[]> {
-  const read = async (trigger: WorkflowTrigger): Promise<Delivery> =>
-    trigger.topic.schema === first.topic.schema
-      ? message
-      : withPayload(message, await decodeForTrigger(trigger, encoded()));
+  read: (active: VersionTriggers<Trigger>, own: Delivery) => Promise<Result>,
+): Promise<(Result | undefined)[]> {
   return Promise.all(
     versions.map(async ({ workflow, triggers }, i) => {
-      const active = triggers.filter(({ kind }) => i === 0 || kind === 'signal');
+      const active = triggers.filter(({ kind }) => i === 0 || kind !== 'start');
+      const [trigger = first] = active;
       try {
-        const own = active[0] === undefined ? message : await read(active[0]);
-        const events: EventMessage[] = [];
-        for (const trigger of active) {
-          const event = eventOf(trigger, own);
-          const payload = { output: own.payload, readUnparsed: () => decodeWithoutSchema(trigger, encoded()) };
-          if (event !== undefined) events.push(await withoutRepeatedTransform(event, trigger, workflow, payload));
-        }
-        return { workflow, triggers, events };
+        const isParsed = trigger.topic.schema === first.topic.schema;
+        const own = isParsed ? message : withPayload(message, await decodeForTrigger(trigger, encoded()));
+        return await read({ workflow, triggers: active }, own);
       } catch (error) {
         if (triggers.includes(first)) throw error;
-        // The message may have a form that only the newest triggers can read, so those stand in.
-        return { workflow, triggers: [], events: [] };
+        return undefined;
       }
     }),
   );
+}
+
+/** @throws as `readByVersion` does */
+export async function eventsByVersion(
+  subscription: TriggerSubscription,
+  message: Delivery,
+  encoded: () => EncodedPayload,
+  logger?: Logger,
+): Promise<VersionEvents[]> {
+  const results = await readByVersion(subscription, message, encoded, async ({ workflow, triggers }, own) => {
+    const events: EventMessage[] = [];
+    for (const trigger of triggers) {
+      const event = eventOf(trigger, own);
+      const payload = { output: own.payload, readUnparsed: () => decodeWithoutSchema(trigger, encoded()) };
+      if (event !== undefined) events.push(await withoutRepeatedTransform(event, trigger, workflow, payload, logger));
+    }
+    return events;
+  });
+  // The newest triggers stand in for those that cannot read the message.
+  return subscription.versions.map(({ workflow, triggers }, i) => ({
+    workflow,
+    triggers: results[i] === undefined ? [] : triggers,
+    events: results[i] ?? [],
+  }));
 }
 
 /**

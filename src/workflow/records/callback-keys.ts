@@ -17,13 +17,44 @@ export const MAX_BUFFERED_EVENTS = 100;
 /** A workflow may be paused or blocked over a weekend before it opens its callback. */
 export const KEY_LOG_RETENTION_MS: number = days(7);
 
-export interface KeyEvent {
-  readonly kind: 'event';
-  /** Identifies the message. */
-  readonly eventId: string;
+export const LATE_ANSWER_WARNING =
+  'workflow callback had closed when its answer arrived; the event is kept for 7 days, for a retry or the next callback with its key';
+export const EXPIRED_ANSWER_WARNING =
+  'workflow callback event expired unread: no callback took it within 7 days; return undefined from "key" for events that no workflow needs';
+
+export interface KeyEventValue {
   readonly value?: unknown;
   /** The topic's schema has transformed the value, and must not run on it again. */
   readonly isTransformed?: true | undefined;
+}
+
+/** The workflow versions for which a worker has read a message, if it was forwarded. The others have their own event. */
+export type KeyEventAudience = { readonly except: readonly number[] } | { readonly only: number };
+
+export interface KeyEvent extends KeyEventValue {
+  readonly kind: 'event';
+  /** Identifies the message. */
+  readonly eventId: string;
+  /** The topic and the id of the message, for logs. Release 1.2 stores none of the following fields. */
+  readonly source?: string | undefined;
+  readonly publishedMs?: number | undefined;
+  /** For the versions whose topic schemas have another output. */
+  readonly olderValues?: readonly (KeyEventValue & { readonly version: number })[] | undefined;
+  readonly audience?: KeyEventAudience | undefined;
+}
+
+interface AddedEvent {
+  /** The workflows that have something to read. */
+  readonly notifiedIds: readonly string[];
+  /** The last workflow that waited for the key, if all have ended without the event. */
+  readonly missedId: string | undefined;
+}
+
+/** Returns undefined if the event is meant for other versions. */
+export function valueForVersion(event: KeyEvent, version: number): KeyEventValue | undefined {
+  const { audience = { except: [] }, olderValues } = event;
+  if ('only' in audience ? audience.only !== version : audience.except.includes(version)) return undefined;
+  return olderValues?.find((each) => each.version === version) ?? event;
 }
 
 /** A callback of one run. A retry keeps its `answerName`. */
@@ -48,8 +79,8 @@ export class CallbackKeys {
     this.#calls = calls;
   }
 
-  /** @returns the ids of the workflows that have something to read, or `full` if the event is not stored */
-  addEvent(workflow: string, keyId: string, event: KeyEvent): Promise<readonly string[] | 'full'> {
+  /** @returns `full` if the event is not stored */
+  addEvent(workflow: string, keyId: string, event: KeyEvent): Promise<AddedEvent | 'full'> {
     return this.#calls.write('storing the answer to a callback', ({ store, now }) =>
       new KeyLog(store, workflow, keyId, now()).addEvent(event),
     );
@@ -62,12 +93,13 @@ export class CallbackKeys {
     return {
       addWaiter: (waiter) => this.#calls.write(label, (connection) => logOf(connection).addWaiter(waiter)),
       eventsFor: (waiter) => this.#calls.read(label, (connection) => logOf(connection).eventsFor(waiter)),
+      unreadEvents: () => this.#calls.read(label, (connection) => logOf(connection).unreadEvents()),
       take: (event, waiter) => this.#calls.write(label, (connection) => logOf(connection).take(event, waiter)),
     };
   }
 }
 
-export type CallbackKey = Pick<KeyLog, 'addWaiter' | 'eventsFor' | 'take'>;
+export type CallbackKey = Pick<KeyLog, 'addWaiter' | 'eventsFor' | 'unreadEvents' | 'take'>;
 
 /** Every method may be repeated after a store error. */
 class KeyLog {
@@ -83,12 +115,17 @@ class KeyLog {
     this.#nowMs = nowMs;
   }
 
-  /** @returns the ids of the workflows that have something to read, or `full` if the event is not stored */
-  async addEvent(event: KeyEvent): Promise<readonly string[] | 'full'> {
+  /** @returns `full` if the event is not stored */
+  async addEvent(event: KeyEvent): Promise<AddedEvent | 'full'> {
     if (!(await this.#buffer(event))) return 'full';
     const ids = new Set((await this.#read()).flatMap((entry) => (entry.kind === 'waiting' ? entry.id : [])));
-    for (const id of ids) await this.#notify(id, event.eventId);
-    return [...ids];
+    const notifiedIds: string[] = [];
+    for (const id of ids) if (await this.#notify(id, storedIdOf(event))) notifiedIds.push(id);
+    const isMissed =
+      ids.size > 0 &&
+      notifiedIds.length === 0 &&
+      (await this.unreadEvents()).some(({ eventId }) => eventId === event.eventId);
+    return { notifiedIds, missedId: isMissed ? [...ids].at(-1) : undefined };
   }
 
   /** @returns whether the workflow has something to read */
@@ -109,6 +146,10 @@ class KeyLog {
     return untakenEvents([...log.filter(({ kind }) => kind === 'event'), ...used]);
   }
 
+  async unreadEvents(): Promise<readonly KeyEvent[]> {
+    return untakenEvents(await this.#read());
+  }
+
   take({ eventId }: KeyEvent, waiter: KeyWaiter): Promise<void> {
     return this.#append({ kind: 'taken', eventId, ...waiter });
   }
@@ -116,12 +157,13 @@ class KeyLog {
   /** A store does not show the events that it buffers, so those take numbered places. */
   async #buffer(event: KeyEvent): Promise<boolean> {
     const log = await this.#read();
-    if (log.some((entry) => entry.kind === 'event' && entry.eventId === event.eventId)) return true;
-    if (untakenEvents(log).length >= MAX_BUFFERED_EVENTS) return false;
-    const signal = { kind: 'signal', name: 'event', payload: { ...event, atMs: this.#nowMs } } as const;
+    if (log.some((entry) => entry.kind === 'event' && storedIdOf(entry) === storedIdOf(event))) return true;
+    if (new Set([...untakenEvents(log), event].map(({ eventId }) => eventId)).size > MAX_BUFFERED_EVENTS) return false;
+    // The name is all that a store reports of a signal that has expired.
+    const signal = { kind: 'signal', name: event.source ?? 'event', payload: { ...event, atMs: this.#nowMs } } as const;
     const times = { nowMs: this.#nowMs, keepMs: KEY_LOG_RETENTION_MS };
     for (let place = 0; place < MAX_BUFFERED_EVENTS; place++) {
-      const eventId = log.length > 0 ? event.eventId : `early/${place}`;
+      const eventId = log.length > 0 ? storedIdOf(event) : `early/${place}`;
       const answer = await this.#store.append(this.#record, { ...signal, eventId }, times);
       if (answer === 'ended') await this.#store.delete?.(this.#record);
       else if (answer === 'added' || log.length > 0) return true;
@@ -138,13 +180,19 @@ class KeyLog {
     return commandsOf(await this.#store.inbox(this.#record, 0));
   }
 
-  async #notify(id: string, cause: unknown): Promise<void> {
+  /** @returns false if the workflow has ended */
+  async #notify(id: string, cause: unknown): Promise<boolean> {
     const wakeUp = createCallbackWakeUp(this.#record.id, shortHash([this.#record.id, cause]));
-    await this.#store.append({ name: this.#workflow, id }, wakeUp, { nowMs: this.#nowMs, keepMs: 0 });
+    const answer = await this.#store.append({ name: this.#workflow, id }, wakeUp, { nowMs: this.#nowMs, keepMs: 0 });
+    return answer === 'added' || answer === 'known';
   }
 }
 
-function untakenEvents(log: readonly KeyLogEntry[]): readonly KeyEvent[] {
+function storedIdOf({ eventId, audience }: KeyEvent): string {
+  return audience === undefined ? eventId : shortHash([eventId, audience]);
+}
+
+export function untakenEvents(log: readonly KeyLogEntry[]): readonly KeyEvent[] {
   const taken = new Set(log.flatMap((entry) => (entry.kind === 'taken' ? entry.eventId : [])));
   return log.flatMap((entry) => (entry.kind === 'event' && !taken.has(entry.eventId) ? entry : []));
 }

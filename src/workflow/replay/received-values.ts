@@ -17,10 +17,12 @@ import { fromStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type ValidationResult } from '../define/runnable-workflow.js';
 import { orAccepted, inputAcceptanceOf } from '../values/accepted-values.js';
 import type { Command } from './command.js';
-import { warnOnce } from '../values/field-warnings.js';
+import { SECOND_TRANSFORM_WARNING, STRIPPED_FIELD_WARNING, warnOnce } from '../values/field-warnings.js';
 import type { JournalFormat } from './journal-format.js';
 import { findInputEntry, parseKept, parseOnce, readParsed, type ParseResult } from '../values/parsed-values.js';
 import { findRecordedSecrets } from '../values/recorded-secrets.js';
+import { findStrippedFields } from '../values/stripped-fields.js';
+import { findTransformedFields } from '../values/transformed-fields.js';
 
 const RECORDED_SECRET_WARNING =
   'workflow history records a field that a schema adds and that may hold a secret; if it does, rotate the secret, pass a name through the schema and look the service up inside a step';
@@ -64,9 +66,16 @@ export class ReceivedValues {
   }
 
   async parse(schema: StandardSchemaV1 | undefined, stored: unknown): Promise<ParseResult> {
-    if (this.#isRecorded) return parseOnce(schema, stored);
-    const checked = await validateStoredValue(schema, stored);
-    return 'problem' in checked ? checked : {};
+    const checked = await (this.#isRecorded ? parseOnce(schema, stored) : validateStoredValue(schema, stored));
+    if ('value' in checked) return {};
+    if ('parsed' in checked) this.#warnOfStrippedFields(schema, stored, checked.parsed);
+    return checked;
+  }
+
+  /** Call with the result of `parse` if the schema of a trigger's topic has already transformed the value. */
+  warnOfSecondTransform(stored: unknown, checked: ParseResult): void {
+    for (const { path } of 'parsed' in checked ? findTransformedFields(stored, checked.parsed.value) : [])
+      warnOnce(this.#host, this.#logger(), SECOND_TRANSFORM_WARNING, path);
   }
 
   /** Parses the value of an entry that a retry has kept, unless it has been. A problem blocks the workflow. */
@@ -99,7 +108,8 @@ export class ReceivedValues {
     const checked = orAccepted(await parseKept(schema, stored, recorded?.parsed), inputAcceptanceOf(this.#host.record));
     if ('problem' in checked) return checked;
     this.#unrecordedInput = { ...checked, isImplied: checked.parsed === undefined && recorded === undefined };
-    this.#warnOfSecrets(stored, checked.parsed);
+    this.#warnOfStrippedFields(schema, stored, checked.parsed);
+    this.#warnOfSecrets(schema, stored, checked.parsed);
     return readParsed(schema, stored, checked.parsed);
   }
 
@@ -122,12 +132,17 @@ export class ReceivedValues {
     stored: unknown,
     parsed: ParsedValue | undefined,
   ): Promise<ValidationResult> {
-    this.#warnOfSecrets(stored, parsed);
+    this.#warnOfSecrets(schema, stored, parsed);
     return readParsed(schema, stored, parsed, (path) => this.changedConstants.push(path));
   }
 
-  #warnOfSecrets(stored: unknown, parsed: ParsedValue | undefined): void {
-    for (const field of parsed === undefined ? [] : findRecordedSecrets(parsed, stored))
+  #warnOfStrippedFields(schema: StandardSchemaV1 | undefined, stored: unknown, parsed: ParsedValue | undefined): void {
+    for (const field of parsed?.value === undefined ? [] : findStrippedFields(schema, stored, parsed.value))
+      warnOnce(this.#host, this.#logger(), STRIPPED_FIELD_WARNING, field);
+  }
+
+  #warnOfSecrets(schema: StandardSchemaV1 | undefined, stored: unknown, parsed: ParsedValue | undefined): void {
+    for (const field of parsed === undefined ? [] : findRecordedSecrets(parsed, stored, schema))
       warnOnce(this.#host, this.#logger(), RECORDED_SECRET_WARNING, field);
   }
 

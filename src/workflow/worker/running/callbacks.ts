@@ -2,19 +2,24 @@
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
-import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { createToken, workflowOfToken } from '../../events/callback-tokens.js';
 import { callbackSubscriptionsOf } from '../../intake/callback-triggers.js';
-import { keyIdOf, type KeyWaiter, type CallbackKey } from '../../records/callback-keys.js';
+import {
+  LATE_ANSWER_WARNING,
+  keyIdOf,
+  valueForVersion,
+  type KeyWaiter,
+  type CallbackKey,
+} from '../../records/callback-keys.js';
 import { keyAnswerIdOf } from '../../records/update-events.js';
 import { isOpenCallback, type CallbackCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
+import { isLateAnswer } from '../inbox/late-answers.js';
 import type { Lease } from '../leased/lease.js';
 
 export interface CallbackDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
-  versions(name: string): readonly RunnableWorkflow[];
 }
 
 /** Only an activation creates tokens, so a query never shows one that is not recorded. */
@@ -59,9 +64,16 @@ export async function takeKeyEvent(
   deps: CallbackDependencies,
 ): Promise<JournalEntry | undefined> {
   for (const event of await withLog(wait, lease, (log, waiter) => log.eventsFor(waiter))) {
-    const { value } = event;
-    const isParsed = event.isTransformed === true && hasSchemaOfTopic(wait, lease, deps);
+    const own = valueForVersion(event, execution.record.version);
+    if (own === undefined) continue;
+    if (isLateAnswer(wait, execution, event.publishedMs ?? -Infinity)) {
+      deps.logger.warn(LATE_ANSWER_WARNING, { workflow: lease.key.name, id: lease.key.id, source: event.source });
+      continue;
+    }
+    const { value, isTransformed = false } = own;
+    const isParsed = isTransformed && hasSchemaOfTopic(wait, execution);
     const checked = await execution.parse(isParsed ? undefined : wait.resultSchema, value);
+    if (isTransformed) execution.values.warnOfSecondTransform(value, checked);
     if ('problem' in checked) {
       const fields = { workflow: lease.key.name, id: lease.key.id, callback: wait.name, reason: checked.problem };
       deps.logger.warn('workflow callback ignores an event with its key: it does not match the schema', fields);
@@ -75,12 +87,19 @@ export async function takeKeyEvent(
   return undefined;
 }
 
-function hasSchemaOfTopic(
-  { name, resultSchema }: CallbackCommand,
-  { key }: Lease,
+/** Call if the run learns of an event for a key that none of its open callbacks has. */
+export async function warnOfLateAnswer(
+  keyId: string,
+  { key, records }: Lease,
   deps: CallbackDependencies,
-): boolean {
-  return callbackSubscriptionsOf(key.name, deps.versions(key.name))
+): Promise<void> {
+  const event = (await records.callbackKeys.of(key.name, keyId).unreadEvents()).at(-1);
+  if (event !== undefined)
+    deps.logger.warn(LATE_ANSWER_WARNING, { workflow: key.name, id: key.id, source: event.source });
+}
+
+function hasSchemaOfTopic({ name, resultSchema }: CallbackCommand, { workflow }: Execution): boolean {
+  return callbackSubscriptionsOf(workflow.name, [workflow])
     .filter(({ first }) => first.callback === name)
     .every(({ first }) => first.topic.schema === resultSchema);
 }
