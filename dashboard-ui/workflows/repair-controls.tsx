@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { Badge, Field, Notice } from '../frame/layout.js';
-import { usePoll } from '../frame/use-poll.js';
+import { usePoll, type Poll } from '../frame/use-poll.js';
 
 interface Target {
   readonly name: string;
@@ -39,14 +39,50 @@ export function TypePauseAction({ name }: Pick<Target, 'name'>): VNode {
   );
 }
 
-export function RepeatWarning({
-  name,
-  id,
-  from,
-}: Target & { readonly from?: string | number | undefined }): VNode | null {
-  const { data, error } = usePoll<{ readonly warning?: string }>('workflows/repeats', { name, id, from }, 60_000);
+interface Rerun extends Target {
+  /** @default 'retry' */
+  readonly action?: 'retry' | 'fork';
+  readonly from?: string | number | undefined;
+  readonly withSignals?: boolean;
+}
+
+interface RerunPreview {
+  readonly warning?: string;
+  readonly saferStarts: readonly { readonly at: number; readonly step: string }[];
+}
+
+export function useRerunPreview(rerun: Rerun | undefined): Poll<RerunPreview> {
+  return usePoll(rerun && 'workflows/repeats', { action: 'retry', ...rerun }, 60_000);
+}
+
+export function PreviewNotice({ preview: { data, error } }: { readonly preview: Poll<RerunPreview> }): VNode | null {
   const text = error?.message ?? data?.warning;
   return text === undefined ? null : <Notice tone="warn">{text}</Notice>;
+}
+
+export function RepeatWarning(rerun: Rerun): VNode {
+  return <PreviewNotice preview={useRerunPreview(rerun)} />;
+}
+
+/** The choice of a fork's signals, and the preview that follows from it. */
+export function ForkSignals({ name, id, from }: Rerun): VNode {
+  const [withSignals, setWithSignals] = useState(false);
+  return (
+    <>
+      {from !== '' && (
+        <label>
+          <input
+            type="checkbox"
+            name="withSignals"
+            checked={withSignals}
+            onChange={(event) => setWithSignals(event.currentTarget.checked)}
+          />{' '}
+          Deliver the signals that this workflow received after that step
+        </label>
+      )}
+      <RepeatWarning action="fork" name={name} id={id} from={from} withSignals={withSignals} />
+    </>
+  );
 }
 
 /** The field for the first step of a fork, with the work that this choice repeats. */
@@ -57,7 +93,7 @@ export function ForkPoint({ name, id }: Target): VNode {
       <Field label="First step to run again" hint="Optional. The name or number of a step.">
         <input name="from" autocomplete="off" onInput={(event) => setFrom(event.currentTarget.value)} />
       </Field>
-      <RepeatWarning name={name} id={id} from={from} />
+      <ForkSignals name={name} id={id} from={from} />
     </>
   );
 }

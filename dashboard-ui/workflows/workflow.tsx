@@ -8,9 +8,10 @@ import { Card, Facts, Field, Loaded, Notice, PageHeader } from '../frame/layout.
 import { href, navigate, withQuery, type PageProps } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
-import { ATTRIBUTE, ParentWarning, StateBadge, TONES, WorkflowLink } from './labels.js';
+import { ATTRIBUTE, StateBadge, TONES, WorkflowLink } from './labels.js';
 import { Timeline } from './timeline.js';
-import { ForkPoint, PauseActions, RepeatWarning } from './repair-controls.js';
+import { ForkPoint, PauseActions } from './repair-controls.js';
+import { RetryAction } from './retry-dialog.js';
 
 interface Props {
   readonly workflow: WorkflowView;
@@ -109,29 +110,6 @@ function Actions({ workflow }: Props): VNode {
       {workflow.endedMs === undefined && <RunningActions workflow={workflow} />}
       <RecordActions workflow={workflow} />
     </>
-  );
-}
-
-function RetryAction({ workflow: { name, id, status, createdMs, parent } }: Props): VNode {
-  const label = status === 'stuck' ? 'Resume' : 'Retry';
-  // The key closes an open dialog whose meaning has changed.
-  return (
-    <Action
-      key={label}
-      label={label}
-      kind="primary"
-      confirm={{ title: `${label} ${id}?` }}
-      run={() => post('workflows/retry', { name, id, status, createdMs })}
-      done={`${label} requested`}
-    >
-      <p>
-        {status === 'stuck'
-          ? 'The failed step or compensation runs again, and the workflow continues.'
-          : 'Failed and compensated steps run again, with new idempotency keys. The new run replaces this timeline.'}
-      </p>
-      {status !== 'stuck' && <ParentWarning parent={parent} />}
-      {status !== 'stuck' && <RepeatWarning name={name} id={id} />}
-    </Action>
   );
 }
 

@@ -73,8 +73,9 @@ test('a retry that is terminated before it reaches the step passes the key on', 
   expect(provider.keys.size).toBe(1);
 });
 
-test('a fork and a retry with "from" get new keys', async () => {
-  const { handle, provider } = await terminateCharge('slow');
+test('a fork and a retry with "from" get new keys, as the preview says', async () => {
+  const { fleet, handle, provider } = await terminateCharge('slow');
+  expect(await fleet.workflows.previewRetry('order', 'a', { from: 'charge' })).toEqual(['interrupted step "charge"']);
   await (await handle.fork({ id: 'b' })).result();
   await handle.retry({ from: 'charge' });
   await handle.result();

@@ -53,8 +53,9 @@ export function findRerunRisks(run: Run, request: RerunRequest): RerunRisks {
   const runTurns = readRunTurns(run);
   const work = runTurns.received.filter(({ turn }) => hasEffect(turn));
   const repeats = findRepeatedWork(run, work, kept);
-  const mayReuseUndoneWork = from === undefined && repeats.length > 0 && turns.some(hasEffect);
-  const cleanup = mayReuseUndoneWork ? findReactionsToFailure(run, work, kept) : [];
+  const reactions = repeats.length > 0 && turns.some(hasEffect) ? findReactionsToFailure(run, work, kept) : [];
+  // A `from` that repeats other work too may be the operator's answer to this warning.
+  const cleanup = from === undefined || reactions.length === repeats.length ? reactions : [];
   const keptWork = work.filter(({ turn }) => hasEffect(kept.get(turn.key)));
   const reruns = work.filter(({ turn }) => isRerun(kept.get(turn.key) ?? turn));
   const skipped = keptWork.filter(
