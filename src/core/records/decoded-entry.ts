@@ -14,6 +14,7 @@ type MarkerContent =
   /** The workflow's input, as its code received it. */
   | { readonly kind: 'input'; readonly parsed: ParsedValue | undefined }
   | { readonly kind: 'rejected-step'; readonly name: string }
+  | { readonly kind: 'rejected-operation'; readonly operation: string }
   | { readonly kind: 'extended-timeout'; readonly at: number; readonly dueMs: number }
   | ({ readonly kind: 'streamed' } & StreamWriter)
   | { readonly kind: 'format' };
@@ -37,6 +38,8 @@ export function decodeMarker(entry: JournalEntry): Marker | undefined {
   if (turn !== undefined) return { kind: 'patch', name, turn, declared: entry.declared, format, atMs };
   if (entry.isInput === true) return { kind: 'input', parsed, format, atMs };
   if (entry.rejectedStep !== undefined) return { kind: 'rejected-step', name: entry.rejectedStep, format, atMs };
+  if (entry.rejectedOperation !== undefined)
+    return { kind: 'rejected-operation', operation: entry.rejectedOperation, format, atMs };
   if (entry.extendedStep !== undefined)
     return { kind: 'extended-timeout', at: entry.extendedStep, dueMs: entry.dueMs ?? atMs, format, atMs };
   if (entry.streamed !== undefined) return { kind: 'streamed', ...entry.streamed, format, atMs };

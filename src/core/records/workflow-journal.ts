@@ -89,6 +89,10 @@ export type JournalEntry =
       readonly isFence?: true | undefined;
       /** Set only on a format marker: the name of a step that a cancellation kept from running. */
       readonly rejectedStep?: string | undefined;
+      /** The same for any other operation, such as `publish to "ended"`. */
+      readonly rejectedOperation?: string | undefined;
+      /** Set only on a format marker: from this turn on, a stop lets work finish that release 1.2 would drop. */
+      readonly settlesFromTurn?: number | undefined;
       /** Set only on a format marker: the `at` of a remote step whose timeout an outage has moved to `dueMs`. */
       readonly extendedStep?: number | undefined;
       /** Set only on a format marker, which is stored with the first chunks of a step or turn. */
@@ -104,8 +108,10 @@ export type JournalEntry =
       readonly attempt: number;
       readonly atMs: number;
       readonly sent?: true | undefined;
-      /** When the request of a remote step with a compensation expires. A deploy may change the step's timeout. */
+      /** When the request of a remote step expires. A deploy may change the step's timeout. */
       readonly expiresMs?: number | undefined;
+      /** The request replaces one that its handler found expired, and outlives its own attempt. */
+      readonly isRenewal?: true | undefined;
       /** Set if the attempt has a transaction. The effect store keeps the record of its commit at least until then. */
       readonly recordedUntilMs?: number | undefined;
     }

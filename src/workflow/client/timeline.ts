@@ -71,6 +71,7 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
     if (marker?.kind === 'patch') return [line([`patch ${JSON.stringify(marker.name)}`, 'taken'])];
     if (marker?.kind === 'rejected-step')
       return [line([`step ${JSON.stringify(marker.name)}`, 'rejected by the cancellation'])];
+    if (marker?.kind === 'rejected-operation') return [line([marker.operation, 'rejected by the cancellation'])];
     if (marker?.kind === 'streamed') return [line(describeStreamWriter(marker, commands))];
     if (marker?.kind === 'extended-timeout')
       return [line(['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`])];

@@ -269,9 +269,10 @@ export interface StepOptions<Done, OnCancel extends StepCancelMode = 'stop' | 'r
     | RemoteCompensation<Done>
     | undefined;
   /**
-   * What happens if a local step throws after a cancellation has aborted its signal. `stop` cancels the step without
-   * compensating it. `rerun` runs it again to its end, so that its result can be compensated. `finish` is for
-   * cleanup: no cancellation rejects or aborts the step, and only `graceMs` or a termination stops it.
+   * What happens if a cancellation aborts the step, or finds it waiting for a retry. `stop` cancels the step without
+   * compensating it. `rerun` runs it again to its end, so that its result can be compensated, and makes the workflow
+   * `stuck` if its attempts run out. `finish` is for cleanup: no cancellation rejects or aborts the step, and only
+   * `graceMs` or a termination stops it.
    * @default 'stop'
    */
   readonly onCancel?: OnCancel | undefined;
@@ -330,6 +331,12 @@ export interface ScopeOptions {
    * @default unlimited
    */
   readonly graceMs?: number | undefined;
+  /**
+   * `finish` is for cleanup: the cancellation of the workflow or of an enclosing scope does not reach the steps,
+   * publishes, waits and children inside. The scope's own `timeoutMs` and `cancel()` still stop them.
+   * @default 'stop'
+   */
+  readonly onCancel?: 'stop' | 'finish' | undefined;
 }
 
 /** The result of `flow.scope`. */

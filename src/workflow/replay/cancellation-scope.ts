@@ -24,6 +24,10 @@ export class CancellationScope {
   timeout: { readonly atMs: number; readonly timeoutMs: number; readonly hasGracePeriod: boolean } | undefined;
   /** The workflow was cancelled while the scope was open, and the code that awaits the scope must learn of it. */
   owesCancellation = false;
+  /** Set by `onCancel: 'finish'`, until the scope or an enclosing grace period ends. */
+  isCleanup = false;
+  /** An enclosing scope was stopped during this cleanup, which rejects with the reason once it has finished. */
+  deferredReason: Error | undefined;
   result!: Deferred<unknown>;
 
   constructor(name: string, parent: CancellationScope | undefined) {
@@ -32,7 +36,12 @@ export class CancellationScope {
   }
 
   get acceptsCommands(): boolean {
-    return (this.phase === 'running' || this.phase === 'completed') && this.parent?.acceptsCommands !== false;
+    if (this.phase !== 'running' && this.phase !== 'completed') return false;
+    return this.isCleanup || this.parent?.acceptsCommands !== false;
+  }
+
+  get isWithinCleanup(): boolean {
+    return this.isCleanup || this.parent?.isWithinCleanup === true;
   }
 
   get acceptsCleanup(): boolean {
@@ -41,7 +50,7 @@ export class CancellationScope {
 
   /** This scope or an enclosing one, if it accepts no commands. */
   get endedScope(): CancellationScope | undefined {
-    return this.parent?.endedScope ?? (this.acceptsCommands ? undefined : this);
+    return this.acceptsCommands ? undefined : (this.parent?.endedScope ?? this);
   }
 
   /** Whether this scope or an enclosing one has a grace period. */
@@ -51,6 +60,11 @@ export class CancellationScope {
 
   get hasUndeliveredCancellation(): boolean {
     return this.undelivered !== undefined || this.parent?.hasUndeliveredCancellation === true;
+  }
+
+  /** Whether a stop of this scope applies to `scope`. It passes by the cleanup that is nested in it. */
+  reaches(scope: CancellationScope | undefined): boolean {
+    return scope !== undefined && (scope === this || (!scope.isCleanup && this.reaches(scope.parent)));
   }
 
   /** Whether `scope` is this scope or is nested in it. */

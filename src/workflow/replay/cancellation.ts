@@ -9,10 +9,7 @@ import type { JournalFormat } from './journal-format.js';
 import type { CancellationScope } from './cancellation-scope.js';
 import { MAX_REJECTED_CALLS_PER_TURN } from './scopes.js';
 import type { EntryOfKind } from '../../core/records/decoded-entry.js';
-import { createFormatVersionEntry, type CommandEntry } from '../../core/records/workflow-journal.js';
-
-/** Per run, because a fan-out may have thousands of steps. */
-const MAX_REPORTED_REJECTIONS = 20;
+import { Rejections } from './rejections.js';
 
 export class Cancellation {
   /** The code has not seen the cancellation, so new operations reject and the method cannot complete. */
@@ -25,9 +22,7 @@ export class Cancellation {
   hasTimedOut = false;
   /** The inbox position of the latest cancel event that took effect. */
   lastSeq: number | undefined;
-  /** How many of the rejected steps the journal names. */
-  recordedRejections = 0;
-  readonly #rejectedSteps: string[] = [];
+  readonly rejections: Rejections = new Rejections();
   readonly #controller = new AbortController();
   readonly #format: Pick<JournalFormat, 'has'>;
   #commandsToReject: Command[] = [];
@@ -47,17 +42,6 @@ export class Cancellation {
     this.lastSeq = seq ?? this.lastSeq;
     this.hasTimedOut ||= timeoutMs !== undefined;
     if (!this.isRequested) this.isRepeatable = isRepeatable === true;
-  }
-
-  /** The step may have been the code's cleanup, so its name goes into the log and the timeline. */
-  onStepRejected(name: string): void {
-    if (this.#rejectedSteps.length < MAX_REPORTED_REJECTIONS) this.#rejectedSteps.push(name);
-  }
-
-  newRejectionEntries(atMs: number): readonly CommandEntry[] {
-    return this.#rejectedSteps
-      .slice(this.recordedRejections)
-      .map((rejectedStep) => ({ ...createFormatVersionEntry(2, atMs), rejectedStep }));
   }
 
   /** @param commands the number of commands issued so far */
@@ -81,8 +65,8 @@ export class Cancellation {
       this.isPendingDelivery = false;
   }
 
-  /** Call in the turn in which a scope rejects. Its compensations may have outlived the request. */
-  onScopeRejecting({ owesCancellation }: CancellationScope, error: unknown): void {
+  /** Call in the turn in which a scope rejects or a cleanup scope returns. Its work may have outlived the request. */
+  onScopeSettling({ owesCancellation }: CancellationScope, error: unknown): void {
     if (owesCancellation) this.isPendingDelivery = !isCancellation(error);
   }
 

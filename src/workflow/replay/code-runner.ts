@@ -132,9 +132,10 @@ export class CodeRunner {
     const isRepeat = this.#cancellation.isRepeatable && graceMs === undefined;
     this.#cancellation.onEntry(entry);
     if (isRepeat || wasBlocked === true) this.#format.require(5);
-    if (isRepeat) return this.#host.settler.waitsToCancelAgain.forEach(rejectAsCancelled);
+    if (isRepeat) return this.#host.settler.cancelAgain();
     if (timeoutMs !== undefined) this.#timeoutError = timedOutError('the workflow', timeoutMs);
     this.#cancellation.request(this.#host.commands.length);
+    if (graceMs !== undefined) this.#host.scopes.endCleanup();
     this.#host.scopes.workflowCancelled();
     this.#host.settler.cancelAll();
     if (graceMs !== undefined) this.#lifecycle.endGracePeriod(this.#timeoutError ?? workflowCancelledError());
@@ -158,12 +159,10 @@ export class CodeRunner {
     return bug !== undefined;
   }
 
-  /** A failed run compensates the steps of all scopes itself. */
   #nextCancellationScopeAction(): (() => void) | undefined {
     if (this.#commandList.isCodeCutOff) return undefined;
-    if (!this.#host.scopes.wasUsed || isFailure(this.#lifecycle.state.ending) || this.#host.problem !== undefined)
-      return undefined;
-    return this.#host.scopes.nextAction();
+    if (!this.#host.scopes.wasUsed || this.#host.problem !== undefined) return undefined;
+    return this.#host.scopes.nextAction(isFailure(this.#lifecycle.state.ending));
   }
 
   /** Runs workflow code under the determinism guard. */

@@ -59,7 +59,9 @@ export class CommandIssuer {
     command.turn = this.#host.turn;
     command.isOfHandler = currentAsyncContext(this.#host.promises)?.isInSignalOrUpdateHandler === true;
     if (command.isCleanup || (work.command === 'signal' && work.awaits !== undefined)) this.#format.require(5);
-    if (command.isCleanup && this.#cancellation.isPendingDelivery) this.#cancellation.deferUntilSettled(command);
+    // A cleanup scope delivers the cancellation itself, when it ends.
+    if (command.isCleanup && scope?.isWithinCleanup !== true && this.#cancellation.isPendingDelivery)
+      this.#cancellation.deferUntilSettled(command);
     this.#host.resultsFromEarlierRun?.issued(command);
     return command;
   }
@@ -67,14 +69,16 @@ export class CommandIssuer {
   /** The code awaits a wait again that lost a `flow.race`. */
   reopen(wait: Command): void {
     const scope = this.#host.scopes.current;
-    if (!this.#code.isRunning || !this.#lifecycle.acceptsCommands || scope?.acceptsCommands === false) return;
+    const isCleanup = scope?.isWithinCleanup === true;
+    const isAccepted = isCleanup ? this.#lifecycle.acceptsCleanup : this.#lifecycle.acceptsCommands;
+    if (!this.#code.isRunning || !isAccepted || scope?.acceptsCommands === false) return;
     // A wait that a cancellation refused is not part of the run.
     if (this.#host.commands[wait.at] !== wait) return;
     wait.hasLostRace = false;
     wait.scope = scope;
     this.#commandList.reopen(wait);
     this.#format.require(5);
-    if (this.#cancellation.isPendingDelivery) this.#cancellation.queueRejection(wait);
+    if (this.#cancellation.isPendingDelivery && !isCleanup) this.#cancellation.queueRejection(wait);
   }
 
   continueAsNew(input: unknown): Promise<never> {
@@ -94,19 +98,25 @@ export class CommandIssuer {
     if (this.#cancellation.isRequested && this.#format.has('cancellationPersists')) {
       if (this.#cancellation.preventContinueAsNew()) return Promise.reject(workflowCancelledError());
       this.#code.onThrown(workflowCancelledError());
-    } else void this.#lifecycle.close({ kind: 'continued', input });
+    } else {
+      // These scopes never return, so the run must not wait for their timers.
+      for (let each = scope; each !== undefined; each = each.parent) each.isCleanup = false;
+      void this.#lifecycle.close({ kind: 'continued', input });
+    }
     return new Promise(() => undefined);
   }
 
   /** Returns a command that is not part of the run, if the code may not start `work` now. */
   #refuse(name: string, work: WorkflowCommandSpec, scope: CancellationScope | undefined): Command | undefined {
     if (this.#commandList.isCodeCutOff) return this.#commandList.create(name, work);
-    const isCleanup = work.command === 'step' && work.step.isCleanup === true;
+    const isCleanup =
+      (work.command === 'step' && work.step.isCleanup === true) ||
+      (scope?.isWithinCleanup === true && scope.acceptsCommands);
     if (isCleanup && this.#lifecycle.acceptsCleanup && scope?.acceptsCleanup !== false) return undefined;
     const refused = this.#refuseAfterStop(name, work, scope);
     // A run that is cancelled before its first turn has nothing to clean up.
-    if (refused?.kind === 'step' && this.#host.turn > 0 && (isCleanup || this.#cancellation.isRequested))
-      this.#cancellation.onStepRejected(name);
+    if (refused !== undefined && this.#host.turn > 0 && (isCleanup || this.#cancellation.isRequested))
+      this.#cancellation.rejections.add(refused);
     return refused;
   }
 

@@ -1,5 +1,5 @@
-// Fails, stops and withdraws the commands of a run, and issues their compensations. Each command says what a stop
-// means for it, and this class does that.
+// Fails, stops and withdraws the commands of a run, and issues their compensations. `stop-rules.ts` says what a stop
+// means for each command, and this class does that.
 import { fromStoredValue } from '../define/plain-value.js';
 import { isCancellation, workflowCancelledError } from '../define/workflow-errors.js';
 import type { Cancellation } from './cancellation.js';
@@ -10,6 +10,7 @@ import { isChild, type ChildCommand } from './commands/child.js';
 import { isStep, type StepCommand } from './commands/step.js';
 import { Compensations, toCompensationStepSpec } from './compensations.js';
 import type { EarlierRun } from './earlier-run.js';
+import { actionOnCancel, actionOnRunClose, actionOnScopeStop } from './stop-rules.js';
 
 interface SettlerHost {
   readonly open: readonly Command[];
@@ -23,6 +24,8 @@ export class CommandSettler {
   readonly childrenToCancel: ChildCommand[] = [];
   /** Steps stopped since the last entry. Their running attempts must be aborted. */
   readonly stepsToAbort: StepCommand[] = [];
+  /** The open commands that the latest cancellation has rejected. */
+  lastCancelled: Command[] = [];
   readonly #host: SettlerHost;
   readonly #cancellation: Cancellation;
 
@@ -47,15 +50,23 @@ export class CommandSettler {
 
   /** Rejects pending waits once. A running step is aborted, and its result is recorded first. */
   cancelAll(): void {
+    this.lastCancelled = [];
     for (const command of this.#host.open) {
-      const action = command.onCancel();
+      const action = actionOnCancel(command);
+      if (action === 'ignore') continue;
       this.#cancelChild(command);
       if (action === 'await') this.#cancellation.deferUntilSettled(command);
       if (action !== 'reject') continue;
-      if (isStep(command) && !command.isSent) this.#cancellation.onStepRejected(command.name);
+      if (isStep(command) && !command.isSent) this.#cancellation.rejections.add(command);
+      this.lastCancelled.push(command);
       this.#cancellation.isPendingDelivery = false;
       this.fail(command, workflowCancelledError());
     }
+  }
+
+  cancelAgain(): void {
+    this.lastCancelled = [...this.waitsToCancelAgain];
+    for (const wait of this.lastCancelled) wait.reject(workflowCancelledError());
   }
 
   /**
@@ -64,7 +75,7 @@ export class CommandSettler {
    */
   get waitsToCancelAgain(): readonly Command[] {
     const open = this.#host.open.filter(({ isDeadline, isAbandoned }) => !isDeadline && !isAbandoned);
-    return open.every(({ kind }) => kind === 'sleep' || kind === 'signal') ? open : [];
+    return open.every(({ kind, isCleanup }) => !isCleanup && (kind === 'sleep' || kind === 'signal')) ? open : [];
   }
 
   /** Stops a command of a cancelled or failed scope. */
@@ -74,7 +85,7 @@ export class CommandSettler {
     this.#abortStep(command);
     this.#cancelChild(command);
     // A retry or fork waits for each result that the earlier run waited for, so that it issues the same commands.
-    const action = command.onScopeStop(this.#host.resultsFromEarlierRun?.wasRunning(command) === true);
+    const action = actionOnScopeStop(command, this.#host.resultsFromEarlierRun?.wasRunning(command) === true);
     if (action === 'abandon') command.abandon(reason);
     else if (action === 'reject') this.fail(command, reason);
   }
@@ -91,7 +102,7 @@ export class CommandSettler {
     for (const command of this.#host.open) {
       // The cleanup code of a scope that has just lost a race must still run.
       if (!isFailure && command.scope?.hasUndeliveredCancellation === true) continue;
-      const action = command.onRunClose(isFailure);
+      const action = actionOnRunClose(command, isFailure);
       if (action === 'await') continue;
       this.#cancelChild(command);
       if (action === 'cancel') continue;

@@ -1,5 +1,5 @@
-// An operation requested by the workflow method. Each kind has a class in `commands`, which holds its state and says
-// what stops it. That state comes only from the journal, so a replay sees the same state as the first run.
+// An operation requested by the workflow method. Each kind has a class in `commands`, which holds its state.
+// That state comes only from the journal, so a replay sees the same state as the first run.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Redact } from '../../core/outcome/redaction.js';
 import type {
@@ -13,23 +13,18 @@ import type {
 import type { CancellationScope } from './cancellation-scope.js';
 import type { ResolvedCompensation } from './command-specs.js';
 import type { JournalFormat } from './journal-format.js';
+import type { SettlingRule } from './settling-rule.js';
 
 /** What the commands of one run share. */
 export interface CommandContext extends Pick<JournalFormat, 'has'> {
   readonly record: { readonly seed: string };
   readonly workflow: { readonly options: { readonly onStepExhausted?: 'fail' | 'hold' | undefined } };
+  readonly settlingRule: SettlingRule;
   /** False once the run is ending. */
   readonly acceptsUpdates: boolean;
   /** Applied to errors before they are recorded. */
   readonly redact: Redact | undefined;
 }
-
-/** `await` leaves the command open, and the code receives the cancellation with its result. */
-export type CancelAction = 'await' | 'reject' | 'ignore';
-/** `abandon` rejects the promise, but keeps the command open until its result is recorded. */
-export type ScopeStopAction = 'await' | 'abandon' | 'reject';
-/** `withdraw` also cancels a child, and `cancel` then awaits it. */
-export type RunCloseAction = 'await' | 'withdraw' | 'cancel';
 
 function ignore(): void {
   // The journal records the failure.
@@ -76,18 +71,6 @@ export abstract class Command {
     });
     this.promise.catch(ignore);
   }
-
-  /** The workflow was cancelled or has timed out. */
-  abstract onCancel(): CancelAction;
-
-  /**
-   * The command's scope was cancelled, has timed out or has failed. It awaits only a result that it may have to undo.
-   * @param isReused the run that this one retries or forks was waiting for the command
-   */
-  abstract onScopeStop(isReused: boolean): ScopeStopAction;
-
-  /** The method has ended. */
-  abstract onRunClose(isFailure: boolean): RunCloseAction;
 
   /** Whether the command is withdrawn at the end of a grace period, although a cancellation would await it. */
   get endsWithGracePeriod(): boolean {
@@ -136,7 +119,7 @@ export abstract class Command {
 
   /** Whether the command starts and finishes in spite of any cancellation. */
   get isCleanup(): boolean {
-    return false;
+    return this.scope?.isWithinCleanup === true && this.stopReason === undefined;
   }
 
   /** Whether the command is a timer of a scope. */

@@ -28,7 +28,7 @@ import {
 } from '../define/definition.js';
 import { checkGracePeriod } from '../define/grace-period.js';
 import { toStoredValue, deepCopyData } from '../define/plain-value.js';
-import { checkMapArguments, mapSteps, type MapArguments } from './map-steps.js';
+import { checkMapArguments, mapSteps, type MapArguments, type MapHost } from './map-steps.js';
 import { HashedValues, type RandomValues } from '../values/run-values.js';
 import { createStepSpec, type StepArgument } from './step-command.js';
 import type { StreamWrites } from './stream-writes.js';
@@ -43,7 +43,7 @@ import type { WorkflowLog } from './workflow-log.js';
 import { linkToParts, race, type RaceHost } from './races.js';
 
 /** The part of an execution that a `Flow` uses. */
-interface FlowExecution extends RaceHost {
+interface FlowExecution extends RaceHost, MapHost {
   readonly workflow: RunnableWorkflow;
   readonly record: WorkflowRecord;
   readonly commands: readonly Command[];
@@ -52,7 +52,6 @@ interface FlowExecution extends RaceHost {
   readonly runNumber: number;
   readonly hasLargeHistory: boolean;
   readonly nowMs: number;
-  readonly cancellationSignal: AbortSignal;
   readonly isInWorkflowCode: boolean;
   readonly updates: Updates;
   readonly streams: StreamWrites;
@@ -128,7 +127,7 @@ export function createFlow(execution: FlowExecution): Flow {
       } catch (error) {
         return blockWorkflow(execution, `invalid flow call: ${toError(error).message}`);
       }
-      return mapSteps(flow.step, ...args);
+      return mapSteps(execution, flow.step, ...args);
     },
     shouldContinue: () => execution.patches.shouldContinue?.(execution.hasLargeHistory) ?? false,
     write: (stream: string, chunk: unknown) => writeChunk(execution, stream, chunk),
@@ -337,12 +336,13 @@ function createScope(
     check.required({ name, run }, { name: 'a non-empty string', run: 'a function' });
     check.nonEmptyString('name', name);
     check.function('run', run);
-    check.options(options, ['timeoutMs', 'graceMs']);
+    check.options(options, ['timeoutMs', 'graceMs', 'onCancel']);
+    check.oneOf('onCancel', options.onCancel, ['stop', 'finish']);
     const timeoutMs = clampToZero(options.timeoutMs);
     check.durationMs('timeoutMs', timeoutMs);
     checkGracePeriod(options, check);
     check.throwIfAny();
-    scope = execution.scopes.start(name, run, { timeoutMs, graceMs: options.graceMs });
+    scope = execution.scopes.start(name, run, { timeoutMs, graceMs: options.graceMs, onCancel: options.onCancel });
   });
   const cancel = (): void =>
     runOrBlockOnMisuse(execution, 'scope().cancel', () => scope && execution.scopes.cancel(scope));

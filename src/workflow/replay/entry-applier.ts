@@ -127,11 +127,12 @@ export class EntryApplier {
   /** Releases before format 5 did not reopen the loser of a race, so their cancellations and deadlines passed it by. */
   #isStopFromOlderRelease(entry: JournalEntry): boolean {
     const isDeadline = entry.kind === 'completed' && this.#host.commands[entry.at]?.isDeadline === true;
-    return (isDeadline || entry.kind === 'cancelled') && this.#format.requiredMarkers(entry.atMs).length > 0;
+    return (isDeadline || entry.kind === 'cancelled') && !this.#format.has('reopensRaceLosers');
   }
 
   #applyMarker(marker: Marker): Promise<void> | undefined {
-    if (marker.kind === 'rejected-step') this.#cancellation.recordedRejections += 1;
+    if (marker.kind === 'rejected-step') this.#cancellation.rejections.recordedSteps += 1;
+    if (marker.kind === 'rejected-operation') this.#cancellation.rejections.recordedOthers += 1;
     if (marker.kind === 'streamed') this.#host.streams.onRecorded(marker);
     if (marker.kind === 'extended-timeout') {
       const step = this.#host.commands[marker.at];

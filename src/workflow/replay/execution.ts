@@ -47,6 +47,7 @@ import { currentRules, releasedRules, type RunRules } from './run-rules.js';
 import type { RunEnding } from './run-state.js';
 import { CancellationScopes } from './scopes.js';
 import { SearchAttributes } from './search-attributes.js';
+import { SettlingRule } from './settling-rule.js';
 import { SignalHandlers } from './signal-handlers.js';
 import { StreamWrites } from './stream-writes.js';
 import { inheritedCancellation } from './turns.js';
@@ -75,6 +76,7 @@ export class Execution {
   readonly promises: PromiseScope;
   readonly scopes: CancellationScopes;
   readonly signalHandlers: SignalHandlers = new SignalHandlers();
+  readonly settlingRule: SettlingRule = new SettlingRule(this);
   readonly updates: Updates;
   readonly values: ReceivedValues = new ReceivedValues(this, () => this.#deps.logger);
   readonly attributes: SearchAttributes;
@@ -136,7 +138,11 @@ export class Execution {
       nextCompensation: (scope) => this.settler.nextCompensation(scope),
       onBug: (error) => (this.problem ??= workflowMethodError(error)),
       onDeadline: (error, { at }) => this.#failureCauses.add(error, at),
-      onFailed: (scope, error) => this.#cancellation.onScopeRejecting(scope, error),
+      onCleanupStarted: (scope) => {
+        this.#format.require(6);
+        scope.owesCancellation = this.#cancellation.isPendingDelivery;
+      },
+      onSettling: (scope, error) => this.#cancellation.onScopeSettling(scope, error),
     });
   }
 
@@ -310,6 +316,7 @@ export class Execution {
     }
     this.#format.expect(journal);
     this.#commandList.expect(journal);
+    this.settlingRule.expect(journal);
     this.#applier.entriesLeftToReplay = journal.length;
     this.origin = readRunOrigin(journal);
     this.#applier.nowMs = this.origin?.startedMs ?? this.#applier.nowMs;
@@ -353,7 +360,11 @@ export class Execution {
 
   /** Returns the markers for what the latest turns did, unless the journal has them. */
   newMarkers(atMs: number): readonly CommandEntry[] {
-    return [...this.#format.requiredMarkers(atMs), ...this.#cancellation.newRejectionEntries(atMs)];
+    return [
+      ...this.#format.requiredMarkers(atMs),
+      ...this.settlingRule.takeNewMarkers(atMs),
+      ...this.#cancellation.rejections.newMarkers(atMs),
+    ];
   }
 
   /** Runs a schema on a value that is about to reach the code. Its entry must have the `parsed` that this returns. */

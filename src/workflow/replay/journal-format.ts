@@ -59,6 +59,8 @@ const MIN_CURRENT_FORMAT_BY_RULE = {
   copiesResultOnReturn: 2,
   /** Pending work counts as finished only at the end of a turn, once every branch has issued its next command. */
   closesAtEndOfTurn: 2,
+  /** The loser of a race opens again when the code awaits it. */
+  reopensRaceLosers: 5,
 } as const;
 
 const UPGRADE_TARGET_FORMAT = 2;

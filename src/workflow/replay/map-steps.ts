@@ -3,9 +3,19 @@
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { MapOptions, RunningStep, StepCancelMode, StepOptions } from '../define/definition.js';
+import { WorkflowError } from '../define/workflow-errors.js';
+import type { SettlingRule } from './settling-rule.js';
 import { createStepSpec } from './step-command.js';
 
 const DEFAULT_CONCURRENCY = 10;
+const STOP_CODES = new Set(['WORKFLOW_CANCELLED', 'WORKFLOW_SCOPE_CANCELLED', 'WORKFLOW_TIMED_OUT']);
+
+export interface MapHost {
+  readonly cancellationSignal: AbortSignal;
+  /** False once the run is ending. */
+  readonly acceptsUpdates: boolean;
+  readonly settlingRule: SettlingRule;
+}
 
 export type MapArguments = readonly [
   name: string,
@@ -32,25 +42,48 @@ export function checkMapArguments(...[name, items, run, options = {}]: MapArgume
   createStepSpec(name, () => undefined, stepOptions);
 }
 
-export async function mapSteps(step: IssueStep, ...[name, given, run, options = {}]: MapArguments): Promise<unknown[]> {
+export async function mapSteps(
+  host: MapHost,
+  step: IssueStep,
+  ...[name, given, run, options = {}]: MapArguments
+): Promise<unknown[]> {
   const { concurrency = DEFAULT_CONCURRENCY, ...stepOptions } = options;
   const items = [...given];
   const results: unknown[] = items.map(() => undefined);
   const errors: unknown[] = [];
+  /** The stops that cleanup has put off until its last item. */
+  const stops: unknown[] = [];
   let next = 0;
+  const finishes = (): boolean => options.onCancel === 'finish' && next < items.length && host.settlingRule.adopt();
+  const onError = (error: unknown): void => void (isStop(error) && finishes() ? stops : errors).push(error);
   const runItems = async (): Promise<void> => {
     while (next < items.length && errors.length === 0) {
       const index = next++;
       try {
         results[index] = await step(name, (context) => run(items[index], context), stepOptions);
       } catch (error) {
-        errors.push(error);
+        onError(error);
       }
     }
   };
   // The concurrency decides the order of the commands. Recording it lets a deploy change it.
-  const recorded = items.length <= 1 ? 1 : Number(await step(`${name}: concurrency`, () => concurrency));
+  const record = (isCleanup: boolean): Promise<unknown> =>
+    step(`${name}: concurrency`, () => concurrency, isCleanup ? { onCancel: 'finish' } : undefined);
+  let recorded = 1;
+  try {
+    const isStopping = host.cancellationSignal.aborted || !host.acceptsUpdates;
+    if (items.length > 1) recorded = Number(await record(isStopping && finishes()));
+  } catch (error) {
+    if (!isStop(error) || !finishes()) throw error;
+    stops.push(error);
+    recorded = Number(await record(true));
+  }
   await Promise.all(Array.from({ length: Math.min(recorded || concurrency, items.length) }, runItems));
   if (errors.length > 0) throw errors[0];
+  if (stops.length > 0) throw stops[0];
   return results;
+}
+
+function isStop(error: unknown): boolean {
+  return error instanceof WorkflowError && STOP_CODES.has(error.code);
 }

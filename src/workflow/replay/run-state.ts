@@ -1,7 +1,7 @@
 // The life of a run: running -> closing -> (compensating) -> ended. Every way to end takes this path.
 //
 // running       The method has not returned, thrown or called `continueAsNew`.
-// closing       The ending is decided. `Command.onRunClose` says what happens to each open command.
+// closing       The ending is decided. `actionOnRunClose` says what happens to each open command.
 // compensating  Only after a failure or cancellation. Completed steps are undone, one at a time.
 // ended         The activation writes the ending.
 import type { JournalFormat } from './journal-format.js';

@@ -37,8 +37,9 @@ export interface ScopeHost extends Pick<JournalFormat, 'has'> {
   readonly nextCompensation: (scope: CancellationScope) => (() => void) | undefined;
   readonly onBug: (error: Error) => void;
   readonly onDeadline: (error: Error, deadline: Command) => void;
-  /** Called in the turn in which the scope rejects. */
-  readonly onFailed: (scope: CancellationScope, error: unknown) => void;
+  readonly onCleanupStarted: (scope: CancellationScope) => void;
+  /** Called in the turn in which a scope rejects, or a cleanup scope returns. */
+  readonly onSettling: (scope: CancellationScope, error: unknown) => void;
 }
 
 export class CancellationScopes {
@@ -59,11 +60,13 @@ export class CancellationScopes {
     return this.wasUsed ? currentAsyncContext(this.#host.promises)?.scope : undefined;
   }
 
-  start(name: string, run: () => unknown, { timeoutMs, graceMs }: ScopeOptions): CancellationScope {
+  start(name: string, run: () => unknown, { timeoutMs, graceMs, onCancel }: ScopeOptions): CancellationScope {
     const { promises } = this.#host;
     const scope = new CancellationScope(name, this.current);
     this.wasUsed = true;
-    const rejection = this.rejectionOfCallIn(scope.parent);
+    scope.isCleanup = onCancel === 'finish' && scope.acceptsCleanup;
+    if (onCancel === 'finish') this.#host.onCleanupStarted(scope);
+    const rejection = this.rejectionOfCallIn(scope);
     if (rejection !== undefined) {
       scope.phase = 'failed';
       scope.result = deferred();
@@ -117,15 +120,23 @@ export class CancellationScopes {
   }
 
   workflowCancelled(): void {
-    for (const scope of this.#openScopes) scope.owesCancellation = true;
+    for (const scope of this.#openScopes) scope.owesCancellation = scope.parent?.isWithinCleanup !== true;
   }
 
-  /** Call at the end of a turn. Returns what must happen next, in a turn of its own. */
-  nextAction(): (() => void) | undefined {
-    this.#rejectedCallsInTurn.clear();
-    for (const scope of this.#openScopes)
-      if (scope.undelivered !== undefined) return () => this.#deliverCancellation(scope);
-    for (const scope of this.#openScopes) {
+  /** A grace period is over, so the cleanup scopes in it protect nothing any more. @param outer @default the workflow */
+  endCleanup(outer?: CancellationScope): void {
+    for (const scope of this.#cleanupIn(outer)) scope.isCleanup = false;
+  }
+
+  /**
+   * Call at the end of a turn. Returns what must happen next, in a turn of its own.
+   * @param hasRunFailed only cleanup goes on then, and the run compensates the steps of the other scopes itself
+   */
+  nextAction(hasRunFailed: boolean): (() => void) | undefined {
+    const scopes = hasRunFailed ? [...this.#openScopes].filter((each) => each.isWithinCleanup) : this.#openScopes;
+    if (!hasRunFailed) this.#rejectedCallsInTurn.clear();
+    for (const scope of scopes) if (scope.undelivered !== undefined) return () => this.#deliverCancellation(scope);
+    for (const scope of scopes) {
       if ((scope.phase === 'running' && scope.reason === undefined) || this.#hasOpenScopesOrCommands(scope)) continue;
       // A function that is still running waits for something outside the scope, and the cancellation cannot reject that.
       scope.phase = 'failing';
@@ -141,8 +152,9 @@ export class CancellationScopes {
    */
   withdrawIdleDeadlines(hasRunFailed: boolean): void {
     for (const scope of this.#openScopes) {
+      if (scope.isWithinCleanup) continue;
       const limitsWork = hasRunFailed
-        ? scope.isBounded && this.#endingWithGracePeriod(scope).length > 0
+        ? scope.isBounded && this.#endingWithGracePeriod(scope).length + this.#cleanupIn(scope).length > 0
         : this.#hasOpenCommands(scope);
       if (!limitsWork) cancelScopeTimeout(scope);
     }
@@ -155,6 +167,10 @@ export class CancellationScopes {
   /** The notes for the timeline that are not in the journal yet. */
   get newNotes(): readonly JournalNote[] {
     return this.#scopeEndNotes.slice(this.#recordedNoteCount);
+  }
+
+  #cleanupIn(outer: CancellationScope | undefined): readonly CancellationScope[] {
+    return [...this.#openScopes].filter(({ isCleanup, parent }) => isCleanup && (outer?.contains(parent) ?? true));
   }
 
   #hasOpenScopesOrCommands(scope: CancellationScope): boolean {
@@ -192,6 +208,8 @@ export class CancellationScopes {
   #endGracePeriod(scope: CancellationScope, timeoutError: Error): void {
     const reason = scope.reason ?? timeoutError;
     scope.isGracePeriodOver = true;
+    if (this.#cleanupIn(scope).length > 0) scope.undelivered = reason;
+    this.endCleanup(scope);
     this.#beginFailing(scope, reason);
     for (const command of this.#endingWithGracePeriod(scope)) this.#host.drop(command, reason);
   }
@@ -205,7 +223,17 @@ export class CancellationScopes {
     scope.phase = 'completed';
     cancelScopeTimeout(scope);
     this.#openScopes.delete(scope);
-    scope.result.resolve(value);
+    if (scope.isCleanup) this.#onCleanupReturned(scope);
+    if (scope.deferredReason === undefined) scope.result.resolve(value);
+    else scope.result.reject(scope.deferredReason);
+  }
+
+  /** The stops that the scope has held back now reach the code that awaits it, and the work that it has left open. */
+  #onCleanupReturned(scope: CancellationScope): void {
+    scope.isCleanup = false;
+    this.#host.onSettling(scope, scope.deferredReason);
+    const reason = scope.deferredReason ?? this.rejectionOfCallIn(scope);
+    if (reason !== undefined) this.#stopWork(scope, reason);
   }
 
   #beginFailing(scope: CancellationScope, error: unknown): void {
@@ -219,14 +247,22 @@ export class CancellationScopes {
   #deliverCancellation(scope: CancellationScope): void {
     const reason = toError(scope.undelivered);
     scope.undelivered = undefined;
+    this.#stopWork(scope, reason);
+  }
+
+  #stopWork(scope: CancellationScope, reason: Error): void {
     for (const nested of this.#openScopes) {
-      if (!scope.contains(nested.parent)) continue;
+      if (!scope.reaches(nested.parent)) continue;
+      if (nested.isCleanup) {
+        nested.deferredReason ??= this.#reasonForNested(nested, reason);
+        continue;
+      }
       nested.reason = this.#reasonForNested(nested, reason);
       nested.undelivered = undefined;
       if (!nested.isBounded) cancelScopeTimeout(nested);
     }
     for (const command of this.#host.open())
-      if (scope.contains(command.scope) && command.kind !== 'compensate' && !command.isDeadline)
+      if (scope.reaches(command.scope) && command.kind !== 'compensate' && !command.isDeadline)
         this.#host.stop(command, reason);
   }
 
@@ -239,11 +275,12 @@ export class CancellationScopes {
   }
 
   #rejectScopePromise(scope: CancellationScope): void {
-    const error = scope.reason ?? scope.thrown;
+    const error = scope.deferredReason ?? scope.reason ?? scope.thrown;
+    scope.isCleanup = false;
     scope.phase = 'failed';
     cancelScopeTimeout(scope);
     this.#openScopes.delete(scope);
-    this.#host.onFailed(scope, error);
+    this.#host.onSettling(scope, error);
     scope.result.reject(error);
   }
 }

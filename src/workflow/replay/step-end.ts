@@ -148,16 +148,13 @@ export function attemptFailedEntry(
   return { kind: 'attempt-failed', at, attempt, atMs: nowMs, spent: true, ...next };
 }
 
-/** A step makes the run stuck only while the code still waits for its result. */
+/** A step holds the run only while the code waits for its result. A rerun is stuck because its effect is still unknown. */
 function exhaustedStepEntry(command: StepCommand, error: unknown, atMs: number): JournalEntry {
-  const { context, isCancelled, stopReason } = command;
+  const { context, step, isCancelled, isRerunning, hasResult, stopReason } = command;
   const entry = permanentFailureEntry(command, error, atMs);
   const isAwaited = context.acceptsUpdates && !isCancelled && stopReason === undefined;
-  return entry.kind === 'failed' &&
-    isAwaited &&
-    (command.step.onExhausted ?? context.workflow.options.onStepExhausted) === 'hold'
-    ? { ...entry, kind: 'stuck' }
-    : entry;
+  const holds = isAwaited && (step.onExhausted ?? context.workflow.options.onStepExhausted) === 'hold';
+  return entry.kind === 'failed' && (holds || (isRerunning && !hasResult)) ? { ...entry, kind: 'stuck' } : entry;
 }
 
 /** Schedules a retry that does not count as an attempt, because the step was not at fault. */

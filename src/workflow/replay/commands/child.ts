@@ -2,13 +2,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { CommandEntry, JournalEntry, JournalError } from '../../../core/records/workflow-journal.js';
 import { childFailedError } from '../../define/recorded-error.js';
-import {
-  Command,
-  type CancelAction,
-  type CommandContext,
-  type RunCloseAction,
-  type ScopeStopAction,
-} from '../command.js';
+import { Command, type CommandContext } from '../command.js';
 import type { ChildWorkflowSpec, ResolvedCompensation } from '../command-specs.js';
 import { shortHash } from '../../values/run-values.js';
 
@@ -25,20 +19,6 @@ export class ChildCommand extends Command {
   constructor(at: number, name: string, child: ChildWorkflowSpec, context: CommandContext) {
     super(at, name, context);
     this.child = child;
-  }
-
-  onCancel(): CancelAction {
-    return this.#mayNeedUndo ? 'await' : 'reject';
-  }
-
-  onScopeStop(isReused: boolean): ScopeStopAction {
-    if (this.#mayNeedUndo || (isReused && this.compensate !== undefined)) return 'await';
-    return isReused ? 'abandon' : 'reject';
-  }
-
-  onRunClose(isFailure: boolean): RunCloseAction {
-    if (!isFailure && !this.isWait) return 'await';
-    return this.#mayNeedUndo ? 'cancel' : 'withdraw';
   }
 
   entryFields(): Partial<CommandEntry> {
@@ -83,11 +63,6 @@ export class ChildCommand extends Command {
   /** Whether the command starts a child, and that start has been sent or goes out with the command. */
   get hasStartedChild(): boolean {
     return !this.isWait && (!this.isStartDeferred || this.attempts > 0);
-  }
-
-  /** Whether the child may still complete after its cancellation, and would then need its compensation. */
-  get #mayNeedUndo(): boolean {
-    return this.hasStartedChild && this.compensate !== undefined;
   }
 
   onAttemptStarted(entry: Extract<JournalEntry, { kind: 'attempt' }>): void {

@@ -2,13 +2,7 @@
 import type { JournalError } from '../../../core/records/workflow-journal.js';
 import { fromJournalError } from '../../define/recorded-error.js';
 import { WorkflowError } from '../../define/workflow-errors.js';
-import {
-  Command,
-  type CancelAction,
-  type CommandContext,
-  type RunCloseAction,
-  type ScopeStopAction,
-} from '../command.js';
+import { Command, type CommandContext } from '../command.js';
 import type { PublishSpec, SendEventSpec } from '../command-specs.js';
 
 export class PublishCommand extends Command {
@@ -18,18 +12,6 @@ export class PublishCommand extends Command {
   constructor(at: number, name: string, publish: PublishSpec | SendEventSpec, context: CommandContext) {
     super(at, name, context);
     this.publish = publish;
-  }
-
-  onCancel(): CancelAction {
-    return 'await';
-  }
-
-  onScopeStop(): ScopeStopAction {
-    return 'abandon';
-  }
-
-  onRunClose(): RunCloseAction {
-    return 'await';
   }
 
   entryFields(): undefined {

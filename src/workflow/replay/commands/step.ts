@@ -1,7 +1,6 @@
 // A step or a compensation, local or remote, and the state of its attempts.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { minutes, seconds } from '../../../core/base/options.js';
-import { redeliveryDelayMs } from '../../../core/outcome/redelivery-policy.js';
 import type {
   CommandEntry,
   EarlierEffects,
@@ -9,20 +8,13 @@ import type {
   JournalError,
 } from '../../../core/records/workflow-journal.js';
 import { stepFailedError } from '../../define/recorded-error.js';
-import {
-  Command,
-  type CancelAction,
-  type CommandContext,
-  type RunCloseAction,
-  type ScopeStopAction,
-} from '../command.js';
+import { Command, type CommandContext } from '../command.js';
 import type { ResolvedCompensation, StepSpec, StepWork } from '../command-specs.js';
+import { RemoteRequests } from './remote-requests.js';
 import { SeededRandomValues } from '../../values/seeded-values.js';
 
 /** Cap on the exponential backoff after interrupted attempts, which keeps a step from crashing all workers at once. */
 const MAX_CRASH_BACKOFF_MS = minutes(10);
-/** The requests of a remote step with more attempts left do not expire. */
-const MAX_ATTEMPTS_WITH_EXPIRY = 100;
 
 /** `interruptions` counts the consecutive earlier attempts that have no recorded result. */
 export type StepAttempt =
@@ -53,6 +45,8 @@ export class StepCommand extends Command {
   uncountedFailures = 0;
   /** The workflow or scope was cancelled, so the step is not retried. */
   isCancelled = false;
+  /** The same for a step with `onCancel: 'rerun'`, which goes on until it knows its result. */
+  isRerunning = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
   late: { readonly value?: unknown } | undefined;
   /** An outage has moved the timeout of the current attempt, which happens only once. */
@@ -67,9 +61,7 @@ export class StepCommand extends Command {
   readonly #work: StepWork;
   #attempts = 0;
   #lastFailureMs = 0;
-  #failuresBeforeAttempt = 0;
-  /** When the last of the unanswered requests expires. */
-  #requestsExpireMs = 0;
+  #requests: RemoteRequests | undefined;
 
   constructor(at: number, name: string, work: StepWork, context: CommandContext) {
     super(at, name, context);
@@ -78,30 +70,8 @@ export class StepCommand extends Command {
     this.#work = work;
   }
 
-  onCancel(): CancelAction {
-    if (this.kind === 'compensate' || this.isCleanup) return 'await';
-    this.#stopRetries();
-    // A cancellation does not reach the handler, which may never reply.
-    if (this.isSent && !this.#mayNeedUndo && this.context.has('stopsRemoteSteps')) return 'reject';
-    return this.inDoubt || this.expectLateReply() ? 'await' : 'reject';
-  }
-
-  onScopeStop(isReused: boolean): ScopeStopAction {
-    if (this.isCleanup) return 'await';
-    this.#stopRetries();
-    if (this.#mayNeedUndo && (this.inDoubt || isReused || this.expectLateReply())) return 'await';
-    return isReused || this.attempt.kind === 'running' ? 'abandon' : 'reject';
-  }
-
-  onRunClose(isFailure: boolean): RunCloseAction {
-    if (this.hasOutlivedBoundedScope) return 'withdraw';
-    if (!isFailure || this.kind === 'compensate' || this.isCleanup || !this.context.has('failureStopsWork'))
-      return 'await';
-    return this.inDoubt || this.expectLateReply() ? 'await' : 'withdraw';
-  }
-
   override get isCleanup(): boolean {
-    return this.step.isCleanup === true;
+    return this.step.isCleanup === true || super.isCleanup;
   }
 
   override get endsWithGracePeriod(): boolean {
@@ -167,29 +137,29 @@ export class StepCommand extends Command {
     return this.step.remote !== undefined && this.compensate !== undefined && this.context.has('stopsRemoteSteps');
   }
 
-  get #isUnanswered(): boolean {
+  /** Only a remote step has any. */
+  get requests(): RemoteRequests {
+    return (this.#requests ??= new RemoteRequests(this));
+  }
+
+  /** Whether the step waits for a retry, although a handler may still execute its request. */
+  get isUnanswered(): boolean {
     return this.attempt.kind === 'backing-off' && this.attempt.isUnanswered;
   }
 
-  get #mayNeedUndo(): boolean {
-    return this.compensate !== undefined || this.step.rerunsOnCancel === true;
-  }
-
   onAttemptStarted(entry: Extract<JournalEntry, { kind: 'attempt' }>): void {
-    const { attempt, atMs, sent, expiresMs = 0 } = entry;
-    const { remote, timeoutMs } = this.step;
+    const { attempt, atMs, sent } = entry;
     const interruptions = 'interruptions' in this.attempt ? this.attempt.interruptions + 1 : 0;
-    this.#requestsExpireMs = Math.max(expiresMs, this.#isUnanswered ? this.#requestsExpireMs : 0);
     this.interruptedRecordUntilMs =
       interruptions === 0 ? undefined : (this.interruptedRecordUntilMs ?? this.#recordedUntilMs);
     this.#recordedUntilMs = entry.recordedUntilMs;
     this.#attempts = attempt;
-    this.#failuresBeforeAttempt = this.failures;
     this.startedMs = atMs;
     this.isTimeoutExtended = false;
-    if (sent === true && remote !== undefined)
-      this.attempt = { kind: 'sent', interruptions, dueMs: timeoutMs === undefined ? undefined : atMs + timeoutMs };
-    else if (interruptions === 0) this.attempt = FIRST_RUN;
+    if (sent === true && this.step.remote !== undefined) {
+      this.requests.onSent(entry, this.isSent || this.isUnanswered);
+      this.attempt = { kind: 'sent', interruptions, dueMs: this.requests.attemptDueMs(atMs) };
+    } else if (interruptions === 0) this.attempt = FIRST_RUN;
     else this.attempt = { kind: 'running', interruptions, nextMs: atMs + this.#crashBackoffMs(interruptions) };
   }
 
@@ -205,29 +175,8 @@ export class StepCommand extends Command {
     this.uncountedFailures = spent ? 0 : this.uncountedFailures + 1;
   }
 
-  /** Returns how long the step goes on if no attempt is answered, or undefined if its request must never expire. */
-  requestLifetimeMs(failures: number = this.failures): number | undefined {
-    const { policy, timeoutMs } = this.step;
-    const attempts = Math.max(1, policy.maxDeliveries - failures);
-    if (this.kind === 'compensate' || this.isCleanup || timeoutMs === undefined || attempts > MAX_ATTEMPTS_WITH_EXPIRY)
-      return undefined;
-    let lifetimeMs = timeoutMs * (attempts + Number(this.compensatesLateReply));
-    try {
-      for (let next = 1; next < attempts; next++) lifetimeMs += redeliveryDelayMs(policy, failures + next, () => 0);
-    } catch {
-      // The step fails when it reaches this backoff.
-    }
-    return lifetimeMs;
-  }
-
-  /**
-   * A handler may execute the request until it expires, so the step waits that long for a result to compensate. After
-   * the last attempt, or if the request never expires, this is another `timeoutMs`.
-   */
   onOverdue(timedOutMs: number): void {
-    const { timeoutMs = 0 } = this.step;
-    const lifetimeMs = this.requestLifetimeMs(this.#failuresBeforeAttempt) ?? 2 * timeoutMs;
-    this.attempt = { kind: 'overdue', dueMs: Math.max(timedOutMs - timeoutMs + lifetimeMs, this.#requestsExpireMs) };
+    this.attempt = { kind: 'overdue', dueMs: this.requests.lastReplyMs(timedOutMs) };
     this.isTimeoutExtended = false;
   }
 
@@ -238,7 +187,7 @@ export class StepCommand extends Command {
 
   /** Call when no further attempt may start. @returns whether the step now waits for the reply to its last attempt */
   expectLateReply(): boolean {
-    if (!this.#isUnanswered || !this.compensatesLateReply) return false;
+    if (!this.isUnanswered || !this.compensatesLateReply) return false;
     this.onOverdue(this.#lastFailureMs);
     return true;
   }
@@ -269,8 +218,19 @@ export class StepCommand extends Command {
     this.earlierEffects = undefined;
   }
 
-  #stopRetries(): void {
-    this.isCancelled = this.step.rerunsOnCancel !== true && (!this.isSent || this.context.has('stopsRemoteSteps'));
+  /** A cancellation or the step's scope has stopped it. */
+  onStopped(): void {
+    const isFirstStop = !this.isRerunning;
+    this.isRerunning = this.step.rerunsOnCancel === true;
+    this.isCancelled = !this.isRerunning && (!this.isSent || this.context.has('stopsRemoteSteps'));
+    const isHeld = this.attempt.kind === 'stuck' && this.attempt.error.code !== 'STORE_COMMIT_UNKNOWN';
+    if (isHeld && isFirstStop && this.expectRerun()) this.onResumed();
+  }
+
+  /** Call between attempts. @returns whether the stopped step runs again, because an attempt may have had its effect */
+  expectRerun(): boolean {
+    const mayHaveRun = this.#attempts > 0 || this.keptKey !== undefined;
+    return this.isRerunning && mayHaveRun && !this.hasResult && this.context.settlingRule.adopt();
   }
 
   /** The jitter is stable across replays, and separates steps that were interrupted together. */

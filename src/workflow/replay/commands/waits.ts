@@ -7,13 +7,7 @@ import type {
   JournalError,
 } from '../../../core/records/workflow-journal.js';
 import { stepFailedError } from '../../define/recorded-error.js';
-import {
-  Command,
-  type CancelAction,
-  type CommandContext,
-  type RunCloseAction,
-  type ScopeStopAction,
-} from '../command.js';
+import { Command, type CommandContext } from '../command.js';
 import type { CallbackSpec, SignalWork, SleepWork } from '../command-specs.js';
 
 abstract class WaitCommand<Work> extends Command {
@@ -22,19 +16,6 @@ abstract class WaitCommand<Work> extends Command {
   constructor(at: number, name: string, work: Work, context: CommandContext) {
     super(at, name, context);
     this.work = work;
-  }
-
-  onCancel(): CancelAction {
-    return this.isDeadline ? 'ignore' : 'reject';
-  }
-
-  onScopeStop(isReused: boolean): ScopeStopAction {
-    return isReused ? 'abandon' : 'reject';
-  }
-
-  /** A deadline still limits the work that the run waits for. Its scope withdraws it. */
-  onRunClose(): RunCloseAction {
-    return this.isDeadline ? 'await' : 'withdraw';
   }
 
   toFailure(error: JournalError): Error {

@@ -42,6 +42,7 @@ function buildSkippedCommandEntry({ runnable, nowMs }: Execution, atMs: number):
       command.kind !== 'publish' &&
       !command.isCleanup &&
       command.attempts === 0 &&
+      !(isStep(command) && command.isRerunning && command.keptKey !== undefined) &&
       !(isChild(command) && command.hasStartedChild),
   );
   return (

@@ -42,23 +42,29 @@ export function nextAttemptAtMs({ attempt, nextMs, startedMs = 0, context }: Ste
   return repeats ? startedMs + INITIAL_REQUEST_RESEND_DELAY_MS * 2 ** attempt.interruptions : Infinity;
 }
 
-/** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */
+/**
+ * Builds the next attempt. Fails permanently if the message cannot be built or can never be sent.
+ * @param expiredAttempt set for a renewal: the attempt whose request a handler has found expired
+ */
 export async function buildRemoteStepAttempt(
   execution: Execution,
   command: StepCommand,
   { topic, input, message }: RemoteStepSpec,
   rows: OutboxRowBuilder,
-  atMs: number,
+  { atMs, expiredAttempt }: { readonly atMs: number; readonly expiredAttempt: number | undefined },
 ): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
   const { name, id } = execution.record;
   const run = execution.has('addressesRuns') ? replyRunNumberOf(execution.record) : execution.record.run;
-  const { at, name: step } = command;
+  const { at, name: step, requests } = command;
+  const isRenewal = expiredAttempt !== undefined;
   // A repeated request keeps its attempt number and message id, so that the handler can deduplicate it.
-  const attempt = command.isSent ? command.attempts : command.attempts + 1;
+  const attempt = command.isSent && !isRenewal ? command.attempts : command.attempts + 1;
   const about = { name, id, run, at, step, attempt, idempotencyKey: idempotencyKeyOf(execution, at) };
-  // A request that is sent again has expired once, perhaps only by the handler's clock.
-  const expiresAfterMs = command.isSent ? undefined : command.requestLifetimeMs();
-  const expiry = expiresAfterMs !== undefined && command.compensatesLateReply && { expiresMs: atMs + expiresAfterMs };
+  const expiresAfterMs = isRenewal ? requests.renewalLifetimeMs(expiredAttempt, atMs) : requests.lifetimeMs;
+  const expiry = {
+    ...(expiresAfterMs !== undefined && { expiresMs: atMs + expiresAfterMs }),
+    ...(isRenewal && { isRenewal }),
+  };
   try {
     const payload = input();
     const address: StepAddress = { v: 1, replyTo: rows.replyTopicOf(name), ...about, expiresAfterMs };
@@ -84,7 +90,7 @@ export async function effectOfReply(
   const done = readdressToKeptKey(reply, execution);
   const command = execution.commands[done.at];
   if (!isStep(command) || command.step.remote === undefined) return {};
-  if (done.isExpired === true) return awaitsRequest(done, command, execution) ? { expiredStep: command } : {};
+  if (done.isExpired === true) return needsRenewal(done, command, execution) ? { expiredStep: command } : {};
   if (!acceptsReply(done, execution)) return isRepeatedByRetry(done, command, execution) ? { lateStep: command } : {};
   if (command.state === 'open') return { entry: await replyEntry(done, command, execution, environment) };
   return done.error === undefined && !command.hasResult ? { lateStep: command } : {};
@@ -130,10 +136,9 @@ function lateResultOf(
   return { late: value === undefined ? {} : { value } };
 }
 
-/** An outage can make a step last longer than its request said. */
-function awaitsRequest(done: StepDonePayload, command: StepCommand, execution: Execution): boolean {
-  const isWaiting = command.state === 'open' && command.attempt.kind === 'sent' && !command.isCancelled;
-  return isWaiting && done.attempt === command.attempts && isAnswerFor(execution.record, done);
+function needsRenewal(done: StepDonePayload, command: StepCommand, execution: Execution): boolean {
+  if (command.state !== 'open' || command.isCancelled || command.requests.isRenewed(done.attempt)) return false;
+  return (command.attempt.kind === 'sent' || command.isUnanswered) && isAnswerFor(execution.record, done);
 }
 
 /** If a retry sends its request with a new idempotency key, the success of an earlier run is a second effect. */

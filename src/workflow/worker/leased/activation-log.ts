@@ -2,7 +2,13 @@
 import { toError } from '../../../core/base/errors.js';
 import { MISTAKE_WARNINGS } from '../../../core/handler/mistake-warnings.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
-import { noteOf, type JournalEntry, type KeptTurn, type UnreadSignal } from '../../../core/records/workflow-journal.js';
+import {
+  noteOf,
+  type CommandEntry,
+  type JournalEntry,
+  type KeptTurn,
+  type UnreadSignal,
+} from '../../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../../ports/logger.js';
 import type { WorkflowKey } from '../../../ports/workflow-store.js';
 import { isOperationFailure } from '../../define/workflow-errors.js';
@@ -13,6 +19,7 @@ import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { describeTurn } from '../../replay/kept-turns.js';
 import { IGNORED_PATCH_WARNING } from '../../replay/patches.js';
+import { describeOperation } from '../../replay/rejections.js';
 import type { RunEnding } from '../../replay/run-state.js';
 
 const MAX_LOGGED_SIGNALS = 20;
@@ -78,9 +85,23 @@ export class ActivationLog {
     this.#write(isOperationFailure(error) ? 'info' : 'error', 'workflow failed', { error: toError(error) });
   }
 
-  logRejectedStep(name: string): void {
-    const what = "workflow cancellation rejected a step; if the step is cleanup, give it onCancel: 'finish'";
-    this.#write('warn', what, { step: describeCommand({ kind: 'step', name }) });
+  /** Names an operation that a cancellation has kept from running. Ignores other entries. */
+  warnOfRejection({ rejectedStep: name, rejectedOperation: operation }: CommandEntry): void {
+    if (name !== undefined) {
+      const what = "workflow cancellation rejected a step; if the step is cleanup, give it onCancel: 'finish'";
+      this.#write('warn', what, { step: describeCommand({ kind: 'step', name }) });
+    } else if (operation !== undefined) {
+      const what =
+        "workflow cancellation rejected an operation; if it is cleanup, put it in a scope with onCancel: 'finish'";
+      this.#write('warn', what, { operation });
+    }
+  }
+
+  /** Ending the waits and children that were under way is the purpose of a cancellation, so this is no warning. */
+  logCancelledOperations(commands: readonly Command[]): void {
+    if (commands.length === 0) return;
+    const operations = commands.slice(0, MAX_LOGGED_SIGNALS).map(describeOperation);
+    this.#write('info', 'workflow cancellation ended open operations', { operations, count: commands.length });
   }
 
   logStopIgnored(command: StepCommand, reason: StopReason): void {
@@ -248,9 +269,11 @@ export class ActivationLog {
   }
 }
 
-function describeStuckStep({ kind, step }: StepCommand, code: string | undefined): string {
+function describeStuckStep({ kind, step, isRerunning }: StepCommand, code: string | undefined): string {
   if (step.effects !== undefined && code === 'STORE_COMMIT_UNKNOWN')
     return 'workflow is stuck: a step may have committed; check the database, then call resume() or terminate()';
+  if (isRerunning)
+    return 'workflow is stuck: a cancelled step may have had its effect, and its rerun has used up its attempts; fix the cause, then call resume()';
   const cause = kind === 'step' ? 'a step has used up its attempts' : 'a compensation failed permanently';
   return `workflow is stuck: ${cause}; fix the cause, then call resume()`;
 }

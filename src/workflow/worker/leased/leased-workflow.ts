@@ -117,7 +117,7 @@ export class LeasedWorkflow {
     if (command !== undefined && 'keptMs' in entry)
       this.log.warnIfReusingCompensatedResult(command, entry, execution.commands);
     else if (isStep(command)) this.log.logStepFailure(command, entry);
-    else if (entry.kind === 'command' && entry.rejectedStep !== undefined) this.log.logRejectedStep(entry.rejectedStep);
+    else if (entry.kind === 'command') this.log.warnOfRejection(entry);
     if (isStep(command)) this.#deps.trouble.onStepEntry(this.lease.key, command, entry);
     this.reporter.traceJournalEntry(entry, command);
     this.writer.pending.entries.push(...this.markersBefore(execution, entry));

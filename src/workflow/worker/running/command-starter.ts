@@ -44,11 +44,15 @@ export class CommandStarter {
     for (const command of starting.filter(awaitsLocalRun)) steps.start(command);
   }
 
-  async sendRemoteStep(command: StepCommand, remote: RemoteStepSpec): Promise<void> {
+  /** @param expiredAttempt the attempt whose expired request this one renews */
+  async sendRemoteStep(command: StepCommand, remote: RemoteStepSpec, expiredAttempt?: number): Promise<void> {
     const recorder = this.#recorder;
     const { rows, writer } = this.#leased;
     const { clock } = this.#deps;
-    const attempt = await buildRemoteStepAttempt(recorder.execution, command, remote, rows, clock.now());
+    const attempt = await buildRemoteStepAttempt(recorder.execution, command, remote, rows, {
+      atMs: clock.now(),
+      expiredAttempt,
+    });
     // A test's stub replaces only a request that could be sent.
     if (attempt.entry.kind === 'attempt' && recorder.steps.hasStub(command)) {
       recorder.recordSilently({ kind: 'attempt', at: command.at, attempt: command.attempts + 1, atMs: clock.now() });

@@ -149,8 +149,8 @@ export class RunInputs {
     if (item.kind === 'barrier') this.#timers.barrier.onBarrierReceived(item.sentMs, item.deadlinesMs);
     if (item.kind === 'retry-now')
       for (const step of this.#execution.open.filter(isStep)) step.endBackoff(this.#deps.clock.now());
-    if (expiredStep?.step.remote !== undefined)
-      await this.#starter.sendRemoteStep(expiredStep, expiredStep.step.remote);
+    if (item.kind === 'step-done' && expiredStep?.step.remote !== undefined)
+      await this.#starter.sendRemoteStep(expiredStep, expiredStep.step.remote, item.reply.attempt);
     for (const child of commandsToResend) await this.#starter.startChild(child);
     if (entry !== undefined) await this.#recorder.record(entry);
   }

@@ -117,6 +117,7 @@ export class RunRecorder {
     const { lease, log, rows, waker, writer } = this.#leased;
     if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
     if (execution.problem !== undefined) return;
+    if (entry?.kind === 'cancelled') log.logCancelledOperations(execution.settler.lastCancelled);
     log.warnIfAwaitingLateReply(entry, execution);
     announcePatches(execution, this.#deps);
     const { settler, unrecordedCommands } = execution;

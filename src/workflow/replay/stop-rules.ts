@@ -1,0 +1,64 @@
+// Decides what a cancellation, a stopped scope and the end of a run do to an open command. All three wait for cleanup,
+// and for work that may have had an effect which they must undo. `CommandSettler` acts on the decision.
+import type { Command } from './command.js';
+import { isChild } from './commands/child.js';
+import { isStep } from './commands/step.js';
+
+/**
+ * The workflow was cancelled or has timed out.
+ * @returns `await` to leave the command open, so that the code receives the cancellation with its result
+ */
+export function actionOnCancel(command: Command): 'await' | 'reject' | 'ignore' {
+  if (command.isDeadline || command.scope?.isWithinCleanup === true) return 'ignore';
+  if (alwaysFinishes(command)) return 'await';
+  if (isStep(command)) command.onStopped();
+  if (awaitsEffect(command) || isRunningLocally(command)) return 'await';
+  // A cancellation does not reach the handler of a remote step, which may never reply.
+  return isStep(command) && command.isSent && !command.context.has('stopsRemoteSteps') ? 'await' : 'reject';
+}
+
+/**
+ * The command's scope was cancelled, has timed out or has failed.
+ * @param isReused the run that this one retries or forks was waiting for the command
+ * @returns `abandon` to reject the promise, but keep the command open until its result is recorded
+ */
+export function actionOnScopeStop(command: Command, isReused: boolean): 'await' | 'abandon' | 'reject' {
+  if (command.isCleanup) return 'await';
+  if (isStep(command)) command.onStopped();
+  if ((isReused && needsResult(command)) || awaitsEffect(command)) return 'await';
+  return isReused || command.kind === 'publish' || isRunningLocally(command) ? 'abandon' : 'reject';
+}
+
+/**
+ * The method has ended.
+ * @returns `withdraw` to cancel a child too, or `cancel` to cancel it and await it
+ */
+export function actionOnRunClose(command: Command, isFailure: boolean): 'await' | 'withdraw' | 'cancel' {
+  if (isStep(command) && command.hasOutlivedBoundedScope) return 'withdraw';
+  // A deadline still limits the work that the run waits for. Its scope withdraws it.
+  if (command.isDeadline || alwaysFinishes(command)) return 'await';
+  if (command.isWait) return 'withdraw';
+  if (!isFailure) return 'await';
+  if (!isStep(command)) return awaitsEffect(command) ? 'cancel' : 'withdraw';
+  return command.inDoubt || !command.context.has('failureStopsWork') || awaitsEffect(command) ? 'await' : 'withdraw';
+}
+
+/** A publish is sent with its command, so nothing can stop it. */
+function alwaysFinishes({ kind, isCleanup }: Command): boolean {
+  return isCleanup || kind === 'compensate' || kind === 'publish';
+}
+
+function isRunningLocally(command: Command): boolean {
+  return isStep(command) && command.attempt.kind === 'running';
+}
+
+function needsResult(command: Command): boolean {
+  return command.compensate !== undefined || (isStep(command) && command.step.rerunsOnCancel === true);
+}
+
+/** Whether the command may have had an effect, and stays open to learn it: from its attempt, a rerun or a late reply. */
+function awaitsEffect(command: Command): boolean {
+  if (!needsResult(command)) return false;
+  if (isChild(command)) return command.hasStartedChild;
+  return isStep(command) && (command.inDoubt || command.expectRerun() || command.expectLateReply());
+}
