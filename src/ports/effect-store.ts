@@ -40,6 +40,10 @@ export interface EffectStore<Tx extends object> {
 export interface EffectTransaction<Tx extends object> {
   /** The handle for the user's writes. The user must not commit or roll back. It may be reused later. */
   readonly tx: Tx;
+  /** Set if the user committed an earlier transaction for this key, which therefore has no outcome. */
+  readonly followsUserCommit?: boolean | undefined;
+  /** Whether the user has committed this transaction through `tx`. Called after `commit` or `rollback`. */
+  wasCommittedByUser?(): Promise<boolean>;
   /**
    * Durably and atomically commits the outcome together with the user's writes.
    * @throws PulseworkError STORE_COMMIT_UNKNOWN if the result is unknown; `begin` with the same key reveals it. Other

@@ -138,3 +138,41 @@ it('a signal during the last step begins a run with the timeout of the start', a
   await fleet.advanceBy(seconds(5));
   expect(await fleet.workflows.describe('write', 'a')).toMatchObject({ status: 'running', timeoutMs });
 });
+
+it.each(['start', 'signalWithStart'])(
+  'the rows that a failed export has not read reach its next run, after %s',
+  async (call) => {
+    const inserted: number[] = [];
+    const fleet = await startFleet(({ sleep }) =>
+      running(
+        defineWorkflow({
+          name: 'export',
+          version: 1,
+          input: z.string(),
+          signals: { row: z.number(), note: z.number() },
+          idReuse: 'after-end',
+          async run(flow, table) {
+            if (table === 'new') flow.onSignal('note', (n) => flow.step('note', () => inserted.push(n)));
+            for (;;) {
+              const rows = await flow.collect('row', { maxItems: 3, maxWaitMs: seconds(10) });
+              await flow.step('connect', () => sleep(seconds(5)));
+              if (table === 'old') throw new Error('no such table');
+              await flow.step('insert', () => inserted.push(...rows));
+            }
+          },
+        }),
+      ),
+    );
+    const { workflows } = fleet;
+    await workflows.start('export', { id: 'a', input: 'old' });
+    for (const n of numbers(6)) await workflows.signal('export', 'a', 'row', n);
+    await workflows.signal('export', 'a', 'note', -1);
+    if (call === 'start') await workflows.signal('export', 'a', 'row', 6);
+    else await workflows.signalWithStart('export', { id: 'a', input: 'new', signal: 'row', payload: 6 });
+    await workflows.signal('export', 'a', 'row', 7);
+    await fleet.advanceBy(seconds(30));
+    await workflows.start('export', { id: 'a', input: 'new' });
+    await fleet.advanceBy(minutes(1));
+    expect(inserted).toEqual([3, 4, 5, 6, 7]);
+  },
+);

@@ -10,6 +10,9 @@ import { quoteIdentifier } from './postgres-migrations.js';
 /** Runs a statement. `doing` names the operation in errors. */
 export type RunStatement = (doing: string, text: string, values: unknown[]) => Promise<PostgresResult>;
 
+/** A result of `txid_status`. */
+export type TransactionStatus = 'in progress' | 'committed' | 'aborted';
+
 /** Expired rows deleted per statement: enough to keep up, but still fast. */
 const PURGE_BATCH_SIZE = 500;
 /** Keep expired claims this long, because the owner may still finish if nobody else claimed the key. */
@@ -27,9 +30,11 @@ export class IdempotencyStatements {
     const table = `${quoteIdentifier(schema)}.idempotency`;
     const later = (parameter: string): string => `${now} + ${parameter}::double precision * interval '1 millisecond'`;
     this.#sql = {
+      // Only a replaced row has an `xmax`. The subquery sees it as it was, or not at all if it is newer than the statement.
       claim: `INSERT INTO ${table} AS known (key, owner, until) VALUES ($1, $2, ${later('$3')})
         ON CONFLICT (key) DO UPDATE SET owner = excluded.owner, until = excluded.until, outcome = NULL
-        WHERE known.until <= ${now} RETURNING key`,
+        WHERE known.until <= ${now} RETURNING CASE WHEN known.xmax::text <> '0'
+          THEN NOT EXISTS (SELECT FROM ${table} WHERE key = $1 AND outcome IS NOT NULL) END AS replaces_claim`,
       look: `SELECT outcome, extract(epoch FROM until - ${now})::double precision * 1000 AS remaining_ms
         FROM ${table} WHERE key = $1`,
       find: `SELECT key FROM ${table} WHERE key = ANY ($1::text[]) AND outcome IS NOT NULL AND until > ${now}`,
@@ -39,7 +44,8 @@ export class IdempotencyStatements {
       // Unlike UPDATE, ON CONFLICT takes no predicate lock, which would make serializable handlers fail each other.
       recordInTransaction: `INSERT INTO ${table} (key, owner, outcome, until)
         SELECT $1::text, $2::text, $3::text, ${later('$4')} WHERE txid_status($5::text::bigint) <> 'aborted'
-        ON CONFLICT (key) DO UPDATE SET outcome = excluded.outcome, until = excluded.until`,
+        ON CONFLICT (key) DO UPDATE SET outcome = excluded.outcome, until = excluded.until
+        RETURNING txid_status($5::text::bigint) AS status`,
       release: `DELETE FROM ${table} WHERE key = $1 AND owner = $2 AND outcome IS NULL`,
       // The clock is volatile, so only a subquery makes it usable as an index bound. ORDER BY and the array keep the plan
       // on the indexes whatever the statistics say.
@@ -49,9 +55,17 @@ export class IdempotencyStatements {
     };
   }
 
-  async claim(run: RunStatement, key: string, owner: string, leaseMs: number): Promise<ClaimAnswer> {
+  /** @param onExpiredClaim called if this claim replaces one that never got an outcome */
+  async claim(
+    run: RunStatement,
+    key: string,
+    owner: string,
+    leaseMs: number,
+    onExpiredClaim?: () => void,
+  ): Promise<ClaimAnswer> {
     for (;;) {
       const taken = await run('claiming a key', this.#sql.claim, [toIndexableKey(key), toStorableText(owner), leaseMs]);
+      if (taken.rows[0]?.['replaces_claim'] === true) onExpiredClaim?.();
       if (taken.rows.length > 0) return { kind: 'claimed' };
       const { rows } = await run('claiming a key', this.#sql.look, [toIndexableKey(key)]);
       const answer = rows[0] === undefined ? undefined : toClaimAnswer(rows[0]);
@@ -85,15 +99,16 @@ export class IdempotencyStatements {
     return hasChangedRows(await run('recording an outcome', this.#sql.record, values));
   }
 
-  /** Like `recordOutcome`, in the transaction that claimed the key. Returns false if that transaction was rolled back. */
+  /** Like `recordOutcome`, in the transaction that claimed the key. Records nothing if that one was aborted. */
   async recordInTransaction(
     run: RunStatement,
     { key, owner, transactionId }: Readonly<Record<'key' | 'owner' | 'transactionId', string>>,
     outcome: RecordedOutcome,
     ttlMs: number,
-  ): Promise<boolean> {
+  ): Promise<TransactionStatus> {
     const values = [toIndexableKey(key), toStorableText(owner), JSON.stringify(outcome), ttlMs, transactionId];
-    return hasChangedRows(await run('recording an outcome', this.#sql.recordInTransaction, values));
+    const { rows } = await run('recording an outcome', this.#sql.recordInTransaction, values);
+    return (rows[0]?.['status'] ?? 'aborted') as TransactionStatus;
   }
 
   async releaseClaim(run: RunStatement, key: string, owner: string): Promise<void> {

@@ -7,7 +7,7 @@ import { rolledBackByHandlerError } from '../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
-import { IdempotencyStatements, type RunStatement } from './idempotency-statements.js';
+import { IdempotencyStatements, type RunStatement, type TransactionStatus } from './idempotency-statements.js';
 import type { PostgresQuerier } from './postgres-client.js';
 import { beginLongTransactionSql, type PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
@@ -26,6 +26,7 @@ const CLAIM_QUERY_TIMEOUT_MARGIN_MS = seconds(10);
  */
 const CONFIGURE_TRANSACTION_SQL = `SELECT current_setting('lock_timeout') AS lock_timeout, set_config('lock_timeout', $1, true),
   txid_current()::text AS id, CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END`;
+const READ_STATUS_SQL = 'SELECT txid_status($1::text::bigint) AS status';
 const RESTORE_LOCK_TIMEOUT_SQL = `SELECT set_config('lock_timeout', $1, true)`;
 
 export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
@@ -53,10 +54,16 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
       storeName: this.name,
       recordOutcome: (run, outcome) =>
         this.#statements.recordInTransaction(run, { key, owner: EFFECT_CLAIM_OWNER, transactionId }, outcome, ttlMs),
+      readStatus: async () => {
+        const { rows } = await this.#database.query('checking a transaction', READ_STATUS_SQL, [transactionId]);
+        return rows[0]?.['status'] as TransactionStatus;
+      },
       onCommitted: () => this.#purgePeriodically(),
     });
     try {
-      const { answer, id } = await this.#beginAndClaimKey(connection, key, waitMs);
+      const { answer, id } = await this.#beginAndClaimKey(connection, key, waitMs, () => {
+        transaction.followsUserCommit = true;
+      });
       transactionId = id;
       if (answer.kind === 'claimed') return { kind: 'begun', transaction };
       await transaction.rollback();
@@ -84,6 +91,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
     connection: PostgresConnection,
     key: string,
     waitMs: number,
+    onExpiredClaim: () => void,
   ): Promise<{ readonly answer: ClaimAnswer; readonly id: string }> {
     await connection.query(beginLongTransactionSql());
     // A value of 0 would disable the timeout.
@@ -91,7 +99,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
     const run: RunStatement = (_doing, text, values) =>
       connection.query(text, values, waitMs + CLAIM_QUERY_TIMEOUT_MARGIN_MS);
     // The lease matters only if the handler commits by itself and then fails. The retry waits for it.
-    const answer = await this.#statements.claim(run, key, EFFECT_CLAIM_OWNER, waitMs);
+    const answer = await this.#statements.claim(run, key, EFFECT_CLAIM_OWNER, waitMs, onExpiredClaim);
     const id = String(rows[0]?.['id']);
     if (answer.kind !== 'claimed') return { answer, id };
     await connection.query(RESTORE_LOCK_TIMEOUT_SQL, [rows[0]?.['lock_timeout']]);
@@ -115,13 +123,16 @@ function retryDelayMsIfKeyLocked(error: PulseworkError, waitMs: number): number 
 
 interface TransactionDependencies {
   readonly storeName: string;
-  readonly recordOutcome: (run: RunStatement, outcome: RecordedOutcome) => Promise<boolean>;
+  readonly recordOutcome: (run: RunStatement, outcome: RecordedOutcome) => Promise<TransactionStatus>;
+  readonly readStatus: () => Promise<TransactionStatus>;
   readonly onCommitted: () => void;
 }
 
 class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
+  followsUserCommit = false;
   readonly #connection: PostgresConnection;
   readonly #deps: TransactionDependencies;
+  #statusBeforeCommit: TransactionStatus | undefined;
   #isCommitting = false;
 
   constructor(connection: PostgresConnection, deps: TransactionDependencies) {
@@ -139,7 +150,8 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
         throw toPostgresStoreError(this.#deps.storeName, doing, error);
       });
     // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
-    if (!(await this.#deps.recordOutcome(run, outcome))) throw rolledBackByHandlerError(this.#deps.storeName);
+    this.#statusBeforeCommit = await this.#deps.recordOutcome(run, outcome);
+    if (this.#statusBeforeCommit === 'aborted') throw rolledBackByHandlerError(this.#deps.storeName);
     this.#isCommitting = true;
     try {
       await this.#connection.commit();
@@ -156,6 +168,10 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
     if (this.#isCommitting) this.#connection.close();
     await this.#connection.rollback();
     this.#connection.release();
+  }
+
+  async wasCommittedByUser(): Promise<boolean> {
+    return (this.#statusBeforeCommit ?? (await this.#deps.readStatus())) === 'committed';
   }
 
   abort(): void {

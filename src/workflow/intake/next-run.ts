@@ -23,7 +23,7 @@ import {
   type StartItem,
 } from '../records/waiting-starts.js';
 import { latestStopSeq, unreadSignals } from '../rerun/run-origin.js';
-import { withStartsForCollected } from './collected-signals.js';
+import { signalsToPassOn, withStartsForCollected } from './collected-signals.js';
 import { idReuseOf, passesOnAllSignals } from './id-reuse.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 
@@ -150,7 +150,7 @@ function signalsForNextRun(
   return signals.filter(({ seq = 0 }) => seq > stopSeq);
 }
 
-/** Adds the signals that follow a start after a stop, unless the handle of the stopped run sent them. */
+/** Adds the collected signals, and those that follow a start after a stop unless the stopped run's handle sent them. */
 function signalEventsForNextRun(previous: WorkflowSnapshot, policy: IdReusePolicy | undefined): WorkflowEvent[] {
   const stopSeq = latestStopSeq(previous) ?? Infinity;
   const startSeq = requestsForNextRun(previous, policy).find(({ seq = 0 }) => seq > stopSeq)?.seq ?? Infinity;
@@ -158,8 +158,17 @@ function signalEventsForNextRun(previous: WorkflowSnapshot, policy: IdReusePolic
     const item = decodeEvent(event);
     return event.seq > startSeq && event.startId === undefined && item.kind === 'signal' && item.start === undefined;
   });
-  return signalsForNextRun(previous, policy)
-    .map((signal) => ({ ...createSignalWithStartEvent(signal), seq: signal.seq ?? 0 }))
+  const unread = withStartsForCollected(unreadSignals(previous), previous);
+  const passedOn = passesOnAllSignals(policy, previous.record)
+    ? signalsToPassOn(unread, previous, (signal) => startsNextRun(signal, previous.record))
+    : signalsForNextRun(previous, policy);
+  const followingIds = new Set(following.map(({ eventId }) => eventId));
+  return passedOn
+    .filter(({ eventId }) => !followingIds.has(eventId))
+    .map((signal) => ({
+      ...(signal.start === undefined ? signal : createSignalWithStartEvent(signal)),
+      seq: signal.seq ?? 0,
+    }))
     .concat(following)
     .toSorted((one, other) => one.seq - other.seq)
     .map(({ seq: _seq, ...event }) => event);

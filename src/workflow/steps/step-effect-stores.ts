@@ -111,6 +111,14 @@ export class StepEffectStores {
     return this.#options.calls.run('committing the transaction of a step', commit, `the effect store ${store.name}`);
   }
 
+  /** False if the store cannot tell. The next attempt then learns it from `followsUserCommit`. */
+  async wasCommittedByUser(store: Store, transaction: EffectTransaction<object>): Promise<boolean> {
+    const ask = transaction.wasCommittedByUser?.bind(transaction);
+    if (ask === undefined) return false;
+    const name = `the effect store ${store.name}`;
+    return this.#options.calls.run('checking the transaction of a step', ask, name).catch(() => false);
+  }
+
   /** Stores accept only the outcomes of handlers, so the result travels as the text of one. */
   toOutcome(result: StoredResult): RecordedOutcome {
     const { codec } = this.#options;

@@ -1,6 +1,6 @@
 // A SQLite EffectStore. Writes an idempotency record in the handler's transaction. Handlers run one at a time, because
 // SQLite allows one writer and one transaction per connection.
-import { PulseworkError } from '../../../core/base/errors.js';
+import { PulseworkError, toError } from '../../../core/base/errors.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import { rolledBackByHandlerError } from '../../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../../ports/effect-store.js';
@@ -70,9 +70,10 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
       ended();
     });
     try {
+      let followsUserCommit = false;
       // The lease matters only if the handler commits by itself and then fails. The retry waits for it.
-      const answer = this.#statements.claim(key, EFFECT_CLAIM_OWNER, waitMs);
-      if (answer.kind === 'claimed') return { kind: 'begun', transaction };
+      const answer = this.#statements.claim(key, EFFECT_CLAIM_OWNER, waitMs, () => (followsUserCommit = true));
+      if (answer.kind === 'claimed') return { kind: 'begun', transaction: { ...transaction, followsUserCommit } };
       await transaction.rollback();
       return answer;
     } catch (error) {
@@ -92,12 +93,14 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   #createEffectTransaction(key: string, ttlMs: number, ended: () => void): EffectTransaction<SqliteDatabase> {
     const { busyTimeoutMs, pathOrDatabase } = this.#settings;
     let isOpen = true;
+    let isCommittedByUser = false;
     const end = (): void => {
       if (isOpen) ended();
       isOpen = false;
     };
     return {
       tx: pathOrDatabase,
+      wasCommittedByUser: async () => isCommittedByUser,
       commit: async (outcome) => {
         try {
           this.#recordOutcome(key, outcome, ttlMs);
@@ -110,13 +113,19 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
             this.#connection.exec('COMMIT');
           });
         } catch (error) {
-          throw this.#toCommitError(error);
+          isCommittedByUser =
+            toError(error).message.includes('no transaction is active') && this.#statements.isRecorded(key);
+          if (!isCommittedByUser) throw this.#toCommitError(error);
         }
         end();
       },
       rollback: async () => {
         // SQLite or the handler may have rolled back already.
         if (isOpen) ignoreErrors(() => this.#connection.exec('ROLLBACK'));
+        if (isOpen)
+          ignoreErrors(() => {
+            isCommittedByUser = this.#statements.isClaimed(key);
+          });
         end();
       },
     };

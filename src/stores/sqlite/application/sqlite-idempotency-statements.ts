@@ -55,10 +55,17 @@ export class SqliteIdempotencyStatements {
     return typeof row?.['outcome'] === 'string' && Number(row['remaining_ms']) > 0;
   }
 
-  claim(key: string, owner: string, leaseMs: number): ClaimAnswer {
+  /** Whether the key has a claim, expired or not, and no outcome. */
+  isClaimed(key: string): boolean {
+    return this.#selectByKey.get(toStorableText(key))?.['outcome'] === null;
+  }
+
+  /** @param onExpiredClaim called if this claim replaces one that never got an outcome */
+  claim(key: string, owner: string, leaseMs: number, onExpiredClaim?: () => void): ClaimAnswer {
     const row = this.#selectByKey.get(toStorableText(key));
     const remainingMs = Number(row?.['remaining_ms'] ?? 0);
     if (row === undefined || remainingMs <= 0) {
+      if (row?.['outcome'] === null) onExpiredClaim?.();
       this.#upsertClaim.run(toStorableText(key), toStorableText(owner), Math.ceil(leaseMs));
       return { kind: 'claimed' };
     }

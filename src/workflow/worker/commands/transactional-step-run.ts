@@ -5,7 +5,7 @@
 import { PulseworkError, toError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
 import { sleep } from '../../../core/base/waits.js';
-import { dependencyDown, isOutcome } from '../../../core/outcome/outcome.js';
+import { dependencyDown, isOutcome, poison } from '../../../core/outcome/outcome.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -24,6 +24,9 @@ import { StepRun } from './step-run.js';
 
 /** A store may answer `busy` without having waited. */
 const MAX_BUSY_RETRY_MS = seconds(1);
+
+const OWN_COMMIT_WARNING =
+  'workflow step has committed its own transaction, so it is not repeated if it fails; remove its COMMIT, or the transaction call of its query library';
 
 const INTERRUPTED: AttemptEnd = { kind: 'interrupted' };
 const IN_DOUBT: AttemptEnd = { kind: 'in-doubt' };
@@ -78,7 +81,9 @@ export class TransactionalStepRun {
       const next = release === undefined ? this.#endWithoutAnswer(undefined) : await this.#findResultOrBegin();
       if ('kind' in next) return next;
       if (this.#host.deps.effectStores.blocksWorkflowStore(this.#store)) resumeExpiry = this.#host.suspendLeaseExpiry();
-      return await this.#runInTransaction(next.transaction, args);
+      const end = await this.#runInTransaction(next.transaction, args);
+      const hasOwnCommit = await this.#host.deps.effectStores.wasCommittedByUser(this.#store, next.transaction);
+      return hasOwnCommit ? this.#endAfterOwnCommit(end) : end;
     } finally {
       resumeExpiry?.();
       release?.();
@@ -91,10 +96,13 @@ export class TransactionalStepRun {
       if (earlier !== undefined) return earlier;
       const answer = await this.#begin(effectKeyOf(this.#host.record, this.#command));
       if (answer.kind === 'recorded') return this.#endWithRecord(answer.outcome);
-      const expired = this.#endIfRecordExpired(this.#command.interruptedRecordUntilMs);
-      if (expired === undefined) return { transaction: answer.transaction };
+      const end =
+        answer.transaction.followsUserCommit === true
+          ? this.#endAfterOwnCommit(INTERRUPTED)
+          : this.#endIfRecordExpired(this.#command.interruptedRecordUntilMs);
+      if (end === undefined) return { transaction: answer.transaction };
       await rollBack(answer.transaction);
-      return expired;
+      return end;
     } catch (error) {
       return this.#endWithoutAnswer(toError(error));
     }
@@ -148,15 +156,32 @@ export class TransactionalStepRun {
     return isInDoubt ? this.#endInDoubt(error) : this.#endWithOutage(error);
   }
 
-  #endInDoubt(error: Error): AttemptEnd {
+  /** No rollback can undo the attempt's writes, so another attempt would make them twice. */
+  #endAfterOwnCommit(end: AttemptEnd): AttemptEnd {
+    this.#warn(OWN_COMMIT_WARNING);
+    if (end.kind === 'in-doubt' || (end.kind === 'returned' && !isOutcome(end.value))) return end;
+    if (end.kind === 'interrupted' && this.#command.isCancelled) return end;
+    const outcome = end.kind === 'returned' && isOutcome(end.value) ? end.value : undefined;
+    if (outcome?.kind === 'poison') return end;
+    const cause = 'error' in end ? toError(end.error) : undefined;
+    const reason = cause?.message ?? (outcome ? `it returned the outcome "${outcome.kind}"` : 'it was interrupted');
+    const message = `the step sent its own COMMIT and did not finish (${reason}); its writes remain, so check the database before you retry the workflow`;
+    return { kind: 'returned', value: poison(new PulseworkError('ILLEGAL_STATE', message, { cause })) };
+  }
+
+  #warn(message: string, error?: Error): void {
     const { deps, record } = this.#host;
-    deps.logger.warn('workflow step may have committed; its next attempt asks the database', {
+    const about = {
       workflow: record.name,
       id: record.id,
       step: describeCommand(this.#command),
       store: this.#store.name,
-      error,
-    });
+    };
+    deps.logger.warn(message, { ...about, ...(error && { error }) });
+  }
+
+  #endInDoubt(error: Error): AttemptEnd {
+    this.#warn('workflow step may have committed; its next attempt asks the database', error);
     return IN_DOUBT;
   }
 

@@ -1,0 +1,136 @@
+// Transactional steps that send their own COMMIT, and the guide's recipes for Drizzle and SERIALIZABLE.
+import { sql } from 'drizzle-orm';
+import { drizzle } from 'drizzle-orm/node-postgres';
+import type pg from 'pg';
+import { retry } from 'pulsework';
+import { postgresEffects, postgresWorkflowStore } from 'pulsework/postgres';
+import { sqliteEffects } from 'pulsework/sqlite';
+import type { ExtendedFlow } from 'pulsework/workflow';
+import { describe, expect, onTestFinished } from 'vitest';
+import type { EffectStore } from '../../../src/ports/effect-store.js';
+import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
+import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+import { test, type PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
+import { Fleet } from '../../support/workflow/every-store.js';
+import { define, gate } from '../../support/workflow/fleet-tools.js';
+
+interface Ledger {
+  readonly effects: EffectStore<object>;
+  debitAndCommit(tx: object): Promise<unknown>;
+  count(): Promise<number>;
+}
+
+const redelivery = { backoff: () => 1 };
+const WARNING = 'has committed its own transaction';
+
+async function postgresLedger({ pool, schema }: PostgresPlace): Promise<Ledger> {
+  const effects = postgresEffects({ pool, schema });
+  await effects.open();
+  await pool.query(`CREATE TABLE "${schema}".ledger (cents int)`);
+  return {
+    effects,
+    debitAndCommit: (tx) =>
+      drizzle(tx as pg.PoolClient).transaction((db) => db.execute(`INSERT INTO "${schema}".ledger VALUES (5)`)),
+    count: async () => (await pool.query(`SELECT FROM "${schema}".ledger`)).rows.length,
+  };
+}
+
+async function sqliteLedger(): Promise<Ledger> {
+  const database = new (await findSqliteDriver())(':memory:');
+  const connection = toSqliteConnection(database);
+  onTestFinished(() => connection.close());
+  connection.exec('CREATE TABLE ledger (cents int)');
+  return {
+    effects: sqliteEffects({ database }),
+    debitAndCommit: async () => connection.exec('INSERT INTO ledger VALUES (5); COMMIT'),
+    count: async () => connection.prepare('SELECT 1 FROM ledger').all().length,
+  };
+}
+
+/** @returns the result or the error's message, and whether the worker warned of a COMMIT */
+async function run({ pool, schema }: PostgresPlace, code: (flow: ExtendedFlow) => Promise<unknown>) {
+  const fleet = new Fleet(() => postgresWorkflowStore({ pool, schema }));
+  let outcome: unknown;
+  await fleet.run(async () => {
+    const { workflows } = await fleet.worker([define('pay', code)]);
+    const handle = await workflows.start('pay', { id: 'a', input: null });
+    outcome = await handle.result().catch(String);
+  });
+  return [outcome, fleet.logs.some((line) => line.includes(WARNING))];
+}
+
+describe.each([
+  ['PostgreSQL', postgresLedger],
+  ['SQLite', sqliteLedger],
+])('a step that sends its own COMMIT on %s', (_, open) => {
+  test.for([
+    ['returns', (): string => 'paid', /^paid$/],
+    ['throws', () => Promise.reject(new Error('no seat')), /own COMMIT.*no seat/],
+    ['asks for a retry', () => retry('busy'), /own COMMIT.*retry/],
+  ] as const)('writes once, with a warning, if it then %s', async ([, end, expected], { postgres }) => {
+    const ledger = await open(postgres);
+    const options = { effects: ledger.effects, redelivery };
+    const outcome = await run(postgres, (flow) =>
+      flow.step('debit', ({ tx }) => ledger.debitAndCommit(tx).then<unknown>(end), options),
+    );
+    expect([...outcome, await ledger.count()]).toEqual([expect.stringMatching(expected), true, 1]);
+  });
+
+  test('is not repeated if only its next attempt can notice the commit', async ({ postgres }) => {
+    const ledger = await open(postgres);
+    const begin = ledger.effects.begin.bind(ledger.effects);
+    ledger.effects.begin = async (key, times) => {
+      const answer = await begin(key, { ...times, waitMs: 200 });
+      if (answer.kind === 'begun') answer.transaction.wasCommittedByUser = () => Promise.reject(new Error('cut off'));
+      return answer;
+    };
+    const options = { effects: ledger.effects, redelivery };
+    const outcome = await run(postgres, (flow) =>
+      flow.step('debit', ({ tx }) => ledger.debitAndCommit(tx).then(() => retry('busy')), options),
+    );
+    expect([...outcome, await ledger.count()]).toEqual([expect.stringContaining('own COMMIT'), true, 1]);
+  });
+});
+
+test("Drizzle's statements on tx roll back with a failed attempt", async ({ postgres }) => {
+  const ledger = await postgresLedger(postgres);
+  const outcome = await run(postgres, (flow) =>
+    flow.step(
+      'debit',
+      async ({ tx, attempt }) => {
+        await drizzle(tx as pg.PoolClient).execute(
+          sql`INSERT INTO ${sql.identifier(postgres.schema)}.ledger VALUES (5)`,
+        );
+        return attempt === 1 ? retry('busy') : attempt;
+      },
+      { effects: ledger.effects, redelivery },
+    ),
+  );
+  expect([...outcome, await ledger.count()]).toEqual([2, false, 1]);
+});
+
+test('of two serializable steps that both find the last seat free, one is retried and finds it taken', async ({
+  postgres,
+}) => {
+  const ledger = await postgresLedger(postgres);
+  const pool = postgres.newPool({ max: 4, options: '-c default_transaction_isolation=serializable' });
+  const effects = postgresEffects({ pool, schema: postgres.schema });
+  const bothHaveRead = gate();
+  let readCount = 0;
+  const outcome = await run(postgres, async (flow) => {
+    const booked = await flow.map(
+      'book',
+      [1, 2],
+      async (_, { tx }) => {
+        const { rows } = await tx.query(`SELECT FROM "${postgres.schema}".ledger`);
+        if (++readCount === 2) bothHaveRead.open();
+        await bothHaveRead.opened;
+        if (rows.length === 0) await tx.query(`INSERT INTO "${postgres.schema}".ledger VALUES (5)`);
+        return rows.length === 0;
+      },
+      { effects, redelivery },
+    );
+    return booked.filter(Boolean).length;
+  });
+  expect([...outcome, await ledger.count()]).toEqual([1, false, 1]);
+});
