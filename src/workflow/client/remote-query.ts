@@ -1,6 +1,7 @@
 // Queries from a client, which has no workflow code. It stores the request, wakes a worker and waits for the reply.
 import { PulseworkError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
+import { findVersion } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, workflowNotFoundError } from '../define/workflow-errors.js';
 import { queryReplyOf, wakeUpKeyOfQuery } from '../records/queries.js';
 import { declarationFor } from './call-arguments.js';
@@ -18,11 +19,12 @@ export async function runQueryOnWorker(host: ClientHost, call: QueryCall): Promi
   host.telemetry.contextOf({}, { workflow: key.name, id: key.id, kind: 'query' });
   const { version } = record;
   const { queries } = host.records.quiet;
-  const request = { ...question, expiresMs: host.clock.now() + timeoutMs };
+  const isDeclared = Object.hasOwn(findVersion(host.versions(key.name), version)?.options.queries ?? {}, call.name);
+  const request = { ...question, isDeclared, expiresMs: host.clock.now() + timeoutMs };
   const requestKey = await queries.add(request, version, () => host.newSeed());
   host.wake(wakeUpKeyOfQuery(requestKey), false);
   const timedOutError = (cause?: unknown): PulseworkError => {
-    const message = `query ${JSON.stringify(call.name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; check that a worker with version ${version} is running`;
+    const message = `query ${JSON.stringify(call.name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; check that a worker with version ${version} is running, and has this query`;
     return new PulseworkError('CALL_TIMED_OUT', message, { cause });
   };
   const ended = await awaitEnd(host, requestKey, { timeoutMs }).catch((cause: unknown) => {

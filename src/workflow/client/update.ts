@@ -8,7 +8,7 @@ import type { UpdateSchemas } from '../define/contract-types.js';
 import type { IdReusePolicy } from '../define/definition.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { fromJournalError } from '../define/recorded-error.js';
-import { validateStoredValue, validateValue } from '../define/runnable-workflow.js';
+import { findVersion, validateStoredValue, validateValue } from '../define/runnable-workflow.js';
 import {
   WorkflowError,
   invalidValueError,
@@ -49,6 +49,8 @@ interface TimedCall extends UpdateCall {
   /** Names the call in errors. */
   readonly what: string;
   readonly startedMs: number;
+  /** @default the whole workflow */
+  readonly read?: () => Promise<WorkflowSnapshot | undefined>;
 }
 
 const DEFAULT_TIMEOUT_MS = seconds(60);
@@ -73,7 +75,10 @@ export async function executeUpdate(host: ClientHost, sender: RunSender, given: 
   if (answer === undefined) {
     const payload = toStoredValue(call.input, what);
     const startId = startIdOf(snapshot.record);
-    await sender.send(key, { v: 1, id: key.id, ...createUpdateEvent(name, eventId, payload), startId });
+    const { version } = snapshot.record;
+    // Tells a worker that lacks the update that a later release of the run's version has it.
+    const accepted = findVersion(host.versions(key.name), version) && [{ version }];
+    await sender.send(key, { v: 1, id: key.id, ...createUpdateEvent(name, eventId, payload), startId, accepted });
     answer = await awaitAnswer(host, call, eventId, startId);
   }
   const { error, rejected } = answer;
@@ -172,7 +177,13 @@ function awaitAnswer(host: ClientHost, call: TimedCall, updateId: string, startI
 /** Reads the store after local progress, and otherwise at growing intervals. Keeps waiting while the store is down. */
 export async function pollWorkflow<T>(
   host: ClientHost,
-  { key, what: call, options: { timeoutMs = DEFAULT_TIMEOUT_MS }, startedMs }: Omit<TimedCall, 'name' | 'input'>,
+  {
+    key,
+    what: call,
+    options: { timeoutMs = DEFAULT_TIMEOUT_MS },
+    startedMs,
+    read: readPart,
+  }: Omit<TimedCall, 'name' | 'input'>,
   remedy: string,
   find: (snapshot: WorkflowSnapshot) => T | undefined,
 ): Promise<T> {
@@ -184,7 +195,7 @@ export async function pollWorkflow<T>(
     try {
       if (change.shouldStop())
         throw new PulseworkError('ALREADY_CLOSED', `the runtime closed during ${what}; ${remedy}`);
-      const [read] = await Promise.allSettled([host.records.quiet.runs.read(key)]);
+      const [read] = await Promise.allSettled([readPart?.() ?? host.records.quiet.runs.read(key)]);
       if (read.status === 'fulfilled') {
         if (read.value === undefined) throw workflowNotFoundError(key);
         const found = find(read.value);

@@ -13,8 +13,8 @@ const ANSWER_NAME_PREFIX = 'pulsework.callback.';
 /** The key begins with `["`, which is `Wy` in base64url. */
 const TOKEN_PATTERN = /^Wy[\w-]+$/;
 const KEY_PATTERN = /^\["[^"\\]+","(?:[^"\\]|\\.)+"\]/;
-/** Bounds the work for each place in a text where a token may begin. */
-const MAX_KEY_LENGTH = 16_384;
+/** Enough for the longest id. Bounds the work for each place in a text where a token may begin. */
+const MAX_KEY_LENGTH = 100_000;
 
 export function createToken({ name, id }: WorkflowKey): string {
   return Buffer.from(JSON.stringify([name, id])).toString('base64url') + randomSecret();

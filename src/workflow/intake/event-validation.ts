@@ -62,7 +62,8 @@ async function validateSignal(
   deps: ValidationDependencies,
 ): Promise<Validated<InboxMessage>> {
   // The workflow validates an update, because its caller waits for the answer.
-  if (event.kind !== 'signal' || updateNameOf(event) !== undefined) return { event: { ...event, accepted: undefined } };
+  if (updateNameOf(event) !== undefined) return { event: { ...event, accepted: versionsDeclaringUpdate(event) } };
+  if (event.kind !== 'signal') return { event: { ...event, accepted: undefined } };
   const versions = deps.versions(key.name);
   const results = await Promise.all(versions.map((workflow) => acceptSignal(event, workflow)));
   const accepted = results.flatMap((result) => ('problem' in result ? [] : (result.acceptance ?? [])));
@@ -80,6 +81,12 @@ async function validateSignal(
       : versions.filter(({ options }) => options.version >= (version ?? 0));
   const verdicts = results.filter((_, i) => deciding.some((workflow) => workflow === versions[i]));
   return verdicts.every((result) => 'problem' in result) ? (verdicts[0] ?? valid) : valid;
+}
+
+/** Any producer can set this field. */
+function versionsDeclaringUpdate({ accepted }: WorkflowEvent): WorkflowEvent['accepted'] {
+  const version = accepted?.[0]?.version;
+  return typeof version === 'number' ? [{ version }] : undefined;
 }
 
 export function takesSignal({ options: { signals } }: DeclaredWorkflow, name: string): boolean {

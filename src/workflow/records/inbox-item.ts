@@ -24,9 +24,14 @@ export interface PermitGrant {
   readonly isRevoked?: true | undefined;
 }
 
+export interface UpdateItem extends UpdateRequest {
+  /** The version whose contract, in the caller's process, has the update. */
+  readonly declaredIn?: number | undefined;
+}
+
 export type InboxItem =
   | UnreadSignal
-  | UpdateRequest
+  | UpdateItem
   | ({ readonly kind: 'answers' } & CarriedUpdateAnswers)
   | ({ readonly kind: 'timeout-extension' } & TimeoutExtension)
   | ({ readonly kind: 'permit' } & PermitGrant)
@@ -61,7 +66,14 @@ export function decodeEvent(event: WorkflowEvent): InboxItem {
 function decodeSignal(event: WorkflowEvent): InboxItem {
   const { eventId, name = '', payload } = event;
   const update = updateNameOf(event);
-  if (update !== undefined) return { kind: 'update', id: eventId, name: update, value: payload };
+  if (update !== undefined)
+    return {
+      kind: 'update',
+      id: eventId,
+      name: update,
+      value: payload,
+      ...(event.accepted && { declaredIn: event.accepted[0]?.version }),
+    };
   if (name === ENGINE_SIGNAL_NAMES.earlyCancel) return { kind: 'cancel' };
   if (name === OPERATOR_SIGNAL_NAMES.pause) return { kind: 'pause' };
   if (name === OPERATOR_SIGNAL_NAMES['retry-now']) return { kind: 'retry-now' };

@@ -11,6 +11,8 @@ export interface QueryRequest {
   /** In its stored form. */
   readonly input?: unknown;
   readonly expiresMs: number;
+  /** The caller's contract for the run's version has the query, so a worker that lacks it is of an older release. */
+  readonly isDeclared?: boolean | undefined;
 }
 
 export type QueryReply = { readonly value?: unknown } | { readonly code: ErrorCode; readonly message: string };

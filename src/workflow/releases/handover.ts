@@ -104,9 +104,9 @@ export class SkippedRecords {
   }
 
   /** The longer a record has waited, the less often this worker looks at it again. */
-  add(key: WorkflowKey, sinceMs: number, nowMs: number): void {
+  add(key: WorkflowKey, sinceMs: number, nowMs: number, latestMs: number = Infinity): void {
     const untilMs = nowMs + Math.min(MAX_SKIP_MS, Math.max(MIN_SKIP_MS, (nowMs - sinceMs) / 4));
-    if (this.size < MAX_SKIPPED_RECORDS) this.#untilMsByKey.set(workflowKeyString(key), untilMs);
+    if (this.size < MAX_SKIPPED_RECORDS) this.#untilMsByKey.set(workflowKeyString(key), Math.min(untilMs, latestMs));
   }
 
   has(key: WorkflowKey): boolean {

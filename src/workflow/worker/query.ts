@@ -8,7 +8,9 @@ import { toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type RunnableWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, replayDivergedError, workflowNotFoundError } from '../define/workflow-errors.js';
 import { retryHoldOf } from '../records/held-retries.js';
+import type { QueryRequest } from '../records/queries.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
+import { findMissingUpdate } from '../releases/added-updates.js';
 import { findMissingForReplay, type HandoverDependencies } from '../releases/handover.js';
 import type { Execution } from '../replay/execution.js';
 import { applyEventsToNextRun, applyPendingEvents, replaySnapshot, type DryRunDependencies } from './dry-replay.js';
@@ -26,7 +28,7 @@ export async function runQuery(machine: QueryDependencies, call: QueryCall): Pro
 /** Returns the answer in its stored form, and the definition that gave it. */
 export async function computeStoredQueryAnswer(
   machine: QueryDependencies,
-  call: QueryCall,
+  call: QueryCall & Pick<QueryRequest, 'isDeclared'>,
   records: WorkflowRecords = machine.records.quiet,
 ): Promise<{ readonly workflow: DeclaredWorkflow; readonly value: unknown }> {
   const { key, name, timeoutMs = Infinity } = call;
@@ -46,7 +48,8 @@ export async function computeStoredQueryAnswer(
   if (answer === undefined) {
     const known = [...execution.queryHandlers.keys()].join(', ') || 'none';
     const message = `workflow ${describeKey(key)} has no query ${JSON.stringify(name)}; registered queries: ${known}`;
-    throw new WorkflowError('WORKFLOW_NOT_FOUND', message, about);
+    const isOfNewerRelease = call.isDeclared === true && !Object.hasOwn(workflow.options.queries ?? {}, name);
+    throw new (isOfNewerRelease ? MissingReleaseError : WorkflowError)('WORKFLOW_NOT_FOUND', message, about);
   }
   const answering = (async () => toStoredValue(await answer(input), 'it'))();
   // The replay goes no further, so a handler that awaits an open operation of the workflow never returns.
@@ -88,9 +91,10 @@ async function replayForQuery(
 async function requireRelease(
   workflow: RunnableWorkflow,
   snapshot: WorkflowSnapshot,
-  deps: HandoverDependencies,
+  deps: QueryDependencies,
 ): Promise<void> {
-  const missing = await findMissingForReplay(workflow, snapshot, deps);
+  const missing =
+    (await findMissingForReplay(workflow, snapshot, deps)) ?? findMissingUpdate(workflow, snapshot, deps.clock.now());
   if (missing === undefined) return;
   const { name, id } = snapshot.record;
   const message = `only a worker that knows ${missing} can query workflow ${describeKey({ name, id })}`;

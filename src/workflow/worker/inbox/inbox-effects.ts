@@ -12,8 +12,9 @@ import { isAnswerName } from '../../events/callback-tokens.js';
 import type { ChildResult } from '../../events/event-message.js';
 import { isAnswerFor } from '../../events/run-identity.js';
 import { messageIdPrefix } from '../../events/workflow-ids.js';
-import type { InboxItem } from '../../records/inbox-item.js';
+import type { InboxItem, UpdateItem } from '../../records/inbox-item.js';
 import type { CarriedUpdateAnswers } from '../../records/update-events.js';
+import { isUpdateForNewerRelease } from '../../releases/added-updates.js';
 import type { Command } from '../../replay/command.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
@@ -23,6 +24,7 @@ import type { TimeAndRandom } from '../../replay/step-end.js';
 import { orAccepted } from '../../values/accepted-values.js';
 import type { ParseResult } from '../../values/parsed-values.js';
 import { effectOfReply } from '../commands/remote-steps.js';
+import { isLateAnswer } from './late-answers.js';
 
 /** An item without any of these fields is consumed and has no effect. */
 export interface InboxEffect {
@@ -46,7 +48,7 @@ export interface InboxEffect {
 /** Returns undefined if the item must stay in the inbox for now. */
 export function effectOf(
   item: InboxItem,
-  seq: number,
+  { seq, confirmedMs }: { readonly seq: number; readonly confirmedMs: number },
   execution: Execution,
   environment: TimeAndRandom,
 ): InboxEffect | undefined | Promise<InboxEffect | undefined> {
@@ -55,7 +57,10 @@ export function effectOf(
     case 'signal':
       return effectOfSignal(item, execution, atMs);
     case 'update':
-      return effectOfUpdate(item, execution, atMs);
+      if (isAnswerName(item.name)) return effectOfCallbackAnswer(item, execution, confirmedMs, atMs);
+      return isUpdateForNewerRelease(item, execution.workflow, confirmedMs, atMs)
+        ? undefined
+        : effectOfUpdate(item, execution, atMs);
     case 'answers':
       return effectOfCarriedAnswers(item, execution, atMs);
     case 'cancel':
@@ -142,21 +147,25 @@ export async function parseSignal(
   schema: StandardSchemaV1 | undefined,
   execution: Execution,
 ): Promise<ParseResult> {
-  const { signals, version } = execution.workflow.options;
+  const { signals, version, triggers = [] } = execution.workflow.options;
   // The schema of a single wait has never accepted the signal, and older journals parse it again on each replay.
   const staysAccepted = schema === signals?.[name] && execution.has('recordsDecisions');
   const acceptance = staysAccepted ? accepted?.find((each) => each.version === version) : undefined;
-  return orAccepted(await execution.parse(schema, payload), acceptance);
+  const checked = await execution.parse(schema, payload);
+  const isOfTopic = triggers.some(
+    (each) => each.kind === 'signal' && each.signal === name && each.topic.schema === schema,
+  );
+  if (isOfTopic && schema !== signals?.[name]) execution.values.warnOfSecondTransform(payload, checked);
+  return orAccepted(checked, acceptance);
 }
 
 /** An update stays in the inbox until the method registers its handler. */
 async function effectOfUpdate(
-  update: UpdateRequest,
+  { declaredIn: _declaredIn, ...update }: UpdateItem,
   execution: Execution,
   atMs: number,
 ): Promise<InboxEffect | undefined> {
   const { id, name, value } = update;
-  if (isAnswerName(name)) return effectOfCallbackAnswer(update, execution, atMs);
   if (execution.updates.has(id)) return {};
   if (!execution.acceptsUpdates || execution.resultsFromEarlierRun?.isActive === true) return undefined;
   const { updates = {}, version } = execution.workflow.options;
@@ -176,6 +185,7 @@ async function effectOfUpdate(
 async function effectOfCallbackAnswer(
   { id, name, value }: UpdateRequest,
   execution: Execution,
+  confirmedMs: number,
   atMs: number,
 ): Promise<InboxEffect | undefined> {
   if (execution.resultsFromEarlierRun?.isActive === true) return undefined;
@@ -183,7 +193,7 @@ async function effectOfCallbackAnswer(
     rejection: { id, name, atMs, error: { name: 'Error', message, code }, rejected: true },
   });
   const wait = execution.open.filter(isOpenCallback).find(({ work }) => work.callback.answerName === name);
-  if (wait === undefined) return reject('the callback is closed');
+  if (wait === undefined || isLateAnswer(wait, execution, confirmedMs)) return reject('the callback is closed');
   const checked = await execution.parse(wait.resultSchema, value);
   if ('problem' in checked)
     return reject(

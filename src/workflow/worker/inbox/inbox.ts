@@ -169,7 +169,9 @@ export class Inbox {
     environment: TimeAndRandom,
   ): Promise<AppliedItem | undefined> {
     const wasRejected = item.kind === 'update' && this.rejectedUpdates.has(item.id);
-    const effect = wasRejected ? {} : await effectOf(item, seq, execution, environment);
+    const effect = wasRejected
+      ? {}
+      : await effectOf(item, { seq, confirmedMs: this.confirmedMs(item) }, execution, environment);
     if (effect === undefined) return undefined;
     if (effect.isKeptForNextRun !== true) this.#seqByItem.delete(item);
     return { item, seq, ...effect };
