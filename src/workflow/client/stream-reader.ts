@@ -8,8 +8,9 @@ import type { StoredStreamBatch, WorkflowKey, WorkflowRecord } from '../../ports
 import { fromStoredValue } from '../define/plain-value.js';
 import { WorkflowError, describeKey, invalidValueError, workflowNotFoundError } from '../define/workflow-errors.js';
 import { startIdOf } from '../events/run-identity.js';
-import { STREAM_PAGE_SIZE, itemsOf, undeclaredStreamProblem } from '../events/stream-items.js';
+import { itemsOf, undeclaredStreamProblem } from '../events/stream-items.js';
 import { findStartsAfterStop } from '../intake/addressed-run.js';
+import type { StreamPage } from '../records/streams.js';
 import type { ClientHost } from './client-host.js';
 import { StreamWatcher } from './stream-watcher.js';
 import type { StreamEvent, StreamOptions } from './workflow-handle.js';
@@ -118,11 +119,11 @@ class StreamReader {
     const isOver = needsRecord && (await this.#hasWorkflowEnded());
     for (let isFull = this.#start !== undefined; isFull;) {
       const page = await this.#readPage();
-      for (const event of page.flatMap((batch) => this.#takeEvents(batch, stream))) {
+      for (const event of page.batches.flatMap((batch) => this.#takeEvents(batch, stream))) {
         if (this.#watcher.isStopped) return true;
         yield event;
       }
-      isFull = page.length === STREAM_PAGE_SIZE;
+      isFull = page.isFull;
     }
     // Without a position, an empty page could also mean that the workflow has just been deleted.
     return isOver && (this.#position !== undefined || (await this.#hasWorkflowEnded()));
@@ -144,12 +145,11 @@ class StreamReader {
     return hasEnded(record.status);
   }
 
-  async #readPage(): Promise<readonly StoredStreamBatch[]> {
+  async #readPage(): Promise<StreamPage> {
     const position = this.#position;
-    const range = { fromSeq: position?.seq ?? 0, limit: STREAM_PAGE_SIZE };
-    const page = await this.#host.records.quiet.streams.read(this.#key, range);
-    if (position !== undefined && (page[0]?.seq !== position.seq || page[0].id !== position.id))
-      throw this.#goneError();
+    const page = await this.#host.records.quiet.streams.readPage(this.#key, position?.seq ?? 0);
+    const [first] = page.batches;
+    if (position !== undefined && (first?.seq !== position.seq || first.id !== position.id)) throw this.#goneError();
     return page;
   }
 

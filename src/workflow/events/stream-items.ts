@@ -11,14 +11,13 @@ const MAX_CHUNK_BYTES = 256 * 1_024;
 /** With the limit of a chunk, this bounds a page of batches. */
 const FULL_BATCH_BYTES = 64 * 1_024;
 
-/** How many batches one store call reads. */
-export const STREAM_PAGE_SIZE = 100;
-
 export interface StreamItem {
   readonly stream: string;
   readonly source: string;
   /** Withdraws the earlier chunks of the source. */
   readonly isReset?: true | undefined;
+  /** The attempt of the step that such a reset begins. */
+  readonly attempt?: number | undefined;
   readonly value?: unknown;
 }
 

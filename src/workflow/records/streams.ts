@@ -1,6 +1,16 @@
 // Reads the stream batches of a workflow. They are written with its journal entries.
-import type { StoredStreamBatch, StreamRange, WorkflowKey } from '../../ports/workflow-store.js';
+import type { StoredStreamBatch, WorkflowKey } from '../../ports/workflow-store.js';
 import type { StoreCalls } from './store-calls.js';
+
+const MAX_PAGE_BATCHES = 100;
+/** Each reader holds one page. */
+const MAX_PAGE_BYTES = 256 * 1_024;
+
+export interface StreamPage {
+  readonly batches: readonly StoredStreamBatch[];
+  /** Further batches may follow. */
+  readonly isFull: boolean;
+}
 
 export class Streams {
   readonly #calls: StoreCalls;
@@ -10,7 +20,11 @@ export class Streams {
   }
 
   /** A store without streams has no batches. */
-  read(key: WorkflowKey, range: StreamRange): Promise<readonly StoredStreamBatch[]> {
-    return this.#calls.read('reading a workflow stream', async ({ store }) => store.readStream?.(key, range) ?? []);
+  readPage(key: WorkflowKey, fromSeq: number): Promise<StreamPage> {
+    const range = { fromSeq, limit: MAX_PAGE_BATCHES, maxBytes: MAX_PAGE_BYTES };
+    return this.#calls.read('reading a workflow stream', async ({ store }) => {
+      const batches = (await store.readStream?.(key, range)) ?? [];
+      return { batches, isFull: batches.length === range.limit || batches.at(-1)?.fillsPage === true };
+    });
   }
 }

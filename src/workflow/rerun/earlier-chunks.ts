@@ -13,10 +13,11 @@ export function findEarlierChunks(source: Pick<WorkflowSnapshot, 'record' | 'jou
   if (writers.length + inherited.length === 0) return [];
   const places = journal.filter(isCommandEntry).map(readRunTurns(source).placeOf);
   const run = { id: record.id, start: startIdOf(record), run: record.run };
+  const checkpoints = new Map(entriesOfKind(journal, 'failed').map(({ at, checkpoint }) => [at, checkpoint]));
   const own = new Map(
     writers.map(({ stream, step }) => [
       `${sourceOf(record.run, step)}/${stream}`,
-      { stream, ...run, ...(step !== undefined && { step, place: places[step] }) },
+      { stream, ...run, ...(step !== undefined && { step, place: places[step], checkpoint: checkpoints.get(step) }) },
     ]),
   );
   // A step that this run has not reached still has the chunks of the run before.

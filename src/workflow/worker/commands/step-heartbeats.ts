@@ -1,6 +1,6 @@
 // The latest heartbeat of each open step. Heartbeats are stored in the workflow's `waits`, which each write replaces,
 // so a long step does not grow the journal.
-import type { StepHeartbeat, WorkflowWait } from '../../../core/records/workflow-journal.js';
+import type { StepHeartbeat, StreamCheckpoint, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import type { Command } from '../../replay/command.js';
 
 export class StepHeartbeats {
@@ -19,6 +19,12 @@ export class StepHeartbeats {
 
   set({ kind, name }: Pick<Command, 'kind' | 'name'>, heartbeat: StepHeartbeat): void {
     (this.#waitByCommandIndex ??= new Map()).set(heartbeat.at, { command: kind, name, heartbeat });
+  }
+
+  /** Adds a checkpoint to the step's heartbeat, if there are both. */
+  setCheckpoint(command: Command, checkpoint: StreamCheckpoint | undefined): void {
+    const heartbeat = this.get(command);
+    if (heartbeat !== undefined && checkpoint !== undefined) this.set(command, { ...heartbeat, checkpoint });
   }
 
   /** The waits that a workflow must keep while it cannot run. */

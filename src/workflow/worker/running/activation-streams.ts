@@ -6,27 +6,38 @@ import { Alarm } from '../../../core/base/timers.js';
 import { deferred, type Deferred } from '../../../core/base/waits.js';
 import {
   createFormatVersionEntry,
+  type EarlierChunks,
   type JournalEntry,
+  type StreamCheckpoint,
   type StreamWriter,
 } from '../../../core/records/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
 import { jsonBytesOf } from '../../events/event-limits.js';
+import { startIdOf } from '../../events/run-identity.js';
 import { sourceOf, toStoredChunk, type StoredChunk, type StreamItem } from '../../events/stream-items.js';
+import type { Command } from '../../replay/command.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import type { StepFunction } from '../../steps/step-plugins.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import { KeptChunks } from './kept-chunks.js';
+import { recordCheckpoints } from './stream-checkpoints.js';
 
 const BATCH_INTERVAL_MS = 50;
 /** Above this, `step.write` waits for the store. */
 const MAX_BUFFERED_BYTES = 1_024 * 1_024;
 /** Every release reads a marker of this format, and ignores the fields that it does not know. */
 const MARKER_FORMAT = 2;
+/** Kept chunks are stored in writes of this size. */
+const MAX_COPIED_BYTES_PER_WRITE = 2 * 2 ** 20;
+/** A worker that reads only older formats would add a whole copy of a step's chunks to an interrupted one. */
+const FORMAT_WITH_PARTIAL_COPIES = 6;
 
 interface StreamsHost {
   isRunning(command: StepCommand): boolean;
   record(marker: JournalEntry): void;
+  /** Stores the pending write. */
+  write(): Promise<unknown>;
 }
 
 export class ActivationStreams {
@@ -41,6 +52,8 @@ export class ActivationStreams {
   #nextBatch: Alarm | undefined;
   #lastBatchMs = -Infinity;
   #keptChunks: KeptChunks | undefined;
+  /** The size of the kept chunks in the pending write, at most. */
+  #copiedBytes = 0;
   #isClosed = false;
   /** Whether the buffer has waited long enough. */
   isDue = false;
@@ -56,11 +69,18 @@ export class ActivationStreams {
   withWrite(command: StepCommand, work: StepFunction, copies: StoredChunk[] | undefined): StepFunction {
     const { attempts: attempt } = command;
     return (context) => {
-      const add = this.#beginAttempt(command, attempt);
+      const { heartbeats } = this.#leased;
+      const start = heartbeats.get(command)?.checkpoint ?? {
+        resetBy: this.#withdrawChunks(command, attempt),
+        count: 0,
+      };
+      // The chunks of a transactional step are undone with its writes, whatever its progress says.
+      const hasCheckpoints = copies === undefined && this.#execution.workflow.options.streams !== undefined;
+      const onChunk = hasCheckpoints ? recordCheckpoints(context, command, heartbeats, start) : undefined;
       const write = (stream: string, chunk: unknown): Promise<void> => {
         const stored = { stream, value: toStoredChunk(this.#execution.workflow.options, stream, chunk) };
         copies?.push(stored);
-        add(stored);
+        if (this.#addOfAttempt(command, attempt, stored)) onChunk?.();
         return this.#room?.promise ?? Promise.resolve();
       };
       return work(Object.assign(context, { write }));
@@ -69,8 +89,8 @@ export class ActivationStreams {
 
   /** Call for an attempt that returns a committed result instead of running its function. */
   writeAgain(command: StepCommand, chunks: readonly StoredChunk[]): void {
-    const add = this.#beginAttempt(command, command.attempts);
-    for (const chunk of chunks) add(chunk);
+    this.#withdrawChunks(command, command.attempts);
+    for (const chunk of chunks) this.#addOfAttempt(command, command.attempts, chunk);
   }
 
   /** Moves the items of steps to the pending write. */
@@ -93,11 +113,73 @@ export class ActivationStreams {
 
   /** Call before recording a result that a retry or fork keeps. Its step does not run, so its chunks are copied. */
   async copyKeptChunks(result: JournalEntry): Promise<void> {
-    const { origin, commands, record } = this.#execution;
-    const command = 'at' in result ? commands[result.at] : undefined;
-    if (origin?.chunks === undefined || command?.place === undefined) return;
-    const chunks = await (this.#keptChunks ??= new KeptChunks(origin.chunks, this.#leased.lease)).take(command.place);
-    for (const chunk of chunks) this.#addStepItem(command.at, { ...chunk, source: sourceOf(record.run, command.at) });
+    const command = 'at' in result ? this.#execution.commands[result.at] : undefined;
+    const earlier = command && this.#earlierChunksOf(command);
+    if (command === undefined || earlier === undefined) return;
+    const mark = (): void => this.#host.record(createFormatVersionEntry(FORMAT_WITH_PARTIAL_COPIES, this.#clock.now()));
+    await this.#replaceChunks(command, this.#kept.read(earlier), mark);
+  }
+
+  /**
+   * Call after an attempt is stored, and before it starts. Leaves a step that continues from its heartbeat with the chunks
+   * up to there. Returns a promise if that takes a copy, which it does because a reset withdraws all chunks of a source.
+   */
+  returnToCheckpoint(command: StepCommand): Promise<void> | undefined {
+    const { heartbeats, record } = this.#leased;
+    const { at, attempts, keptProgress } = command;
+    const heartbeat = heartbeats.get(command);
+    const isOfEarlierRun = heartbeat?.progress === undefined && keptProgress !== undefined;
+    const earlier = isOfEarlierRun ? this.#earlierChunksOf(command) : undefined;
+    const checkpoint = (earlier ?? heartbeat)?.checkpoint;
+    if (checkpoint === undefined) return undefined;
+    const continueFrom = (kept: StreamCheckpoint): void => {
+      const { atMs = this.#clock.now(), progress = keptProgress } = heartbeat ?? {};
+      heartbeats.set(command, { at, atMs, progress, checkpoint: { ...kept, isLatestIn: attempts } });
+    };
+    if (earlier !== undefined || checkpoint.isLatestIn !== attempts - 1) {
+      const writer = earlier ?? { id: record.id, start: startIdOf(record), run: record.run, step: at };
+      return this.#replaceChunks(command, this.#kept.read(writer, checkpoint)).then(continueFrom);
+    }
+    continueFrom(checkpoint);
+    return undefined;
+  }
+
+  get #kept(): KeptChunks {
+    return (this.#keptChunks ??= new KeptChunks(this.#leased.lease));
+  }
+
+  #earlierChunksOf({ place }: Command): EarlierChunks | undefined {
+    return place === undefined ? undefined : this.#execution.origin?.chunks?.find((each) => each.place === place);
+  }
+
+  /** @param onSplit called once, if the chunks take more than one write */
+  async #replaceChunks(
+    { at: step, attempts: attempt }: Command,
+    pages: AsyncIterable<readonly StreamItem[]>,
+    onSplit?: () => void,
+  ): Promise<StreamCheckpoint> {
+    if (this.#copiedBytes >= MAX_COPIED_BYTES_PER_WRITE) await this.#writeCopies();
+    const source = sourceOf(this.#execution.record.run, step);
+    const written = this.#execution.streams.streamsOf(step);
+    for (const stream of written) this.#addStepItem(step, { stream, source, isReset: true, attempt });
+    let [count, unstoredBytes, writeCount] = [0, 0, 0];
+    for await (const chunks of pages) {
+      if (unstoredBytes >= MAX_COPIED_BYTES_PER_WRITE) {
+        if (++writeCount === 1) onSplit?.();
+        await this.#writeCopies();
+        unstoredBytes = 0;
+      }
+      for (const chunk of chunks) this.#addStepItem(step, { ...chunk, source });
+      count += chunks.length;
+      unstoredBytes += jsonBytesOf(chunks);
+    }
+    this.#copiedBytes += unstoredBytes;
+    return { resetBy: written.length > 0 ? attempt : 0, count };
+  }
+
+  #writeCopies(): Promise<unknown> {
+    this.#copiedBytes = 0;
+    return this.#host.write();
   }
 
   /** Drops the chunks of steps that outlive the activation. */
@@ -107,17 +189,18 @@ export class ActivationStreams {
     this.#reset();
   }
 
-  /** Withdraws the chunks of earlier attempts. @returns the function that adds a chunk of this one */
-  #beginAttempt(command: StepCommand, attempt: number): (chunk: StoredChunk) => void {
-    const { at: step } = command;
-    const { streams, record } = this.#execution;
-    const add = (item: Omit<StreamItem, 'source'>): void => {
-      // An abandoned attempt must not mix its chunks with those of its successor.
-      if (this.#isClosed || command.attempts !== attempt || !this.#host.isRunning(command)) return;
-      this.#addToBuffer(step, { ...item, source: sourceOf(record.run, step) });
-    };
-    for (const stream of streams.streamsOf(step)) add({ stream, isReset: true });
-    return add;
+  /** Withdraws the chunks of earlier attempts. @returns the `resetBy` of this one's chunks */
+  #withdrawChunks(command: StepCommand, attempt: number): number {
+    const written = this.#execution.streams.streamsOf(command.at);
+    for (const stream of written) this.#addOfAttempt(command, attempt, { stream, isReset: true, attempt });
+    return written.length > 0 ? attempt : 0;
+  }
+
+  /** @returns false for an abandoned attempt, which must not mix its chunks with those of its successor */
+  #addOfAttempt(command: StepCommand, attempt: number, item: Omit<StreamItem, 'source'>): boolean {
+    if (this.#isClosed || command.attempts !== attempt || !this.#host.isRunning(command)) return false;
+    this.#addToBuffer(command.at, { ...item, source: sourceOf(this.#execution.record.run, command.at) });
+    return true;
   }
 
   #addStepItem(step: number, item: StreamItem): void {

@@ -41,7 +41,11 @@ export class CommandStarter {
     if (starting.length === 0) return;
     // Persist the attempt first, so that recovery knows that the step may have run.
     await recorder.write(starting);
-    for (const command of starting.filter(awaitsLocalRun)) steps.start(command);
+    for (const command of starting.filter(awaitsLocalRun)) {
+      const copying = recorder.streams.returnToCheckpoint(command);
+      if (copying !== undefined) await copying;
+      steps.start(command);
+    }
   }
 
   /** @param expiredAttempt the attempt whose expired request this one renews */

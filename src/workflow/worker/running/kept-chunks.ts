@@ -1,48 +1,99 @@
-// Reads the chunks that the steps of earlier runs have written, for a retry or fork that keeps their results.
-import type { EarlierChunks } from '../../../core/records/workflow-journal.js';
-import { STREAM_PAGE_SIZE, itemsOf, sourceOf, type StreamItem } from '../../events/stream-items.js';
+// Reads back the chunks that a step keeps: all of them if a retry or fork keeps its result, or those up to the heartbeat
+// from which it continues. A stream may be larger than the heap, so one pass notes where the chunks of each step are.
+import { SizedCache } from '../../../core/base/sized-cache.js';
+import type { EarlierChunks, StreamCheckpoint } from '../../../core/records/workflow-journal.js';
+import type { StoredStreamBatch } from '../../../ports/workflow-store.js';
+import { jsonBytesOf } from '../../events/event-limits.js';
+import { itemsOf, sourceOf, type StreamItem } from '../../events/stream-items.js';
 import type { Lease } from '../leased/lease.js';
 
-export class KeptChunks {
-  readonly #earlier: readonly EarlierChunks[];
-  readonly #lease: Lease;
-  /** Each run is read once. */
-  readonly #chunksByRun: Map<string, Map<string, StreamItem[]>> = new Map();
+/** Parallel steps share batches, which this saves reading for each of them. */
+const MAX_CACHED_BYTES = 4 * 2 ** 20;
 
-  constructor(earlier: readonly EarlierChunks[], lease: Lease) {
-    this.#earlier = earlier;
+export type WritingStep = Pick<EarlierChunks, 'id' | 'start' | 'run' | 'step'>;
+
+/** The chunks of one source between two resets. */
+interface Section {
+  readonly resetBy: number | undefined;
+  /** The batches that contain them. */
+  readonly seqs: number[];
+  /** Where the section begins in the first of these. */
+  readonly firstIndex: number;
+}
+
+interface RunIndex {
+  readonly sectionsBySource: Map<string, Section[]>;
+  nextSeq: number;
+}
+
+export class KeptChunks {
+  readonly #lease: Lease;
+  readonly #indexByRun: Map<string, RunIndex> = new Map();
+  readonly #batches: SizedCache<readonly StreamItem[]> = new SizedCache(MAX_CACHED_BYTES);
+
+  constructor(lease: Lease) {
     this.#lease = lease;
   }
 
-  /** Returns the chunks of a step's last attempt, or none if their workflow was deleted. */
-  async take(place: number): Promise<readonly StreamItem[]> {
-    const earlier = this.#earlier.find((each) => each.place === place);
-    if (earlier === undefined) return [];
-    const runKey = `${earlier.run}/${earlier.id}`;
-    const chunksBySource = this.#chunksByRun.get(runKey) ?? (await this.#readRun(earlier));
-    this.#chunksByRun.set(runKey, chunksBySource);
-    const source = sourceOf(earlier.run, earlier.step);
-    const chunks = chunksBySource.get(source) ?? [];
-    chunksBySource.delete(source);
-    return chunks;
+  /**
+   * Yields the chunks of one batch at a time, or none if their workflow was deleted.
+   * @param checkpoint @default the chunks since the last reset
+   */
+  async *read(writer: WritingStep, checkpoint?: StreamCheckpoint): AsyncGenerator<readonly StreamItem[]> {
+    const source = sourceOf(writer.run, writer.step);
+    const sections = (await this.#indexOf(writer)).sectionsBySource.get(source);
+    const section = sections?.findLast(({ resetBy }) => checkpoint === undefined || resetBy === checkpoint.resetBy);
+    if (section === undefined) return;
+    let countLeft = checkpoint?.count ?? Infinity;
+    for (const seq of section.seqs) {
+      const items = (await this.#itemsAt(writer, seq)).slice(seq === section.seqs[0] ? section.firstIndex : 0);
+      const chunks = items.filter((item) => item.source === source && !item.isReset).slice(0, countLeft);
+      yield chunks;
+      countLeft -= chunks.length;
+      if (countLeft === 0) return;
+    }
   }
 
-  async #readRun({ id, start, run }: EarlierChunks): Promise<Map<string, StreamItem[]>> {
-    const key = { name: this.#lease.key.name, id };
-    const chunksBySource = new Map<string, StreamItem[]>();
-    for (let fromSeq = 0; ;) {
-      const range = { fromSeq, limit: STREAM_PAGE_SIZE };
-      const page = await this.#lease.records.streams.read(key, range);
-      // The resets of a later retry are in the batches of its own run, so these are the resets of repeated attempts.
-      for (const item of page.filter((batch) => batch.start === start && batch.run === run).flatMap(itemsOf)) {
-        const chunks = chunksBySource.get(item.source) ?? [];
-        if (item.isReset) chunks.length = 0;
-        else chunks.push(item);
-        chunksBySource.set(item.source, chunks);
-      }
-      const last = page[STREAM_PAGE_SIZE - 1];
-      if (last === undefined) return chunksBySource;
-      fromSeq = last.seq + 1;
+  async #indexOf(writer: WritingStep): Promise<RunIndex> {
+    const { key, record, records } = this.#lease;
+    const runKey = `${writer.run}/${writer.id}`;
+    const known = this.#indexByRun.get(runKey);
+    if (known !== undefined && runKey !== `${record.run}/${record.id}`) return known;
+    const index = known ?? { sectionsBySource: new Map<string, Section[]>(), nextSeq: 0 };
+    this.#indexByRun.set(runKey, index);
+    for (;;) {
+      const { batches, isFull } = await records.streams.readPage({ name: key.name, id: writer.id }, index.nextSeq);
+      for (const batch of batches) addToIndex(index, batch.seq, this.#decode(writer, batch));
+      if (!isFull) return index;
     }
+  }
+
+  async #itemsAt(writer: WritingStep, seq: number): Promise<readonly StreamItem[]> {
+    const cached = this.#batches.get(`${seq}/${writer.id}`);
+    if (cached !== undefined) return cached;
+    const { key, records } = this.#lease;
+    const { batches } = await records.streams.readPage({ name: key.name, id: writer.id }, seq);
+    // The batches that are needed next are cached last, and so evicted last.
+    const items = batches.toReversed().map((batch) => this.#decode(writer, batch));
+    return batches[0]?.seq === seq ? (items.at(-1) ?? []) : [];
+  }
+
+  /** Skips the batches of other runs, which include the resets of a later retry. */
+  #decode({ id, start, run }: WritingStep, batch: StoredStreamBatch): readonly StreamItem[] {
+    if (batch.start !== start || batch.run !== run) return [];
+    const items = itemsOf(batch);
+    this.#batches.set(`${batch.seq}/${id}`, items, jsonBytesOf(items));
+    return items;
+  }
+}
+
+function addToIndex(index: RunIndex, seq: number, items: readonly StreamItem[]): void {
+  index.nextSeq = seq + 1;
+  for (const [firstIndex, { source, isReset, attempt }] of items.entries()) {
+    const sections = index.sectionsBySource.get(source) ?? [];
+    index.sectionsBySource.set(source, sections);
+    const last = sections.at(-1);
+    if (last === undefined || isReset) sections.push({ resetBy: isReset ? attempt : 0, seqs: [seq], firstIndex });
+    else if (last.seqs.at(-1) !== seq) last.seqs.push(seq);
   }
 }

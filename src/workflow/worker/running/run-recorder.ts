@@ -41,6 +41,7 @@ export class RunRecorder {
     this.streams = new ActivationStreams(execution, leased, deps.clock, {
       isRunning: (command) => this.steps.has(command),
       record: (marker) => this.recordSilently(marker),
+      write: () => this.write(),
     });
     this.steps = new RunningSteps(execution, leased, this.streams, deps);
   }
@@ -140,6 +141,8 @@ export class RunRecorder {
 
   /** Stores the pending write and keeps the lease. @param starting steps that start as soon as it is stored */
   write(starting: readonly StepCommand[] = []): Promise<unknown> {
+    // A heartbeat must not be stored before the chunks that it covers.
+    this.recordChunks();
     const { problem, open } = this.execution;
     const waits = this.steps.describeWaits(open, starting);
     const change: WorkflowChange =

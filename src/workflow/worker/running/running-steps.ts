@@ -151,8 +151,11 @@ export class RunningSteps {
     const ended = attemptEntry(execution, finished.command, finished.end, { nowMs: clock.now(), random });
     const entry = ended && annotate(execution, ended);
     this.#leased.reporter.onStepEnded(finished.command, entry);
-    const progress = this.#leased.heartbeats.get(finished.command)?.progress ?? finished.command.keptProgress;
-    return entry?.kind === 'failed' && progress !== undefined ? { ...entry, progress } : entry;
+    if (entry?.kind !== 'failed') return entry;
+    const heartbeat = this.#leased.heartbeats.get(finished.command);
+    const progress = heartbeat?.progress ?? finished.command.keptProgress;
+    const checkpoint = heartbeat?.checkpoint;
+    return progress === undefined ? entry : { ...entry, progress, ...(checkpoint && { checkpoint }) };
   }
 
   /** The workflow was cancelled or has timed out. Compensations keep running. */
