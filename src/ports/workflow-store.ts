@@ -131,6 +131,17 @@ export interface WorkflowSnapshot {
   readonly inbox: readonly InboxEvent[];
   /** The size of the journal, if it was left out because of `maxJournalBytes`. */
   readonly omittedJournalBytes?: number | undefined;
+  /** Set if the store has honoured the `since` option of `read`. */
+  readonly positions?:
+    | {
+        /** A store may keep several entries in one row. This is the position of the last returned row, or 0. */
+        readonly lastRowSeq: number;
+        /** The number of entries in that row. */
+        readonly lastRowLength: number;
+        /** The unconsumed events up to `since.inboxSeq`, as ascending, inclusive ranges of consecutive `seq`. */
+        readonly inboxRanges: readonly (readonly [first: number, last: number])[];
+      }
+    | undefined;
 }
 
 /** @advanced */
@@ -157,6 +168,8 @@ export interface AcquireRequest extends LeaseRequest {
   readonly versions?: readonly WorkflowVersion[] | undefined;
   /** Identifies the journal that the owner has cached. @default nothing */
   readonly known?: KnownWorkflow | undefined;
+  /** The owner will fetch these parts with the `since` option of `read`. A store may return them anyway. @default neither */
+  readonly omits?: { readonly journal: boolean; readonly inbox: boolean } | undefined;
   /** Leaves out a journal whose JSON is larger. If a store ignores this, a journal can exhaust the heap. @default no limit */
   readonly maxJournalBytes?: number | undefined;
 }
@@ -200,6 +213,8 @@ export interface StreamBatch {
 export interface StoredStreamBatch extends StreamBatch {
   /** The position among the batches of the workflow. A positive integer that increases, possibly with gaps. */
   readonly seq: number;
+  /** Set on the last batch of a page that has reached `maxBytes`. */
+  readonly fillsPage?: true | undefined;
 }
 
 /** @advanced */
@@ -207,6 +222,11 @@ export interface StreamRange {
   /** Inclusive. */
   readonly fromSeq: number;
   readonly limit: number;
+  /**
+   * Ends the page with the batch that brings its JSON to this size, but not before the second batch. If a store ignores
+   * this, each reader holds up to `limit` batches. @default no limit
+   */
+  readonly maxBytes?: number | undefined;
 }
 
 /** The workflow's state after a write. @advanced */
@@ -382,6 +402,12 @@ export interface ReadLimits extends Pick<AcquireRequest, 'maxJournalBytes'> {
    * waits. A store may return more. @default everything
    */
   readonly matching?: readonly TextMatch[] | undefined;
+  /**
+   * Leaves out what the caller has: the journal rows before `journalSeq`, and the events before the last unconsumed one
+   * up to `inboxSeq`. The answer must then have `positions`. A store may ignore this. Not combined with `matching`.
+   * @default everything is read
+   */
+  readonly since?: { readonly journalSeq: number; readonly inboxSeq: number } | undefined;
 }
 
 /** A signal whose workflow did not start in time. @advanced */

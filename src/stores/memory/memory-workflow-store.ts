@@ -29,6 +29,7 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
+import { readStreamPage, toSeqRanges, type ReadStart } from '../../ports/partial-reads.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import {
   writeEndsLease,
@@ -140,7 +141,9 @@ class MemoryWorkflowStore implements WorkflowStore {
     this.#setWakeTime(stored, stored.leaseUntilMs);
     const { leaseEpoch, writeVersion } = stored;
     const isKnown = isCacheCurrent(lease.known, { ...stored.state, writeVersion });
-    return { ...snapshotOf(stored, isKnown ? [] : stored.journal), epoch: leaseEpoch, writeVersion };
+    const journal = isKnown || lease.omits?.journal === true ? [] : stored.journal;
+    const inbox = lease.omits?.inbox === true ? [] : stored.inbox;
+    return { ...snapshotOf(stored, journal, inbox), epoch: leaseEpoch, writeVersion };
   }
 
   async renew(
@@ -215,10 +218,14 @@ class MemoryWorkflowStore implements WorkflowStore {
     return stored && structuredClone(toWorkflowRecord(stored));
   }
 
-  async read(key: WorkflowKey, { matching }: ReadLimits = {}): Promise<WorkflowSnapshot | undefined> {
+  async read(key: WorkflowKey, { matching, since }: ReadLimits = {}): Promise<WorkflowSnapshot | undefined> {
     this.#requireOpen();
     const stored = this.#workflows.get(workflowKeyToString(key));
-    return stored && (matching === undefined ? snapshotOf(stored) : excerptOf(stored, matching));
+    if (stored !== undefined && since !== undefined) return snapshotSince(stored, since);
+    return (
+      stored &&
+      (matching === undefined ? snapshotOf(stored, stored.journal, stored.inbox) : excerptOf(stored, matching))
+    );
   }
 
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
@@ -328,11 +335,12 @@ class MemoryWorkflowStore implements WorkflowStore {
     return stored !== undefined && hasEnded(stored.state.status) && this.#workflows.delete(workflowKeyToString(key));
   }
 
-  async readStream(key: WorkflowKey, { fromSeq, limit }: StreamRange): Promise<readonly StoredStreamBatch[]> {
+  async readStream(key: WorkflowKey, { fromSeq, limit, maxBytes }: StreamRange): Promise<readonly StoredStreamBatch[]> {
     this.#requireOpen();
     const first = Math.max(0, fromSeq - 1);
-    const batches = this.#workflows.get(workflowKeyToString(key))?.streamBatches.slice(first, first + limit) ?? [];
-    return structuredClone(batches).map((batch, index) => ({ ...batch, seq: first + index + 1 }));
+    const batches = this.#workflows.get(workflowKeyToString(key))?.streamBatches ?? [];
+    const seqs = batches.slice(first, first + limit).map((_, index) => first + index + 1);
+    return readStreamPage(seqs, (seq) => JSON.stringify(batches[seq - 1]), maxBytes);
   }
 
   #addChangeListener(text: string, listener: (news: WorkflowNews) => void): () => void {
@@ -389,8 +397,23 @@ function newestInboxSeq({ inbox }: StoredWorkflow): number {
   return inbox.at(-1)?.seq ?? 0;
 }
 
-function snapshotOf(stored: StoredWorkflow, journal: readonly JournalEntry[] = stored.journal): WorkflowSnapshot {
-  return structuredClone({ record: toWorkflowRecord(stored), journal, inbox: stored.inbox });
+function snapshotOf(
+  stored: StoredWorkflow,
+  journal: readonly JournalEntry[],
+  inbox: readonly InboxEvent[],
+): WorkflowSnapshot {
+  return structuredClone({ record: toWorkflowRecord(stored), journal, inbox });
+}
+
+/** The position of an entry is its index plus one. */
+function snapshotSince(stored: StoredWorkflow, { journalSeq, inboxSeq }: ReadStart): WorkflowSnapshot {
+  const journal = stored.journal.slice(Math.max(0, journalSeq - 1));
+  const seqs = stored.inbox.map(({ seq }) => seq).filter((seq) => seq <= inboxSeq);
+  const [lastRowSeq, lastRowLength] = journal.length === 0 ? [0, 0] : [stored.journal.length, 1];
+  return {
+    ...snapshotOf(stored, journal, stored.inbox.slice(Math.max(0, seqs.length - 1))),
+    positions: { lastRowSeq, lastRowLength, inboxRanges: toSeqRanges(seqs) },
+  };
 }
 
 function excerptOf(stored: StoredWorkflow, matching: readonly TextMatch[]): WorkflowSnapshot {

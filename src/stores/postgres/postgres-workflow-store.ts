@@ -55,6 +55,7 @@ import type { BatchableOperation } from './workflow-batch-statements.js';
 import { WorkflowCallBatcher, beginWithLocksSql } from './workflow-call-batcher.js';
 import {
   parseInboxEvents,
+  toPartialSnapshot,
   toExpiredSignal,
   toWorkflowRecord,
   toWorkflowSnapshot,
@@ -203,10 +204,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     if (row['is_current'] === true) return { ...toWorkflowSnapshot(record, row), epoch, writeVersion };
     // A separate read is safe, because only the lease holder changes the journal.
     const isKnown = isCacheCurrent(lease.known, { ...record, writeVersion });
-    const [found = {}] = await this.#query(
-      doing,
-      this.#statements.readInboxAndJournal(row['number'], !isKnown, lease.maxJournalBytes),
-    );
+    const [found = {}] = await this.#query(doing, this.#statements.readInboxAndJournal(row['number'], isKnown, lease));
     return { ...toWorkflowSnapshot(record, found), epoch, writeVersion };
   }
 
@@ -282,12 +280,18 @@ export class PostgresWorkflowStore implements WorkflowStore {
       const [excerpt] = await this.#query('reading a workflow', this.#statements.selectExcerpt(key, limits.matching));
       return excerpt && toWorkflowSnapshot(toWorkflowRecord(excerpt), excerpt);
     }
-    const call = buildWorkflowCall(key, { max_bytes: limits?.maxJournalBytes });
-    const isSmall = (limits?.maxJournalBytes ?? Infinity) <= MAX_BATCHED_JOURNAL_BYTES;
+    const { maxJournalBytes, since } = limits ?? {};
+    const operation = since === undefined ? 'read' : 'readSince';
+    const call = buildWorkflowCall(key, {
+      max_bytes: maxJournalBytes,
+      from_seq: since?.journalSeq,
+      seen: since?.inboxSeq,
+    });
+    const isSmall = (maxJournalBytes ?? Infinity) <= MAX_BATCHED_JOURNAL_BYTES;
     const [row] = await (isSmall || key.name.startsWith(INTERNAL_WORKFLOW_NAME_PREFIX)
-      ? this.#callBatcher.run('read', call)
-      : this.#callBatcher.runAlone('read', call));
-    return row && toWorkflowSnapshot(toWorkflowRecord(row), row);
+      ? this.#callBatcher.run(operation, call)
+      : this.#callBatcher.runAlone(operation, call));
+    return row && (since === undefined ? toWorkflowSnapshot : toPartialSnapshot)(toWorkflowRecord(row), row);
   }
 
   async list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]> {
@@ -336,10 +340,11 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return (await this.#query('deleting a workflow', deleteStatement(this.#schema, key))).length > 0;
   }
 
-  async readStream(key: WorkflowKey, { fromSeq, limit }: StreamRange): Promise<readonly StoredStreamBatch[]> {
+  async readStream(key: WorkflowKey, { fromSeq, limit, maxBytes }: StreamRange): Promise<readonly StoredStreamBatch[]> {
     this.#requireOpen();
     await this.#streamTable.requireUsable();
-    const [row] = await this.#runBatched('stream', buildWorkflowCall(key, { from_seq: fromSeq, max_count: limit }));
+    const call = buildWorkflowCall(key, { from_seq: fromSeq, max_count: limit, max_bytes: maxBytes });
+    const [row] = await this.#runBatched('stream', call);
     return parseStreamBatches(row);
   }
 

@@ -15,7 +15,16 @@ const IS_PRUNED_SQL = `(e.seq <= w.edge OR (${IS_SINGLE_RUN_ID_SQL} AND e.seq < 
 
 /** A group skips locked workflows, so that it neither deadlocks nor waits for one of them. A single call waits. */
 export type LockedRowPolicy = 'skip' | 'wait';
-export type BatchableOperation = 'start' | 'append' | 'acquire' | 'write' | 'inbox' | 'get' | 'read' | 'stream';
+export type BatchableOperation =
+  | 'start'
+  | 'append'
+  | 'acquire'
+  | 'write'
+  | 'inbox'
+  | 'get'
+  | 'read'
+  | 'readSince'
+  | 'stream';
 
 const OPTIONAL_WRITE_CLAUSES: readonly OptionalWriteClause[] = [
   'events',
@@ -92,14 +101,41 @@ export class WorkflowBatchStatements {
         return `SELECT key, ${RECORD_COLUMNS}, ${selectJournalSql(this.#journalTable, 'w.number', 'c.max_bytes')},
             ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL}`)}
           FROM ${jsonCallsAsRowsSql('max_bytes float8')} JOIN ${this.#workflowsTable} w USING (key)`;
+      case 'readSince':
+        return this.#readSinceSql();
       case 'stream':
-        return `SELECT w.key, (SELECT string_agg('[' || seq || ',' || batch || ']', ',' ORDER BY seq) FROM (
-            SELECT seq, batch FROM ${this.#streamTable} WHERE workflow = w.number AND seq >= c.from_seq
-            ORDER BY seq LIMIT c.max_count) page) AS batches
-          FROM ${jsonCallsAsRowsSql('from_seq bigint, max_count bigint')} JOIN ${this.#workflowsTable} w USING (key)`;
+        return this.#readStreamSql();
       case 'get':
         return `SELECT key, ${RECORD_COLUMNS} FROM ${jsonCallsAsRowsSql()} JOIN ${this.#workflowsTable} USING (key)`;
     }
+  }
+
+  /** Consecutive events have the same difference between their `seq` and their rank, which groups them into ranges. */
+  #readSinceSql(): string {
+    const journal = `FROM ${this.#journalTable} j WHERE j.workflow = w.number`;
+    return `SELECT key, ${RECORD_COLUMNS}, excess.bytes AS omitted_bytes, tail.seq AS last_seq, tail.entry AS last_row,
+        (SELECT string_agg(j.entry, ',' ORDER BY j.seq) ${journal} AND j.seq >= c.from_seq AND j.seq < tail.seq) AS journal,
+        known.ranges, ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL} AND i.seq >= known.seq`)}
+      FROM ${jsonCallsAsRowsSql('max_bytes float8, from_seq bigint, seen bigint')} JOIN ${this.#workflowsTable} w USING (key)
+      LEFT JOIN LATERAL (SELECT sum(octet_length(j.entry)) AS bytes ${journal}) excess ON excess.bytes > c.max_bytes
+      LEFT JOIN LATERAL (SELECT j.seq, j.entry ${journal} AND j.seq >= c.from_seq ORDER BY j.seq DESC LIMIT 1) tail
+        ON excess.bytes IS NULL
+      CROSS JOIN LATERAL (SELECT string_agg('[' || low || ',' || high || ']', ',' ORDER BY low) AS ranges, coalesce(max(high), 0) AS seq
+        FROM (SELECT min(seq) AS low, max(seq) AS high FROM (
+          SELECT e.seq, e.seq - row_number() OVER (ORDER BY e.seq) AS gaps FROM ${this.#eventsTable} e
+          WHERE e.workflow = w.number AND ${HAS_INBOX_SQL} AND e.event IS NOT NULL AND e.seq <= c.seen) unconsumed
+        GROUP BY gaps) consecutive) known`;
+  }
+
+  /** The equivalent of `readStreamPage`. The server knows the length of a batch without reading it. */
+  #readStreamSql(): string {
+    const fillsPage = '((place > 1 AND bytes >= c.max_bytes) IS TRUE)';
+    return `SELECT w.key, (SELECT string_agg('[' || seq || ',' || batch || ',' || ${fillsPage} || ']', ',' ORDER BY seq) FROM (
+          SELECT *, row_number() OVER (ORDER BY seq) AS place, sum(octet_length(batch)) OVER (ORDER BY seq) AS bytes FROM (
+            SELECT seq, batch FROM ${this.#streamTable} WHERE workflow = w.number AND seq >= c.from_seq
+            ORDER BY seq LIMIT c.max_count) candidates) page
+        WHERE (place > 2 AND bytes - octet_length(batch) >= c.max_bytes) IS NOT TRUE) AS batches
+      FROM ${jsonCallsAsRowsSql('from_seq bigint, max_count bigint, max_bytes float8')} JOIN ${this.#workflowsTable} w USING (key)`;
   }
 
   /** Returns a row if the workflow is new, and moves early signals to its inbox. Requires the locks of the keys. */
@@ -143,14 +179,15 @@ export class WorkflowBatchStatements {
    */
   #acquireLeaseSql(locked: LockedRowPolicy): string {
     const fields = `owner text, now_ms float8, until_ms float8, known_version bigint, known_seed text, versions bigint[],
-      max_bytes float8`;
-    const isUnknown = '(w.write_version = g.known_version AND w.seed = g.known_seed) IS NOT TRUE';
+      max_bytes float8, omits_journal boolean, omits_inbox boolean`;
+    const isUnknown = '(g.omits_journal OR (w.write_version = g.known_version AND w.seed = g.known_seed)) IS NOT TRUE';
     const visible = `(SELECT ARRAY[v.write_version, v.last_event] FROM ${this.#workflowsTable} v WHERE v.number = w.number) AS visible`;
     return `WITH ${this.#joinCallsToWorkflowsSql(fields, visible, locked)}
       UPDATE ${this.#workflowsTable} w SET epoch = ${NEXT_LEASE_EPOCH_SQL}, owner = g.owner, until_ms = g.until_ms, wake_ms = g.until_ms
       FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED_SQL} AND w.until_ms <= g.now_ms
         AND (g.versions IS NULL OR w.version = ANY (g.versions))
-      RETURNING ${SET_TCP_USER_TIMEOUT_SQL}, w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS}, ${selectInboxSql(this.#eventsTable, 'w.number')},
+      RETURNING ${SET_TCP_USER_TIMEOUT_SQL}, w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS},
+        ${selectInboxSql(this.#eventsTable, 'w.number AND g.omits_inbox IS NOT TRUE')},
         g.visible = ARRAY[w.write_version, w.last_event] AS is_current,
         ${selectJournalSql(this.#journalTable, 'w.number', 'g.max_bytes', isUnknown)}`;
   }

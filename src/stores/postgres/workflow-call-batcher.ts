@@ -19,6 +19,7 @@ const SETTINGS_BY_OPERATION: Readonly<
   write: { doing: 'writing a workflow', skipsLocked: true },
   inbox: { doing: 'reading workflow events', skipsLocked: false },
   read: { doing: 'reading a workflow', skipsLocked: false },
+  readSince: { doing: 'reading a workflow', skipsLocked: false },
   stream: { doing: 'reading a workflow stream', skipsLocked: false },
   get: { doing: 'reading a workflow', skipsLocked: false },
 };

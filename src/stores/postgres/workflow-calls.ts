@@ -59,6 +59,8 @@ export function buildAcquireLeaseCall(key: WorkflowKey, request: AcquireRequest)
     now_ms: String(nowMs),
     until_ms: String(nowMs + leaseMs),
     max_bytes: request.maxJournalBytes,
+    omits_journal: request.omits?.journal,
+    omits_inbox: request.omits?.inbox,
     known_version: known?.writeVersion,
     known_seed: toJsonOrNull(known?.seed),
     versions: versions?.filter(({ name }) => name === key.name).map(({ version }) => version),

@@ -90,6 +90,18 @@ export function toWorkflowSnapshot(record: WorkflowRecord, row: PostgresRow): Wo
   };
 }
 
+/** @param row has the last row of the journal in a column of its own, which shows how many entries it has */
+export function toPartialSnapshot(record: WorkflowRecord, row: PostgresRow): WorkflowSnapshot {
+  const snapshot = toWorkflowSnapshot(record, row);
+  const lastRow = parseCommaSeparatedJson(row['last_row']) as JournalEntry[];
+  const inboxRanges = parseCommaSeparatedJson(row['ranges']) as [number, number][];
+  return {
+    ...snapshot,
+    journal: snapshot.journal.concat(lastRow),
+    positions: { lastRowSeq: Number(row['last_seq'] ?? 0), lastRowLength: lastRow.length, inboxRanges },
+  };
+}
+
 /**
  * SQL for the column `journal`, with a workflow's journal rows as one string, or else `omitted_bytes`.
  * @param maxBytes an expression that may be null. The server knows the length of a value without reading it.

@@ -1,5 +1,11 @@
 // SQL for the workflow operations that are not grouped. `workflow-batch-statements.ts` explains the locking.
-import type { DueQuestion, OutgoingRequest, TextMatch, WorkflowKey } from '../../ports/workflow-store.js';
+import type {
+  AcquireRequest,
+  DueQuestion,
+  OutgoingRequest,
+  TextMatch,
+  WorkflowKey,
+} from '../../ports/workflow-store.js';
 import { toStorableText } from '../../core/records/stored-text.js';
 import { toIndexableKey } from './indexable-key.js';
 import { quoteIdentifier } from './postgres-migrations.js';
@@ -59,8 +65,9 @@ export class WorkflowStatements {
   }
 
   /** Reads the inbox and journal of a leased workflow. */
-  readInboxAndJournal(number: unknown, withJournal: boolean, maxJournalBytes: number | undefined): Statement {
-    const text = `SELECT ${selectInboxSql(this.#eventsTable, '$1::bigint')},
+  readInboxAndJournal(number: unknown, isKnown: boolean, { omits, maxJournalBytes }: AcquireRequest): Statement {
+    const withJournal = !isKnown && omits?.journal !== true;
+    const text = `SELECT ${selectInboxSql(this.#eventsTable, `$1::bigint AND ${omits?.inbox !== true}`)},
       ${selectJournalSql(this.#journalTable, '$1::bigint', '$2::float8', String(withJournal))}`;
     return { text, values: [number, maxJournalBytes ?? null] };
   }

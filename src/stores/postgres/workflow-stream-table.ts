@@ -38,9 +38,9 @@ export class WorkflowStreamTable {
   }
 }
 
-/** @param row its `batches` column joins `[seq, batch]` pairs with commas */
+/** @param row its `batches` column joins `[seq, batch, fillsPage]` tuples with commas */
 export function parseStreamBatches(row: PostgresRow | undefined): readonly StoredStreamBatch[] {
   const joined = row?.['batches'];
-  const pairs = JSON.parse(`[${typeof joined === 'string' ? joined : ''}]`) as [number, StreamBatch][];
-  return pairs.map(([seq, batch]) => ({ ...batch, seq }));
+  const tuples = JSON.parse(`[${typeof joined === 'string' ? joined : ''}]`) as [number, StreamBatch, boolean][];
+  return tuples.map(([seq, batch, fillsPage]) => ({ ...batch, seq, ...(fillsPage && { fillsPage }) }));
 }

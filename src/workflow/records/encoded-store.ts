@@ -16,6 +16,7 @@ import { inputAcceptanceOf, withoutInputAcceptance } from '../values/accepted-va
 import { encodeRow } from './encoded-rows.js';
 import { historyTooLargeError } from './history-limits.js';
 import type { PlainDataWarning } from './plain-data-warning.js';
+import type { SnapshotReader } from './snapshot-cache.js';
 import { withoutFence } from './start-options.js';
 import { withNotedStarts } from './waiting-starts.js';
 
@@ -34,6 +35,7 @@ export function withPayloadCodec(
   codec: WorkflowCodec | undefined,
   plainDataWarning?: PlainDataWarning,
   maxJournalBytes?: number,
+  snapshots: SnapshotReader = store,
 ): WorkflowStore {
   const decoder = new PayloadDecoder(codec);
   const encoder = codec && new PayloadEncoder(codec);
@@ -60,17 +62,17 @@ export function withPayloadCodec(
       store.append(key, encoder?.encodeEvent(event) ?? rejectEncodedLookalike(event, event.payload), times),
     write: (key, write) => store.write(key, encoder?.encodeWrite(write) ?? write),
     acquire: (key, lease) =>
-      store.acquire(key, lease).then((snapshot) => {
+      snapshots.acquire(key, lease).then((snapshot) => {
         if (snapshot !== undefined) plainDataWarning?.checkSnapshot(snapshot);
         return decoder.decodeSnapshot(snapshot);
       }),
     read: (key, limits) =>
-      store.read(key, limits ?? { maxJournalBytes }).then((snapshot) => {
+      snapshots.read(key, limits ?? { maxJournalBytes }).then((snapshot) => {
         if (snapshot?.omittedJournalBytes !== undefined) throw historyTooLargeError(snapshot.omittedJournalBytes);
         return decoder.decodeSnapshot(snapshot);
       }),
     inbox: (key, afterSeq) =>
-      store.inbox(key, afterSeq).then((events) => {
+      snapshots.inbox(key, afterSeq).then((events) => {
         plainDataWarning?.checkInbox(key, events);
         return decoder.decodeEvents(events);
       }),

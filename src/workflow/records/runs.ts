@@ -73,7 +73,7 @@ export class Runs {
   }
 
   readOutline(key: WorkflowKey, limits?: { readonly maxJournalBytes: number }): Promise<WorkflowSnapshot | undefined> {
-    return this.#calls.read('reading a workflow', ({ plain }) => plain.read(key, limits));
+    return this.#calls.read('reading a workflow', ({ snapshots }) => snapshots.read(key, limits));
   }
 
   /** Reads workflows concurrently, under one timeout. Each succeeds or fails on its own. */

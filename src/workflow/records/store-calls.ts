@@ -1,6 +1,7 @@
 // The one way from this folder to the store. Each call is described by an operation, and passes through the policies
 // that add a timeout, report a stall or retry it.
 import type { WorkflowStore } from '../../ports/workflow-store.js';
+import type { SnapshotReader } from './snapshot-cache.js';
 
 export interface StoreOperation {
   /** Names the call in errors, logs and stalls. */
@@ -17,6 +18,8 @@ export interface StoreConnection {
   readonly store: WorkflowStore;
   /** The user's store. Its reads leave values encoded, so they also work when the codec's key is lost. */
   readonly plain: WorkflowStore;
+  /** Like `plain`, but a repeated read fetches only what is new. */
+  readonly snapshots: SnapshotReader;
   readonly now: () => number;
 }
 

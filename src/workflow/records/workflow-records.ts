@@ -21,6 +21,7 @@ import { Runs } from './runs.js';
 import { ScheduleConfigs } from './schedule-configs.js';
 import { SeedSecrets } from './seed-secrets.js';
 import { SharedList, type SharedListKind } from './shared-list.js';
+import { SnapshotCache } from './snapshot-cache.js';
 import { StoreCalls, type CallPolicy } from './store-calls.js';
 import { Streams } from './streams.js';
 import { TypePauses } from './type-pauses.js';
@@ -35,7 +36,7 @@ export interface RecordsOptions {
   readonly policy?: CallPolicy | undefined;
   readonly codec?: WorkflowCodec | undefined;
   readonly plainDataWarning?: PlainDataWarning | undefined;
-  /** `runs.read` rejects a larger history. @default no limit */
+  /** `runs.read` rejects a larger history, and a quarter of this size caches repeated reads. @default no limit or cache */
   readonly maxJournalBytes?: number | undefined;
 }
 
@@ -43,8 +44,9 @@ export class WorkflowRecords {
   /** The caller opens the store. */
   static of(plain: WorkflowStore, options: RecordsOptions): WorkflowRecords {
     const { clock, policy = (_, attempt) => attempt(), codec, plainDataWarning, maxJournalBytes } = options;
-    const store = withPayloadCodec(plain, codec, plainDataWarning, maxJournalBytes);
-    return new WorkflowRecords(plain, new StoreCalls({ store, plain, now: () => clock.now() }, policy));
+    const snapshots = maxJournalBytes === undefined ? plain : new SnapshotCache(plain, maxJournalBytes / 4);
+    const store = withPayloadCodec(plain, codec, plainDataWarning, maxJournalBytes, snapshots);
+    return new WorkflowRecords(plain, new StoreCalls({ store, plain, snapshots, now: () => clock.now() }, policy));
   }
 
   /**

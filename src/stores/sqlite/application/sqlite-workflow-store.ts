@@ -42,6 +42,7 @@ import type {
   WriteAnswer,
 } from '../../../ports/workflow-store.js';
 import { PolledWorkflowChanges } from '../../../ports/workflow-changes.js';
+import { toSeqRanges } from '../../../ports/partial-reads.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import { WRITE_LOCK_KEY } from '../../../ports/write-lock.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
@@ -139,7 +140,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
 
   acquire(
     key: WorkflowKey,
-    { owner, nowMs, leaseMs, known, versions, maxJournalBytes }: AcquireRequest,
+    { owner, nowMs, leaseMs, known, omits, versions, maxJournalBytes }: AcquireRequest,
   ): Promise<AcquiredWorkflow | undefined> {
     return this.#write((statements) => {
       const row = statements.find(key);
@@ -149,7 +150,10 @@ export class SqliteWorkflowStore implements WorkflowStore {
       statements.setLease(row.number, held.epoch, owner, held.wakeMs);
       const { epoch, writeVersion } = held;
       const isKnown = isCacheCurrent(known, { ...row.state, writeVersion });
-      return { ...readWorkflowSnapshot(statements, held, maxJournalBytes, !isKnown), epoch, writeVersion };
+      const omitsJournal = isKnown || omits?.journal === true;
+      const journal = omitsJournal ? { journal: [] } : readJournal(statements, row, { maxJournalBytes });
+      const inbox = omits?.inbox === true ? [] : statements.readInboxEvents(row.number, 0);
+      return { record: toWorkflowRecord(held), ...journal, inbox, epoch, writeVersion };
     });
   }
 
@@ -220,7 +224,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
         const row = statements.find(key);
         if (row !== undefined && limits?.matching !== undefined)
           return { record: toWorkflowRecord(row), ...statements.readExcerpt(row.number, limits.matching) };
-        return row && readWorkflowSnapshot(statements, row, limits?.maxJournalBytes);
+        return row && readWorkflowSnapshot(statements, row, limits ?? {});
       }),
     );
   }
@@ -292,7 +296,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
   }
 
   readStream(key: WorkflowKey, range: StreamRange): Promise<readonly StoredStreamBatch[]> {
-    return this.#read((statements) => statements.readStreamBatches(key, range));
+    return this.#read((statements) => statements.inReadTransaction(() => statements.readStreamBatches(key, range)));
   }
 
   async #write<T>(act: (statements: WorkflowStatements) => T): Promise<T> {
@@ -312,17 +316,25 @@ export class SqliteWorkflowStore implements WorkflowStore {
   }
 }
 
-function readWorkflowSnapshot(
+function readWorkflowSnapshot(statements: WorkflowStatements, row: WorkflowRow, limits: ReadLimits): WorkflowSnapshot {
+  const { since } = limits;
+  const seqs = since === undefined ? [] : statements.readInboxSeqs(row.number, since.inboxSeq);
+  const inbox = statements.readInboxEvents(row.number, (seqs.at(-1) ?? 1) - 1);
+  const snapshot = { record: toWorkflowRecord(row), ...readJournal(statements, row, limits), inbox };
+  if (since === undefined) return snapshot;
+  const [lastRowSeq, lastRowLength] =
+    snapshot.journal.length === 0 ? [0, 0] : [statements.readLastJournalSeq(row.number), 1];
+  return { ...snapshot, positions: { lastRowSeq, lastRowLength, inboxRanges: toSeqRanges(seqs) } };
+}
+
+function readJournal(
   statements: WorkflowStatements,
-  row: WorkflowRow,
-  maxJournalBytes = Infinity,
-  withJournal = true,
-): WorkflowSnapshot {
-  const { number } = row;
-  const rest = { record: toWorkflowRecord(row), inbox: statements.readInboxEvents(number, 0) };
-  const bytes = withJournal ? statements.readJournalBytes(number) : 0;
-  if (bytes > maxJournalBytes) return { ...rest, journal: [], omittedJournalBytes: bytes };
-  return { ...rest, journal: bytes > 0 ? statements.readJournal(number, bytes) : [] };
+  { number }: WorkflowRow,
+  { maxJournalBytes = Infinity, since }: ReadLimits,
+): Pick<WorkflowSnapshot, 'journal' | 'omittedJournalBytes'> {
+  const bytes = statements.readJournalBytes(number);
+  if (bytes > maxJournalBytes) return { journal: [], omittedJournalBytes: bytes };
+  return { journal: bytes > 0 ? statements.readJournal(number, bytes, since?.journalSeq ?? 0) : [] };
 }
 
 /** Applies an accepted write. */

@@ -2,6 +2,7 @@
 // searchable fields.
 import { fromStorableText, toStorableText } from '../../../core/records/stored-text.js';
 import type { JournalEntry, WorkflowStatus } from '../../../core/records/workflow-journal.js';
+import { readStreamPage } from '../../../ports/partial-reads.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import type {
   DueQuestion,
@@ -140,16 +141,14 @@ export class WorkflowStatements {
     this.#prepareCached('UPDATE pulsework_workflow SET wake_ms = ? WHERE number = ?').run(wakeMs, number);
   }
 
-  readJournal(number: number, bytes: number): readonly JournalEntry[] {
+  readJournal(number: number, bytes: number, fromSeq: number): readonly JournalEntry[] {
+    const sql = 'SELECT entry FROM pulsework_workflow_entry WHERE workflow = ? AND seq >= ? ORDER BY seq';
     if (bytes <= MAX_JOINED_JOURNAL_BYTES) {
       // SQLite keeps the order of a subquery for `group_concat`.
-      const sql = `SELECT group_concat(entry) AS entries
-        FROM (SELECT entry FROM pulsework_workflow_entry WHERE workflow = ? ORDER BY seq)`;
-      return JSON.parse(`[${String(this.#prepareCached(sql).get(number)?.['entries'] ?? '')}]`) as JournalEntry[];
+      const joined = this.#prepareCached(`SELECT group_concat(entry) AS entries FROM (${sql})`).get(number, fromSeq);
+      return JSON.parse(`[${String(joined?.['entries'] ?? '')}]`) as JournalEntry[];
     }
-    const rows = this.#prepareCached('SELECT entry FROM pulsework_workflow_entry WHERE workflow = ? ORDER BY seq').all(
-      number,
-    );
+    const rows = this.#prepareCached(sql).all(number, fromSeq);
     return rows.map((row) => JSON.parse(String(row['entry'])) as JournalEntry);
   }
 
@@ -174,11 +173,13 @@ export class WorkflowStatements {
     return Number(this.#prepareCached(sql).get(number)?.['bytes']);
   }
 
+  readLastJournalSeq(number: number): number {
+    const sql = 'SELECT max(seq) AS seq FROM pulsework_workflow_entry WHERE workflow = ?';
+    return Number(this.#prepareCached(sql).get(number)?.['seq'] ?? 0);
+  }
+
   addJournalEntries(number: number, entries: readonly JournalEntry[]): void {
-    const last = this.#prepareCached('SELECT max(seq) AS seq FROM pulsework_workflow_entry WHERE workflow = ?').get(
-      number,
-    );
-    let seq = Number(last?.['seq'] ?? 0);
+    let seq = this.readLastJournalSeq(number);
     for (const entry of entries)
       this.#prepareCached('INSERT INTO pulsework_workflow_entry VALUES (?, ?, ?)').run(
         number,
@@ -196,12 +197,13 @@ export class WorkflowStatements {
     for (const batch of batches) this.#prepareCached(sql).run(number, JSON.stringify(batch));
   }
 
-  readStreamBatches({ name, id }: WorkflowKey, { fromSeq, limit }: StreamRange): readonly StoredStreamBatch[] {
-    const sql = `SELECT seq, batch FROM pulsework_workflow_stream
+  readStreamBatches({ name, id }: WorkflowKey, range: StreamRange): readonly StoredStreamBatch[] {
+    const sql = `SELECT seq FROM pulsework_workflow_stream
       WHERE workflow = (SELECT number FROM pulsework_workflow WHERE name = ? AND id = ?) AND seq >= ? ORDER BY seq LIMIT ?`;
-    return this.#prepareCached(sql)
-      .all(toStorableText(name), toStorableText(id), fromSeq, limit)
-      .map((row) => ({ ...(JSON.parse(String(row['batch'])) as StreamBatch), seq: Number(row['seq']) }));
+    const rows = this.#prepareCached(sql).all(toStorableText(name), toStorableText(id), range.fromSeq, range.limit);
+    const select = this.#prepareCached('SELECT batch FROM pulsework_workflow_stream WHERE seq = ?');
+    const seqs = rows.map((row) => Number(row['seq']));
+    return readStreamPage(seqs, (seq) => String(select.get(seq)?.['batch']), range.maxBytes);
   }
 
   removeStreamBatches(number: number): void {
@@ -222,6 +224,14 @@ export class WorkflowStatements {
     const sql = `SELECT seq, event FROM pulsework_workflow_event
       WHERE workflow = ? AND event IS NOT NULL AND seq > ? ORDER BY seq`;
     return this.#prepareCached(sql).all(number, afterSeq).map(toInboxEvent);
+  }
+
+  readInboxSeqs(number: number, upToSeq: number): readonly number[] {
+    const sql =
+      'SELECT seq FROM pulsework_workflow_event WHERE workflow = ? AND event IS NOT NULL AND seq <= ? ORDER BY seq';
+    return this.#prepareCached(sql)
+      .all(number, upToSeq)
+      .map((row) => Number(row['seq']));
   }
 
   readNewestInboxSeq(number: number): number {

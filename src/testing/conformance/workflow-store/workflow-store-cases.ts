@@ -18,6 +18,7 @@ import {
 import { pluck } from '../transport/expectations.js';
 import { expectEqual, expectThat, expectRejectedWithCode } from './workflow-store-expectations.js';
 import { LEASE_CASES } from './workflow-store-lease-cases.js';
+import { PARTIAL_READ_CASES } from './workflow-store-partial-read-cases.js';
 import { STREAM_CASES } from './workflow-store-stream-cases.js';
 import { OPTIONAL_METHOD_CASES } from './workflow-store-optional-cases.js';
 import { QUERY_AND_RETENTION_CASES } from './workflow-store-reading-cases.js';
@@ -247,4 +248,5 @@ export const workflowStoreCases: readonly (WorkflowStoreCase & Pick<CaseTitleFie
   ...QUERY_AND_RETENTION_CASES,
   ...OPTIONAL_METHOD_CASES,
   ...STREAM_CASES,
+  ...PARTIAL_READ_CASES,
 ].map(withStableTitle);

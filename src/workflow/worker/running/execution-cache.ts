@@ -1,5 +1,6 @@
 // Caches waiting executions that have long journals, because a replay for every event would take quadratic time. An
 // entry is used only if the stored workflow is unchanged. A cache miss causes a replay.
+import { SizedCache } from '../../../core/base/sized-cache.js';
 import type { KnownWorkflow, WorkflowKey } from '../../../ports/workflow-store.js';
 import { workflowKeyString } from '../../events/workflow-ids.js';
 import type { Execution } from '../../replay/execution.js';
@@ -16,40 +17,24 @@ export interface CachedExecution {
 }
 
 export class ExecutionCache {
-  /** Least recently used first. */
-  readonly #entries = new Map<string, CachedExecution>();
+  readonly #entries: SizedCache<CachedExecution>;
   readonly #minJournalEntries: number;
-  readonly #maxBytes: number;
-  #bytes = 0;
 
   constructor(minJournalEntries = MIN_JOURNAL_ENTRIES_TO_CACHE, maxBytes = DEFAULT_MAX_BYTES) {
-    this.#maxBytes = maxBytes;
+    this.#entries = new SizedCache(maxBytes);
     this.#minJournalEntries = minJournalEntries;
   }
 
   /** @param writeVersion the version of the write that released the lease */
   put(key: WorkflowKey, execution: Execution, writeVersion: number): void {
     const isCheap = execution.entries < this.#minJournalEntries && execution.bytes < MIN_BYTES_TO_CACHE;
-    if (isCheap || execution.bytes > this.#maxBytes) return;
-    this.take(key);
-    this.#entries.set(workflowKeyString(key), { execution, known: { seed: execution.record.seed, writeVersion } });
-    this.#bytes += execution.bytes;
-    for (const text of this.#entries.keys()) {
-      if (this.#bytes <= this.#maxBytes) return;
-      this.#remove(text);
-    }
+    if (isCheap) return;
+    const known = { seed: execution.record.seed, writeVersion };
+    this.#entries.set(workflowKeyString(key), { execution, known }, execution.bytes);
   }
 
   /** Removes the entry for exclusive use. It is current only if the store reports the same version. */
   take(key: WorkflowKey): CachedExecution | undefined {
-    return this.#remove(workflowKeyString(key));
-  }
-
-  #remove(text: string): CachedExecution | undefined {
-    const cached = this.#entries.get(text);
-    if (cached === undefined) return undefined;
-    this.#entries.delete(text);
-    this.#bytes -= cached.execution.bytes;
-    return cached;
+    return this.#entries.take(workflowKeyString(key));
   }
 }

@@ -1,0 +1,51 @@
+// Conformance cases for the options that limit a read. A store that ignores them passes.
+import {
+  WORKFLOW_KEY,
+  createStepJournalEntry,
+  createWorkflowWrite,
+  startAndAcquireLease,
+  type StoreCase,
+} from './workflow-store-case.js';
+import { expectEqual } from './workflow-store-expectations.js';
+
+export const PARTIAL_READ_CASES: readonly StoreCase[] = [
+  {
+    description: 'read with since returns everything, or begins with the last row and event that the caller has',
+    run: async (store) => {
+      const held = await startAndAcquireLease(store);
+      const entries = [0, 1, 2, 3].map((at) => createStepJournalEntry(at));
+      for (const eventId of 'abcde')
+        await store.append(WORKFLOW_KEY, { kind: 'signal', name: 'row', eventId }, { nowMs: 0, keepMs: 0 });
+      const answer = await store.write(WORKFLOW_KEY, createWorkflowWrite(held, { entries: entries.slice(0, 2) }));
+      const first = await store.read(WORKFLOW_KEY, { since: { journalSeq: 0, inboxSeq: 0 } });
+      expectEqual([first?.journal, first?.inbox.length], [entries.slice(0, 2), 5]);
+      if (first?.positions === undefined) return;
+      const [a, b = 0, c, d = 0, e] = first.inbox.map(({ seq }) => seq);
+      const write = { entries: entries.slice(2), consumed: [b, d] };
+      await store.write(WORKFLOW_KEY, createWorkflowWrite({ ...held, ...answer }, write));
+      const next = await store.read(WORKFLOW_KEY, { since: { journalSeq: first.positions.lastRowSeq, inboxSeq: d } });
+      expectEqual(next?.journal, entries.slice(2 - first.positions.lastRowLength));
+      expectEqual(
+        next?.inbox.map(({ seq }) => seq),
+        [c, e],
+      );
+      expectEqual(next?.positions?.inboxRanges.flat(), [a, a, c, c]);
+    },
+  },
+  {
+    description: 'a page of stream batches that ends at maxBytes has at least two batches, and marks its last one',
+    run: async (store) => {
+      if (store.readStream === undefined) return;
+      const streamBatches = ['a', 'b', 'c', 'd'].map((id) => ({ id, start: 's', run: 1, items: ['x'.repeat(1_000)] }));
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(await startAndAcquireLease(store), { streamBatches }));
+      for (const [maxBytes, last] of [
+        [1, 'b'],
+        [2_500, 'c'],
+      ] as const) {
+        const page = await store.readStream(WORKFLOW_KEY, { fromSeq: 0, limit: 100, maxBytes });
+        const marked = page.filter(({ fillsPage }) => fillsPage).map(({ id }) => id);
+        expectEqual([page.at(-1)?.id, marked], page.length === 4 ? ['d', []] : [last, [last]]);
+      }
+    },
+  },
+];
