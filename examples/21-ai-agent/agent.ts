@@ -1,6 +1,6 @@
 // A support agent. Each model call and each tool call is a step, and a person approves refunds.
-import { streamText, tool, type JSONValue, type LanguageModel, type ModelMessage } from 'ai';
-import { days } from 'pulsework';
+import { APICallError, streamText, tool, type JSONValue, type LanguageModel, type ModelMessage } from 'ai';
+import { days, poison } from 'pulsework';
 import { defineWorkflow, workflowContract, type ExtendedFlow, type ExtendedStep } from 'pulsework/workflow';
 import { z } from 'zod';
 
@@ -72,11 +72,18 @@ async function askModel(model: LanguageModel, messages: ModelMessage[], step: Ex
     onError: () => undefined,
   });
   for await (const part of reply.fullStream) {
-    if (part.type === 'error') throw new Error('the model call failed', { cause: part.error });
     if (part.type === 'text-delta') await step.write('tokens', part.text);
+    if (part.type !== 'error') continue;
+    const { error } = part;
+    if (APICallError.isInstance(error) && !error.isRetryable) return poison(error);
+    throw new Error('the model call failed', { cause: error });
   }
   step.signal.throwIfAborted();
-  if (['error', 'other'].includes(await reply.finishReason)) throw new Error('the reply of the model is incomplete');
+  const reason = await reply.finishReason;
+  // The same request would be cut off again.
+  if (reason === 'length' || reason === 'content-filter')
+    return poison(`the reply of the model was cut off: ${reason}`);
+  if (reason !== 'stop' && reason !== 'tool-calls') throw new Error('the reply of the model is incomplete');
   return {
     text: await reply.text,
     messages: (await reply.response).messages,

@@ -6,6 +6,13 @@ import { PulseworkError } from 'pulsework';
 import type { WorkflowClient } from 'pulsework/workflow';
 import { support } from './agent.js';
 
+const EVENT_HEADERS = {
+  'content-type': 'text/event-stream',
+  // Without these, compression middleware and nginx hold the events back.
+  'cache-control': 'no-store, no-transform',
+  'x-accel-buffering': 'no',
+};
+
 /** A real service must also check, in its own records, that the chat exists and that the user may open it. */
 export async function serveChats(workflows: WorkflowClient): Promise<Server> {
   const server = createServer((request, response) => {
@@ -40,8 +47,10 @@ async function sendTokens(workflows: WorkflowClient, id: string, after: string |
   const closed = new AbortController();
   const { signal } = closed;
   response.on('close', () => closed.abort());
-  response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' }).flushHeaders();
+  response.writeHead(200, EVENT_HEADERS).flushHeaders();
   for await (const { cursor, ...event } of workflows.handle(support, id).stream('tokens', { after, signal }))
     if (!response.write(`id: ${cursor}\ndata: ${JSON.stringify(event)}\n\n`)) await once(response, 'drain', { signal });
-  response.end('event: end\ndata:\n\n');
+  const run = await workflows.handle(support, id).describe();
+  // A run that an operator has just retried has no end, so the browser reconnects.
+  response.end(run?.endedMs === undefined ? '' : `event: end\ndata: ${run.status}\n\n`);
 }

@@ -6,10 +6,12 @@ type TokenEvent = { kind: 'chunk'; source: string; value: string } | { kind: 're
 
 export class ChatView {
   hasEnded = false;
+  #hasFailed = false;
   #chunks: Extract<TokenEvent, { kind: 'chunk' }>[] = [];
   #lastEventId: string | undefined;
 
   get text(): string {
+    if (this.#hasFailed) return 'Sorry, something went wrong.';
     return this.#chunks.map(({ value }) => value).join('');
   }
 
@@ -35,6 +37,7 @@ export class ChatView {
   #show(fields: ReadonlyMap<string, string>): void {
     // Only `end` and `gone` have a name.
     this.hasEnded = fields.has('event');
+    this.#hasFailed = this.hasEnded && fields.get('data') !== 'completed';
     if (this.hasEnded) return;
     const event = JSON.parse(fields.get('data') ?? '') as TokenEvent;
     // A reset withdraws the text of a model call that is made again.
