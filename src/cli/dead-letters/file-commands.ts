@@ -43,16 +43,18 @@ async function exportDeadLetters(cli: Cli, ids: string[], flags: SelectionFlags 
       exported += 1;
       yield `${escapeText(line.trimEnd())}\n`;
     }
-    const missing = describeMissingIds(ids, flags, exported);
-    if (missing !== undefined) cli.out.printToStderr(`warning: ${missing}`);
   }
+  const requireAllIds = (): void => {
+    const missing = describeMissingIds(ids, flags, exported);
+    if (missing !== undefined) throw new CliError(missing);
+  };
   if (flags.output === undefined) {
     for await (const line of lines()) {
       cli.out.clearProgress();
       cli.host.stdout.write(line);
       await cli.out.waitForDrain();
     }
-    return;
+    return requireAllIds();
   }
   const path = resolve(cli.host.cwd, flags.output);
   // An earlier export may be the only copy of purged letters, and payloads are written decrypted.
@@ -68,6 +70,7 @@ async function exportDeadLetters(cli: Cli, ids: string[], flags: SelectionFlags 
   cli.printResult({ exported, path }, () =>
     cli.out.printLine(`Exported ${formatDeadLetterCount(exported)} to ${path}`),
   );
+  requireAllIds();
 }
 
 /** Also writes the lines before an error, because they may be all that can be saved. */

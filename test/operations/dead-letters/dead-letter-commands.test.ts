@@ -88,8 +88,8 @@ it.each([
   ['import -', {}, 0, 'the export is empty'],
   ['import missing.ndjson', {}, 2, 'cannot read the export'],
   ['import -', { stdin: '\n{"n":1}' }, 2, 'line 2: this is not a dead letter'],
-  ['export 99:99:-1', {}, 0, 'warning: found no matching dead letter for 1 of the ids'],
-  ['export 99:99:-1 --output out.ndjson', {}, 0, 'warning: found no matching dead letter for 1 of the ids'],
+  ['export 99:99:-1', {}, 1, 'found no matching dead letter for 1 of the ids'],
+  ['export 99:99:-1 --output out.ndjson', {}, 1, 'found no matching dead letter for 1 of the ids'],
   ['show 99:99:-1', {}, 1, 'found no dead letter'],
 ])('dead-letters "%s" with %j runs no handler and deletes no dead letter', async (line, setup, code, text) => {
   await world.store(2);

@@ -38,27 +38,33 @@ it('the overview counts only the own letters of handlers that share a dead lette
   await expect.poll(counts, { timeout: 30_000 }).toEqual({ charge: 5, mail: 1, ship: 0 });
 });
 
-it('the dashboard reports letters without a handler that only the command line can list', async () => {
-  const { broker } = embedded();
-  const world = new DeadLetterWorld(() => embedded({ broker }));
-  const deadLetterTopic = 'failed';
-  const audit = world.handler({ name: 'audit', subscription: 'audit', deadLetterTopic });
-  const charge = (options = {}) => world.handler({ deadLetterTopic, deadLetterSubscription: 'billing', ...options });
-  await (await world.fail([audit, charge()], 3)).close();
-  await world.letters([audit, charge()]).purge({ topic: deadLetterTopic, subscription: 'audit' });
-  const handlers = [audit, charge({ name: 'pay', subscription: 'billing-v2' })];
-  const plugin = dashboard({ port: 0 });
-  const logger = consoleLogger({ level: 'silent' });
-  const runtime = await Runtime.start({ transport: embedded({ broker }), handlers, plugins: [plugin], logger });
-  onTestFinished(async () => void (await runtime.close()));
+it.each([1, 3])(
+  'the dashboard lists each letter without a handler once, after one subscription has lost %i of 3',
+  async (limit) => {
+    const { broker } = embedded();
+    const world = new DeadLetterWorld(() => embedded({ broker }));
+    const deadLetterTopic = 'failed';
+    const audit = world.handler({ name: 'audit', subscription: 'audit', deadLetterTopic });
+    const charge = (options = {}) => world.handler({ deadLetterTopic, deadLetterSubscription: 'billing', ...options });
+    await (await world.fail([audit, charge()], 3)).close();
+    await world
+      .letters([audit, charge()])
+      .purge({ topic: deadLetterTopic, subscription: 'audit', handler: 'charge', limit });
+    await world.letters([audit, charge()]).purge({ handler: 'audit' });
+    const handlers = [audit, charge({ name: 'pay', subscription: 'billing-v2' })];
+    const plugin = dashboard({ port: 0 });
+    const logger = consoleLogger({ level: 'silent' });
+    const runtime = await Runtime.start({ transport: embedded({ broker }), handlers, plugins: [plugin], logger });
+    onTestFinished(async () => void (await runtime.close()));
 
-  expect(await listAll(world.letters(handlers))).toHaveLength(3);
-  await expect
-    .poll(async () => (await callApi<GroupPage>(plugin, 'dead-letters/groups')).body.status.problems, {
-      timeout: 30_000,
-    })
-    .toEqual([expect.stringContaining('belong to no handler')]);
-});
+    expect(await listAll(world.letters(handlers))).toHaveLength(3);
+    await expect
+      .poll(async () => (await callApi<GroupPage>(plugin, 'dead-letters/groups')).body, {
+        timeout: 30_000,
+      })
+      .toMatchObject({ letters: 3, items: [{ count: 3 }], status: { isComplete: true, problems: [] } });
+  },
+);
 
 it('the log names the original id of a message that failed on a retry topic', async () => {
   const ids = new Set<string>();

@@ -29,6 +29,7 @@ export class LetterBrowser {
   #lastError: string | undefined;
   #pendingRefresh: Promise<void> | undefined;
   #refreshStartMs = 0;
+  #isAdoptingSpares = false;
   #nextRefreshMs: number = -Infinity;
 
   /** @param plan returns the current plan, because workflows add handlers after the start. Its transport must support browsing. */
@@ -70,7 +71,7 @@ export class LetterBrowser {
 
   /** Largest first. */
   async listGroups(handler: string | undefined, offset: number, limit: number): Promise<GroupPage> {
-    const all = (await this.#refreshIfDue()).flatMap(({ index }) => index.groups());
+    const all = groupsOf(await this.#refreshIfDue());
     const groups = all.filter((group) => handler === undefined || group.handler === handler);
     return {
       items: groups.sort((a, b) => b.count - a.count).slice(offset, offset + limit),
@@ -84,7 +85,8 @@ export class LetterBrowser {
   findGroup(id: string): { readonly group: LetterGroup; readonly query: DeadLetterQuery } | undefined {
     for (const { index } of this.#queues ?? []) {
       const query = index.queryOf(id);
-      if (query !== undefined) return { query, group: index.groups().find((group) => group.id === id) as LetterGroup };
+      if (query !== undefined)
+        return { query, group: groupsOf(this.#queues ?? []).find((group) => group.id === id) as LetterGroup };
     }
     return undefined;
   }
@@ -172,6 +174,13 @@ export class LetterBrowser {
         (a, b) => (a.watched.backlogEntryCount ?? 0) - (b.watched.backlogEntryCount ?? 0),
       ))
         if (extents !== undefined && !this.#closeController.signal.aborted) await watched.updateIndex(extents);
+      for (const { watched, extents } of measured) {
+        const earlier = free.slice(0, free.indexOf(watched)).filter(({ queue }) => queue.topic === watched.queue.topic);
+        if (extents === undefined || !watched.adoptSparesMissingFrom(earlier)) continue;
+        this.#isAdoptingSpares = true;
+        await watched.updateIndex(extents);
+        this.#isAdoptingSpares = false;
+      }
     } catch (error) {
       this.#lastError = `Cannot list the dead letter topics: ${toError(error).message}`;
     }
@@ -196,7 +205,10 @@ export class LetterBrowser {
     const own = this.#lastError ?? (isSilent ? 'The broker is not responding. Check that it is reachable.' : undefined);
     const scan = queues.find((watched) => watched.scanProgress !== undefined)?.scanProgress;
     return {
-      isComplete: this.#queues !== undefined && queues.every(({ hasCompletedFirstScan }) => hasCompletedFirstScan),
+      isComplete:
+        this.#queues !== undefined &&
+        !this.#isAdoptingSpares &&
+        queues.every(({ hasCompletedFirstScan }) => hasCompletedFirstScan),
       isStale: queues.some(({ isStale, hasCompletedFirstScan }) => isStale && hasCompletedFirstScan),
       scan: scan && { ...scan },
       problems: [own, ...queues.flatMap(describeQueueProblems), ...describeUnlistedSpares(queues)].filter(
@@ -206,12 +218,28 @@ export class LetterBrowser {
   }
 }
 
-/** The command line lists a spare copy whose own copy is gone, but an index covers only one subscription. */
+/** The letters of a group that belongs to no handler can be spread over the subscriptions of a topic. */
+function groupsOf(indexers: readonly QueueIndexer[]): LetterGroup[] {
+  const parts = groupBy(
+    indexers.flatMap(({ index }) => index.groups()),
+    ({ id }) => id,
+  );
+  return [...parts.values()].map((same) =>
+    same.reduce((a, b) => ({
+      ...a,
+      count: a.count + b.count,
+      firstFailedAtMs: Math.min(a.firstFailedAtMs, b.firstFailedAtMs),
+      lastFailedAtMs: Math.max(a.lastFailedAtMs, b.lastFailedAtMs),
+    })),
+  );
+}
+
+/** An index compares only a limited number of spare copies with the other subscriptions. */
 function describeUnlistedSpares(indexers: readonly QueueIndexer[]): string[] {
   return [...groupBy(indexers, ({ queue }) => queue.topic)].flatMap(([topic, shared]) => {
     if (shared.some(({ hasCompletedFirstScan, isStale }) => isStale || !hasCompletedFirstScan)) return [];
     const listed = shared.reduce((sum, { index }) => sum + (index.countByOwner.get(undefined) ?? 0), 0);
-    return shared.some(({ index }) => index.spareCount > listed)
+    return shared.some(({ index }) => !index.knowsAllOwnerless && index.spareCount > listed)
       ? `${topic} has letters that belong to no handler and are not listed here. Use "pulsework dead-letters list".`
       : [];
   });

@@ -6,25 +6,37 @@ import type { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterGroup, DeadLetterQuery } from '../types.js';
 import { LetterRows } from './letter-rows.js';
 import type { LetterGroup } from './types.js';
+import { formatMessageId, type MessageId } from '../../../core/message/message-id.js';
 
 const MAX_HANDLER_NAME_LENGTH = 300;
+const MAX_OWNERLESS_POSITIONS = 50_000;
 
 type GroupLabel = Pick<LetterGroup, 'id' | 'handler' | 'cause' | 'fingerprint' | 'reason'>;
 
 export class LetterIndex {
   readonly rows: LetterRows = new LetterRows();
   ungroupedCount = 0;
-  /** The copies of letters without a handler. Only a scan of all subscriptions could tell which of them are listed. */
+  /** The letters of a shared topic that belong to no handler, by their formatted position. */
+  readonly ownerless: Map<string, { readonly position: MessageId; readonly isSpare: boolean }> = new Map();
+  /** Counted beyond the limit of `ownerless`. */
   spareCount = 0;
+  /** The spare copies that this index lists, because no other subscription accounts for them. */
+  readonly adopted: ReadonlySet<string>;
   /** Letters of a handler that the application does not have are counted under undefined. */
   readonly countByOwner: Map<string | undefined, number> = new Map();
   readonly #grouper: LetterGrouper = new LetterGrouper();
   readonly #labelByGroup: Map<DeadLetterGroup, GroupLabel> = new Map();
 
+  constructor(adopted: ReadonlySet<string> = new Set()) {
+    this.adopted = adopted;
+  }
+
+  get knowsAllOwnerless(): boolean {
+    return this.ownerless.size < MAX_OWNERLESS_POSITIONS;
+  }
+
   add(letter: StoredLetter): void {
-    const { standing } = letter;
-    if (standing === 'spare') this.spareCount += 1;
-    if (standing !== 'own') return;
+    if (!this.#trackStanding(letter)) return;
     const owner = letter.ownerPlan?.name;
     this.countByOwner.set(owner, (this.countByOwner.get(owner) ?? 0) + 1);
     const group = this.#grouper.add(letter);
@@ -48,6 +60,15 @@ export class LetterIndex {
     for (const [{ topic, handler = null, cause, fingerprint }, { id }] of this.#labelByGroup)
       if (id === groupId) return { topic, handler, cause, fingerprint };
     return undefined;
+  }
+
+  /** @returns whether this index lists the letter */
+  #trackStanding({ standing, ownerPlan, queue, message: { id: position } }: StoredLetter): boolean {
+    if (ownerPlan !== undefined || queue.plans.length <= 1 || standing === 'foreign') return standing === 'own';
+    const [key, isSpare] = [formatMessageId(position), standing === 'spare'];
+    if (isSpare) this.spareCount += 1;
+    if (this.knowsAllOwnerless) this.ownerless.set(key, { position, isSpare });
+    return !isSpare || this.adopted.has(key);
   }
 
   #labelOf(group: DeadLetterGroup, letter: StoredLetter): GroupLabel {

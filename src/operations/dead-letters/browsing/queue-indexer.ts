@@ -55,6 +55,7 @@ export class QueueIndexer {
   #busySinceMs: number | undefined;
   #largestPayloadBytes = 0;
   #readCount = 0;
+  #adopted: ReadonlySet<string> = new Set();
 
   constructor(queue: DeadLetterQueue, plans: readonly HandlerPlan[], deps: CursorDependencies) {
     this.queue = queue;
@@ -105,11 +106,34 @@ export class QueueIndexer {
     this.errorMessage = this.#busySinceMs = undefined;
   }
 
+  /**
+   * Makes the next update list the spare copies that the earlier subscriptions of the topic no longer hold.
+   * @returns whether that needs a scan
+   */
+  adoptSparesMissingFrom(earlier: readonly QueueIndexer[]): boolean {
+    if ([this, ...earlier].some((each) => each.isStale || !each.hasCompletedFirstScan)) return false;
+    const { ownerless, adopted } = this.index;
+    const missing = [...ownerless].flatMap(([key, { position, isSpare }]) =>
+      isSpare && earlier.every((each) => each.#lacks(key, position)) ? key : [],
+    );
+    if (missing.length === adopted.size && missing.every((key) => adopted.has(key))) return false;
+    this.#adopted = new Set(missing);
+    this.invalidate();
+    return true;
+  }
+
+  /** False for a letter that arrived after the latest update. */
+  #lacks(key: string, position: MessageId): boolean {
+    const last = this.#partitions.get(position.topic)?.lastMessageId;
+    if (last === undefined || comparePositions(position, last) > 0) return false;
+    return this.index.knowsAllOwnerless && !this.index.ownerless.has(key);
+  }
+
   async #rebuildIndex(): Promise<void> {
     const { clock, transport, signal } = this.#deps;
     const cursor = await BacklogCursor.open(this.queue, this.#deps);
     const startMs = clock.elapsedMs();
-    const index = new LetterIndex();
+    const index = new LetterIndex(this.#adopted);
     const partitions = new Map<string, PartitionIndexState>();
     for (const [topic, { last, entries }] of cursor.initialBacklogByPartition)
       partitions.set(topic, { lastMessageId: last, indexedEntryCount: 0, reportedBacklog: entries });
