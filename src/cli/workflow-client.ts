@@ -25,6 +25,10 @@ export async function openStoreOnlyWorkflowClient(cli: Cli): Promise<WorkflowCli
   return (await connect(cli, embedded)).client;
 }
 
+export async function openStoreOnlyWorkflowOperations(cli: Cli): Promise<WorkflowOperations> {
+  return new WorkflowOperations((await connect(cli, embedded)).runtime, (await cli.loadWorkflowsConfig()).redact);
+}
+
 async function connect(
   cli: Cli,
   createTransport: () => Transport | Promise<Transport>,

@@ -2,6 +2,7 @@
 import {
   keepWorkflowStoreOpen,
   optionsFromRunningWorker,
+  withSharedLifecycle,
 } from '../operations/dead-letters/browsing/shared-application-options.js';
 import { LetterBrowser } from '../operations/dead-letters/browsing/letter-browser.js';
 import { RedriveOrPurgeJobs } from '../operations/dead-letters/browsing/redrive-or-purge-jobs.js';
@@ -24,7 +25,12 @@ export function applicationOptionsOf(context: DashboardContext): DeadLettersOpti
   const { config, transport, logger } = context;
   return config === undefined
     ? optionsFromRunningWorker(context.startPlan())
-    : keepWorkflowStoreOpen({ ...config, transport, logger });
+    : keepWorkflowStoreOpen({ ...config, plugins: context.getOrCreateService(sharePlugins), transport, logger });
+}
+
+/** A publish must not close the plugins of a redrive or replay that is running. */
+function sharePlugins({ config }: DashboardContext): DeadLettersOptions['plugins'] {
+  return config?.plugins?.map(withSharedLifecycle);
 }
 
 function createService(context: DashboardContext): DeadLetterService {

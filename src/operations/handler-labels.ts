@@ -11,10 +11,12 @@ export function workflowOf({ name, spec, definition }: HandlerPlan): HandlerSumm
   return triggered === undefined ? undefined : { name: triggered, role: 'trigger' };
 }
 
-/** A trigger reads "settle, from priced". Any other handler keeps its name. */
+/** A trigger reads "settle, from priced", followed by its subscription if that is its own. Other handlers keep their names. */
 export function handlerLabelOf(plan: HandlerPlan): string {
   const workflow = workflowOf(plan);
-  return workflow?.role === 'trigger'
-    ? `${workflow.name}, from ${plan.spec.topics.map(localName).join(', ')}`
-    : plan.name;
+  if (workflow?.role !== 'trigger') return plan.name;
+  const { topics, subscription } = plan.spec;
+  const own = subscription.replace(`pulsework-callback-${workflow.name}-`, '');
+  const label = `${workflow.name}, from ${topics.map(localName).join(', ')}`;
+  return subscription === eventTopicName(workflow.name) ? label : `${label} (${own})`;
 }

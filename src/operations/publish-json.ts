@@ -77,10 +77,7 @@ export async function publishJson(options: PublishJsonOptions): Promise<PublishR
   checkOptions(options);
   const topic = fullTopicName(options.topic);
   const encoder = await createJsonEncoder(declaration, await transport.schemaOf?.(topic));
-  // The application's producer may be connected under its name.
-  // The command cannot tell whether a table reads the topic.
-  const producer = withoutEncryptedBatches(declaration?.producer);
-  const request = { ...producer, producerName: undefined, accessMode: undefined, schema: encoder.schema };
+  const request = { ...sharedProducerOptionsOf(declaration), schema: encoder.schema };
   const publisher = options.dryRun === true ? undefined : await transport.publisher(topic, request);
   const sender = new RecordPublisher(publisher, options.onProgress);
   let number = skip;
@@ -105,6 +102,22 @@ export async function publishJson(options: PublishJsonOptions): Promise<PublishR
     unconfirmed: unconfirmedRanges,
     failure: sender.failure ?? stopped,
   };
+}
+
+/** The messages that `publishJson` would send. @throws InputError */
+export async function encodeJsonMessages(options: PublishJsonOptions): Promise<EncodedMessage[]> {
+  const { transport, topic, declaration, input, split } = options;
+  const encoder = await createJsonEncoder(declaration, await transport.schemaOf?.(topic));
+  const producer = declaration?.producer && sharedProducerOptionsOf(declaration);
+  const messages: EncodedMessage[] = [];
+  for await (const record of readJsonRecords(input, split, 0))
+    messages.push({ ...(await encodeRecord(record, encoder, options)), producer });
+  return messages;
+}
+
+/** The application's producer may be connected under its name, and a table of another application may read the topic. */
+function sharedProducerOptionsOf(declaration: Topic<never> | undefined): EncodedMessage['producer'] {
+  return { ...withoutEncryptedBatches(declaration?.producer), producerName: undefined, accessMode: undefined };
 }
 
 const PUBLISH_JSON_OPTIONS = {

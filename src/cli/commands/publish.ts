@@ -56,6 +56,7 @@ async function publish(cli: Cli, name: string, file: string, options: Options): 
   const declaration = findDeclaredTopic(application, topic);
   const transport = await cli.transport();
   if (declaration === undefined) await warnIfTopicUnknown(cli, topic, application, transport);
+  await warnOfPayloadPlugins(cli);
   const { interruptSignal } = cli;
   const input = { [Symbol.asyncIterator]: () => addAbortSignal(interruptSignal, open())[Symbol.asyncIterator]() };
   const onProgress = (count: number): void => cli.out.showProgress(`${dryRun ? 'Checked' : 'Published'} ${count}`);
@@ -84,6 +85,15 @@ async function publish(cli: Cli, name: string, file: string, options: Options): 
     error instanceof InputError || (error instanceof TransportError && error.code === 'MESSAGE_TOO_LARGE');
   const hint = formatResumeHint(report, skip, isBadRecord ? `fix line ${line}, then ` : '');
   throw new CliError(place + error.message + hint, exitCodeOf(error));
+}
+
+/** The input may already have its stored form, as the output of `tail` does, so the command cannot apply them. */
+async function warnOfPayloadPlugins(cli: Cli): Promise<void> {
+  for (const plugin of (await cli.config()).plugins ?? [])
+    if (plugin.aroundPublish !== undefined && plugin.onReceive !== undefined)
+      cli.out.printToStderr(
+        `warning: this command does not run the plugin "${plugin.name}", so payloads are stored as given; the dashboard's publish form runs it`,
+      );
 }
 
 /** With automatic creation, a misspelled name gives a new topic that nothing reads. */

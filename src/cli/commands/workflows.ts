@@ -14,7 +14,6 @@ import { describeErrorOrWait } from '../../operations/workflows/descriptions.js'
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { workflowNameOf } from '../../workflow/define/definition.js';
 import { describeKey, notRegisteredError } from '../../workflow/define/workflow-errors.js';
-import { workflowTimeline } from '../../workflow/client/timeline.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import {
   parseDurationMs,
@@ -34,6 +33,8 @@ import { openWorkflowClient, openStoreOnlyWorkflowClient } from '../workflow-cli
 import { addPauseCommands } from '../workflow-pause-commands.js';
 import { addForkAllCommand } from '../workflow-fork-command.js';
 import { readRerunWarning, reviewRerun } from '../workflow-retry-review.js';
+import { addShowCommand } from '../workflow-show-command.js';
+import { describeFailingStep } from '../../operations/workflows/failing-steps.js';
 
 interface Flags {
   readonly status?: WorkflowStatus;
@@ -83,13 +84,7 @@ function addReadCommands(group: Command, cli: Cli): void {
     .option('--limit <count>', 'the maximum number of workflows', parsePositiveInteger, DEFAULT_LIST_LIMIT)
     .option('--oldest', 'list the oldest first')
     .action((name: string | undefined, flags: Flags) => list(cli, name, flags));
-  cli
-    .addCommand(group, 'show <name> <id>', {
-      description: 'print the timeline and state of a workflow',
-      examples: ['pulsework workflows show checkout order-1'],
-      connectsToBroker: false,
-    })
-    .action((name: string, id: string) => show(cli, name, id));
+  addShowCommand(group, cli);
   cli
     .addCommand(group, 'export <name> <id>', {
       description: 'print the history as JSON, for replayHistory()',
@@ -210,7 +205,7 @@ async function list(cli: Cli, name: string | undefined, flags: Flags): Promise<v
   const records = found.slice(0, limit);
   if (cli.isJsonOutput) for (const record of records) cli.out.printJson(record);
   else if (records.length === 0) cli.out.printToStderr('No workflows found.');
-  else cli.out.printTable(['NAME', 'ID', 'STATUS', 'STARTED', 'DETAIL'], records.map(toTableRow));
+  else cli.out.printTable(['NAME', 'ID', 'STATUS', 'STARTED', 'DETAIL'], await toTableRows(client, records));
   if (found.length > limit) cli.out.printToStderr(`Showing the first ${limit}; raise --limit to see more.`);
 }
 
@@ -223,19 +218,17 @@ async function checkWorkflowNameIsKnown(cli: Cli, client: WorkflowClient, name: 
     throw notRegisteredError(name, [...names]);
 }
 
-function toTableRow(record: WorkflowRecord): (string | undefined)[] {
-  const { name, id, status, createdMs } = record;
-  return [name, id, status, new Date(createdMs).toISOString(), describeErrorOrWait(record)?.slice(0, 100)];
-}
-
-async function show(cli: Cli, name: string, id: string): Promise<void> {
-  const history = await (await openStoreOnlyWorkflowClient(cli)).history(name, id);
-  const { input, attributes, parent, result } = history.record;
-  cli.printResult(history.record, () => {
-    cli.out.printMultiline(`${workflowTimeline(history)}\n`);
-    for (const [label, value] of Object.entries({ input, attributes, parent, result }))
-      if (value !== undefined) cli.out.printLine(`${label}: ${toJson(value)}`);
-  });
+async function toTableRows(
+  client: WorkflowClient,
+  records: readonly WorkflowRecord[],
+): Promise<(string | undefined)[][]> {
+  const rows: (string | undefined)[][] = [];
+  for (const record of records) {
+    const { name, id, status, createdMs } = record;
+    const detail = describeErrorOrWait(record, await describeFailingStep(client, record));
+    rows.push([name, id, status, new Date(createdMs).toISOString(), detail?.slice(0, 100)]);
+  }
+  return rows;
 }
 
 async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<void> {

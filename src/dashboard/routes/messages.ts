@@ -2,17 +2,16 @@
 import { randomUUID } from 'node:crypto';
 import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
-import { findDeclaredTopic, planApplication } from '../../operations/application-plan.js';
 import { Messages } from '../../operations/messages/messages.js';
 import type { WorkflowLookup } from '../../operations/messages/related-workflows.js';
 import type { FindResult, ReplayOptions, ReplayResult } from '../../operations/messages/types.js';
-import { publishJson } from '../../operations/publish-json.js';
 import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import { registeredClientsOf } from '../../workflow/client/workflow-client.js';
 import type { DashboardContext } from '../context.js';
 import { applicationOptionsOf } from '../dead-letter-service.js';
 import { HttpError, getRoute, postRoute, type Route, type RouteRequest } from '../route.js';
 import { workflowOperations } from './workflows.js';
+import { publishFromForm } from './publish-form.js';
 
 /** The browser gives up on a read after 45 s. */
 const SCAN_TIMEOUT_MS = seconds(30);
@@ -36,7 +35,9 @@ export function messageRoutes(context: DashboardContext): Route[] {
       traceUrl: context.traceUrl,
     })),
     getRoute('messages', (request) => find(context, request)),
-    postRoute('messages/publish', 'publish a message', (request) => publish(context, request)),
+    postRoute('messages/publish', 'publish a message', (request) =>
+      publishFromForm(context, requireSourceTopic(context, request.text('topic')), request),
+    ),
     getRoute('retries', (request) =>
       withScanTimeout(context, request, (signal) =>
         messagesOf(context).retries({ handler: request.text('handler'), signal }),
@@ -98,28 +99,11 @@ function find(context: DashboardContext, request: RouteRequest): Promise<FindRes
     since: dateOf(request, 'sinceMs'),
     until: dateOf(request, 'untilMs'),
   };
+  const term = request.optionalText('term') || undefined;
   return withScanTimeout(context, request, (signal) =>
-    messagesOf(context).findWith(lookup, request.optionalText('term') || undefined, { ...options, signal }),
-  );
-}
-
-async function publish(context: DashboardContext, request: RouteRequest): Promise<{ readonly count: number }> {
-  const topic = requireSourceTopic(context, request.text('topic'));
-  request.addLogFields({ topic });
-  const { transport, ...config } = applicationOptionsOf(context);
-  const { count, failure, unconfirmed } = await publishJson({
-    transport,
-    topic,
-    declaration: findDeclaredTopic(planApplication(config), topic),
-    input: [Buffer.from(request.text('payload'))],
-    key: request.optionalText('key') || undefined,
-    split: false,
-  });
-  if (failure === undefined && count > 0) return { count };
-  const reason = redactAndTruncate(failure?.error.message ?? 'the payload is empty', context.getHandlerPlans());
-  throw new HttpError(
-    unconfirmed.length > 0 ? 504 : 400,
-    `${reason} (${count} published, ${unconfirmed.length > 0 ? 'some' : 'none'} unconfirmed)`,
+    (term ?? options.since ?? options.until) === undefined
+      ? messagesOf(context).newest(lookup, { topic: options.topic, signal })
+      : messagesOf(context).findWith(lookup, term, { ...options, signal }),
   );
 }
 

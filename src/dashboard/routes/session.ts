@@ -4,6 +4,7 @@ import { createBrokerProbe } from '../../operations/monitor/broker-probe.js';
 import type { CachedRead } from '../../operations/monitor/cached-read.js';
 import type { DashboardContext } from '../context.js';
 import { getRoute, type Route } from '../route.js';
+import { handlerLabelOf } from '../../operations/handler-labels.js';
 
 export interface Session {
   readonly readOnly: boolean;
@@ -14,6 +15,8 @@ export interface Session {
   readonly processId: number;
   readonly version: string;
   readonly nowMs: number;
+  /** The handlers that are not shown by their names. */
+  readonly handlerLabels: readonly { readonly name: string; readonly label: string }[];
   readonly broker: 'connecting' | 'connected' | 'unreachable';
 }
 
@@ -28,6 +31,7 @@ export function sessionRoutes({
   startPlan,
   runtime,
   getOrCreateService,
+  getHandlerPlans,
 }: DashboardContext): Route[] {
   const { namespace, environment } = startPlan().options;
   const { host, processId } = environment;
@@ -42,6 +46,9 @@ export function sessionRoutes({
       ...session,
       broker: await brokerState(),
       nowMs: clock.now(),
+      handlerLabels: getHandlerPlans()
+        .map((plan) => ({ name: plan.name, label: handlerLabelOf(plan) }))
+        .filter(({ name, label }) => label !== name),
     })),
   ];
 }

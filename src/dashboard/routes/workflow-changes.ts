@@ -101,7 +101,7 @@ function parseAttributes(request: RouteRequest): Readonly<Record<string, string>
   throw new HttpError(400, 'the attributes must be an object with string values');
 }
 
-function parseJsonValue(request: RouteRequest, name: string): unknown {
+export function parseJsonValue(request: RouteRequest, name: string): unknown {
   const json = request.optionalText(name) ?? '';
   try {
     return json.trim() === '' ? undefined : parseWorkflowValue(json);

@@ -13,6 +13,8 @@ import type { ScheduleDescription } from '../../workflow/schedules/schedules.js'
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { previewText, renderValue, type ValuePreview } from '../value-preview.js';
 import type { RouteRequest } from '../route.js';
+import type { StartMessage } from '../../operations/workflows/start-message.js';
+import type { WorkflowPage } from '../../operations/workflows/workflow-operations.js';
 
 /** Only the latest attempts of a step are sent. */
 const MAX_ATTEMPTS_SHOWN = 50;
@@ -21,12 +23,19 @@ const MAX_LINE_LENGTH = 200;
 export interface WorkflowRow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs' | 'endedMs'> {
   readonly detail: string | undefined;
   readonly canRetry: boolean;
+  readonly hasFailingStep?: true | undefined;
 }
 
-export interface WorkflowList {
+export interface WorkflowList extends Omit<WorkflowPage, 'records'> {
   readonly rows: readonly WorkflowRow[];
-  readonly hasMore: boolean;
-  readonly order: 'newest' | 'oldest';
+}
+
+export interface RunFacts {
+  /** Whether this workflow has a pause of its own, as opposed to one of its type. */
+  readonly isPaused: boolean;
+  /** Suggestions for a query's name. */
+  readonly queries: readonly string[];
+  readonly startMessage: StartMessage | undefined;
 }
 
 interface ValuePreviews {
@@ -35,7 +44,8 @@ interface ValuePreviews {
   readonly error: ValuePreview | undefined;
 }
 
-export interface WorkflowView extends WorkflowRow, ValuePreviews, Pick<WorkflowRecord, 'version' | 'run' | 'retries'> {
+export interface WorkflowView
+  extends WorkflowRow, RunFacts, ValuePreviews, Pick<WorkflowRecord, 'version' | 'run' | 'retries'> {
   readonly parent: WorkflowKey | undefined;
   /** `isSearchable` is false if the attribute was redacted or truncated, so that a search for it would find nothing. */
   readonly attributes: readonly { readonly name: string; readonly value: string; readonly isSearchable: boolean }[];
@@ -44,6 +54,8 @@ export interface WorkflowView extends WorkflowRow, ValuePreviews, Pick<WorkflowR
 }
 
 export interface SpanRow extends Omit<Span, 'input' | 'value' | 'error' | 'heartbeat' | 'attempts'> {
+  /** The start of the latest error, unless the span has succeeded since. */
+  readonly error: string | undefined;
   readonly attemptCount: number;
   readonly attempts: readonly Omit<SpanAttempt, 'error'>[];
 }
@@ -86,7 +98,7 @@ export async function workflowView(
   declaredSignals: readonly string[] | undefined,
   request: RouteRequest,
   redact: Redact | undefined,
-): Promise<WorkflowView> {
+): Promise<Omit<WorkflowView, keyof RunFacts>> {
   const { version, run, retries, parent, waits } = record;
   const awaited = waits
     .filter((wait) => waitsForSignal(wait) && wait.limiter === undefined)
@@ -108,7 +120,8 @@ export function spanRow(span: Span, redact: Redact | undefined): SpanRow {
   const { kind, at, childId, state, startMs, endMs, dueMs } = span;
   const name = kind === 'child' ? span.name : previewText(span.name, redact, MAX_LINE_LENGTH);
   const attempts = span.attempts.slice(-MAX_ATTEMPTS_SHOWN).map(({ error: _error, ...attempt }) => attempt);
-  return { kind, name, at, childId, state, startMs, endMs, dueMs, attempts, attemptCount: span.attempts.length };
+  const error = span.error && previewText(span.error.message, redact, MAX_LINE_LENGTH);
+  return { kind, name, at, childId, state, error, startMs, endMs, dueMs, attempts, attemptCount: span.attempts.length };
 }
 
 export async function spanView(span: Span, request: RouteRequest, redact: Redact | undefined): Promise<SpanView> {

@@ -21,13 +21,12 @@ import {
   scheduleRow,
   spanRow,
   spanView,
-  workflowRow,
   workflowView,
   type ScheduleView,
   type TimelineView,
-  type WorkflowList,
 } from './workflow-views.js';
 import { traceIdOf } from '../../operations/trace-id.js';
+import { listWorkflowRows, queryRoute, runFactsOf } from './run-facts.js';
 
 const PAGE_SIZE = 50;
 const ATTRIBUTE_PREFIX = 'attribute.';
@@ -66,6 +65,7 @@ export function workflowRoutes(context: DashboardContext): Route[] {
     ...readRoutes(operations, reads, context),
     ...repairRoutes(operations, context),
     ...workflowChangeRoutes(operations),
+    queryRoute(operations),
     ...scheduleRoutes(operations, reads),
   ].map((route) => ({ ...route, handle: (request) => serve(route, request) }));
 }
@@ -94,10 +94,7 @@ function readRoutes(operations: WorkflowOperations, reads: ReadCache, { clock }:
     getRoute('workflows/names', () => operations.workflowNames),
     getRoute('workflows', (request) => {
       const search = parseWorkflowSearch(request);
-      return reads.get(['search', search], async (): Promise<WorkflowList> => {
-        const { records, ...page } = await operations.search(search);
-        return { ...page, rows: records.map((record) => workflowRow(record, operations.redactRuleFor(record.name))) };
-      });
+      return reads.get(['search', search], () => listWorkflowRows(operations, search));
     }),
     getRoute('workflows/counts', (request) => {
       const name = request.optionalText('name');
@@ -116,7 +113,14 @@ function readRoutes(operations: WorkflowOperations, reads: ReadCache, { clock }:
     getRoute('workflows/show', async (request) => {
       const name = request.text('name');
       const record = await requireRecordOrOutline(operations.clientFor(name), { name, id: request.text('id') });
-      return workflowView(record, operations.signalNamesOf(record), request, operations.redactRuleFor(record.name));
+      const view = await workflowView(
+        record,
+        operations.signalNamesOf(record),
+        request,
+        operations.redactRuleFor(name),
+      );
+      const { id, seed, status } = record;
+      return { ...view, ...(await reads.get(['facts', name, id, seed, status], () => runFactsOf(operations, record))) };
     }),
     getRoute('workflows/timeline', async (request): Promise<TimelineView> => {
       const { name, run, runStartedMs, endedMs, spans } = await spansOf(request);
@@ -209,6 +213,7 @@ function parseWorkflowSearch({ params, text, optionalText, optionalNumber }: Rou
     id: optionalText('id'),
     name: optionalText('name'),
     status: optionalText('status') as WorkflowStatus | undefined,
+    hasFailingStep: optionalText('failing') === 'true',
     attributes: Object.fromEntries(attributes),
     createdFromMs: optionalNumber('sinceMs'),
     createdBeforeMs: optionalNumber('untilMs'),

@@ -12,8 +12,13 @@ import { loggedIdsOf } from '../trace-id.js';
 import type { Inspection } from './inspection.js';
 import { readRange, type TimeRange } from './topic-range.js';
 import type { FindOptions, HandlerFate } from './types.js';
+import type { StartMessage } from '../workflows/start-message.js';
+import { rangeOfNewest } from './newest-messages.js';
+import { ConcurrencyLimit } from '../../transports/wire/cluster/concurrency-limit.js';
 
 const MESSAGES_PER_PROGRESS_REPORT = 1_000;
+const DEFAULT_LIMIT = 20;
+const MAX_CONCURRENT_READERS = 8;
 
 export interface FoundCopy {
   readonly id: MessageId;
@@ -42,8 +47,17 @@ export class MessageSearch {
   readonly #term: string | undefined;
   readonly #options: FindOptions;
   readonly #topic: string | undefined;
+  readonly #starts: readonly StartMessage[];
+  #hasMoreMatches = false;
 
-  constructor(inspection: Inspection, term: string | undefined, options: FindOptions) {
+  /** @param starts the messages that started the workflows whose id is `term` */
+  constructor(
+    inspection: Inspection,
+    term: string | undefined,
+    options: FindOptions,
+    starts: readonly StartMessage[] = [],
+  ) {
+    this.#starts = starts;
     this.#inspection = inspection;
     this.#term = term;
     this.#options = options;
@@ -51,23 +65,56 @@ export class MessageSearch {
   }
 
   async run(range: TimeRange): Promise<this> {
+    const partitions = await this.#sourcePartitions();
+    await this.#scanSources(partitions, range);
+    if (this.found.length === 0)
+      for (const partition of partitions) await this.#inspection.checkRetention(partition, range.sinceMs);
+    await this.#scanCopies(range.sinceMs);
+    if (this.#hasMoreMatches) this.#inspection.note(`Only the newest ${this.#limit} matches are shown.`);
+    return this;
+  }
+
+  /** For a search without a term. It reads only the end of each partition. */
+  async runFromEnd(range: TimeRange): Promise<this> {
+    const readers = new ConcurrencyLimit(MAX_CONCURRENT_READERS);
+    const scanEnd = async (partition: string): Promise<void> =>
+      this.#scanSources(
+        [partition],
+        await rangeOfNewest(partition, { ...range, isSample: true }, this.#limit, this.#inspection),
+      );
+    await Promise.all([...(await this.#sourcePartitions())].map((each) => readers.run(() => scanEnd(each))));
+    const oldestMs = this.found.at(-1)?.publishTimeMs;
+    if (oldestMs !== undefined) await this.#scanCopies(oldestMs);
+    return this;
+  }
+
+  get #limit(): number {
+    return this.#options.limit ?? DEFAULT_LIMIT;
+  }
+
+  async #sourcePartitions(): Promise<ReadonlySet<string>> {
     const inspection = this.#inspection;
-    const { start, directory } = inspection;
-    const sources = this.#topic === undefined ? start.plans.map(({ spec }) => spec) : [this.#topic];
+    const sources = this.#topic === undefined ? inspection.start.plans.map(({ spec }) => spec) : [this.#topic];
     const partitions = new Set((await Promise.all(sources.map((source) => inspection.partitionsOf(source)))).flat());
     if (partitions.size === 0) inspection.noteShortfall('Found no topic to read. Check its name and the namespace.');
-    await this.#scan(partitions, range, (message) => {
+    return partitions;
+  }
+
+  #scanSources(partitions: Iterable<string>, range: TimeRange): Promise<void> {
+    return this.#scan(partitions, range, (message) => {
       const found = this.#match(message, originOf(readSourceRedrive(message)), true);
       if (found !== undefined) found.sourceId = message.id;
     });
-    if (this.found.length === 0)
-      for (const partition of partitions) await inspection.checkRetention(partition, range.sinceMs);
-    const later = { ...range, untilMs: Infinity };
+  }
+
+  async #scanCopies(sinceMs: number): Promise<void> {
+    const inspection = this.#inspection;
+    const { start, directory } = inspection;
+    const later = { sinceMs, untilMs: Infinity };
     for (const plan of start.plans)
       await this.#scan(await inspection.retryPartitionsOf(plan), later, (copy) => this.#addRetry(copy, plan));
     for (const queue of start.plans.length === 0 ? [] : await findQueues(start, {}, directory))
       await this.#scan(await inspection.partitionsOf(queue.topic), later, (copy) => this.#addDeadLetter(copy, queue));
-    return this;
   }
 
   async #scan(
@@ -125,15 +172,15 @@ export class MessageSearch {
 
   #hasTerm({ id, key, properties }: ReceivedMessage, originId: string, term: string): boolean {
     if (term === originId || term === keyAsString(key) || loggedIdsOf(properties).includes(term)) return true;
+    if (this.#starts.some((start) => start.id === (properties['pulsework-message-id'] ?? originId))) return true;
     if (term === formatMessageId(id)) this.originIdOfTerm = originId;
     return false;
   }
 
   #keepIfRecent(added: FoundMessage): FoundMessage {
-    const { limit = 20 } = this.#options;
     const at = this.found.findIndex(({ publishTimeMs = 0 }) => publishTimeMs <= (added.publishTimeMs ?? -1));
     this.found.splice(at < 0 ? this.found.length : at, 0, added);
-    if (this.found.splice(limit).length > 0) this.#inspection.note(`Only the newest ${limit} matches are shown.`);
+    if (this.found.splice(this.#limit).length > 0) this.#hasMoreMatches = true;
     return added;
   }
 }

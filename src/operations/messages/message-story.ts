@@ -18,7 +18,21 @@ import type { HandlerFate, MessageStory } from './types.js';
 
 const MAX_PAYLOAD_LENGTH = 16_384;
 
-export async function buildStory(
+export async function buildStories(
+  all: readonly FoundMessage[],
+  inspection: Inspection,
+  lookup: WorkflowLookup | undefined,
+): Promise<MessageStory[]> {
+  const stories: MessageStory[] = [];
+  for (const found of all) {
+    // An interrupted search may have missed a dead letter, so an acknowledgement would mislead.
+    const known = inspection.signal.aborted ? { ...found, sourceId: undefined, copies: new Map() } : found;
+    stories.push(await buildStory(known, inspection, lookup));
+  }
+  return stories;
+}
+
+async function buildStory(
   found: FoundMessage,
   inspection: Inspection,
   lookup: WorkflowLookup | undefined,

@@ -11,15 +11,15 @@ import type { DeadLettersOptions } from '../dead-letters/types.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
 import { Inspection } from './inspection.js';
 import { MessageSearch } from './message-search.js';
-import { buildStory } from './message-story.js';
-import type { WorkflowLookup } from './related-workflows.js';
+import { buildStories } from './message-story.js';
+import { startMessageOf } from '../workflows/start-message.js';
+import { findWorkflowsById, type WorkflowLookup } from './related-workflows.js';
 import { Replay } from './replay/replay.js';
 import type { TimeRange } from './topic-range.js';
 import type {
   FindOptions,
   FindResult,
   MessageRange,
-  MessageStory,
   ReplayOptions,
   ReplayResult,
   RetriesOptions,
@@ -81,7 +81,7 @@ export class Messages {
 
   /**
    * Says what each handler has done with the matching messages.
-   * @param term a key, message id, correlation id or trace id. Undefined matches every message.
+   * @param term a key, message id, correlation id, trace id or workflow id. Undefined matches every message.
    */
   async find(term: string | undefined, options: FindOptions = {}): Promise<FindResult> {
     const { store, declaredWorkflows: definitions } = this.#workflows;
@@ -109,19 +109,30 @@ export class Messages {
     assertValidOptions('find', FIND_OPTIONS, options);
     const range = this.#rangeOf(options);
     return this.#inspect(options, async (inspection) => {
-      let search = await new MessageSearch(inspection, term, options).run(range);
+      const records =
+        term === undefined || lookup === undefined ? [] : await findWorkflowsById(term, lookup, inspection);
+      const starts = records.flatMap((record) => startMessageOf(record) ?? []);
+      let search = await new MessageSearch(inspection, term, options, starts).run(range);
       if (search.originIdOfTerm !== undefined)
         search = await new MessageSearch(inspection, search.originIdOfTerm, options).run(range);
-      const messages: MessageStory[] = [];
-      // An interrupted search may have missed a dead letter, so an acknowledgement would mislead.
-      for (const found of search.found)
-        messages.push(
-          await buildStory(
-            inspection.signal.aborted ? { ...found, sourceId: undefined, copies: new Map() } : found,
-            inspection,
-            lookup,
-          ),
-        );
+      const messages = await buildStories(search.found, inspection, lookup);
+      const workflows = records.map(({ name, id, status }) => ({ name, id, status }));
+      return {
+        messages,
+        ...(workflows.length > 0 && { workflows }),
+        scanned: search.scanned,
+        ...range,
+        ...inspection.findings,
+      };
+    });
+  }
+
+  /** The newest messages of any age, without a scan of their topics. @internal */
+  async newest(lookup: WorkflowLookup, options: Pick<FindOptions, 'topic' | 'signal'>): Promise<FindResult> {
+    const range = this.#rangeOf({ since: new Date(0) });
+    return this.#inspect(options, async (inspection) => {
+      const search = await new MessageSearch(inspection, undefined, options).runFromEnd(range);
+      const messages = await buildStories(search.found, inspection, lookup);
       return { messages, scanned: search.scanned, ...range, ...inspection.findings };
     });
   }

@@ -9,10 +9,25 @@ import type { WorkflowTrigger } from '../../workflow/define/triggers.js';
 import type { Inspection } from './inspection.js';
 import type { FoundMessage } from './message-search.js';
 import type { MessageStory } from './types.js';
+import { describeIdLimitViolation } from '../../workflow/events/event-limits.js';
 
 export interface WorkflowLookup {
   readonly definitions: readonly DeclaredWorkflow[];
   get(key: WorkflowKey): Promise<WorkflowRecord | undefined>;
+}
+
+/** Workflows of different names can have the same id. */
+export async function findWorkflowsById(
+  id: string,
+  lookup: WorkflowLookup,
+  inspection: Inspection,
+): Promise<WorkflowRecord[]> {
+  if (id === '' || describeIdLimitViolation(id) !== undefined) return [];
+  const names = [...new Set(lookup.definitions.map(({ name }) => name))];
+  const records = await Promise.all(names.map((name) => lookup.get({ name, id }))).catch((error: unknown) =>
+    inspection.noteShortfall('Could not read the workflow store', error),
+  );
+  return records?.filter((record) => record !== undefined) ?? [];
 }
 
 export async function findRelatedWorkflows(

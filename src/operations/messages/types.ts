@@ -52,6 +52,8 @@ export interface Findings {
 export interface FindResult extends Findings {
   /** Newest first. */
   readonly messages: readonly MessageStory[];
+  /** The workflows whose id is the term. Omitted if there are none. */
+  readonly workflows?: MessageStory['workflows'] | undefined;
   readonly scanned: number;
   readonly sinceMs: number;
   readonly untilMs: number;

@@ -122,7 +122,7 @@ function buildHandlerItems({ name, label, status }: HandlerFacts): AttentionItem
   return [{ id: `handler ${name}`, level, title, cause, scope, share, target: { view: 'handler', handler: name } }];
 }
 
-function buildFullBufferItems({ name, label, worker }: HandlerFacts, scope: WorkerScope): AttentionItem[] {
+export function buildFullBufferItems({ name, label, worker }: HandlerFacts, scope: WorkerScope): AttentionItem[] {
   if (worker?.fullBuffer === undefined) return [];
   const { limit, keys } = worker.fullBuffer;
   const contents = keys.map(({ key, waiting }) => `${key} (${pluralizeCount(waiting, 'message')})`).join(', ');

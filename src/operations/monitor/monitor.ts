@@ -10,7 +10,7 @@ import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
 import { handlerLabelOf, workflowOf } from '../handler-labels.js';
 import { reportedBacklogHistory } from './backlog-trend.js';
-import { buildAttentionItems } from './attention.js';
+import { buildAttentionItems, buildFullBufferItems } from './attention.js';
 import { BrokerStatsPoll, countDeadLetters, sumIfAllDefined } from './broker-stats-poll.js';
 import { CachedRead, type ReadResult } from './cached-read.js';
 import { FormerRetryTopicCache } from './former-retry-topic-cache.js';
@@ -173,9 +173,11 @@ export class Monitor {
       brokerStatsPoll.error ??
       brokerStatsPoll.value?.errorByHandler.get(name) ??
       workerSnapshot.error;
+    const summary = this.#summarizeHandler(plan, readings);
     return {
       ...this.#availableData,
-      ...this.#summarizeHandler(plan, readings),
+      ...summary,
+      fullBufferCause: buildFullBufferItems(summary, this.#availableData.workerScope)[0]?.cause,
       ...mergeReportLists(workerSnapshot.reportsOf(plan)),
       atMs: this.#clock.now(),
       policy: explainHandler(plan, { recordsAttempts: options.attemptStore !== undefined }),

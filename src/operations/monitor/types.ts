@@ -232,6 +232,7 @@ export interface HandlerFailureLists {
 
 export interface HandlerDetail extends HandlerSummary, HandlerFailureLists, StatsAvailability {
   readonly atMs: number;
+  readonly fullBufferCause: string | undefined;
   readonly policy: HandlerExplanation;
   /** Why the broker's figures are missing, if a request failed. */
   readonly brokerError: string | undefined;

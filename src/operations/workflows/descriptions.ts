@@ -4,10 +4,13 @@ import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeWait } from '../../workflow/replay/command.js';
 import type { ScheduleOptions } from '../../workflow/define/schedule-definition.js';
 
-/** The workflow's error, or its first wait. */
-export function describeErrorOrWait({ error, waits: [wait] }: WorkflowRecord): string | undefined {
+/** The workflow's error, its failing step, or its first wait. */
+export function describeErrorOrWait(
+  { error, waits: [wait] }: WorkflowRecord,
+  failingStep?: string,
+): string | undefined {
   if (error !== undefined || wait === undefined) return error?.message;
-  return `waits for ${describeWait(wait)}`;
+  return failingStep ?? `waits for ${describeWait(wait)}`;
 }
 
 export function describeScheduleTiming({ cron, timeZone = 'UTC', everyMs }: ScheduleOptions): string {

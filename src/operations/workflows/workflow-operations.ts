@@ -2,7 +2,7 @@
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
-import type { InboxEvent, WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import {
   registeredClientsOf,
@@ -13,6 +13,8 @@ import { findVersion } from '../../workflow/define/runnable-workflow.js';
 import { notRegisteredError } from '../../workflow/define/workflow-errors.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
 import { listProblemGroups, type ProblemWorkflowGroup } from './problem-groups.js';
+import { decodeEventFor, type InboxItem } from '../../workflow/records/inbox-item.js';
+import { describeFailingStep } from './failing-steps.js';
 
 export interface WorkflowSearch extends Pick<
   WorkflowFilter,
@@ -20,6 +22,8 @@ export interface WorkflowSearch extends Pick<
 > {
   /** A whole id. */
   readonly id?: string | undefined;
+  /** Keeps only the running workflows with a step that has failed and is being retried. */
+  readonly hasFailingStep?: boolean | undefined;
 }
 
 export interface WorkflowPage {
@@ -27,6 +31,8 @@ export interface WorkflowPage {
   readonly hasMore: boolean;
   /** `oldest` if a store cannot list the newest first. */
   readonly order: 'newest' | 'oldest';
+  /** Where to continue, if the search reached `maxScanned` before the page was full. */
+  readonly stoppedAt?: WorkflowFilter['after'];
 }
 
 /** The number of workflows with one status. */
@@ -39,6 +45,7 @@ export interface StatusCount {
 
 /** A store counts only unfinished workflows, so ended ones are listed up to this number. */
 const MAX_COUNTED_PER_END_STATUS = 100;
+const RECORDS_PER_SCAN_PAGE = 100;
 /** Leaves room in a page for the records of schedules and limits. */
 const EXTRA_RECORDS_PER_PAGE = 10;
 
@@ -73,7 +80,17 @@ export class WorkflowOperations {
     return signals && Object.keys(signals);
   }
 
-  async search({ id, limit, ...filter }: WorkflowSearch): Promise<WorkflowPage> {
+  /** The declared queries. The workflow's code may register others. */
+  queryNamesOf({ name, version }: WorkflowRecord): readonly string[] {
+    return Object.keys(findVersion(this.#registrationOf(name).host.versions(name), version)?.options.queries ?? {});
+  }
+
+  /** @param maxScanned limits the search for failing steps, for which a store has no index */
+  async search(
+    { id, limit, hasFailingStep, ...filter }: WorkflowSearch,
+    maxScanned: number = Infinity,
+  ): Promise<WorkflowPage> {
+    if (hasFailingStep === true) return this.#searchFailingSteps({ ...filter, id, limit }, maxScanned);
     const names = filter.name === undefined ? this.workflowNames : [filter.name];
     const order = names.every((name) => this.#registrationOf(name).host.records.capabilities.listsNewestFirst)
       ? 'newest'
@@ -92,8 +109,10 @@ export class WorkflowOperations {
   }
 
   /** The events that the workflow has not consumed. */
-  inboxOf({ name, id }: WorkflowRecord): Promise<readonly InboxEvent[]> {
-    return this.#registrationOf(name).host.records.quiet.inboxes.read({ name, id });
+  async inboxOf(record: WorkflowRecord): Promise<readonly InboxItem[]> {
+    const { name, id } = record;
+    const events = await this.#registrationOf(name).host.records.quiet.inboxes.read({ name, id });
+    return events.map((event) => decodeEventFor(record, event));
   }
 
   /** Whether a workflow has a request that no worker has read yet. */
@@ -143,6 +162,22 @@ export class WorkflowOperations {
     const lists: (readonly ScheduleDescription[])[] = [];
     for (const name of this.workflowNames) lists.push(await this.clientFor(name).schedules.list(name));
     return lists.flat();
+  }
+
+  async #searchFailingSteps(search: WorkflowSearch, maxScanned: number): Promise<WorkflowPage> {
+    const records: WorkflowRecord[] = [];
+    for (let { after } = search, scanned = RECORDS_PER_SCAN_PAGE; ; scanned += RECORDS_PER_SCAN_PAGE) {
+      const page = await this.search({ ...search, after, status: 'running', limit: RECORDS_PER_SCAN_PAGE });
+      if ((search.status ?? 'running') !== 'running') return { ...page, records, hasMore: false };
+      for (const record of page.records) {
+        after = { name: record.name, id: record.id, createdMs: record.createdMs };
+        if ((await describeFailingStep(this.clientFor(record.name), record)) === undefined) continue;
+        if (records.length === search.limit) return { ...page, records, hasMore: true };
+        records.push(record);
+      }
+      if (!page.hasMore) return { ...page, records };
+      if (scanned >= maxScanned) return { ...page, records, stoppedAt: after };
+    }
   }
 
   /** Tries a single query. Returns undefined if there are several stores, or if other records fill the page. */

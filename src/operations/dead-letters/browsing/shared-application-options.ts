@@ -3,6 +3,7 @@ import type { Logger } from '../../../ports/logger.js';
 import type { StartPlan } from '../../../runtime/plan/start-checks.js';
 import { RUNS_ELSEWHERE } from '../local-handlers.js';
 import type { DeadLettersOptions } from '../types.js';
+import type { Plugin } from '../../../ports/plugin.js';
 
 const NO_LIFECYCLE_HOOKS = { onStart: undefined, onDrain: undefined, onClose: undefined };
 
@@ -37,6 +38,28 @@ export function keepWorkflowStoreOpen(options: DeadLettersOptions): DeadLettersO
       store: withOverriddenMembers(workflows.store, { close: async () => undefined }),
     },
   };
+}
+
+/** Lets overlapping operations use one plugin. The first starts it, and the last closes it. */
+export function withSharedLifecycle(plugin: Plugin): Plugin {
+  let users = 0;
+  let latestChange: Promise<unknown> = Promise.resolve();
+  const change = (hook: () => unknown): Promise<unknown> => (latestChange = latestChange.then(hook, hook));
+  const lifecycle: Partial<Plugin> = {
+    async onStart(...args) {
+      try {
+        await (users++ === 0 ? change(() => plugin.onStart?.(...args)) : latestChange);
+      } catch (error) {
+        users -= 1;
+        throw error;
+      }
+    },
+    onDrain: (...args) => (users === 1 ? plugin.onDrain?.(...args) : undefined),
+    async onClose(...args) {
+      if (--users === 0) await change(() => plugin.onClose?.(...args));
+    },
+  };
+  return plugin.onStart === undefined ? plugin : withOverriddenMembers(plugin, lifecycle);
 }
 
 /** A "runtime closed" line would suggest that the worker has stopped. */

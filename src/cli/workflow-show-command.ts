@@ -1,0 +1,41 @@
+// `pulsework workflows show`: the timeline and the values of one run.
+import type { Command } from 'commander';
+import { redactText } from '../core/outcome/redaction.js';
+import { toJson } from '../operations/json-text.js';
+import { runDetailsOf } from '../operations/workflows/run-details.js';
+import { workflowTimeline } from '../workflow/client/timeline.js';
+import type { Cli } from './cli.js';
+import { openStoreOnlyWorkflowOperations } from './workflow-client.js';
+
+/** A run can have thousands of large results. */
+const MAX_VALUE_LENGTH = 500;
+
+export function addShowCommand(group: Command, cli: Cli): void {
+  cli
+    .addCommand(group, 'show <name> <id>', {
+      description: 'print the timeline, step results and unread signals of a workflow',
+      examples: ['pulsework workflows show checkout order-1'],
+      connectsToBroker: false,
+    })
+    .action((name: string, id: string) => show(cli, name, id));
+}
+
+async function show(cli: Cli, name: string, id: string): Promise<void> {
+  const operations = await openStoreOnlyWorkflowOperations(cli);
+  const history = await operations.clientFor(name).history(name, id);
+  const details = runDetailsOf(history, await operations.inboxOf(history.record));
+  const { input, attributes, parent, result } = history.record;
+  const printShortened = (label: string, subject: string, value: unknown): void => {
+    const json = redactText(toJson(value), operations.redactRuleFor(name));
+    const shown =
+      json.length > MAX_VALUE_LENGTH ? `${json.slice(0, MAX_VALUE_LENGTH)}... (--json has all of it)` : json;
+    cli.out.printLine(`${label} ${JSON.stringify(subject)}: ${shown}`);
+  };
+  cli.printResult({ ...history.record, ...details }, () => {
+    cli.out.printMultiline(`${workflowTimeline(history)}\n`);
+    for (const [label, value] of Object.entries({ input, attributes, parent, result }))
+      if (value !== undefined) cli.out.printLine(`${label}: ${toJson(value)}`);
+    for (const step of details.stepResults) printShortened('result of step', step.name, step.value);
+    for (const signal of details.unreadSignals) printShortened('unread signal', signal.name, signal.payload);
+  });
+}

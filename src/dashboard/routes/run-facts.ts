@@ -1,0 +1,61 @@
+// Adds to a workflow's record what only its journal, its inbox or its code can say.
+import { seconds } from '../../core/base/options.js';
+import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import { describeErrorOrWait } from '../../operations/workflows/descriptions.js';
+import { describeFailingStep } from '../../operations/workflows/failing-steps.js';
+import { startMessageOf } from '../../operations/workflows/start-message.js';
+import type { WorkflowOperations, WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { hasOpenPause } from '../../workflow/pauses/pauses.js';
+import { postRoute, type Route } from '../route.js';
+import { previewText } from '../value-preview.js';
+import { parseJsonValue } from './workflow-changes.js';
+import { workflowRow, type RunFacts, type WorkflowList, type WorkflowRow } from './workflow-views.js';
+
+const MAX_SCANNED_PER_REQUEST = 5_000;
+const QUERY_TIMEOUT_MS = seconds(10);
+
+export async function listWorkflowRows(operations: WorkflowOperations, search: WorkflowSearch): Promise<WorkflowList> {
+  const { records, ...page } = await operations.search(search, MAX_SCANNED_PER_REQUEST);
+  const rows: WorkflowRow[] = [];
+  // One journal at a time, because a worker's dashboard shares its connection pool.
+  for (const record of records)
+    rows.push({
+      ...workflowRow(record, operations.redactRuleFor(record.name)),
+      ...(await failureOf(operations, record)),
+    });
+  return { ...page, rows };
+}
+
+export async function runFactsOf(operations: WorkflowOperations, record: WorkflowRecord): Promise<RunFacts> {
+  const inbox = hasEnded(record.status) ? [] : await operations.inboxOf(record).catch(ignoreUnreadableData);
+  return {
+    ...(await failureOf(operations, record)),
+    isPaused: hasOpenPause(inbox ?? []),
+    queries: operations.queryNamesOf(record),
+    startMessage: startMessageOf(record),
+  };
+}
+
+/** A query runs the application's code, whose answer may contain a callback token. It is therefore treated as a change. */
+export function queryRoute(operations: WorkflowOperations): Route {
+  return postRoute('workflows/query', 'query workflow', async (request) => {
+    const [name, id, query] = [request.text('name'), request.text('id'), request.text('query')];
+    request.addLogFields({ query });
+    const input = parseJsonValue(request, 'input');
+    const answer = await operations.clientFor(name).query(name, id, query, input, { timeoutMs: QUERY_TIMEOUT_MS });
+    return { answer: await request.createPreview('answer', answer ?? null, operations.redactRuleFor(name)) };
+  });
+}
+
+async function failureOf(
+  operations: WorkflowOperations,
+  record: WorkflowRecord,
+): Promise<Pick<WorkflowRow, 'detail' | 'hasFailingStep'> | undefined> {
+  const failure = await describeFailingStep(operations.clientFor(record.name), record);
+  const detail = failure && describeErrorOrWait(record, failure);
+  return detail
+    ? { hasFailingStep: true, detail: previewText(detail, operations.redactRuleFor(record.name)) }
+    : undefined;
+}
