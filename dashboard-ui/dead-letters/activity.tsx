@@ -6,6 +6,7 @@ import { post } from '../frame/api.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
 import { Badge, Card, Time, type Tone } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';
+import { HandlerName } from '../frame/handler-name.js';
 
 const MAX_FINISHED = 3;
 
@@ -43,7 +44,7 @@ function Entry({ change }: { change: RedriveOrPurgeJob }): VNode {
         </strong>
         <span class="muted">
           {' '}
-          · {handler ?? topics.map(shortTopic).join(', ')}
+          · {handler ? <HandlerName name={handler} /> : topics.map(shortTopic).join(', ')}
           {search && ` · matching "${search}"`}
           {reason && ` · ${reason}`}
         </span>

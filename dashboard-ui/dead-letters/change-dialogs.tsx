@@ -13,6 +13,7 @@ import { Facts, Field, Loaded, Notice } from '../frame/layout.js';
 import { useSession } from '../frame/session.js';
 import { usePoll } from '../frame/use-poll.js';
 import { NO_REASON } from './listing.js';
+import { HandlerName } from '../frame/handler-name.js';
 
 interface ButtonProps {
   readonly target: LetterFilter;
@@ -103,7 +104,7 @@ function Confirmation({ prepared, onConfirmed, onClose }: ConfirmationProps): VN
         items={[
           ['Letter', letter],
           ['Search', search],
-          ['Handler', handler],
+          ['Handler', handler && <HandlerName name={handler} />],
           [topics.length === 1 ? 'Topic' : 'Topics', topics.map(shortTopic).join(', ')],
         ]}
       />

@@ -8,6 +8,7 @@ import { Activity } from './activity.js';
 import { ChangeButtons } from './change-dialogs.js';
 import { LetterTable } from './letter-table.js';
 import { NO_REASON, Search, Status, usePage } from './listing.js';
+import { HandlerLink } from '../frame/handler-name.js';
 
 export function GroupPage({ params, query }: PageProps): VNode {
   const id = params['group'] ?? '';
@@ -32,7 +33,7 @@ export function GroupPage({ params, query }: PageProps): VNode {
             <Facts
               items={[
                 ['Letters', formatCount(group.count)],
-                ['Handler', group.handler && <a href={href(['handlers', group.handler])}>{group.handler}</a>],
+                ['Handler', group.handler && <HandlerLink name={group.handler} />],
                 ['Topic', group.topic],
               ]}
             />

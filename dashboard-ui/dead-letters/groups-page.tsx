@@ -10,6 +10,7 @@ import { Activity } from './activity.js';
 import { ChangeButtons } from './change-dialogs.js';
 import { LetterTable } from './letter-table.js';
 import { NO_REASON, Nothing, Pager, Search, Status, changeQuery, usePage, type Place } from './listing.js';
+import { HandlerName } from '../frame/handler-name.js';
 
 export function GroupsPage({ query }: PageProps): VNode {
   const place = { path: ['dead-letters'], query };
@@ -30,7 +31,7 @@ export function GroupsPage({ query }: PageProps): VNode {
             <option value="">All handlers</option>
             {[...handlers].map((name) => (
               <option key={name} value={name}>
-                {name}
+                <HandlerName name={name} />
               </option>
             ))}
           </select>
@@ -73,7 +74,7 @@ function GroupTable({
             header: 'Handler',
             cell: ({ handler, topic }) => (
               <>
-                {handler ?? '–'}
+                <HandlerName name={handler ?? '–'} />
                 <div class="muted nowrap letters-detail">{shortTopic(topic)}</div>
               </>
             ),

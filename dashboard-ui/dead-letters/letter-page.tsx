@@ -10,6 +10,7 @@ import { Value } from '../frame/value.js';
 import { Activity } from './activity.js';
 import { ChangeButtons } from './change-dialogs.js';
 import { NO_REASON, Nothing, Status, pollInterval } from './listing.js';
+import { HandlerLink } from '../frame/handler-name.js';
 
 export function LetterPage({ params }: PageProps): VNode {
   const id = params['id'] ?? '';
@@ -99,7 +100,7 @@ function Details({ letter }: { letter: LetterResponse }): VNode {
   return (
     <Facts
       items={[
-        ['Handler', handler && <a href={href(['handlers', handler])}>{handler}</a>],
+        ['Handler', handler && <HandlerLink name={handler} />],
         ['Subscription', letter.subscription],
         ['Key', mono(letter.key)],
         ['Failed', formatTime(letter.failedAtMs)],

@@ -9,6 +9,7 @@ import { useSession } from '../frame/session.js';
 import { Table } from '../frame/table.js';
 import { ChangeButtons } from './change-dialogs.js';
 import { NO_REASON, Nothing, Pager, type Place } from './listing.js';
+import { HandlerName } from '../frame/handler-name.js';
 
 interface Props {
   readonly place: Place;
@@ -44,7 +45,7 @@ export function LetterTable({ place, page, filter }: Props): VNode {
           },
           { header: 'Key', cell: ({ key }) => <span class="mono">{key ?? '–'}</span> },
           { header: 'Reason', cell: ({ reason }) => <div class="letters-reason">{reason || NO_REASON}</div> },
-          { header: 'Handler', cell: ({ handler }) => handler ?? '–' },
+          { header: 'Handler', cell: ({ handler }) => <HandlerName name={handler ?? '–'} /> },
           { header: 'Failed', cell: ({ failedAtMs }) => <Time ms={failedAtMs} /> },
         ]}
         empty={

@@ -11,6 +11,7 @@ import { Table } from '../frame/table.js';
 import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Notes, ReplayAction, ReplayProgress, RetriesPage, SCAN_INTERVAL_MS } from './repairs.js';
+import { HandlerLink, HandlerName, retriesHref, useHandlerLabel } from '../frame/handler-name.js';
 
 export const pages: Page[] = [
   { path: '/messages', component: MessagesPage },
@@ -70,8 +71,8 @@ function MessagesPage({ query }: PageProps): VNode {
       <Card title="Waiting retries">
         <div class="row">
           {handlers.map((name) => (
-            <a key={name} href={href(['messages', 'retries', name])}>
-              {name}
+            <a key={name} href={retriesHref(name)}>
+              <HandlerName name={name} />
             </a>
           ))}
         </div>
@@ -80,12 +81,16 @@ function MessagesPage({ query }: PageProps): VNode {
   );
 }
 
-function MessageList({ messages, scanned, sinceMs, notes }: FindResult): VNode {
+function MessageList({ messages, scanned, sinceMs, notes, workflows }: FindResult): VNode {
+  const labelOf = useHandlerLabel();
+  const extent =
+    sinceMs === 0 ? 'The newest messages' : `Scanned ${plural(scanned, 'message')} since ${formatTime(sinceMs)}`;
   const linkTo = ({ id, publishTimeMs }: MessageStory): string =>
     href(['messages', id], { sinceMs: publishTimeMs ?? sinceMs, untilMs: publishTimeMs && publishTimeMs + 1 });
   return (
     <>
-      <Card flush note={`Scanned ${plural(scanned, 'message')} since ${formatTime(sinceMs)}`}>
+      {workflows && <Card title="Workflows with this id">{workflows.map(workflowLink)}</Card>}
+      <Card flush note={extent}>
         <Table
           label="Messages"
           rows={messages}
@@ -98,7 +103,7 @@ function MessageList({ messages, scanned, sinceMs, notes }: FindResult): VNode {
             { header: 'Published', cell: ({ publishTimeMs }) => <Time ms={publishTimeMs} /> },
             {
               header: 'Handlers',
-              cell: ({ handlers }) => handlers.map(({ handler, state }) => `${handler}: ${state}`).join(', '),
+              cell: ({ handlers }) => handlers.map(({ handler, state }) => `${labelOf(handler)}: ${state}`).join(' · '),
             },
           ]}
         />
@@ -112,11 +117,20 @@ function MessagePage({ params: { id = '' }, query }: PageProps): VNode {
   const poll = usePoll<FindResult>('messages', { ...Object.fromEntries(query), term: id }, SCAN_INTERVAL_MS);
   return (
     <>
-      <PageHeader title={`Message ${id}`} back={{ href: href(['messages']), label: 'Messages' }} />
+      <PageHeader
+        title={`Message ${poll.data?.messages[0]?.id ?? id}`}
+        back={{ href: href(['messages']), label: 'Messages' }}
+      />
       <Loaded poll={poll}>
         {({ messages, notes }) => (
           <>
-            {messages.length === 0 && <Empty title="The message was not found" />}
+            {messages.length === 0 && (
+              <Empty title="The message was not found">
+                {query.has('sinceMs') && (
+                  <a href={href(['messages', id], { untilMs: query.get('untilMs') })}>Search the 24 hours before</a>
+                )}
+              </Empty>
+            )}
             {messages.map((story) => (
               <Story key={story.id} story={story} />
             ))}
@@ -147,15 +161,7 @@ function Story({ story }: { readonly story: MessageStory }): VNode {
               traceId
             ),
           ],
-          [
-            'Workflows',
-            workflows.length > 0 &&
-              workflows.map(({ name, id, status }) => (
-                <div>
-                  <a href={href(['workflows', name, id])}>{`${name} ${id}: ${status}`}</a>
-                </div>
-              )),
-          ],
+          ['Workflows', workflows.length > 0 && workflows.map(workflowLink)],
           ...Object.entries(story.properties),
         ]}
       />
@@ -164,7 +170,7 @@ function Story({ story }: { readonly story: MessageStory }): VNode {
         rows={story.handlers}
         rowKey={({ handler }) => handler}
         columns={[
-          { header: 'Handler', cell: ({ handler }) => <a href={href(['handlers', handler])}>{handler}</a> },
+          { header: 'Handler', cell: ({ handler }) => <HandlerLink name={handler} /> },
           {
             header: 'State',
             cell: ({ state, deadLetterId }) =>
@@ -177,5 +183,13 @@ function Story({ story }: { readonly story: MessageStory }): VNode {
         <pre tabIndex={0}>{story.payload}</pre>
       </div>
     </Card>
+  );
+}
+
+function workflowLink({ name, id, status }: MessageStory['workflows'][number]): VNode {
+  return (
+    <div>
+      <a href={href(['workflows', name, id])}>{`${name} ${id}: ${status}`}</a>
+    </div>
   );
 }

@@ -10,6 +10,7 @@ import { href, type PageProps } from '../frame/router.js';
 import { Table } from '../frame/table.js';
 import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
 import { usePoll } from '../frame/use-poll.js';
+import { useHandlerLabel } from '../frame/handler-name.js';
 
 /** Each refresh reads topics again. */
 export const SCAN_INTERVAL_MS = 600_000;
@@ -82,7 +83,10 @@ export function RetriesPage({ params: { handler = '' } }: PageProps): VNode {
   };
   return (
     <>
-      <PageHeader title={`Waiting retries of ${handler}`} back={{ href: href(['messages']), label: 'Messages' }}>
+      <PageHeader
+        title={`Waiting retries of ${useHandlerLabel()(handler)}`}
+        back={{ href: href(['messages']), label: 'Messages' }}
+      >
         <Action label="Run all now" confirm={{ title: 'Run all waiting retries now?' }} run={() => run()}>
           <p>Each failure counts as an attempt.</p>
         </Action>

@@ -38,7 +38,7 @@ function listOf(names: readonly string[]): string {
   return names.slice(0, NAMED_WORKERS).join(', ') + (others > 0 ? ` and ${others} more` : '');
 }
 
-export function PauseButton({ name: handler, workerScope, worker, pause }: HandlerDetail): JSX.Element | null {
+export function PauseButton({ name: handler, label, workerScope, worker, pause }: HandlerDetail): JSX.Element | null {
   if (workerScope === 'worker') {
     const isPaused = worker?.health.pausedBy.includes('operator');
     if (isPaused === undefined) return null;
@@ -56,7 +56,7 @@ export function PauseButton({ name: handler, workerScope, worker, pause }: Handl
     <Action
       key="pause"
       label="Pause"
-      confirm={{ title: `Pause ${handler} on all workers?` }}
+      confirm={{ title: `Pause ${label} on all workers?` }}
       run={(form) => sendCommand('pause', { handler, reason: form.get('reason') }, 'Paused.')}
     >
       <p>Runs in progress finish. The pause also applies to workers that start later, until you resume the handler.</p>

@@ -9,6 +9,7 @@ import { useSession } from '../frame/session.js';
 import { Table } from '../frame/table.js';
 import { SCOPES } from './figures.js';
 import { sendCommand } from './handler-controls.js';
+import { retriesHref } from '../frame/handler-name.js';
 
 const MESSAGE = {
   header: 'Message',
@@ -128,9 +129,11 @@ export function RecentFailures({ recentFailures, workerScope }: HandlerDetail): 
 export function WaitingRetries(detail: HandlerDetail): JSX.Element {
   const { waitingRetries, subscription, hasWorker, workerScope, retryTopics } = detail;
   const onTopic = subscription?.retryBacklog;
+  const total = waitingRetries.total + (onTopic ?? 0);
+  const link = total > 0 && <a href={retriesHref(detail.name)}>{plural(total, 'waiting retry', 'waiting retries')}</a>;
   if (waitingRetries.total === 0 && (retryTopics.length > 0 || (onTopic ?? 0) > 0))
     return (
-      <Card title="Waiting retries" note={SCOPES.subscription}>
+      <Card title="Waiting retries" actions={link} note={SCOPES.subscription}>
         <Empty
           title={onTopic === undefined ? 'Count not available' : `${plural(onTopic, 'message')} on the retry topic`}
         >
@@ -142,7 +145,12 @@ export function WaitingRetries(detail: HandlerDetail): JSX.Element {
   const shared =
     onTopic === undefined ? '' : `. The retry topic holds ${formatCount(onTopic)} for the whole subscription.`;
   return (
-    <Card title="Waiting retries" note={hasWorker ? noteOf(waitingRetries, workerScope) + shared : undefined} flush>
+    <Card
+      title="Waiting retries"
+      actions={link}
+      note={hasWorker ? noteOf(waitingRetries, workerScope) + shared : undefined}
+      flush
+    >
       <Table
         label="Waiting retries"
         rows={waitingRetries.rows}

@@ -11,6 +11,7 @@ import { PauseButton } from './handler-controls.js';
 import { BlockedKeys, Consumers, RecentFailures, WaitingRetries } from './handler-lists.js';
 import { RetryPolicy, Settings } from './handler-policy.js';
 import { TimeChart, type Line } from './time-chart.js';
+import { useHandlerLabel } from '../frame/handler-name.js';
 
 const OUTCOMES: readonly Line<ActivityPoint>[] = [
   { label: 'Succeeded', color: '--good', value: ({ perSecond }) => perSecond.succeeded },
@@ -38,7 +39,7 @@ export function HandlerPage({ params }: PageProps): JSX.Element {
   return (
     <>
       <PageHeader
-        title={handler}
+        title={useHandlerLabel()(handler)}
         subtitle={
           data &&
           `${data.isBroadcast === true ? 'Broadcast' : 'Subscription'} ${data.subscriptionName} on ${data.sources.map(shortSource).join(', ')}`
@@ -68,6 +69,11 @@ function Sections(detail: HandlerDetail): JSX.Element {
       {brokerError !== undefined && (
         <Notice tone="bad" title="Cannot read statistics from the broker">
           {brokerError}
+        </Notice>
+      )}
+      {detail.fullBufferCause !== undefined && (
+        <Notice tone="warn" title="The buffer is full">
+          {detail.fullBufferCause}
         </Notice>
       )}
       <Figures {...detail} />

@@ -78,7 +78,7 @@ export function HandlerTable({ overview }: { readonly overview: Overview }): JSX
             {handlers.slice(0, showsAll ? undefined : firstRows).map((handler) => (
               <tr key={handler.name}>
                 <td>
-                  <a href={href(['handlers', handler.name])}>{handler.name}</a>
+                  <a href={href(['handlers', handler.name])}>{handler.label}</a>
                 </td>
                 <td>
                   <StatusBadge status={handler.status} />

@@ -46,8 +46,8 @@ function Handlers({ overview, query }: { readonly overview: Overview; readonly q
   const showsAll = query.has('internal') || own.length === 0;
   const matches = (...texts: readonly string[]): boolean =>
     texts.some((text) => text.toLowerCase().includes(filter.trim().toLowerCase()));
-  const handlers = (showsAll ? overview.handlers : own).filter(({ name, subscriptionName, sources, outputs }) =>
-    matches(name, subscriptionName, ...[...sources, ...outputs].map(shortSource)),
+  const handlers = (showsAll ? overview.handlers : own).filter(({ name, label, subscriptionName, sources, outputs }) =>
+    matches(name, label, subscriptionName, ...[...sources, ...outputs].map(shortSource)),
   );
   // Each workflow has an event handler, so it is known even while its store does not answer.
   const workflows = overview.handlers

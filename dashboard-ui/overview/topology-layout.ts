@@ -3,7 +3,10 @@ import { Graph, graphlib, layout, type EdgeLabel, type GraphLabel, type NodeLabe
 import type { HandlerSummary, WorkflowSummary } from '../../src/operations/monitor/types.js';
 import { shortSource } from './figures.js';
 
-export interface Wiring extends Pick<HandlerSummary, 'name' | 'workflow' | 'sources' | 'outputs' | 'deadLetterTopics'> {
+export interface Wiring extends Pick<
+  HandlerSummary,
+  'name' | 'label' | 'workflow' | 'sources' | 'outputs' | 'deadLetterTopics'
+> {
   readonly showsRetries: boolean;
   readonly showsDeadLetters: boolean;
 }
@@ -31,6 +34,8 @@ interface Size {
 }
 
 export interface Group extends Size {
+  /** The factor by which to shrink the group, so that it fits. */
+  readonly scale: number;
   readonly nodes: readonly (GraphNode & { readonly box: Size & { readonly left: number; readonly top: number } })[];
   readonly edges: readonly { readonly kind: EdgeKind; readonly path: string }[];
 }
@@ -47,9 +52,14 @@ const SIZES = {
 const CHARACTER_WIDTH = 8.6;
 const PADDING = 24;
 const MAX_WIDTH = 640;
+const MIN_COMFORTABLE_SCALE = 0.8;
+/** A group that is still too wide scrolls. */
+const MIN_LEGIBLE_SCALE = 0.6;
+
+type Direction = 'LR' | 'TB';
 
 /** The groups keep the order of their first handlers. */
-export function layOut(handlers: readonly Wiring[], workflows: readonly WorkflowWiring[]): Group[] {
+export function layOut(handlers: readonly Wiring[], workflows: readonly WorkflowWiring[], maxWidth: number): Group[] {
   const nodes = new Map<string, GraphNode>();
   const edges: GraphEdge[] = [];
   const topicLabel = topicLabels([
@@ -63,8 +73,17 @@ export function layOut(handlers: readonly Wiring[], workflows: readonly Workflow
   };
   const workflowNode = (name: string): string => node('workflow', name, `${name} workflow`);
   const consumed = new Set(handlers.flatMap(({ sources }) => sources));
-  for (const { name, workflow, sources, outputs, showsRetries, showsDeadLetters, deadLetterTopics } of handlers) {
-    const from = node('handler', name, workflow === undefined ? name : `${workflow.name} ${workflow.role}`);
+  for (const {
+    name,
+    label,
+    workflow,
+    sources,
+    outputs,
+    showsRetries,
+    showsDeadLetters,
+    deadLetterTopics,
+  } of handlers) {
+    const from = node('handler', name, workflow?.role === 'events' ? `${workflow.name} events` : label);
     if (workflow !== undefined) edges.push({ from, to: workflowNode(workflow.name), kind: 'message' });
     for (const topic of sources) edges.push({ from: node('topic', topic), to: from, kind: 'message' });
     for (const topic of outputs) edges.push({ from, to: node('topic', topic), kind: 'message' });
@@ -84,9 +103,10 @@ export function layOut(handlers: readonly Wiring[], workflows: readonly Workflow
   for (const id of nodes.keys()) whole.setNode(id);
   for (const { from, to } of edges) whole.setEdge(from, to);
   return graphlib.alg.components(whole).map((ids) =>
-    layOutGroup(
+    fitGroup(
       [...nodes.values()].filter(({ id }) => ids.includes(id)),
       edges.filter(({ from }) => ids.includes(from)),
+      maxWidth,
     ),
   );
 }
@@ -105,9 +125,21 @@ function sizeOf({ kind, label }: GraphNode): Size {
   return { width: Math.min(MAX_WIDTH, Math.max(width, Math.ceil(label.length * CHARACTER_WIDTH) + PADDING)), height };
 }
 
-function layOutGroup(nodes: readonly GraphNode[], edges: readonly GraphEdge[]): Group {
+/** A chain that is too long for the width runs from top to bottom. */
+function fitGroup(nodes: readonly GraphNode[], edges: readonly GraphEdge[], maxWidth: number): Group {
+  const across = layOutGroup(nodes, edges, 'LR');
+  const down = across.width * MIN_COMFORTABLE_SCALE > maxWidth ? layOutGroup(nodes, edges, 'TB') : across;
+  const group = down.width < across.width ? down : across;
+  return { ...group, scale: Math.max(MIN_LEGIBLE_SCALE, Math.min(1, maxWidth / group.width)) };
+}
+
+function layOutGroup(
+  nodes: readonly GraphNode[],
+  edges: readonly GraphEdge[],
+  rankdir: Direction,
+): Omit<Group, 'scale'> {
   const graph = new Graph<GraphLabel, NodeLabel, EdgeLabel>();
-  graph.setGraph({ rankdir: 'LR', nodesep: 10, edgesep: 8, ranksep: 34 });
+  graph.setGraph({ rankdir, nodesep: 10, edgesep: 8, ranksep: rankdir === 'LR' ? 34 : 24 });
   for (const node of nodes) graph.setNode(node.id, { ...sizeOf(node) });
   for (const { from, to } of edges) graph.setEdge(from, to, {});
   layout(graph);
@@ -122,20 +154,22 @@ function layOutGroup(nodes: readonly GraphNode[], edges: readonly GraphEdge[]): 
     }),
     edges: edges.map(({ from, to, kind }) => ({
       kind,
-      path: pathOf(graph.node(from), graph.node(to), graph.edge(from, to).points ?? []),
+      path: pathOf(graph.node(from), graph.node(to), graph.edge(from, to).points ?? [], rankdir),
     })),
   };
 }
 
 /** Connects the facing sides of two nodes. A long edge follows the layout's points around the nodes between them. */
-function pathOf(from: NodeLabel, to: NodeLabel, points: readonly Point[]): string {
-  const direction = Math.sign((to.x ?? 0) - (from.x ?? 0));
-  const side = ({ x = 0, y = 0, width }: NodeLabel, sign: number): Point => ({ x: x + (sign * width) / 2, y });
+function pathOf(from: NodeLabel, to: NodeLabel, points: readonly Point[], rankdir: Direction): string {
+  const [axis, extent] = rankdir === 'LR' ? (['x', 'width'] as const) : (['y', 'height'] as const);
+  const direction = Math.sign((to[axis] ?? 0) - (from[axis] ?? 0));
+  const moved = ({ x = 0, y = 0 }: Partial<Point>, position: number): Point => ({ x, y, [axis]: position });
+  const side = (node: NodeLabel, sign: number): Point => moved(node, (node[axis] ?? 0) + (sign * node[extent]) / 2);
   let last = side(from, direction);
   let path = `M${last.x},${last.y}`;
   for (const next of [...(points.length > 3 ? points.slice(1, -1) : []), side(to, -direction)]) {
-    const middle = (last.x + next.x) / 2;
-    path += ` C${middle},${last.y} ${middle},${next.y} ${next.x},${next.y}`;
+    const middle = (last[axis] + next[axis]) / 2;
+    path += ` C${[moved(last, middle), moved(next, middle), next].map(({ x, y }) => `${x},${y}`).join(' ')}`;
     last = next;
   }
   return path;

@@ -1,14 +1,18 @@
 // The graph of topics, handlers and workflows. Nodes are ordinary links on top of an SVG with the edges.
 import type { JSX } from 'preact';
-import { useMemo } from 'preact/hooks';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { HandlerSummary, Overview } from '../../src/operations/monitor/types.js';
 import { formatCount, formatRate, plural } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { href } from '../frame/router.js';
 import { SCOPES, runRate } from './figures.js';
 import { layOut, type EdgeKind, type Group, type Wiring, type WorkflowWiring } from './topology-layout.js';
+import { retriesHref } from '../frame/handler-name.js';
 
 const EDGES: Readonly<Record<EdgeKind, string>> = { message: 'Messages', retry: 'Retries', dead: 'Dead letters' };
+
+/** Many groups scroll. A single tall one may take twice this height. */
+const MAX_HEIGHT = 480;
 
 interface TopologyProps {
   readonly overview: Overview;
@@ -17,16 +21,43 @@ interface TopologyProps {
 
 export function Topology({ overview, workflows }: TopologyProps): JSX.Element {
   const handlers = overview.handlers.map(wiringOf);
-  const groups = useMemo(() => layOut(handlers, workflows), [JSON.stringify([handlers, workflows])]);
+  const graph = useRef<HTMLDivElement>(null);
+  const [maxWidth, setMaxWidth] = useState(Infinity);
+  useLayoutEffect(() => {
+    const observer = new ResizeObserver(([entry]) =>
+      requestAnimationFrame(() => setMaxWidth(Math.floor(entry?.contentRect.width ?? Infinity))),
+    );
+    if (graph.current !== null) observer.observe(graph.current);
+    return () => observer.disconnect();
+  }, []);
+  const groups = useMemo(
+    () => layOut(handlers, workflows, maxWidth),
+    [JSON.stringify([handlers, workflows]), maxWidth],
+  );
+  const maxHeight = Math.max(
+    MAX_HEIGHT,
+    ...groups.map(({ height, scale }) => Math.min(2 * MAX_HEIGHT, Math.ceil(height * scale))),
+  );
   const scope = SCOPES[overview.workerScope].toLowerCase();
   const note = usesWorkerRates(overview)
     ? `Backlog and dead letters: whole subscription. Rates and health: ${scope}.`
     : `Backlog, dead letters and rates: whole subscription.${overview.hasWorker ? ` Health: ${scope}.` : ''}`;
   return (
     <Card title="Topology" note={note} actions={<Legend />} flush>
-      <div class="topology" role="group" aria-label="Graph of topics, handlers and workflows" tabIndex={0}>
-        {groups.map(({ width, height, nodes, edges }) => (
-          <div key={nodes[0]?.id} class="topology-group" style={{ width: `${width}px`, height: `${height}px` }}>
+      <div
+        ref={graph}
+        style={{ maxHeight: `${maxHeight}px` }}
+        class="topology"
+        role="group"
+        aria-label="Graph of topics, handlers and workflows"
+        tabIndex={0}
+      >
+        {groups.map(({ width, height, scale, nodes, edges }) => (
+          <div
+            key={nodes[0]?.id}
+            class="topology-group"
+            style={{ width: `${width}px`, height: `${height}px`, zoom: scale }}
+          >
             <svg width={width} height={height} aria-hidden="true">
               {edges.map(({ kind, path }, i) => (
                 <Edge key={i} kind={kind} path={path} />
@@ -133,11 +164,16 @@ function RetryNode({
   const isOnFormerTopic = (subscription?.retryBacklog ?? 0) > 0;
   const place = retryTopics.length > 0 ? 'on topic' : isOnFormerTopic ? 'waiting' : inWorkers;
   return (
-    <div class="node node-retry node-warning" style={style} title={retryTopics.join('\n')}>
+    <a
+      href={retriesHref(handler.name)}
+      class="node node-retry node-warning"
+      style={style}
+      title={retryTopics.join('\n')}
+    >
       <small>
         {plural(retryCountOf(handler), 'retry', 'retries')} {place}
       </small>
-    </div>
+    </a>
   );
 }
 
@@ -162,9 +198,10 @@ function WorkflowNode({ node: { name, label }, overview, style }: WorkflowNodePr
 
 /** Retries and dead letters get a node only while there are some. */
 function wiringOf(handler: HandlerSummary): Wiring {
-  const { name, workflow, sources, outputs, deadLetterTopics, deadLetters = 0 } = handler;
+  const { name, label, workflow, sources, outputs, deadLetterTopics, deadLetters = 0 } = handler;
   return {
     name,
+    label,
     workflow,
     sources,
     outputs,

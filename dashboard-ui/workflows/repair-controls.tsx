@@ -12,12 +12,11 @@ interface Target {
   readonly createdMs?: number;
 }
 
-export function PauseActions(target: Target): VNode {
-  return (
-    <>
-      <Action label="Pause" run={() => post('workflows/pause', target)} done="Pause requested" />
-      <Action label="Continue" run={() => post('workflows/resume', target)} done="Continuation requested" />
-    </>
+export function PauseAction({ isPaused, ...target }: Target & { readonly isPaused: boolean }): VNode {
+  return isPaused ? (
+    <Action label="Continue" run={() => post('workflows/resume', target)} done="Continuation requested" />
+  ) : (
+    <Action label="Pause" run={() => post('workflows/pause', target)} done="Pause requested" />
   );
 }
 

@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import type { WorkflowList, WorkflowRow } from '../../src/dashboard/routes/workflow-views.js';
 import { formatDuration, plural } from '../frame/format.js';
-import { Card, Empty, Field, Loaded, PageHeader, Time } from '../frame/layout.js';
+import { Card, Empty, Field, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
 import { href, navigate, type PageProps } from '../frame/router.js';
 import { selectionColumn, useSelection } from '../frame/selection.js';
 import { useSession } from '../frame/session.js';
@@ -26,8 +26,8 @@ const COLUMNS: readonly Column<WorkflowRow>[] = [
   { header: 'Duration', numeric: true, cell: (row) => formatDuration(row.endedMs && row.endedMs - row.createdMs) },
   {
     header: 'Detail',
-    cell: ({ detail }) => (
-      <div class="workflow-detail muted" title={detail}>
+    cell: ({ detail, hasFailingStep }) => (
+      <div class={`workflow-detail ${hasFailingStep ? 'step-error' : 'muted'}`} title={detail}>
         {detail}
       </div>
     ),
@@ -58,6 +58,9 @@ export function SearchPage({ query }: PageProps): VNode {
       </PageHeader>
       <SearchForm filters={filters} names={names ?? []} />
       <StatusCounts name={filters['name']} />
+      {list.data?.stoppedAt && (
+        <Notice tone="warn">The search has checked only some of the running workflows. Next page continues it.</Notice>
+      )}
       <Card
         flush
         note={list.data && `${plural(list.data.rows.length, 'workflow')} on this page, ${list.data.order} first`}
@@ -138,6 +141,14 @@ function SearchForm({ filters, names }: { readonly filters: Filters; readonly na
         />
       </Field>
       <TimeRangeFields />
+      <label class="row workflow-failing">
+        <input
+          type="checkbox"
+          checked={filters['failing'] === 'true'}
+          onChange={(event) => show({ ...filters, failing: event.currentTarget.checked ? 'true' : undefined })}
+        />
+        Has a failing step
+      </label>
       <button type="submit" class="primary">
         Search
       </button>
@@ -164,7 +175,7 @@ interface PagerProps {
 
 /** The buttons stay focusable while a page loads. */
 function Pager({ filters, list, isFirst }: PagerProps): VNode {
-  const last = list?.hasMore ? list.rows.at(-1) : undefined;
+  const last = list?.hasMore ? (list.stoppedAt ?? list.rows.at(-1)) : undefined;
   const next = last && { ...filters, afterMs: String(last.createdMs), afterName: last.name, afterId: last.id };
   return (
     <>

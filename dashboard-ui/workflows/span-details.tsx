@@ -4,12 +4,13 @@ import type { SpanView, WorkflowView } from '../../src/dashboard/routes/workflow
 import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatDuration, formatTime } from '../frame/format.js';
-import { Card, Facts, Loaded, Time } from '../frame/layout.js';
+import { Card, Facts, Field, Loaded, Time } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { ParentWarning, StateBadge, WorkflowLink, kindText } from './labels.js';
-import { RepeatWarning } from './repair-controls.js';
+import { ForkSignals, RepeatWarning } from './repair-controls.js';
 import type { Row } from './timeline-chart.js';
+import { href, navigate } from '../frame/router.js';
 
 interface Props {
   readonly workflow: WorkflowView;
@@ -25,12 +26,15 @@ const DUE_LABELS: Partial<Record<Row['kind'], string>> = {
   callback: 'Times out',
 };
 
+const STARTING_POINTS: readonly Row['kind'][] = ['step', 'sleep', 'signal', 'condition', 'callback', 'child'];
+
 export function SpanDetails({ workflow, run, row, onClose }: Props): VNode {
   const { index, kind, state, startMs, endMs, dueMs, childId } = row;
   // `endMs` is in the query so that the final result loads.
   const query = { name: workflow.name, id: workflow.id, run, index, endMs };
   const poll = usePoll<SpanView>('workflows/span', query, endMs === undefined ? 3_000 : Infinity);
   const heartbeatMs = poll.data?.heartbeatMs;
+  const RunAgain = workflow.canRetry && workflow.status !== 'stuck' ? RetryFrom : ForkFrom;
   const hide = (
     <button type="button" class="link" onClick={onClose}>
       Hide
@@ -48,7 +52,7 @@ export function SpanDetails({ workflow, run, row, onClose }: Props): VNode {
           ['Heartbeat', heartbeatMs && <Time ms={heartbeatMs} />],
         ]}
       />
-      <RetryFrom workflow={workflow} row={row} />
+      {STARTING_POINTS.includes(kind) && row.at !== undefined && <RunAgain workflow={workflow} row={row} />}
       <Loaded poll={poll}>
         {(span) => <Outcome span={span} resultLabel={kind === 'signal' ? 'Payload' : 'Result'} />}
       </Loaded>
@@ -80,19 +84,10 @@ function Outcome({ span, resultLabel }: { readonly span: SpanView; readonly resu
   );
 }
 
-function RetryFrom({
-  workflow: { name, id, status, createdMs, canRetry, parent },
-  row,
-}: Pick<Props, 'workflow' | 'row'>): VNode | null {
-  if (
-    !canRetry ||
-    status === 'stuck' ||
-    !['step', 'sleep', 'signal', 'condition', 'callback', 'child'].includes(row.kind)
-  )
-    return null;
+function RetryFrom({ workflow: { name, id, status, createdMs, parent }, row }: Pick<Props, 'workflow' | 'row'>): VNode {
   return (
     <Action
-      label="Retry from here"
+      label="Run again from here"
       confirm={{ title: `Retry from ${row.name}?`, label: 'Retry' }}
       run={() => post('workflows/retry', { name, id, status, createdMs, from: row.at })}
       done="Retry requested"
@@ -103,6 +98,32 @@ function RetryFrom({
       </p>
       <ParentWarning parent={parent} />
       <RepeatWarning name={name} id={id} from={row.at} />
+    </Action>
+  );
+}
+
+/** A completed or unfinished workflow cannot be retried, so it runs again as a fork. */
+function ForkFrom({ workflow: { name, id, createdMs }, row }: Pick<Props, 'workflow' | 'row'>): VNode {
+  const fork = async (form: FormData): Promise<void> => {
+    const fields = Object.fromEntries(form) as Record<'forkId', string>;
+    await post('workflows/fork', { ...fields, name, id, createdMs, from: row.at });
+    navigate(href(['workflows', name, fields.forkId]));
+  };
+  return (
+    <Action
+      label="Run again from here"
+      confirm={{ title: `Run a copy from ${row.name}?`, label: 'Fork' }}
+      run={fork}
+      done="Fork started"
+    >
+      <p>
+        A copy keeps the earlier results. It runs this {row.kind} and everything after it again, with new idempotency
+        keys. This workflow does not change.
+      </p>
+      <Field label="New id">
+        <input name="forkId" required autocomplete="off" />
+      </Field>
+      <ForkSignals name={name} id={id} from={row.at} />
     </Action>
   );
 }

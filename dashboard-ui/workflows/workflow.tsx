@@ -3,19 +3,23 @@ import type { VNode } from 'preact';
 import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { Action, toast } from '../frame/actions.js';
 import { download, messageOf, post } from '../frame/api.js';
-import { formatDuration, formatTime } from '../frame/format.js';
+import { formatDuration, formatTime, shortTopic } from '../frame/format.js';
 import { Card, Facts, Field, Loaded, Notice, PageHeader } from '../frame/layout.js';
 import { href, navigate, withQuery, type PageProps } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { ATTRIBUTE, StateBadge, TONES, WorkflowLink } from './labels.js';
 import { Timeline } from './timeline.js';
-import { ForkPoint, PauseActions } from './repair-controls.js';
+import { ForkPoint, PauseAction } from './repair-controls.js';
 import { RetryAction } from './retry-dialog.js';
+import { QueryCard } from './query-card.js';
 
 interface Props {
   readonly workflow: WorkflowView;
 }
+
+/** A trigger usually starts its workflow within this time. The message's page can look further back. */
+const USUAL_TRIGGER_LAG_MS = 60_000;
 
 const HEADLINES: Partial<Record<WorkflowView['status'], string>> = {
   failed: 'The workflow failed',
@@ -41,6 +45,11 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
                 {workflow.detail}
               </Notice>
             )}
+            {workflow.hasFailingStep && (
+              <Notice tone="warn" title="A step is failing">
+                {workflow.detail}
+              </Notice>
+            )}
             <div class="workflow-layout">
               <Timeline key={workflow.createdMs} workflow={workflow} query={query} />
               <div class="columns">
@@ -50,6 +59,7 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
                   {workflow.result && <Value label="Result" value={workflow.result} />}
                   {workflow.error && <Value label="Error" value={workflow.error} />}
                 </Card>
+                <QueryCard key={`${name}/${id}/${workflow.createdMs}`} workflow={workflow} />
               </div>
             </div>
           </>
@@ -79,8 +89,9 @@ function Details({ workflow }: Props): VNode {
         items={[
           ['Workflow', <a href={href(['workflows'], { name: workflow.name })}>{workflow.name}</a>],
           ['Version', version],
-          ['Now', status === 'running' && detail],
+          ['Now', status === 'running' && !workflow.hasFailingStep && detail],
           ['Started', formatTime(createdMs)],
+          ['Started by', startMessageLink(workflow)],
           ['Ended', endedMs && formatTime(endedMs)],
           ['Duration', endedMs && formatDuration(endedMs - createdMs)],
           [
@@ -101,6 +112,16 @@ function Details({ workflow }: Props): VNode {
       />
     </Card>
   );
+}
+
+function startMessageLink({ startMessage, createdMs }: WorkflowView): VNode | undefined {
+  if (startMessage === undefined) return undefined;
+  const { topic, id, publishTimeMs } = startMessage;
+  const range =
+    publishTimeMs === undefined
+      ? { sinceMs: createdMs - USUAL_TRIGGER_LAG_MS, untilMs: createdMs + USUAL_TRIGGER_LAG_MS }
+      : { sinceMs: publishTimeMs, untilMs: publishTimeMs + 1 };
+  return <a href={href(['messages', id], range)}>a message on {shortTopic(topic)}</a>;
 }
 
 function Actions({ workflow }: Props): VNode {
@@ -154,7 +175,7 @@ function RecordActions({ workflow: { name, id, status, createdMs, endedMs } }: P
   );
 }
 
-function RunningActions({ workflow: { name, id, createdMs, signals } }: Props): VNode {
+function RunningActions({ workflow: { name, id, createdMs, signals, isPaused } }: Props): VNode {
   const send = (verb: string) => (form: FormData) =>
     post(`workflows/${verb}`, { ...Object.fromEntries(form), name, id, createdMs });
   return (
@@ -177,7 +198,7 @@ function RunningActions({ workflow: { name, id, createdMs, signals } }: Props): 
           <textarea name="payload" rows={5} spellcheck={false} />
         </Field>
       </Action>
-      <PauseActions name={name} id={id} createdMs={createdMs} />
+      <PauseAction isPaused={isPaused} name={name} id={id} createdMs={createdMs} />
       <Action
         label="Cancel"
         kind="danger"

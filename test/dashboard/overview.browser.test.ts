@@ -207,7 +207,7 @@ it('the topology connects a workflow to its trigger and outputs, and leads to it
 
   await expect
     .poll(async () => (await page.locator('.node > :first-child').allInnerTexts()).sort(), WAIT)
-    .toEqual(['fulfil trigger', 'fulfil workflow', 'orders', 'parcels']);
+    .toEqual(['fulfil workflow', 'fulfil, from orders', 'orders', 'parcels']);
   expect(await page.locator('.topology .edge-message').count()).toBe(3);
   await page.getByRole('link', { name: 'fulfil workflow 2 running' }).click();
   const counts = page.getByRole('navigation', { name: 'Counts' }).getByRole('link');

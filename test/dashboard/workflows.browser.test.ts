@@ -44,7 +44,7 @@ test('the workflow view shows markup as text, resumes a stuck workflow and retri
   await confirmAction(page, 'Resume');
   await showsStatus(page, 'failed');
   await page.getByRole('option', { name: `step charge ${MARKUP}` }).click();
-  await confirmAction(page, 'Retry from here');
+  await confirmAction(page, 'Run again from here');
   await page.getByText(`shipped ${MARKUP}`).waitFor();
 });
 
@@ -305,7 +305,7 @@ test('each dialog that retries or forks names the finished work that it repeats'
   await expectWarning('Retry', later);
   await expectWarning('Fork', all, 'plan');
   await page.getByRole('option', { name: 'step plan' }).click();
-  await expectWarning('Retry from here', all);
+  await expectWarning('Run again from here', all);
 });
 
 test('an operator starts a workflow, forks it and deletes the fork', async (context) => {
