@@ -13,6 +13,7 @@ import type {
   WorkflowWrite,
 } from '../../ports/workflow-store.js';
 import { inputAcceptanceOf, withoutInputAcceptance } from '../values/accepted-values.js';
+import { answerNamesIn } from './callback-entries.js';
 import { encodeRow } from './encoded-rows.js';
 import { historyTooLargeError } from './history-limits.js';
 import type { PlainDataWarning } from './plain-data-warning.js';
@@ -67,7 +68,7 @@ export function withPayloadCodec(
         return decoder.decodeSnapshot(snapshot);
       }),
     read: (key, limits) =>
-      snapshots.read(key, limits ?? { maxJournalBytes }).then((snapshot) => {
+      snapshots.read(key, { maxJournalBytes, ...limits }).then((snapshot) => {
         if (snapshot?.omittedJournalBytes !== undefined) throw historyTooLargeError(snapshot.omittedJournalBytes);
         return decoder.decodeSnapshot(snapshot);
       }),
@@ -151,7 +152,7 @@ class PayloadEncoder {
     >;
     const data = { value, parsed, inputHash, error, late, note, progress };
     if (Object.values(data).every((each) => each === undefined)) return entry;
-    return { ...plain, encoded: this.#encodeValue(data) } as unknown as JournalEntry;
+    return { ...plain, answerNames: answerNamesIn(entry), encoded: this.#encodeValue(data) } as unknown as JournalEntry;
   };
 
   encodeWrite(write: WorkflowWrite): WorkflowWrite {
@@ -245,7 +246,7 @@ class PayloadDecoder {
 
   readonly #decodeJournalEntry = (entry: JournalEntry): JournalEntry => {
     if (!('encoded' in entry)) return entry;
-    const { encoded, ...plain } = entry;
+    const { encoded, answerNames: _answerNames, ...plain } = entry as typeof entry & { readonly answerNames?: unknown };
     return { ...plain, ...(this.#decodeValue(encoded) as object) };
   };
 }

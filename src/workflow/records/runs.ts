@@ -6,6 +6,7 @@ import { createInitialState } from '../../ports/workflow-state.js';
 import type {
   DueQuestion,
   DueWorkflow,
+  ExpiredSignal,
   NewWorkflow,
   RestoredWorkflow,
   WorkflowEvent,
@@ -15,6 +16,7 @@ import type {
   WorkflowSnapshot,
   WorkflowStore,
 } from '../../ports/workflow-store.js';
+import { matchesOfCallback } from './callback-entries.js';
 import { hasStartOptions, withStartOptions } from './start-options.js';
 import type { StoreCalls } from './store-calls.js';
 import { pagesOf, removeRecord } from './stored-records.js';
@@ -70,6 +72,13 @@ export class Runs {
   /** Returns the record with its journal and inbox. */
   read(key: WorkflowKey, limits?: { readonly maxJournalBytes: number }): Promise<WorkflowSnapshot | undefined> {
     return this.#calls.read('reading a workflow', ({ store }) => store.read(key, limits));
+  }
+
+  /** Returns the status of the run, and at least the entries and events that concern the callback. */
+  readCallback(key: WorkflowKey, token: string): Promise<WorkflowSnapshot | undefined> {
+    return this.#calls.read('reading a workflow', ({ store }) =>
+      store.read(key, { matching: matchesOfCallback(token) }),
+    );
   }
 
   readOutline(key: WorkflowKey, limits?: { readonly maxJournalBytes: number }): Promise<WorkflowSnapshot | undefined> {
@@ -142,6 +151,13 @@ export class Runs {
     await this.#calls.write(
       'deleting a record',
       async (connection) => connection.store.delete && removeRecord(connection, key),
+    );
+  }
+
+  takeExpiredSignals(nowMs: number, limit: number): Promise<readonly ExpiredSignal[]> {
+    return this.#calls.write(
+      'deleting expired signals',
+      async ({ plain }) => plain.takeExpiredSignals?.(nowMs, limit) ?? [],
     );
   }
 

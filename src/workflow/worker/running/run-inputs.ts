@@ -10,7 +10,7 @@ import { ConditionsFirst } from '../inbox/conditions-first.js';
 import type { AppliedItem } from '../inbox/inbox.js';
 import { takeNextInput } from '../inbox/next-input.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
-import { callbacksWithKey, takeKeyEvent, type CallbackDependencies } from './callbacks.js';
+import { callbacksWithKey, takeKeyEvent, warnOfLateAnswer, type CallbackDependencies } from './callbacks.js';
 import type { CommandStarter } from './command-starter.js';
 import type { RunRecorder } from './run-recorder.js';
 import type { RunTimers } from './run-timers.js';
@@ -157,7 +157,9 @@ export class RunInputs {
 
   async #answerCallbacks(keyId: string): Promise<void> {
     const { lease, writer } = this.#leased;
-    for (const wait of callbacksWithKey(this.#execution, keyId)) {
+    const waits = callbacksWithKey(this.#execution, keyId);
+    if (waits.length === 0) await warnOfLateAnswer(keyId, lease, this.#deps);
+    for (const wait of waits) {
       while (this.#recorder.hasQueuedResults) await (this.applyMetCondition() ?? this.applyQueuedResult());
       if (this.#execution.isOver || !isOpenCallback(wait)) continue;
       if (!writer.pending.isEmpty) await this.#recorder.write();
