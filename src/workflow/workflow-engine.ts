@@ -31,6 +31,7 @@ import { DirectEventWriter } from './intake/direct-event-writer.js';
 import { isDroppedTrigger, isTopicRetired } from './intake/dropped-triggers.js';
 import { createEventHandler } from './intake/event-handler.js';
 import type { IntakeDependencies } from './intake/intake-dependencies.js';
+import { QueuedCalls } from './intake/queued-calls.js';
 import { hasTriggerRecord } from './intake/trigger-forwarding.js';
 import { createTriggerHandlers } from './intake/trigger-handlers.js';
 import { triggerSchemaTraitsOf } from './intake/trigger-schemas.js';
@@ -102,6 +103,9 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly directEventWriter: DirectEventWriter;
   readonly plainDataWarning: PlainDataWarning | undefined;
   readonly configSchedules: ConfigSchedules;
+  readonly queuedCalls: QueuedCalls = new QueuedCalls(this, (key, callId) =>
+    this.#barrierPublisher.sendWithReceipt(key, callId),
+  );
   readonly #barrierPublisher: BarrierPublisher;
   readonly #options: ResolvedWorkflowsOptions;
   readonly #context: ExtensionContext;
@@ -174,8 +178,11 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.plainDataWarning = workflowCodec && new PlainDataWarning(clock, logger);
     this.records = WorkflowRecords.of(options.store, {
       clock,
-      policy: ({ label }, attempt) =>
-        this.#timedStoreCalls.run(label, attempt, `the workflow store ${options.store.name}`),
+      policy: (operation, attempt) =>
+        this.queuedCalls.observe(
+          operation,
+          this.#timedStoreCalls.run(operation.label, attempt, `the workflow store ${options.store.name}`),
+        ),
       codec: workflowCodec,
       plainDataWarning: this.plainDataWarning,
       maxJournalBytes: this.historyLimits.maxLoadedBytes,

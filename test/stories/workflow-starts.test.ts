@@ -241,9 +241,9 @@ it.each([
   expect(effects).toEqual([expect.stringMatching(sent)]);
 });
 
-it('a delayed workflow that is due during a broker outage begins after 90 seconds', async () => {
+it('a delayed workflow that is due during a broker outage begins on time', async () => {
   const { fleet, effects, replace } = await reminders();
   await replace('a', { startAt: at(fleet, minutes(1)) });
   await outage(fleet, fleet.isolateBroker());
-  expect(effects).toEqual(['send a at 2']);
+  expect(effects).toEqual(['send a at 1']);
 });

@@ -129,6 +129,17 @@ export function settlementOfSuccess({ messages }: Success): AcknowledgeSettlemen
   return messages.length === 0 ? PLAIN_ACK_SETTLEMENT : { kind: 'acknowledge', messages };
 }
 
+const STEADY_PROBES = Symbol('steady probes');
+
+/** For the engine's own handlers. The probes of this outage do not back off, because other work waits for them. */
+export function withSteadyProbes(outcome: DependencyDown): DependencyDown {
+  return Object.assign({ [STEADY_PROBES]: true }, outcome);
+}
+
+export function hasSteadyProbes(outcome: Outcome): boolean {
+  return STEADY_PROBES in outcome;
+}
+
 /** Delay before a recovery probe (`probes` is 0 for the first). At least 1 ms, to avoid a busy loop. */
 export function outageProbeDelayMs(delayMs: number, probes: number): number {
   const first = Math.max(delayMs, 1);

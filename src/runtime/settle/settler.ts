@@ -10,6 +10,7 @@ import { exponentialBackoff } from '../../core/outcome/backoff.js';
 import { defer, publishRejectedOutcome, retry, type Outcome } from '../../core/outcome/outcome.js';
 import { DEFAULT_REDELIVERY_POLICY } from '../../core/outcome/redelivery-policy.js';
 import {
+  hasSteadyProbes,
   outageProbeDelayMs,
   settlementFor,
   settlementOfPermanentFailure,
@@ -478,7 +479,8 @@ export class Settler {
     const { clock, reporter } = this.#options;
     // Retries that use no attempt are unlimited, so a zero delay would cause a busy loop.
     const minDelayMs = settlement.spendsAttempt ? settlement.delayMs : Math.max(settlement.delayMs, 1);
-    const delayMs = settlement.outage === undefined ? minDelayMs : outageProbeDelayMs(minDelayMs, record.probes);
+    const backsOff = settlement.outage !== undefined && !hasSteadyProbes(pending.outcome);
+    const delayMs = backsOff ? outageProbeDelayMs(minDelayMs, record.probes) : minDelayMs;
     const delayed = { ...settlement, delayMs };
     reporter.reportSettled(record, pending.with({ settlement: delayed }));
     record.scheduleRetry(delayed, clock.now());

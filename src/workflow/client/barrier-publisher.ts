@@ -6,8 +6,8 @@ import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { OperationStalls } from '../../ports/operation-stalls.js';
 import type { ExtensionContext } from '../../runtime/extension.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
-import { eventTopicName } from '../events/event-message.js';
-import { WAKE_UP_TIME, createBarrierEvent } from '../records/barrier-event.js';
+import { eventTopicName, type EventMessage } from '../events/event-message.js';
+import { WAKE_UP_TIME, createBarrierEvent, createReceiptBarrier } from '../records/barrier-event.js';
 
 /** Bounds memory while the broker is unreachable. Further barriers are dropped. */
 const MAX_PENDING_PUBLISHES = 10_000;
@@ -31,26 +31,32 @@ export class BarrierPublisher {
     });
   }
 
-  send(key: WorkflowKey, sentMs: number, deadlinesMs?: number): Promise<void> {
-    return this.#publish(key, {}, sentMs, deadlinesMs);
+  async send(key: WorkflowKey, sentMs: number, deadlinesMs?: number): Promise<void> {
+    await this.#publish(key, {}, createBarrierEvent(key.id, sentMs, this.#nextId(), deadlinesMs));
+  }
+
+  /** @returns whether the broker has confirmed the barrier */
+  sendWithReceipt(key: WorkflowKey, callId: string): Promise<boolean> {
+    return this.#publish(key, {}, createReceiptBarrier(key.id, callId));
   }
 
   /** A wake-up belongs to the trace of the call that caused it. @param traceContext @default the active context */
-  wake(key: WorkflowKey, traceContext: MessageProperties | undefined): Promise<void> {
-    return this.#publish(key, traceContext, WAKE_UP_TIME);
+  async wake(key: WorkflowKey, traceContext: MessageProperties | undefined): Promise<void> {
+    await this.#publish(key, traceContext, createBarrierEvent(key.id, WAKE_UP_TIME, this.#nextId()));
+  }
+
+  #nextId(): string {
+    return `${this.#senderId}/${++this.#sentCount}`;
   }
 
   async #publish(
     { name, id }: WorkflowKey,
     traceContext: MessageProperties | undefined,
-    sentMs: number,
-    deadlinesMs?: number,
-  ): Promise<void> {
-    if (this.#pendingCount >= MAX_PENDING_PUBLISHES) return;
+    event: EventMessage,
+  ): Promise<boolean> {
+    if (this.#pendingCount >= MAX_PENDING_PUBLISHES) return false;
     const topic = this.#context.fullName(eventTopicName(name));
-    const payload = jsonCodec.encode(
-      createBarrierEvent(id, sentMs, `${this.#senderId}/${++this.#sentCount}`, deadlinesMs),
-    );
+    const payload = jsonCodec.encode(event);
     const message = { payload, key: id, properties: traceContext ?? {} };
     const isRelayed = traceContext !== undefined;
     const publish: PendingPublish = { kind: 'message', topic, message, isRelayed, receipt: undefined };
@@ -66,6 +72,7 @@ export class BarrierPublisher {
         topic,
         new Error(`workflow timeouts are delayed until ${topic} accepts messages: ${failure.error.message}`),
       );
+    return failure === undefined;
   }
 
   close(): void {

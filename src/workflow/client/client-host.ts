@@ -10,6 +10,7 @@ import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { randomSeed } from '../events/workflow-ids.js';
 import { DirectEventWriter } from '../intake/direct-event-writer.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
+import { QueuedCalls } from '../intake/queued-calls.js';
 import { historyLimitsFor } from '../records/history-limits.js';
 import { WorkflowRecords } from '../records/workflow-records.js';
 import { ProgressFeed } from '../reporting/progress-feed.js';
@@ -60,6 +61,9 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   readonly feed: ProgressFeed;
   readonly endNotifier: WorkflowEndNotifier;
   readonly directEventWriter: DirectEventWriter;
+  readonly queuedCalls: QueuedCalls = new QueuedCalls(this, (key, callId) =>
+    this.#barrierPublisher.sendWithReceipt(key, callId),
+  );
   readonly outgoing: ClientHost['outgoing'];
 
   readonly #declaredWorkflows: readonly DeclaredWorkflow[];
@@ -84,7 +88,11 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
     const { maxLoadedBytes } = historyLimitsFor(environment.heapLimitBytes());
     this.records = WorkflowRecords.of(store, {
       clock,
-      policy: ({ label }, attempt) => this.#timedStoreCalls.run(label, attempt, `the workflow store ${store.name}`),
+      policy: (operation, attempt) =>
+        this.queuedCalls.observe(
+          operation,
+          this.#timedStoreCalls.run(operation.label, attempt, `the workflow store ${store.name}`),
+        ),
       codec: context.options.workflowCodec,
       maxJournalBytes: maxLoadedBytes,
     });

@@ -81,8 +81,11 @@ export class EventSender {
   /** Stores the events that were published for a workflow, so that a read or a change comes after them. @throws store errors */
   async storePublishedEvents(key: WorkflowKey): Promise<void> {
     const text = workflowKeyString(key);
-    if (this.#outageEventsByWorkflow.has(text))
-      await this.#inCallOrder(text, () => this.#storeOutageEvents(key.name, text));
+    if (this.#mayHaveOutageEvents(key, text)) await this.#inCallOrder(text, () => this.#storeOutageEvents(key, text));
+  }
+
+  #mayHaveOutageEvents(key: WorkflowKey, text: string): boolean {
+    return this.#outageEventsByWorkflow.has(text) || this.#host.queuedCalls.mayExistFor(key);
   }
 
   async #inCallOrder<T>(text: string, call: () => Promise<T>): Promise<T> {
@@ -97,7 +100,7 @@ export class EventSender {
 
   /** Only the store knows the status, so its failure fails the call. The event is never kept for a later start. */
   async #deliverIfRunning(key: WorkflowKey, text: string, event: EventMessage): Promise<SendResult | InvalidResult> {
-    await this.#storeOutageEvents(key.name, text);
+    await this.#storeOutageEvents(key, text);
     const record = await this.#host.records.quiet.runs.getOutline(key);
     if (record === undefined) throw workflowNotFoundError(key);
     // The write decides: the workflow may end before it, or have received this event id before its end.
@@ -147,19 +150,23 @@ export class EventSender {
 
   /** @returns undefined if the store failed */
   async #storeAfterOutageEvents(name: string, text: string, sent: SentEvent): Promise<IntakeResult | undefined> {
+    const key = { name, id: sent.event.id };
     try {
-      if (this.#outageEventsByWorkflow.has(text)) await this.#storeOutageEvents(name, text);
+      if (this.#mayHaveOutageEvents(key, text)) await this.#storeOutageEvents(key, text);
       return await this.#storeAndDispatch(name, sent, storeEvent);
     } catch {
+      this.#host.queuedCalls.onOutage();
       // The event handler meets the same error and reports it.
       return undefined;
     }
   }
 
-  async #storeOutageEvents(name: string, text: string): Promise<void> {
+  /** The topic has the order of all processes. If it is too slow, this process at least keeps its own order. */
+  async #storeOutageEvents(key: WorkflowKey, text: string): Promise<void> {
+    await this.#host.queuedCalls.letPassBeforeCall(key);
     const published = this.#outageEventsByWorkflow.get(text);
     if (published !== undefined && published.expiresAtMs > this.#host.clock.now())
-      for (const each of published.events) await this.#storeAndDispatch(name, each, storePublishedEvent);
+      for (const each of published.events) await this.#storeAndDispatch(key.name, each, storePublishedEvent);
     this.#evictOutageEvents(text);
   }
 
@@ -179,7 +186,7 @@ export class EventSender {
       expiresAtMs: 0,
     };
     const bytes = jsonBytesOf(sent.event);
-    published.events.push(sent);
+    published.events.push({ ...sent, event: { ...sent.event, publishedMs: this.#host.clock.now() } });
     published.bytes += bytes;
     // A worker of an earlier release leaves no receipt, and a purge forgets the event ids.
     published.expiresAtMs = this.#host.clock.now() + Math.min(OUTAGE_EVENT_CACHE_TTL_MS, this.#host.retentionMs);

@@ -51,6 +51,8 @@ export type EventMessage = {
    * it apart from the fields that other services add to their events.
    */
   readonly pulseworkCallId?: string | undefined;
+  /** When the broker confirmed the event. Its reader sets this, whatever the message says. */
+  readonly publishedMs?: number | undefined;
   /** The seed of the run of `parent`. */
   readonly parentSeed?: string | undefined;
 } & RunAddress &
@@ -115,7 +117,7 @@ export function optionsOfStartEvent({ v, options }: StartEvent): StartEventOptio
   return v === START_OPTIONS_EVENT_FORMAT ? options : undefined;
 }
 
-export function signalOfStartEvent({ id, signal }: StartEvent): InboxMessage | undefined {
+export function signalOfStartEvent({ id, signal, publishedMs }: StartEvent): InboxMessage | undefined {
   return (
     signal && {
       v: 1,
@@ -125,6 +127,7 @@ export function signalOfStartEvent({ id, signal }: StartEvent): InboxMessage | u
       name: signal.name,
       payload: signal.payload,
       accepted: signal.accepted,
+      ...(publishedMs !== undefined && { publishedMs }),
     }
   );
 }

@@ -29,7 +29,7 @@ export async function appendEvent(
   deps: IntakeDependencies,
   precedesStart = false,
 ): Promise<IntakeResult> {
-  const { kind, name, payload, accepted } = message;
+  const { kind, name, payload, accepted, publishedMs } = message;
   const eventId = await chooseStoredId(key, message, deps);
   const event = {
     eventId,
@@ -37,6 +37,7 @@ export async function appendEvent(
     name,
     payload,
     ...(accepted && { accepted }),
+    ...(publishedMs !== undefined && { publishedMs }),
     ...(context !== undefined && { context }),
   };
   const answer =

@@ -1,16 +1,11 @@
 // During a store outage a client publishes its event, and later stores a second copy to keep its calls in order. The
 // workflow's event ids cannot match the two copies, because a deletion or retry between them forgets ids. The first
 // copy therefore leaves a receipt outside the workflow.
-import { seconds } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { EventMessage } from '../events/event-message.js';
 import { storeEvent } from './event-intake.js';
-import { anyVersionPermitsIdReuse } from './id-reuse.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
-
-/** Long enough for the replaced run to end, so that the next run is still delayed when it is created. */
-const OVERDUE_START_DELAY_MS = seconds(5);
 
 /** Like `storeEvent`, for an event that was published. @throws store errors */
 export async function storePublishedEvent(
@@ -23,23 +18,13 @@ export async function storePublishedEvent(
   // A caller withdraws a termination before it starts the workflow. If this read finds that run, the receipt exists.
   const isUnmatched = kind === 'terminate' && (await deps.records.runs.getOutline({ name, id })) === undefined;
   if (typeof callId === 'string' && (await deps.records.receipts.has(callId))) return STORED_RESULT;
-  const result: IntakeResult = isUnmatched
-    ? { kind: 'unknown' }
-    : await storeEvent(name, postponeIfOverdue(name, event, deps), context, deps);
+  const result: IntakeResult = isUnmatched ? { kind: 'unknown' } : await storeEvent(name, event, context, deps);
   if (result.kind === 'unknown')
     deps.logger.info('workflow event ignored', { workflow: name, id, event: kind, answer: 'unknown' });
   // The copy on the topic must still become a dead letter, which a redrive can deliver.
   const isRejected = result.kind === 'invalid' || (kind === 'start' && hasComeAfterEnd(result));
   if (typeof callId === 'string' && !isRejected) await deps.records.receipts.add(callId);
   return result;
-}
-
-/** A start whose time has passed would run at once, although its replacement may be next on the topic. */
-function postponeIfOverdue(name: string, event: EventMessage, deps: IntakeDependencies): EventMessage {
-  if (event.kind !== 'start' || event.options?.startAtMs === undefined) return event;
-  const nowMs = deps.clock.now();
-  if (event.options.startAtMs > nowMs || !anyVersionPermitsIdReuse(deps.versions(name))) return event;
-  return { ...event, options: { ...event.options, startAtMs: Math.ceil(nowMs) + OVERDUE_START_DELAY_MS } };
 }
 
 function hasComeAfterEnd(result: IntakeResult): boolean {

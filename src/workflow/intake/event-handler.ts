@@ -74,13 +74,18 @@ async function handle(
   deps: IntakeDependencies,
   { redact, hasCodec }: { readonly redact: Redact | undefined; readonly hasCodec: boolean },
 ): Promise<Outcome> {
-  const { payload, properties } = delivery;
-  const { id, kind } = payload;
+  const { payload, properties, publishTimeMs } = delivery;
+  const { id, kind, pulseworkCallId: callId } = payload;
   try {
-    if (barrierSentMs(payload) !== WAKE_UP_TIME) {
+    const sentMs = barrierSentMs(payload);
+    // A wake-up would make this worker send a barrier of its own.
+    if (sentMs !== undefined && typeof callId === 'string')
+      return await deps.records.receipts.add(callId).then(() => success());
+    if (sentMs !== WAKE_UP_TIME) {
+      deps.queuedCalls.onTopicEvent(name, payload, publishTimeMs);
       const result = await storePublishedEvent(
         name,
-        ensureEventId(delivery),
+        { ...ensureEventId(delivery), publishedMs: publishTimeMs },
         deps.telemetry.contextOf(properties),
         deps,
       );

@@ -6,6 +6,7 @@
 import { PulseworkError, isPermanentError, toError } from '../../core/base/errors.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { dependencyDown, retry, type Outcome } from '../../core/outcome/outcome.js';
+import { withSteadyProbes } from '../../core/outcome/settlement.js';
 import type { StepDonePayload } from '../../core/records/step-address.js';
 import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
@@ -83,7 +84,8 @@ export function deadLetterReason(name: string, { id }: EventMessage, result: Int
 /** The outcome for a message whose event could not be stored. */
 export async function outcomeOfStoreError(error: unknown, deps: IntakeDependencies): Promise<Outcome> {
   if (!(await deps.records.isOutage(error, () => deps.newSeed()))) return retry(toError(error));
-  return dependencyDown(`workflow store ${deps.records.storeName}`, { reason: toError(error) });
+  deps.queuedCalls.onOutage();
+  return withSteadyProbes(dependencyDown(`workflow store ${deps.records.storeName}`, { reason: toError(error) }));
 }
 
 /** Replaces the unacceptable result of a child or remote step with a failure, because the workflow is waiting for it. */

@@ -11,9 +11,11 @@ import type { WorkflowRecords } from '../records/workflow-records.js';
 import type { ReleasePresence } from '../releases/release-presence.js';
 import type { ProgressFeed } from '../reporting/progress-feed.js';
 import type { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
+import type { QueuedCalls } from './queued-calls.js';
 
 export interface IntakeDependencies {
   readonly records: WorkflowRecords;
+  readonly queuedCalls: QueuedCalls;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly feed: ProgressFeed;

@@ -27,6 +27,11 @@ export function createBarrierEvent(id: string, sentMs: number, unique: string, d
   };
 }
 
+/** A barrier whose arrival leaves a receipt, on workers of release 1.2 too. It lets no timer fire. */
+export function createReceiptBarrier(id: string, callId: string): EventMessage {
+  return { ...createBarrierEvent(id, 0, callId), pulseworkCallId: callId };
+}
+
 /** Tells a workflow to read the events for the key of one of its callbacks. It is stored directly, and proves nothing. */
 export function createCallbackWakeUp(callbackKey: string, unique: string): WorkflowEvent {
   const payload = { run: 0, at: 0, sentMs: WAKE_UP_TIME, callbackKey };

@@ -55,6 +55,8 @@ describe.each<[string, Code, Options]>([
   it.each([
     ['comes after', 7, 'workers'],
     ['comes before', 10.5, 'workers'],
+    ['comes after', 7, 'store'],
+    ['comes before', 10.5, 'store'],
   ])('%s a signal of minute %d, with the %s down', async (order, minute, away) => {
     const { fleet, api, start, status } = await deploy(run, options);
     await start();

@@ -4,7 +4,6 @@ import { minutes } from '../../../core/base/options.js';
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { AcquiredWorkflow, WorkflowKey } from '../../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
-import type { TimerTimes } from '../../records/barrier-event.js';
 import { nextTryMs, retryHoldOf, type RetryHold } from '../../records/held-retries.js';
 import { historyTooLargeError, type HistoryLimits } from '../../records/history-limits.js';
 import { awaitsDelayedStart } from '../../records/start-options.js';
@@ -18,24 +17,25 @@ import type { Execution } from '../../replay/execution.js';
 import { graceEndMs, timeoutEntry, workflowDeadlineMs } from '../commands/workflow-timeout.js';
 import { extensionForPause } from '../inbox/timeout-extensions.js';
 import type { AdmittedRun } from '../leased/admitted-run.js';
+import { awaitQueuedCalls, type QueuedCallDependencies } from '../leased/await-queued-calls.js';
 import type { Exit } from '../leased/exit.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { MissingPermit } from '../leased/limiter-client.js';
 import { buildEndWithoutRunningCode } from '../leased/workflow-end.js';
 import { replayRun, type ReplayRunDependencies } from './replay-run.js';
-import { delayEndMs, delayedStatus, returnEarlyPermits, type StartDelayDependencies } from './start-delay.js';
+import { delayedStatus, returnEarlyPermits, type StartDelayDependencies } from './start-delay.js';
 
 /** Retry delay for an unregistered version, with a custom store that does not filter by version. */
 const UNKNOWN_VERSION_RETRY_MS = minutes(1);
 const COMMANDS_THAT_RETRY = ['resume', 'retry-now', 'cancel'] as const;
 
 export type AdmissionDependencies = HandoverDependencies &
+  QueuedCallDependencies &
   ReplayRunDependencies &
   StartDelayDependencies & {
     readonly historyLimits: HistoryLimits;
     readonly skippedRecords: SkippedRecords;
     readonly strandedMonitor: { takeStartupRetry(key: WorkflowKey): boolean };
-    requestBarrier(key: WorkflowKey, due: TimerTimes): void;
   };
 
 /** Undefined if an event arrived before the lease could be released, so that the checks begin again. */
@@ -57,6 +57,8 @@ export class Admission {
   /** @param cached an execution that an earlier activation admitted, and that is still current */
   async admit(cached: Execution | undefined): Promise<AdmittedRun | Exit> {
     const leased = this.#leased;
+    if (this.#deps.queuedCalls.mayExistFor(leased.record) && !(await awaitQueuedCalls(leased, this.#deps)))
+      return this.#parkUnchanged();
     if (cached !== undefined) {
       leased.useAttributesOf(cached);
       return { kind: 'admitted', leased, execution: cached, wasReplayed: false };
@@ -85,6 +87,10 @@ export class Admission {
   #parkWithoutJournal(bytes: number): Exit {
     if (bytes > this.#deps.historyLimits.maxLoadedBytes) return this.#leased.blockedExit(historyTooLargeError(bytes));
     // The expected termination is not in the inbox. The next activation loads the journal.
+    return this.#parkUnchanged();
+  }
+
+  #parkUnchanged(): Exit {
     const { status, waits, error } = this.#leased.record;
     return { kind: 'park', change: { status, waits, error }, wakeMs: this.#nowMs };
   }
@@ -92,7 +98,7 @@ export class Admission {
   get #isDelayed(): boolean {
     const { record, inbox } = this.#leased;
     if (!awaitsDelayedStart({ record, journal: this.#journal })) return false;
-    return inbox.has('cancel') || this.#nowMs < delayEndMs(this.#leased, this.#deps);
+    return inbox.has('cancel') || this.#nowMs < record.runStartedMs;
   }
 
   /** Only a cancellation or termination ends the delay early, and the code then never runs. */
@@ -101,10 +107,7 @@ export class Admission {
     const { record } = leased;
     if (leased.inbox.has('cancel')) return this.#cancelBeforeCode();
     await returnEarlyPermits(leased, this.#deps);
-    const untilMs = delayEndMs(leased, this.#deps);
-    if (untilMs > record.runStartedMs)
-      this.#deps.requestBarrier(leased.lease.key, { waitsMs: Infinity, deadlinesMs: record.runStartedMs });
-    return leased.tryRelease(delayedStatus(record, untilMs), untilMs);
+    return leased.tryRelease(delayedStatus(record), record.runStartedMs);
   }
 
   #parkWithoutDefinition(): Exit {

@@ -13,6 +13,7 @@ import { isBoundDue, nextDeadlineMs } from '../commands/workflow-timeout.js';
 import { exitForEnding, type RunOutcomeDependencies } from '../exit/run-outcome.js';
 import { extensionForHold, extensionMsOf } from '../inbox/timeout-extensions.js';
 import type { AdmittedRun } from '../leased/admitted-run.js';
+import { awaitQueuedCalls, type QueuedCallDependencies } from '../leased/await-queued-calls.js';
 import type { Exit } from '../leased/exit.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import { newTokenEntry } from './callbacks.js';
@@ -27,6 +28,7 @@ import type { RunningSteps } from './running-steps.js';
 const MAX_ENTRIES_PER_WRITE = 100;
 
 export type RunLoopDependencies = InputDependencies &
+  QueuedCallDependencies &
   RecorderDependencies &
   RunOutcomeDependencies &
   TimerDependencies & {
@@ -107,7 +109,17 @@ export class RunLoop {
       this.#execution.timeoutExtensionMs = extensionMsOf(extension);
       return this.#leased.extendTimeout(extension).then(() => phase);
     }
-    return phase === 'running' ? this.#processOrWaitForWork() : this.#recoverInterruptedSteps();
+    if (phase === 'recovering') return this.#recoverInterruptedSteps();
+    return this.#deps.queuedCalls.mayExistFor(lease.key)
+      ? this.#processAfterQueuedCalls()
+      : this.#processOrWaitForWork();
+  }
+
+  /** The lease has outlasted a store outage. */
+  async #processAfterQueuedCalls(): Promise<Phase | Exit> {
+    if (!(await awaitQueuedCalls(this.#leased, this.#deps, () => !this.#steps.haveAllFinished)))
+      return this.#parkWithResults();
+    return this.#leased.isPaused ? 'running' : this.#processOrWaitForWork();
   }
 
   async #flush(): Promise<void> {
@@ -190,7 +202,10 @@ export class RunLoop {
   /** Stores the results without advancing the code, so that only a replay sees them, as after a restart. */
   async #leaveForReplay(): Promise<Phase | Exit> {
     const condition = this.#inputs.applyMetCondition();
-    if (condition !== undefined) return condition.then(() => 'running');
+    return condition === undefined ? this.#parkWithResults() : condition.then(() => 'running');
+  }
+
+  #parkWithResults(): Exit {
     this.recorder.recordFinishedAttempts();
     const change = { status: 'running', waits: this.#steps.describeWaits(this.#execution.open) } as const;
     return { kind: 'park', change, wakeMs: this.#nowMs };

@@ -1,0 +1,196 @@
+// Lets the calls that were published during a store outage go first. Before a process that has seen the outage calls or
+// runs a workflow, it sends a barrier through the workflow's topic and waits for the barrier's receipt.
+//
+// This ends two minutes after the outage, unless a worker reports that it is still storing events from that time.
+import { evictOldest } from '../../core/base/bounded.js';
+import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
+import { minutes, seconds } from '../../core/base/options.js';
+import { endsWithin, sleep } from '../../core/base/waits.js';
+import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { EventMessage } from '../events/event-message.js';
+import { workflowKeyString } from '../events/workflow-ids.js';
+import type { StoreOperation } from '../records/store-calls.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
+
+/** Outlasts a store call that hangs on another worker, and the longest pause between the probes of release 1.2. */
+const MIN_CATCH_UP_MS = minutes(2);
+const PROGRESS_PERIOD_MS = minutes(1);
+/** How long a caller waits for a barrier, and how long anything waits for the broker to confirm one. */
+const MAX_CALL_WAIT_MS = seconds(10);
+/** A call that has been on the topic for this long tells a worker of an outage that it has not seen. */
+const LATE_CALL_MS = seconds(2);
+const MIN_CHECK_DELAY_MS = 20;
+export const MAX_CHECK_DELAY_MS: number = seconds(1);
+/** An embedded broker delivers within a few turns, so a test in virtual time need not advance its clock. */
+const TURNS_BEFORE_FIRST_CHECK = 5;
+/** A forgotten workflow only sends another barrier. */
+const MAX_BARRIERS = 20_000;
+const UNAVAILABLE_CODES: readonly ErrorCode[] = [
+  'STORE_UNREACHABLE',
+  'STORE_FULL',
+  'STORE_NOT_WRITABLE',
+  'CALL_TIMED_OUT',
+];
+
+interface Dependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly records: WorkflowRecords;
+  newSeed(): string;
+}
+
+/** Resolves with whether the broker has confirmed the barrier. */
+type PublishBarrier = (key: WorkflowKey, callId: string) => Promise<boolean>;
+
+interface Barrier {
+  readonly callId: string;
+  readonly sentMs: number;
+  readonly isPublished: Promise<boolean>;
+  isPending: boolean;
+}
+
+export class QueuedCalls {
+  readonly #deps: Dependencies;
+  readonly #publish: PublishBarrier;
+  readonly #barrierByWorkflow: Map<string, Barrier> = new Map();
+  readonly #caughtUpTypes: Set<string> = new Set();
+  /** The latest period for which this worker has reported progress, by workflow type. */
+  readonly #reportedPeriodByType: Map<string, number> = new Map();
+  /** Undefined until the first outage, and Infinity during one. */
+  #outageEndMs: number | undefined;
+  #nextWarningMs = -Infinity;
+
+  constructor(deps: Dependencies, publish: PublishBarrier) {
+    this.#deps = deps;
+    this.#publish = publish;
+  }
+
+  /** Learns from a store call whether the store is down. @returns `answer` */
+  observe<T>(operation: StoreOperation, answer: Promise<T>): Promise<T> {
+    answer.then(this.#onStoreAnswered, (error: unknown) => {
+      if (indicatesOutage(operation, error)) this.onOutage();
+    });
+    return answer;
+  }
+
+  readonly #onStoreAnswered = (): void => {
+    if (this.#outageEndMs === Infinity) this.#outageEndMs = this.#deps.clock.now();
+  };
+
+  onOutage(): void {
+    this.#outageEndMs = Infinity;
+    this.#barrierByWorkflow.clear();
+    this.#caughtUpTypes.clear();
+  }
+
+  /** Call before an event from the topic is stored. Tells other processes that the backlog is shrinking. */
+  onTopicEvent(name: string, { pulseworkCallId, kind }: EventMessage, publishedMs: number): void {
+    // These two are also published if their workflow does not exist.
+    const isFromOutage = pulseworkCallId !== undefined && kind !== 'terminate' && kind !== 'resume';
+    const isLateCall = isFromOutage && this.#deps.clock.now() - publishedMs >= LATE_CALL_MS;
+    if (isLateCall && publishedMs > (this.#outageEndMs ?? -Infinity)) this.onOutage();
+    const endMs = this.#outageEndMs;
+    if (endMs === undefined || endMs === Infinity || publishedMs > endMs) return;
+    const period = this.#period;
+    if (this.#reportedPeriodByType.get(name) === period) return;
+    this.#reportedPeriodByType.set(name, period);
+    this.#receipts.add(progressId(name, period)).catch(() => this.#reportedPeriodByType.delete(name));
+  }
+
+  /** Whether the topic may still have calls for the workflow. Needs no store call. */
+  mayExistFor(key: WorkflowKey): boolean {
+    if (this.#outageEndMs === undefined || this.#caughtUpTypes.has(key.name)) return false;
+    return this.#barrierByWorkflow.get(workflowKeyString(key))?.isPending ?? true;
+  }
+
+  /** Waits for a limited time, because no worker may be running. @throws store errors */
+  async letPassBeforeCall(key: WorkflowKey): Promise<void> {
+    const { clock } = this.#deps;
+    const sentMs = this.#barrierByWorkflow.get(workflowKeyString(key))?.sentMs ?? clock.now();
+    for (;;) {
+      const delayMs = Math.min((await this.check(key)) ?? 0, sentMs + MAX_CALL_WAIT_MS - clock.now());
+      if (delayMs <= 0) return;
+      await sleep(clock, delayMs);
+    }
+  }
+
+  /** @returns the delay until the next check, or undefined if the wait is over. @throws store errors */
+  async check(key: WorkflowKey): Promise<number | undefined> {
+    try {
+      return this.mayExistFor(key) && (await this.#mayHaveBacklog(key.name))
+        ? await this.#checkBarrier(key)
+        : undefined;
+    } catch (error) {
+      this.onOutage();
+      throw error;
+    }
+  }
+
+  /** During an outage this probes the store, because a barrier from that time would prove nothing. */
+  async #mayHaveBacklog(name: string): Promise<boolean> {
+    const isRecent = (): boolean => this.#deps.clock.now() < (this.#outageEndMs ?? 0) + MIN_CATCH_UP_MS;
+    if (this.#outageEndMs !== Infinity && isRecent()) return true;
+    for (const period of [this.#period, this.#period - 1])
+      if ((await this.#receipts.has(progressId(name, period))) || isRecent()) return true;
+    this.#caughtUpTypes.add(name);
+    return false;
+  }
+
+  async #checkBarrier(key: WorkflowKey): Promise<number | undefined> {
+    const barrier = this.#barrierByWorkflow.get(workflowKeyString(key)) ?? this.#sendBarrier(key);
+    // A broker outage must not stop every workflow. The publisher reports it.
+    if (!(await barrier.isPublished) || (await this.#receipts.has(barrier.callId))) barrier.isPending = false;
+    if (!barrier.isPending) return undefined;
+    const waitedMs = this.#deps.clock.now() - barrier.sentMs;
+    if (waitedMs >= MAX_CALL_WAIT_MS) this.#warnOfBacklog(key);
+    return Math.min(MAX_CHECK_DELAY_MS, Math.max(MIN_CHECK_DELAY_MS, Math.ceil(waitedMs / 2)));
+  }
+
+  #sendBarrier(key: WorkflowKey): Barrier {
+    const callId = this.#deps.newSeed();
+    const isPublished = this.#publishInTime(key, callId);
+    const barrier = { callId, sentMs: this.#deps.clock.now(), isPublished, isPending: true };
+    this.#barrierByWorkflow.set(workflowKeyString(key), barrier);
+    evictOldest(this.#barrierByWorkflow, MAX_BARRIERS);
+    return barrier;
+  }
+
+  async #publishInTime(key: WorkflowKey, callId: string): Promise<boolean> {
+    const { clock } = this.#deps;
+    const publishing = this.#publish(key, callId);
+    if (!(await endsWithin(clock, publishing, MAX_CALL_WAIT_MS))) return false;
+    for (let turn = 0; turn < TURNS_BEFORE_FIRST_CHECK; turn++)
+      await new Promise<void>((resolve) => clock.nextTurn(resolve));
+    return publishing;
+  }
+
+  #warnOfBacklog({ name, id }: WorkflowKey): void {
+    const { clock, logger } = this.#deps;
+    if (clock.now() < this.#nextWarningMs) return;
+    this.#nextWarningMs = clock.now() + PROGRESS_PERIOD_MS;
+    logger.warn(
+      'workflow events from a store outage are still queued; workflows wait for them, but new calls may overtake them',
+      { workflow: name, id },
+    );
+  }
+
+  get #period(): number {
+    return Math.floor(this.#deps.clock.now() / PROGRESS_PERIOD_MS);
+  }
+
+  get #receipts(): WorkflowRecords['receipts'] {
+    return this.#deps.records.quiet.receipts;
+  }
+}
+
+/** A store may reject a write because of its content, so a failure of unknown cause counts only for a read. */
+function indicatesOutage({ access }: StoreOperation, error: unknown): boolean {
+  const code = error instanceof PulseworkError ? error.code : 'STORE_FAILED';
+  return code === 'STORE_FAILED' ? access === 'read' : UNAVAILABLE_CODES.includes(code);
+}
+
+function progressId(name: string, period: number): string {
+  return `backlog/${name}/${period}`;
+}
