@@ -9,14 +9,17 @@ import { ROOT } from '../architecture/source-files.js';
 const NO_OUTCOME = 'a handler must return an outcome';
 const WRONG_PAYLOAD = 'ParameterMustAccept<Delivery<string>>';
 const TYPO = "Did you mean to write 'concurrency'?";
+const KNOWN_NAMES = '"approved" | "withdrawn"';
 
 const PRELUDE = `
 import { defineHandler, success, topic, type Delivery } from 'pulsework';
 import { Subscribe } from 'pulsework/decorators';
-import { Query, Signal, Workflow, type FlowOf } from 'pulsework/workflow';
+import { Query, Signal, Workflow, type FlowOf, type WorkflowClient } from 'pulsework/workflow';
 import { z } from 'zod';
 const source = topic('orders', { payload: z.string() });
 declare const flow: FlowOf<unknown>;
+declare const client: WorkflowClient;
+declare class Expense { approved(by: string): void; withdrawn(): void; run(flow: FlowOf<Expense>): Promise<void> }
 const named = { name: 'a', subscription: 'a', source };
 `;
 
@@ -33,6 +36,9 @@ const MISTAKES = Object.entries({
   "export class F { @Query({ result: z.number() }) a() { return ''; } }": 'MethodMustReturn<number>',
   "@Workflow('g', { version: 1, input: z.string() }) export class G { async run(_: FlowOf<G>, _n: number) {} }":
     'ParameterMustAccept<string>',
+  "void client.signal(Expense, 'a', 'aproved', 'ann');": KNOWN_NAMES,
+  "void client.query(Expense, 'a', 'aproved', 'ann');": KNOWN_NAMES,
+  "void client.update(Expense, 'a', 'aproved', 'ann');": KNOWN_NAMES,
   "void flow.step('a', () => 1, { timeoutMS: 1 });": "Did you mean to write 'timeoutMs'?",
   "void flow.step('a', { topic: 'a', input: 1 }, { timeoutMS: 1 });": "Did you mean to write 'timeoutMs'?",
   "void flow.step('a', () => 1, { redelivery: { maxDeliverys: 1 } });": "Did you mean to write 'maxDeliveries'?",

@@ -31,12 +31,10 @@ import type { UpdateOptions } from '../../workflow/client/update.js';
 import type { SignalSendOptions, ClientHandle, WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import type {
   OrUnknown,
-  QueryName,
+  Names,
   NamedQueryTypes,
   SignalInput,
-  SignalName,
   UpdateInput,
-  UpdateName,
   UpdateResult,
 } from '../../workflow/define/contract-types.js';
 import {
@@ -201,7 +199,7 @@ export class WorkflowTest implements AsyncDisposable {
   async signal<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
     id: string,
-    name: SignalName<W, N>,
+    name: Names<W, N>['signal'],
     payload?: OrUnknown<SignalInput<W, N>, Given>,
     options?: SignalSendOptions,
   ): Promise<void> {
@@ -211,13 +209,13 @@ export class WorkflowTest implements AsyncDisposable {
 
   signalWithStart<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
-    options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
+    options: SignalWithStartOptions<WorkflowInput<W>, Names<W, N>['signal'], OrUnknown<SignalInput<W, N>, Given>>,
   ): Promise<ClientHandle<W>> {
     return this.#advanceUntilSettled(this.workflows.signalWithStart<W, N, Given>(workflow, options));
   }
 
   /** Advances virtual time until the update is answered or times out. */
-  update<W extends WorkflowReference, N extends UpdateName<W>>(
+  update<W extends WorkflowReference, N extends Names<W>['update']>(
     workflow: W,
     id: string,
     name: N,
@@ -314,7 +312,7 @@ export class WorkflowTest implements AsyncDisposable {
   query<W extends WorkflowReference, N extends string>(
     workflow: W,
     id: string,
-    name: QueryName<W, N>,
+    name: Names<W, N>['query'],
     ...args: NamedQueryTypes<W, N>['args']
   ): Promise<NamedQueryTypes<W, N>['result']> {
     return this.#advanceUntilSettled(this.workflows.query<W, N>(workflow, id, name, ...args));

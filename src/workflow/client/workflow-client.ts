@@ -11,13 +11,11 @@ import {
 import { internalsOf, type Runtime } from '../../runtime/runtime.js';
 import type {
   OrUnknown,
-  QueryName,
+  Names,
   NamedQueryTypes,
   QueryOptions,
   SignalInput,
-  SignalName,
   UpdateInput,
-  UpdateName,
   UpdateResult,
 } from '../define/contract-types.js';
 import type { WorkflowInput, WorkflowReference, WorkflowResult } from '../define/definition.js';
@@ -182,7 +180,7 @@ export class WorkflowClient {
    */
   async signalWithStart<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
-    options: SignalWithStartOptions<WorkflowInput<W>, SignalName<W, N>, OrUnknown<SignalInput<W, N>, Given>>,
+    options: SignalWithStartOptions<WorkflowInput<W>, Names<W, N>['signal'], OrUnknown<SignalInput<W, N>, Given>>,
   ): Promise<ClientHandle<W>> {
     const key = validateStart(this.#host, workflow, options, SIGNAL_WITH_START_OPTIONS);
     const [start, signal] = await Promise.all([
@@ -254,7 +252,7 @@ export class WorkflowClient {
   async signal<W extends WorkflowReference, N extends string, Given = unknown>(
     workflow: W,
     id: string,
-    name: SignalName<W, N>,
+    name: Names<W, N>['signal'],
     payload?: OrUnknown<SignalInput<W, N>, Given>,
     options: SignalSendOptions = {},
   ): Promise<void> {
@@ -281,7 +279,7 @@ export class WorkflowClient {
   query<W extends WorkflowReference, N extends string>(
     workflow: W,
     id: string,
-    name: QueryName<W, N>,
+    name: Names<W, N>['query'],
     ...args: NamedQueryTypes<W, N>['args']
   ): Promise<NamedQueryTypes<W, N>['result']>;
   async query(
@@ -300,7 +298,7 @@ export class WorkflowClient {
    * handler fails; ILLEGAL_STATE if the workflow ends first; WORKFLOW_NOT_FOUND
    * @throws PulseworkError CALL_TIMED_OUT, ALREADY_CLOSED: the update may still run
    */
-  async update<W extends WorkflowReference, N extends UpdateName<W>>(
+  async update<W extends WorkflowReference, N extends Names<W>['update']>(
     workflow: W,
     id: string,
     name: N,

@@ -4,15 +4,12 @@ import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type {
   OrUnknown,
-  QueryName,
+  Names,
   NamedQueryTypes,
   QueryOptions,
   ReadChunk,
   SignalInput,
-  SignalName,
-  StreamName,
   UpdateInput,
-  UpdateName,
   UpdateResult,
 } from '../define/contract-types.js';
 import type { WorkflowClass, WorkflowResult } from '../define/definition.js';
@@ -96,15 +93,15 @@ export interface WorkflowHandle<Out = unknown> {
 /** A handle that takes its types from the workflow `W`. Its successor is `ExtendedHandle`. @advanced */
 export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
   signal<N extends string, Given = unknown>(
-    name: SignalName<W, N>,
+    name: Names<W, N>['signal'],
     payload?: OrUnknown<SignalInput<W, N>, Given>,
     options?: SignalSendOptions,
   ): Promise<void>;
   query<N extends string>(
-    name: QueryName<W, N>,
+    name: Names<W, N>['query'],
     ...args: NamedQueryTypes<W, N>['args']
   ): Promise<NamedQueryTypes<W, N>['result']>;
-  update<N extends UpdateName<W>>(
+  update<N extends Names<W>['update']>(
     name: N,
     input: UpdateInput<W, N>,
     options?: UpdateOptions,
@@ -132,7 +129,7 @@ export interface ExtendedHandle<W = string> extends HandleOf<W> {
    * for await (const event of handle.stream('tokens', { after: lastEventId })) send(event.cursor, event);
    */
   stream<N extends string>(
-    name: StreamName<W, N>,
+    name: Names<W, N>['stream'],
     options?: StreamOptions,
   ): AsyncIterableIterator<StreamEvent<ReadChunk<W, N>>>;
   fork(options: ForkOptions): Promise<ExtendedHandle<W>>;
@@ -152,6 +149,6 @@ type MayHaveStreams<W> = false extends HasNoStreams<W> ? true : unknown;
 
 type HasNoStreams<W> = [W] extends [string | WorkflowClass]
   ? false
-  : string extends StreamName<W, never>
+  : string extends Names<W, never>['stream']
     ? true
     : false;

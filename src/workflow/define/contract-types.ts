@@ -127,11 +127,17 @@ type SignalAndQueryTypesOf<W, N = string> = W extends unknown
     : never
   : never;
 
-export type SignalName<W, N extends string> = SignalAndQueryTypesOf<W>['signalName'] | NonLiteralName<N>;
+/** The names that a call accepts. As members, unlike aliases, they are spelled out in the compiler's error for a typo. */
+export interface Names<W, N extends string = never> {
+  readonly signal: SignalAndQueryTypesOf<W>['signalName'] | NonLiteralName<N>;
+  readonly query: SignalAndQueryTypesOf<W>['queryName'] | NonLiteralName<N>;
+  readonly stream: StreamTypesOf<W>['name'] | NonLiteralName<N>;
+  readonly update: keyof UpdatesOf<W> & string;
+}
+
 export type SignalInput<W, N> = SignalAndQueryTypesOf<W, N>['sent'];
 export type ReceivedSignalPayload<W, N> = SignalAndQueryTypesOf<W, N>['received'];
 
-export type QueryName<W, N extends string> = SignalAndQueryTypesOf<W>['queryName'] | NonLiteralName<N>;
 export type NamedQueryTypes<W, N> = SignalAndQueryTypesOf<W, N>['query'];
 
 interface StreamTypes<Streams, N> {
@@ -146,15 +152,13 @@ type StreamTypesOf<W, N = string> = W extends unknown
     : never
   : never;
 
-export type StreamName<W, N extends string> = StreamTypesOf<W>['name'] | NonLiteralName<N>;
 export type WrittenChunk<W, N> = StreamTypesOf<W, N>['written'];
 export type ReadChunk<W, N> = StreamTypesOf<W, N>['read'];
 
 export type UpdatesOf<W> =
   ContractOf<W> extends { readonly updates: infer U extends DeclaredUpdates } ? U : DeclaredUpdates;
-export type UpdateName<W> = keyof UpdatesOf<W> & string;
-export type UpdateInput<W, N extends UpdateName<W>> = SchemaInput<UpdatesOf<W>[N]['input']>;
-export type UpdateResult<W, N extends UpdateName<W>> = ResultOf<UpdatesOf<W>[N]>;
+export type UpdateInput<W, N extends Names<W>['update']> = SchemaInput<UpdatesOf<W>[N]['input']>;
+export type UpdateResult<W, N extends Names<W>['update']> = ResultOf<UpdatesOf<W>[N]>;
 
 export type ContinueAsNewInput<W> = InputOf<FieldOf<ContractOf<W>, 'input'>>['input'];
 type InputOf<S> = S extends unknown ? { readonly input: SchemaInput<S> } : never;

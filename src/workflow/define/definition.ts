@@ -15,7 +15,7 @@ import type {
   ResultOf,
   SchemaInput,
   SignalInput,
-  SignalName,
+  Names,
   SignalPayload,
 } from './contract-types.js';
 import type { WorkflowLimits } from './limit-options.js';
@@ -355,7 +355,7 @@ export interface ExternalWorkflow<W = string> {
   result(): Promise<WorkflowResult<W>>;
   /** Sends a signal exactly once. Resolves once it is recorded. */
   signal<N extends string, Given = unknown>(
-    name: SignalName<W, N>,
+    name: Names<W, N>['signal'],
     payload?: OrUnknown<SignalInput<W, N>, Given>,
   ): Promise<void>;
   /** Requests cancellation. Resolves once the request is recorded. */

@@ -3,12 +3,10 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import type {
   ContinueAsNewInput,
-  QueryName,
+  Names,
   NamedQueryTypes,
-  SignalName,
   SignalPayload,
   ReceivedSignalPayload,
-  StreamName,
   WorkflowTypeBrand,
   WrittenChunk,
   UpdatesOf,
@@ -24,16 +22,19 @@ export interface FlowOf<W> extends FullFlow, WorkflowTypeBrand<W> {
   // Passing the updates to `FullFlow` would be circular for a class, because a base type is resolved eagerly.
   onUpdate: FullFlow<UpdatesOf<W>>['onUpdate'];
   signal<S extends StandardSchemaV1 | undefined = undefined, N extends string = string>(
-    name: SignalName<W, N>,
+    name: Names<W, N>['signal'],
     options: SignalOptions<S> & { readonly timeoutMs: number },
   ): Promise<ReceivedSignal<W, N, S> | undefined>;
   signal<S extends StandardSchemaV1 | undefined = undefined, N extends string = string>(
-    name: SignalName<W, N>,
+    name: Names<W, N>['signal'],
     options?: SignalOptions<S>,
   ): Promise<ReceivedSignal<W, N, S>>;
-  onSignal<N extends string>(name: SignalName<W, N>, handler: (payload: ReceivedSignalPayload<W, N>) => unknown): void;
+  onSignal<N extends string>(
+    name: Names<W, N>['signal'],
+    handler: (payload: ReceivedSignalPayload<W, N>) => unknown,
+  ): void;
   query<N extends string>(
-    name: QueryName<W, N>,
+    name: Names<W, N>['query'],
     answer: (
       input: NamedQueryTypes<W, N>['received'],
     ) => NamedQueryTypes<W, N>['answer'] | Promise<NamedQueryTypes<W, N>['answer']>,
@@ -76,7 +77,7 @@ export interface ExtendedStep<W = unknown> extends RunningStep, WorkflowTypeBran
    * promise waits only while the store is behind, and never rejects.
    * @throws WorkflowError WORKFLOW_VALUE_INVALID if the stream is not declared, or the chunk is invalid or exceeds 256 KiB
    */
-  readonly write: <N extends string>(stream: StreamName<W, N>, chunk: WrittenChunk<W, N>) => Promise<void>;
+  readonly write: <N extends string>(stream: Names<W, N>['stream'], chunk: WrittenChunk<W, N>) => Promise<void>;
 }
 
 interface ExtendedStepCall<W> {
@@ -111,7 +112,7 @@ export interface ExtendedFlow<W = unknown> extends FlowOf<W> {
    * Adds a chunk to a stream from workflow code. It is stored exactly once, and a replay writes nothing. In a step, call
    * `step.write` instead.
    */
-  write<N extends string>(stream: StreamName<W, N>, chunk: WrittenChunk<W, N>): void;
+  write<N extends string>(stream: Names<W, N>['stream'], chunk: WrittenChunk<W, N>): void;
   /**
    * Writes to the worker's logger, with the fields `workflow` and `id`. It is silent while the code is replayed, which
    * includes queries and rehearsals.
@@ -161,7 +162,10 @@ export interface ExtendedFlow<W = unknown> extends FlowOf<W> {
    * @example
    * const edits = await flow.collect('edited', { quietMs: seconds(30), maxWaitMs: minutes(5) });
    */
-  collect<N extends string>(signal: SignalName<W, N>, options: CollectOptions): Promise<ReceivedSignalPayload<W, N>[]>;
+  collect<N extends string>(
+    signal: Names<W, N>['signal'],
+    options: CollectOptions,
+  ): Promise<ReceivedSignalPayload<W, N>[]>;
   /** Whether the history has grown so large that the workflow should call `continueAsNew`. The answer is recorded. */
   shouldContinue(): boolean;
 }
