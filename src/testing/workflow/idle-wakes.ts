@@ -14,7 +14,7 @@ import { hasMessageInProgress, waitsOnlyForInput } from './pending-work.js';
 /** Few enough for the warning to appear before a test runner's timeout. */
 const WAKES_PER_CHECK = 500;
 /** Allows for changes that the kit cannot see, such as a timer of the test itself. */
-const MAX_UNCHANGED_CHECKS = 10;
+const MAX_UNCHANGED_CHECKS = 9;
 
 interface World {
   readonly store: WorkflowStore;

@@ -5,7 +5,7 @@ import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 
-const MANY_WAKES = 6_500;
+const MANY_WAKES = 5_100;
 
 const approval = defineWorkflow({ name: 'approval', version: 1, input: z.null(), run: (flow) => flow.signal('paid') });
 const order = defineWorkflow({ name: 'order', version: 1, input: z.null(), run: (flow) => flow.child(approval, null) });
