@@ -60,6 +60,8 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
       (await import('./workflow-programs/workflow-programs-campaign.js')).workflowProgramsCampaign,
     'workflow-retries': async () =>
       (await import('./workflow-retries/workflow-retries-campaign.js')).workflowRetriesCampaign,
+    'workflow-backlog': async () =>
+      (await import('./workflow-backlog/workflow-backlog-campaign.js')).workflowBacklogCampaign,
     'workflow-uuids': async () => (await import('./workflow-uuids/workflow-uuids-campaign.js')).workflowUuidsCampaign,
     'nack-schedule': async () => (await import('./nack-schedule/nack-schedule-campaign.js')).nackScheduleCampaign,
     'otel-lines': async () => (await import('./otel-lines/otel-lines-campaign.js')).otelLinesCampaign,

@@ -321,8 +321,10 @@ export class WorkflowClient {
   }
 
   /** Every update passes through here, so that `testRuntime` can run its clock meanwhile. @internal */
-  runUpdate(sender: RunSender, call: UpdateCall): Promise<unknown> {
-    return executeUpdate(this.#host, sender, copyArgument(call));
+  async runUpdate(sender: RunSender, call: UpdateCall): Promise<unknown> {
+    const copy = copyArgument(call);
+    await this.#sender.storePublishedEvents(call.key);
+    return executeUpdate(this.#host, sender, copy);
   }
 
   /**
@@ -345,7 +347,9 @@ export class WorkflowClient {
    */
   async fork<W extends WorkflowReference>(workflow: W, id: string, options: ForkOptions): Promise<ClientHandle<W>> {
     const copy = copyArgument(options);
-    await forkWorkflow(this.#host, validateWorkflowKey(this.#host, workflow, id), copy);
+    const key = validateWorkflowKey(this.#host, workflow, id);
+    await this.#catchUpWithEarlierCalls(key);
+    await forkWorkflow(this.#host, key, copy);
     return this.handle(workflow, copy.id);
   }
 
@@ -412,7 +416,9 @@ export class WorkflowClient {
 
   /** Runs the steps that wait for their next attempt now. @throws WorkflowError if the workflow is missing or has ended */
   async retryNow(workflow: WorkflowReference, id: string): Promise<void> {
-    return sendOperatorCommand(this.#host, validateWorkflowKey(this.#host, workflow, id), 'retry-now');
+    const key = validateWorkflowKey(this.#host, workflow, id);
+    await this.#catchUpWithEarlierCalls(key);
+    return sendOperatorCommand(this.#host, key, 'retry-now');
   }
 
   /**

@@ -78,10 +78,10 @@ async function handle(
   const { id, kind, pulseworkCallId: callId } = payload;
   try {
     const sentMs = barrierSentMs(payload);
-    // A wake-up would make this worker send a barrier of its own.
-    if (sentMs !== undefined && typeof callId === 'string')
-      return await deps.records.receipts.add(callId).then(() => success());
-    if (sentMs !== WAKE_UP_TIME) {
+    if (sentMs !== undefined && typeof callId === 'string') {
+      // Waking the workflow on another worker would only make that worker send a barrier too.
+      if (!(await deps.queuedCalls.onBarrier({ name, id }, callId))) return success();
+    } else if (sentMs !== WAKE_UP_TIME) {
       deps.queuedCalls.onTopicEvent(name, payload, publishTimeMs);
       const result = await storePublishedEvent(
         name,

@@ -5,7 +5,7 @@
 import { evictOldest } from '../../core/base/bounded.js';
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import { minutes, seconds } from '../../core/base/options.js';
-import { endsWithin, sleep } from '../../core/base/waits.js';
+import { deferred, endsWithin, sleep, type Deferred } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
@@ -48,6 +48,8 @@ interface Barrier {
   readonly callId: string;
   readonly sentMs: number;
   readonly isPublished: Promise<boolean>;
+  /** Resolves only if this process receives the barrier itself. */
+  readonly arrival: Deferred;
   isPending: boolean;
 }
 
@@ -99,20 +101,31 @@ export class QueuedCalls {
     this.#receipts.add(progressId(name, period)).catch(() => this.#reportedPeriodByType.delete(name));
   }
 
+  /** @returns whether this process has sent the barrier. @throws store errors */
+  async onBarrier(key: WorkflowKey, callId: string): Promise<boolean> {
+    await this.#deps.records.receipts.add(callId);
+    const barrier = this.#barrierOf(key);
+    if (barrier?.callId !== callId) return false;
+    barrier.isPending = false;
+    barrier.arrival.resolve();
+    return true;
+  }
+
   /** Whether the topic may still have calls for the workflow. Needs no store call. */
   mayExistFor(key: WorkflowKey): boolean {
     if (this.#outageEndMs === undefined || this.#caughtUpTypes.has(key.name)) return false;
-    return this.#barrierByWorkflow.get(workflowKeyString(key))?.isPending ?? true;
+    return this.#barrierOf(key)?.isPending ?? true;
   }
 
   /** Waits for a limited time, because no worker may be running. @throws store errors */
   async letPassBeforeCall(key: WorkflowKey): Promise<void> {
     const { clock } = this.#deps;
-    const sentMs = this.#barrierByWorkflow.get(workflowKeyString(key))?.sentMs ?? clock.now();
+    const sentMs = this.#barrierOf(key)?.sentMs ?? clock.now();
     for (;;) {
       const delayMs = Math.min((await this.check(key)) ?? 0, sentMs + MAX_CALL_WAIT_MS - clock.now());
       if (delayMs <= 0) return;
-      await sleep(clock, delayMs);
+      const arrival = this.#barrierOf(key)?.arrival.promise;
+      await (arrival === undefined ? sleep(clock, delayMs) : endsWithin(clock, arrival, delayMs));
     }
   }
 
@@ -139,7 +152,7 @@ export class QueuedCalls {
   }
 
   async #checkBarrier(key: WorkflowKey): Promise<number | undefined> {
-    const barrier = this.#barrierByWorkflow.get(workflowKeyString(key)) ?? this.#sendBarrier(key);
+    const barrier = this.#barrierOf(key) ?? this.#sendBarrier(key);
     // A broker outage must not stop every workflow. The publisher reports it.
     if (!(await barrier.isPublished) || (await this.#receipts.has(barrier.callId))) barrier.isPending = false;
     if (!barrier.isPending) return undefined;
@@ -148,10 +161,14 @@ export class QueuedCalls {
     return Math.min(MAX_CHECK_DELAY_MS, Math.max(MIN_CHECK_DELAY_MS, Math.ceil(waitedMs / 2)));
   }
 
+  #barrierOf(key: WorkflowKey): Barrier | undefined {
+    return this.#barrierByWorkflow.get(workflowKeyString(key));
+  }
+
   #sendBarrier(key: WorkflowKey): Barrier {
     const callId = this.#deps.newSeed();
     const isPublished = this.#publishInTime(key, callId);
-    const barrier = { callId, sentMs: this.#deps.clock.now(), isPublished, isPending: true };
+    const barrier = { callId, sentMs: this.#deps.clock.now(), isPublished, arrival: deferred(), isPending: true };
     this.#barrierByWorkflow.set(workflowKeyString(key), barrier);
     evictOldest(this.#barrierByWorkflow, MAX_BARRIERS);
     return barrier;

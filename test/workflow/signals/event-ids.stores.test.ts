@@ -26,7 +26,8 @@ for (const first of ['topic', 'client'])
       await settled(fleet, workflows.start(pay, { id: '1', input: 100 }));
       outage.isDown = false;
       if (first === 'topic') events.resume();
-      else await workflows.resume(pay, '1');
+      // The call and the workflow first wait in vain for the paused topic.
+      else await Promise.all([workflows.resume(pay, '1'), fleet.advanceBy(minutes(2))]);
       await fleet.advanceBy(seconds(1));
       expect(await workflows.list({ name: 'pay' })).toMatchObject([{ status: 'completed' }]);
       await outage.store.delete!({ name: 'pay', id: '1' });

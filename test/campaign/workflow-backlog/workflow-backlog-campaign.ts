@@ -1,0 +1,69 @@
+// `workflow-backlog`: timers become due during a store outage, and the cancellations that precede them are at the end
+// of a backlog that takes minutes to store.
+import { minutes, seconds } from '../../../src/index.js';
+import { testFleet } from '../../../src/testing.js';
+import { defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
+import { z } from 'zod';
+import type { Campaign } from '../campaign.js';
+
+const DRAIN_MS = minutes(4);
+
+export const workflowBacklogCampaign: Campaign = {
+  name: 'workflow-backlog',
+  says: 'queues 100,000 events during a store outage; no timer may overtake an earlier cancellation',
+  defaultRuns: 1,
+  runLimitMs: minutes(30),
+  run: () => checkTimersBehindBacklog(1_000, 100),
+};
+
+/** Every tenth customer does not cancel, and must be charged. */
+export async function checkTimersBehindBacklog(customers: number, eventsEach: number): Promise<readonly string[]> {
+  const charged = new Set<string>();
+  const trial = defineWorkflow({
+    name: 'trial',
+    version: 1,
+    input: z.null(),
+    async run(flow) {
+      await flow.sleep('trial', minutes(1));
+      await flow.step('charge', () => void charged.add(flow.id));
+    },
+  });
+  const store = memoryWorkflowStore();
+  const append = store.append.bind(store);
+  let [freeMs, storedCount] = [0, 0];
+  store.append = async (key, event, options) => {
+    if (event.name === 'viewed') {
+      freeMs = Math.max(freeMs, fleet.clock.now()) + DRAIN_MS / (customers * eventsEach);
+      await new Promise<void>((resolve) => fleet.clock.setTimer(freeMs - fleet.clock.now(), resolve));
+      storedCount += 1;
+    }
+    return append(key, event, options);
+  };
+  const fleet = await testFleet(
+    { workflows: { store, definitions: [trial] }, status: false },
+    { workflowStore: store },
+  );
+  try {
+    const api = await fleet.connectClient([trial]);
+    const ids = Array.from({ length: customers }, (_, index) => `customer-${index + 1}`);
+    const stays = (id: string): boolean => id.endsWith('0');
+    for (const id of ids) await api.start(trial, { id, input: null });
+    await fleet.advanceBy(seconds(10));
+    const reconnect = fleet.isolateDatabase();
+    for (let round = 0; round < eventsEach; round++) for (const id of ids) await api.signal(trial, id, 'viewed');
+    for (const id of ids) if (!stays(id)) await api.cancel(trial, id);
+    await fleet.advanceBy(minutes(1));
+    reconnect();
+    await fleet.advanceBy(DRAIN_MS + minutes(2));
+
+    const violations = storedCount === customers * eventsEach ? [] : [`${storedCount} signals were stored`];
+    for (const id of ids) {
+      const status = (await api.describe(trial, id))?.status;
+      if (charged.has(id) !== stays(id) || status !== (stays(id) ? 'completed' : 'cancelled'))
+        violations.push(`${id} is ${status} and was ${charged.has(id) ? '' : 'not '}charged`);
+    }
+    return violations;
+  } finally {
+    await fleet.close();
+  }
+}
