@@ -3,16 +3,18 @@
 import { describeValue } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { awaitsOf, hasEnded, readRunOrigin } from '../../core/records/workflow-journal.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { WorkflowError, invalidValueError, notRegisteredError, wrongStateError } from '../define/workflow-errors.js';
 import { answerNameOf, workflowOfToken } from '../events/callback-tokens.js';
 import { startIdOf } from '../events/run-identity.js';
+import { answerNamesIn } from '../records/callback-entries.js';
 import { storedEventId } from '../records/event-ids.js';
 import { createUpdateEvent } from '../records/update-events.js';
 import type { ClientHost } from './client-host.js';
 import { pollWorkflow, storedAnswersIn, type RunSender } from './update.js';
+import { rethrowIfPermanent } from './workflow-result.js';
 
 /**
  * `accepted`: the workflow has recorded this answer. `repeated`: it has recorded an earlier one. `gone`: the callback
@@ -43,25 +45,29 @@ export async function resolveCallback(
   if (key === undefined) return 'gone';
   if (!host.names.includes(key.name)) throw notRegisteredError(key.name, host.names);
   const name = answerNameOf(token);
-  const call = { key, options, what: 'resolve() for a callback', startedMs: host.clock.elapsedMs() };
+  const read = (): Promise<WorkflowSnapshot | undefined> => host.records.quiet.runs.readCallback(key, token);
+  const call = { key, options, read, what: 'resolve() for a callback', startedMs: host.clock.elapsedMs() };
   const event = createUpdateEvent(name, host.newSeed(), payload);
   const decide = (snapshot: WorkflowSnapshot): ResolveOutcome | undefined =>
     findOutcome(snapshot, key, name, storedEventId(event));
 
-  const first = await host.records.quiet.runs.read(key);
-  if (first === undefined) return 'gone';
-  const known = decide(first);
-  if (known !== undefined) return known;
-  const startId = startIdOf(first.record);
-  try {
-    await sender.send(key, { v: 1, id: key.id, ...event, startId });
-  } catch (error) {
-    if (error instanceof WorkflowError && error.code === 'WORKFLOW_NOT_FOUND') return 'gone';
-    throw error;
+  const [first] = await Promise.allSettled([read()]);
+  let startId: string | undefined;
+  // In a store outage the answer is published unchecked. Its name reaches only the callback that has the token.
+  if (first.status === 'rejected') rethrowIfPermanent(first.reason);
+  else {
+    const known = first.value === undefined ? 'gone' : decide(first.value);
+    if (known !== undefined) return known;
+    startId = first.value && startIdOf(first.value.record);
   }
+  await sender.send(key, { v: 1, id: key.id, ...event });
   return pollWorkflow(host, call, 'the value may still be accepted; repeat the call to find out', (snapshot) => {
+    startId ??= startIdOf(snapshot.record);
     if (startIdOf(snapshot.record) === startId) return decide(snapshot);
     throw wrongStateError(key, 'was replaced by a new run before the outcome of the answer was read');
+  }).catch((error: unknown) => {
+    if (error instanceof WorkflowError && error.code === 'WORKFLOW_NOT_FOUND') return 'gone';
+    throw error;
   });
 }
 
@@ -83,12 +89,5 @@ function findOutcome(
 
 /** A wrong token must not reach the inbox. Comparing hashes reveals nothing through its timing. */
 function hasToken({ journal }: WorkflowSnapshot, name: string): boolean {
-  const commands = new Set(
-    journal.flatMap((entry) => ('awaits' in entry && awaitsOf(entry) === 'token' ? entry.at : [])),
-  );
-  const own = journal.filter((entry) => entry.kind === 'completed' && commands.has(entry.at));
-  const kept = readRunOrigin(journal)?.turns?.flatMap(({ command, result }) => (command === 'signal' && result) || []);
-  return [...own, ...(kept ?? [])].some(
-    (entry) => entry.kind === 'completed' && typeof entry.value === 'string' && answerNameOf(entry.value) === name,
-  );
+  return journal.some((entry) => answerNamesIn(entry).includes(name));
 }

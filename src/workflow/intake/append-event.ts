@@ -3,11 +3,13 @@ import { hours } from '../../core/base/options.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { StepDonePayload } from '../../core/records/step-address.js';
 import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import { isAnswerName } from '../events/callback-tokens.js';
 import type { InboxMessage } from '../events/event-message.js';
 import { isAnswerFor, namesRun, startIdOf } from '../events/run-identity.js';
 import { mayHoldReleasedId, releasedEventId, storedEventId } from '../records/event-ids.js';
 import { decodeEvent, toEarlyCancellation } from '../records/inbox-item.js';
 import type { AppendAnswer } from '../records/inboxes.js';
+import { updateNameOf } from '../records/update-events.js';
 import { findAddressedRun } from './addressed-run.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
@@ -123,6 +125,8 @@ async function appendToCurrentOrNextRun(
   deps: IntakeDependencies,
   precedesStart: boolean,
 ): Promise<AppendAnswer> {
+  // No later run can have the token.
+  if (isAnswerName(updateNameOf(event) ?? '')) return deps.records.inboxes.append(key, event);
   const answer = await deps.records.inboxes.append(key, event, { keepMs: EARLY_EVENT_RETENTION_MS });
   if (answer === 'unknown' && event.kind === 'cancel')
     return appendToCurrentOrNextRun(key, toEarlyCancellation(event), deps, false);

@@ -29,6 +29,7 @@ import {
 } from '../records/record-kinds.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 import { controllerIdleLimitMs } from './controller-activation.js';
+import { reportExpiredEvents } from './expired-events.js';
 import { purgeRecords, purgeExpiredWorkflows } from './retention.js';
 
 /** Finished workflows may outlive `retentionMs` by this much. */
@@ -93,6 +94,7 @@ export class StoreUpkeep {
       endedBeforeMs: nowMs - retentionMs,
       yieldToEventLoop: () => this.#deps.yieldToEventLoop(),
     };
+    await reportExpiredEvents(pass, this.#deps.logger);
     await purgeRecords(purgeableRecordNamesOf(own), pass);
     for (const name of own) await purgeExpiredWorkflows(name, pass);
   }

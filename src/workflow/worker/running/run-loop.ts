@@ -2,6 +2,8 @@
 // the code a finished attempt, an event or a timer, or else starts steps. A change is stored before anything depends on it.
 import { WorkflowError, describeKey } from '../../define/workflow-errors.js';
 import { historyTooLargeError, type HistoryLimits } from '../../records/history-limits.js';
+import { isUpdateForNewerRelease } from '../../releases/added-updates.js';
+import type { SkippedRecords } from '../../releases/handover.js';
 import { isChild } from '../../replay/commands/child.js';
 import { CollectCommand } from '../../replay/commands/collect.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
@@ -35,6 +37,7 @@ export type RunLoopDependencies = InputDependencies &
     readonly executions: ExecutionCache;
     readonly historyLimits: HistoryLimits;
     readonly replaysAfterStep: boolean;
+    readonly skippedRecords: SkippedRecords;
   };
 
 type Phase =
@@ -284,12 +287,23 @@ export class RunLoop {
         .flatMap(({ attempt }) => (attempt.kind === 'stuck' ? attempt.error : []));
       const status = error === undefined ? 'running' : 'stuck';
       const change = { status, waits: this.#steps.describeWaits(execution.open), error } as const;
-      const { released, writeVersion } = await writer.write(change, { release: { seen: inbox.lastSeenSeq, wakeMs } });
+      const release = { seen: inbox.lastSeenSeq, wakeMs: this.#offerToNewerRelease(wakeMs) ?? wakeMs };
+      const { released, writeVersion } = await writer.write(change, { release });
       if (released && !waker.isDraining) this.#deps.executions.put(lease.key, execution, writeVersion);
       if (released) return { kind: 'released', wakeMs };
     }
     await this.#leased.readInboxIfNeeded();
     return 'running';
+  }
+
+  /** A run with an update that this worker lacks stays due for the others. @returns its wake time for them */
+  #offerToNewerRelease(ownWakeMs: number | undefined): number | undefined {
+    const { inbox, lease } = this.#leased;
+    const [{ workflow }, nowMs] = [this.#execution, this.#nowMs];
+    if (!inbox.items.some((item) => isUpdateForNewerRelease(item, workflow, inbox.confirmedMs(item), nowMs)))
+      return undefined;
+    this.#deps.skippedRecords.add(lease.key, nowMs, nowMs, ownWakeMs);
+    return nowMs;
   }
 
   get #nowMs(): number {
