@@ -29,7 +29,7 @@ export interface Setup {
   readonly output: RegExp;
 }
 
-/** Omits the settings of this project's own test run. */
+/** Omits the settings of this project's own test run, and keeps tools from contacting their makers. */
 export const env = {
   ...Object.fromEntries(
     Object.entries(process.env).filter(
@@ -37,6 +37,10 @@ export const env = {
     ),
   ),
   NO_COLOR: '1',
+  DO_NOT_TRACK: '1',
+  DENO_NO_UPDATE_CHECK: '1',
+  NEXT_TELEMETRY_DISABLED: '1',
+  NEXT_IGNORE_INCORRECT_LOCKFILE: '1',
 };
 
 export function run(cwd: string, command: string, ...args: string[]): Promise<string> {
@@ -50,27 +54,26 @@ export function run(cwd: string, command: string, ...args: string[]): Promise<st
 
 export class ConsumerLab {
   readonly #folder = mkdtempSync(join(tmpdir(), 'pulsework-consumer-'));
+  #tarball: string | undefined;
 
   /** Installs each project from its lock file, and compiles it in both decorator modes. */
   async prepare(): Promise<void> {
-    const tarball = await pack(this.#folder);
     for (const name of PROJECTS) {
-      const project = join(this.#folder, name);
-      for (const part of ['shared', name])
-        cpSync(join(ROOT, 'test/consumer/projects', part), project, { recursive: true });
-      await run(
-        project,
-        'npm',
-        'install',
-        '--strict-peer-deps',
-        '--prefer-offline',
-        '--ignore-scripts',
-        '--no-audit',
-        tarball,
-      );
+      const project = await this.install(name, 'shared');
       for (const config of ['tsconfig.json', 'tsconfig.standard.json'])
         await run(project, process.execPath, 'node_modules/typescript/bin/tsc', '-p', config);
     }
+  }
+
+  /** @param otherParts further folders of ./projects to copy into it. @returns the folder of the project */
+  async install(name: string, ...otherParts: string[]): Promise<string> {
+    this.#tarball ??= await pack(this.#folder);
+    const project = join(this.#folder, name);
+    for (const part of [...otherParts, name])
+      cpSync(join(ROOT, 'test/consumer/projects', part), project, { recursive: true });
+    const flags = ['--strict-peer-deps', '--prefer-offline', '--ignore-scripts', '--no-audit'];
+    await run(project, 'npm', 'install', ...flags, this.#tarball);
+    return project;
   }
 
   run({ project, args }: Pick<Setup, 'project' | 'args'>, node: string = process.execPath): Promise<string> {
