@@ -10,7 +10,8 @@ import { href, navigate, type Page, type PageProps } from '../frame/router.js';
 import { Table } from '../frame/table.js';
 import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
 import { usePoll } from '../frame/use-poll.js';
-import { Notes, ReplayAction, ReplayProgress, RetriesPage, SCAN_INTERVAL_MS } from './repairs.js';
+import { Notes, RetriesPage, SCAN_INTERVAL_MS } from './repairs.js';
+import { ReplayAction, ReplayProgress } from './replay.js';
 import { HandlerLink, HandlerName, retriesHref, useHandlerLabel } from '../frame/handler-name.js';
 
 export const pages: Page[] = [
@@ -20,7 +21,8 @@ export const pages: Page[] = [
 ];
 
 function MessagesPage({ query }: PageProps): VNode {
-  const { topics = [], handlers = [] } = usePoll<MessageChoices>('messages/choices').data ?? {};
+  const choices = usePoll<MessageChoices>('messages/choices').data;
+  const { topics = [], handlers = [] } = choices ?? {};
   const poll = usePoll<FindResult>('messages', query, SCAN_INTERVAL_MS);
   const options = topics.map((topic) => (
     <option key={topic} value={topic}>
@@ -51,7 +53,7 @@ function MessagesPage({ query }: PageProps): VNode {
             <textarea name="payload" required rows={5} spellcheck={false} />
           </Field>
         </Action>
-        <ReplayAction handlers={handlers} />
+        <ReplayAction {...choices} />
       </PageHeader>
       <ReplayProgress />
       <form class="row" role="search" onSubmit={search}>

@@ -1,14 +1,12 @@
-// Replays, and the retries that wait for a handler.
+// The retries that wait for a handler.
 import type { VNode } from 'preact';
-import type { ReplayJob } from '../../src/dashboard/routes/messages.js';
 import type { RetriesResult } from '../../src/operations/messages/types.js';
 import { Action, toast } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatTime, plural } from '../frame/format.js';
-import { Card, Field, Loaded, Notice, PageHeader } from '../frame/layout.js';
+import { Card, Loaded, Notice, PageHeader } from '../frame/layout.js';
 import { href, type PageProps } from '../frame/router.js';
 import { Table } from '../frame/table.js';
-import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
 import { usePoll } from '../frame/use-poll.js';
 import { useHandlerLabel } from '../frame/handler-name.js';
 
@@ -22,56 +20,6 @@ export function Notes({ notes }: { readonly notes: readonly string[] }): VNode |
         <div key={note}>{note}</div>
       ))}
     </Notice>
-  );
-}
-
-export function ReplayAction({ handlers }: { readonly handlers: readonly string[] }): VNode {
-  const start = (form: FormData): unknown =>
-    post('replay', { ...readFormWithRange(form), again: form.has('again'), dryRun: form.has('dryRun') });
-  return (
-    <Action label="Replay" confirm={{ title: 'Replay messages to one handler', label: 'Start' }} run={start}>
-      <Field label="Handler">
-        <select name="handler">
-          {handlers.map((name) => (
-            <option key={name}>{name}</option>
-          ))}
-        </select>
-      </Field>
-      <TimeRangeFields isRequired />
-      <Field label="Key" hint="Optional.">
-        <input name="key" autocomplete="off" />
-      </Field>
-      <Field label="Replay id" hint="Only to continue a replay that was stopped.">
-        <input name="replayId" autocomplete="off" />
-      </Field>
-      <label>
-        <input type="checkbox" name="again" /> Repeat work that is already recorded
-      </label>
-      <label>
-        <input type="checkbox" name="dryRun" defaultChecked /> Only count the messages
-      </label>
-    </Action>
-  );
-}
-
-export function ReplayProgress(): VNode | null {
-  const job = usePoll<ReplayJob>('replay', undefined, ({ isRunning }) => (isRunning ? 500 : 5_000)).data;
-  if (job?.handler === undefined) return null;
-  const { completed = 0, selected = 0, suppressed = 0, failed = 0, skipped = 0, notes = [] } = job;
-  const ending = job.isComplete ? 'finished' : 'incomplete';
-  return (
-    <Card
-      title={`Replay to ${job.handler}: ${job.isRunning ? 'running' : ending}`}
-      note={`Replay id ${job.replayId}`}
-      actions={job.isRunning && <Action label="Stop" run={() => post('replay/cancel')} />}
-    >
-      <p>
-        {job.dryRun
-          ? `Would replay ${plural(selected, 'message')}.`
-          : `Replayed ${completed} of ${selected}: ${suppressed} suppressed, ${failed} failed, ${skipped} skipped.`}
-      </p>
-      <Notes notes={notes} />
-    </Card>
   );
 }
 

@@ -20,6 +20,8 @@ export interface MessageChoices {
   readonly topics: readonly string[];
   readonly handlers: readonly string[];
   readonly traceUrl: string | undefined;
+  /** The process in which a replay runs its handler. */
+  readonly process: { readonly isWorker: boolean; readonly host: string; readonly id: number };
 }
 
 /** The latest replay of this dashboard. Empty if there was none. */
@@ -33,6 +35,7 @@ export function messageRoutes(context: DashboardContext): Route[] {
       topics: sourceTopicsOf(context),
       handlers: context.getHandlerPlans().map(({ name }) => name),
       traceUrl: context.traceUrl,
+      process: processOf(context),
     })),
     getRoute('messages', (request) => find(context, request)),
     postRoute('messages/publish', 'publish a message', (request) =>
@@ -54,6 +57,11 @@ export function messageRoutes(context: DashboardContext): Route[] {
 
 function messagesOf(context: DashboardContext): Messages {
   return new Messages(applicationOptionsOf(context));
+}
+
+function processOf(context: DashboardContext): MessageChoices['process'] {
+  const { host, processId } = context.startPlan().options.environment;
+  return { isWorker: context.config === undefined, host, id: processId };
 }
 
 function sourceTopicsOf(context: DashboardContext): string[] {
@@ -121,20 +129,34 @@ function replayRoutes(context: DashboardContext): Route[] {
       if (job.isRunning === true) throw new HttpError(409, 'another replay is running');
       const [handler, since, until] = [request.text('handler'), dateOf(request, 'sinceMs'), dateOf(request, 'untilMs')];
       if (since === undefined) throw new HttpError(400, '"sinceMs" is required');
-      const [again, dryRun] = [request.params['again'] === true, request.params['dryRun'] === true];
+      const [again, newest, replace, dryRun] = ['again', 'newest', 'replace', 'dryRun'].map(
+        (name) => request.params[name] === true,
+      );
       const options = {
         handler,
         since,
         until,
         again,
+        newest,
+        replace,
+        types: (request.optionalText('types')?.trim() || undefined)?.split(',').map((type) => type.trim()),
+        from: request.optionalText('from') || undefined,
         dryRun,
         replayId: request.optionalText('replayId') || randomUUID(),
       };
       request.addLogFields(options);
       cancellation = new AbortController();
       const signal = AbortSignal.any([cancellation.signal, context.signal]);
+      const workflows = context.config === undefined ? registeredClientsOf(context.runtime) : [];
       running = messagesOf(context)
-        .replay({ ...options, key: request.optionalText('key') || undefined, signal, onProgress: update })
+        .replayWith(workflows, {
+          ...options,
+          key: request.optionalText('key') || undefined,
+          signal,
+          onProgress: update,
+        })
+        // A replay that has finished has no position, unlike its progress.
+        .then((result) => ({ position: undefined, ...result }))
         .catch((error: unknown) => ({
           isComplete: false,
           notes: [redactAndTruncate(toError(error).message, context.getHandlerPlans())],

@@ -1,4 +1,5 @@
 // Explains the effect of a replay to a trigger, and chooses the replays that finish the repair.
+import { updateNameOf } from '../../../workflow/records/update-events.js';
 import { pluralizeCount } from '../../monitor/handler-status.js';
 import type { Inspection } from '../inspection.js';
 import type { ReplayOptions } from '../types.js';
@@ -74,6 +75,9 @@ function describeStarts(replay: TriggerReplay, { dryRun, again, newest, replace 
 
 function describeSignals({ tally, trigger }: TriggerReplay, senders: readonly Trigger[]): string[] {
   return [...tally.signalCountByName].map(([name, count]) => {
+    const update = updateNameOf({ kind: 'signal', name });
+    if (update !== undefined)
+      return `The new runs lack ${pluralizeCount(count, `"${update}" update`)} that the old runs received. Their callers must repeat them.`;
     const sender = senders.find(({ signalNames }) => signalNames.includes(name));
     const remedy = sender
       ? `A replay to the trigger "${sender.label}" sends those that came from its topic.`
