@@ -98,7 +98,14 @@ export type { ErrorCode } from './core/base/errors.js';
 export type { AttemptRecord, AttemptStore, AttemptStoreSummary } from './ports/attempt-store.js';
 export type { AttemptEnd, AttemptStart } from './core/records/attempt-records.js';
 export type { Clock, Timer } from './ports/clock.js';
-export type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from './ports/idempotency-store.js';
+export type {
+  ClaimAnswer,
+  IdempotencyStore,
+  LeaseTimes,
+  OutcomeRewrite,
+  RecordMatch,
+  RecordTimes,
+} from './ports/idempotency-store.js';
 export type { RecordedError, RecordedMessage, RecordedOutcome } from './core/records/recorded-outcome.js';
 export type { LogFields, Logger } from './ports/logger.js';
 export type { Creation, Plugin, PublishRequest, ReceiveCall, StepCall, WorkflowStatusReport } from './ports/plugin.js';

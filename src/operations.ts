@@ -39,6 +39,8 @@ export { tailTopic } from './operations/tail-topic.js';
 export type { TailOptions, TailedMessage } from './operations/tail-topic.js';
 export { Messages } from './operations/messages/messages.js';
 export type {
+  EraseOutcomesOptions,
+  EraseOutcomesResult,
   FindOptions,
   FindResult,
   HandlerFate,
@@ -46,6 +48,7 @@ export type {
   ReplayOptions,
   ReplayProgress,
   ReplayResult,
+  ReplayWorkflowCounts,
   RetriesOptions,
   RetriesResult,
   WaitingMessage,

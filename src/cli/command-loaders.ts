@@ -19,6 +19,7 @@ const COMMAND_LOADERS: Readonly<Record<string, () => Promise<AddCommand>>> = {
   find: async () => (await import('./commands/find.js')).addFindCommand,
   replay: async () => (await import('./commands/replay.js')).addReplayCommand,
   retries: async () => (await import('./commands/retries.js')).addRetriesCommand,
+  'erase-outcomes': async () => (await import('./commands/erase-outcomes.js')).addEraseOutcomesCommand,
   explain: async () => (await import('./commands/explain.js')).addExplainCommand,
   doctor: async () => (await import('./commands/doctor.js')).addDoctorCommand,
   rehearse: async () => (await import('./commands/rehearse.js')).addRehearseCommand,

@@ -3,6 +3,7 @@
 // Keys and records are shared with an IdempotencyStore in the same database. There are no leases. The transaction locks
 // the key, and a rollback or a crash releases it.
 import type { RecordedOutcome } from '../core/records/recorded-outcome.js';
+import type { OutcomeRewrite, RecordMatch } from './idempotency-store.js';
 
 /** @advanced */
 export interface EffectTimes {
@@ -32,6 +33,8 @@ export interface EffectStore<Tx extends object> {
   begin(key: string, times: EffectTimes): Promise<EffectAnswer<Tx>>;
   /** As `IdempotencyStore.findRecorded`. It is called without `open`. */
   findRecorded?(keys: readonly string[], times: { readonly nowMs: number }): Promise<readonly string[]>;
+  /** As `IdempotencyStore.rewriteOutcomes`. It is called without `open`. */
+  rewriteOutcomes?(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void>;
   /** Deletes some expired keys. A runtime calls this every hour. @returns whether to call it again at once */
   purgeExpired?(): Promise<boolean>;
 }

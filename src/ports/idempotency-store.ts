@@ -32,6 +32,19 @@ export interface RecordTimes {
   readonly ttlMs: number;
 }
 
+/** Selects the records whose key is one of `keys`, or begins with one of `prefixes`. @advanced */
+export interface RecordMatch {
+  readonly keys: readonly string[];
+  readonly prefixes: readonly string[];
+}
+
+/** Returns the outcome to store instead, or undefined to keep it. @advanced */
+export type OutcomeRewrite = (outcome: RecordedOutcome, key: string) => RecordedOutcome | undefined;
+
+export function matchesRecord({ keys, prefixes }: RecordMatch, key: string): boolean {
+  return keys.includes(key) || prefixes.some((prefix) => key.startsWith(prefix));
+}
+
 export interface IdempotencyStore {
   /** For logs and errors, e.g. `memory`. */
   readonly name: string;
@@ -54,6 +67,11 @@ export interface IdempotencyStore {
    * Without it, `pulsework rehearse` cannot tell whether a release changes the keys.
    */
   findRecorded?(keys: readonly string[], times: { readonly nowMs: number }): Promise<readonly string[]>;
+  /**
+   * Calls `rewrite` for each matching outcome, even an expired one, and keeps its expiry time. It need not be atomic.
+   * Without it, `pulsework erase-outcomes` rejects the store.
+   */
+  rewriteOutcomes?(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void>;
   /** Deletes some expired keys. A runtime calls this every hour. @returns whether to call it again at once */
   purgeExpired?(): Promise<boolean>;
 }

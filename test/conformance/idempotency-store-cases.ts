@@ -41,6 +41,33 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
+    title: 'rewrites only the matching outcomes, and keeps their expiry',
+    run: async (store) => {
+      const long = 'é'.repeat(1_024);
+      const [matching, others] = [
+        ['k%', 'k%/😀', long],
+        ['k%1', 'k1/a', 'K%/a'],
+      ];
+      const erased = { version: 1, kind: 'success', messages: [] } as const;
+      for (const key of [...matching, ...others, 'k%/claimed']) await store.claim(key, 'one', { nowMs: 0, ...LEASE });
+      for (const key of [...matching, ...others]) await store.record(key, 'one', SKIPPED, { nowMs: 0, ...TTL });
+      const seen: Record<string, unknown> = {};
+
+      await store.rewriteOutcomes?.({ keys: others, prefixes: [] }, () => undefined);
+      await store.rewriteOutcomes?.({ keys: ['k%', long], prefixes: ['k%/'] }, (outcome, key) => {
+        seen[key] = outcome;
+        return erased;
+      });
+
+      expect(seen).toEqual(Object.fromEntries(matching.map((key) => [key, SKIPPED])));
+      for (const key of [...matching, ...others]) {
+        const outcome = matching.includes(key) ? erased : SKIPPED;
+        expect(await store.claim(key, 'two', { nowMs: 1, ...LEASE })).toEqual({ kind: 'recorded', outcome });
+      }
+      expect(await store.claim('k%', 'two', { nowMs: 60_000, ...LEASE })).toEqual({ kind: 'claimed' });
+    },
+  },
+  {
     title: 'grants a key to exactly one of many concurrent claims',
     run: async (store) => {
       const answers = await Promise.all(

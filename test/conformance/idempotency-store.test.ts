@@ -27,6 +27,7 @@ function storeWithClock(store: IdempotencyStore, database: SqliteDatabase): Idem
     renew: (key, owner, times) => (moveTo(times), store.renew(key, owner, times)),
     record: (key, owner, outcome, times) => (moveTo(times), store.record(key, owner, outcome, times)),
     release: (key, owner) => store.release(key, owner),
+    rewriteOutcomes: (match, rewrite) => store.rewriteOutcomes!(match, rewrite),
     findRecorded: (keys, times) => (moveTo(times), store.findRecorded!(keys, times)),
   };
 }

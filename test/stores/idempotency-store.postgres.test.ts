@@ -30,6 +30,7 @@ async function storeWithClock({ pool, schema }: PostgresPlace): Promise<Idempote
     renew: (key, owner, times) => moveTo(times).then(() => store.renew(key, owner, times)),
     record: (key, owner, outcome, times) => moveTo(times).then(() => store.record(key, owner, outcome, times)),
     release: (key, owner) => store.release(key, owner),
+    rewriteOutcomes: (match, rewrite) => store.rewriteOutcomes(match, rewrite),
     findRecorded: (keys, times) => moveTo(times).then(() => store.findRecorded(keys)),
   };
 }

@@ -1,21 +1,161 @@
 // Runs the commands of the runbook as they are printed, on Pulsar and PostgreSQL.
+import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import pg from 'pg';
-import { consoleLogger, defineHandler, hours, idempotent, poison, retryAfter, success, topic } from 'pulsework';
-import { startApplication } from 'pulsework/operations';
-import { postgresIdempotencyStore, postgresWorkflowStore } from 'pulsework/postgres';
+import {
+  consoleLogger,
+  defineHandler,
+  hours,
+  idempotent,
+  poison,
+  retryAfter,
+  success,
+  topic,
+  type Delivery,
+} from 'pulsework';
+import { startApplication, type PulseworkConfig } from 'pulsework/operations';
+import { postgresEffects, postgresIdempotencyStore, postgresWorkflowStore } from 'pulsework/postgres';
 import { wire } from 'pulsework/wire';
-import { defineWorkflow, startOn } from 'pulsework/workflow';
+import { defineWorkflow, startOn, type WorkflowsOptions } from 'pulsework/workflow';
+import { afterAll, expect as assert, type TestContext } from 'vitest';
 import { z } from 'zod';
-import { runCli } from '../support/fixtures/run-cli.js';
+import { startCli } from '../support/fixtures/run-cli.js';
 import { PostgresServer, postgresMissing } from '../support/servers/postgres/postgres-server.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
+import { RELEASED_AND_SETTLED, SETTLED, SETTLED_AGAIN, chargingService, sessions, unplugs } from './charging.js';
+import { INCIDENTS, loadRecipe, sqlOf } from './runbook-commands.js';
 
-const RUNBOOK = readFileSync(new URL('../../docs/guides/runbook.md', import.meta.url), 'utf8');
 const WAIT = { timeout: 60_000 };
 const documents = topic<string>('documents', { producer: { batching: true } });
 const indexed = topic<string>('indexed');
+
+const mails = topic<string>('mails');
+const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, at) => `s-${from + at}`);
+const each = (ids: readonly string[], entries: readonly string[]) => Object.fromEntries(ids.map((id) => [id, entries]));
+
+let postgres: Promise<PostgresServer> | undefined;
+afterAll(async () => (await postgres)?.stop());
+
+/** A namespace, a database and an operator's terminal. */
+class Site {
+  readonly pool: pg.Pool;
+  /** The runbook's commands that have yet to run. */
+  readonly commands: string[];
+  readonly env: Record<string, string>;
+  readonly #onFinished: TestContext['onTestFinished'];
+  #config: PulseworkConfig = {};
+
+  constructor(env: Record<string, string>, commands: string[], onFinished: TestContext['onTestFinished']) {
+    this.pool = new pg.Pool({ connectionString: env['DATABASE_URL'] });
+    this.commands = commands;
+    this.env = env;
+    this.#onFinished = onFinished;
+    onFinished(() => this.pool.end());
+  }
+
+  async deploy(handlers: PulseworkConfig['handlers'], ...definitions: WorkflowsOptions['definitions']) {
+    const store = postgresWorkflowStore({ pool: this.pool });
+    this.#config = {
+      handlers,
+      workflows: definitions.length === 0 ? undefined : { store, definitions, scanIntervalMs: 500 },
+      namespace: this.env['PULSEWORK_NAMESPACE'],
+      status: true,
+      logger: consoleLogger({ level: 'silent' }),
+    };
+    const { runtime, workflows } = await startApplication(this.#config, wire({ serviceUrl: this.env['PULSAR_URL']! }));
+    this.#onFinished(async () => void (await runtime.close()));
+    return { runtime, workflows: workflows! };
+  }
+
+  start(line: string) {
+    const words = line.replace(/^pulsework /, '').replaceAll(/"\$(\w+)"/g, (_, name: string) => this.env[name]!);
+    return startCli(words.split(' '), { config: this.#config, env: this.env });
+  }
+
+  readonly run = async (line: string, code = 0) => {
+    const { stdout, stderr, ...result } = await this.start(line).done;
+    assert(result.code, `${line}\n${stdout}${stderr}`).toBe(code);
+    return stdout + stderr;
+  };
+
+  readonly next = () => this.run(this.commands.shift()!);
+
+  /** A replay skips the messages that the workers have not acknowledged. */
+  async backlog(): Promise<number> {
+    const { PULSAR_ADMIN_URL: url, PULSEWORK_NAMESPACE: namespace } = this.env;
+    const get = async (path: string) => (await fetch(`${url}/admin/v2/persistent/${path}`)).json();
+    const names = ((await get(namespace!)) as string[]).filter((name) => /\/[a-z]+(-partition-\d+)?$/.test(name));
+    const stats = (await Promise.all(names.map((name) => get(`${name.split('//')[1]}/stats`)))) as {
+      subscriptions: Record<string, { msgBacklog: number }>;
+    }[];
+    return stats
+      .flatMap(({ subscriptions }) => Object.values(subscriptions))
+      .reduce((sum, { msgBacklog }) => sum + msgBacklog, 0);
+  }
+
+  /** Every row of every table, with the payloads of recorded messages decoded. */
+  async dump(): Promise<string> {
+    const { rows } = await this.pool.query<{ text: string }>(
+      `SELECT schema_to_xml('pulsework', false, false, '')::text AS text`,
+    );
+    return rows[0]!.text.replaceAll(/(?<="payload":")[\w+/=]+/g, (text) => Buffer.from(text, 'base64').toString());
+  }
+}
+
+const playedHeadings: string[] = [];
+
+/** The story must run every command under these headings. */
+function incident(
+  title: string,
+  headings: readonly string[],
+  story: (site: Site, expect: TestContext['expect']) => Promise<void>,
+) {
+  playedHeadings.push(...headings);
+  test(title, { timeout: 240_000 }, async ({ pulsar, expect, skip, onTestFinished }) => {
+    skip(postgresMissing() !== undefined, postgresMissing());
+    const name = `runbook_${randomUUID().slice(0, 8)}`;
+    const url = new URL((await (postgres ??= PostgresServer.start())).url);
+    const administrator = new pg.Pool({ connectionString: url.href });
+    await administrator.query(`CREATE DATABASE ${name}`).finally(() => administrator.end());
+    url.pathname = name;
+    await pulsar.admin.createNamespace(`public/${name}`);
+    onTestFinished(() => pulsar.admin.deleteNamespace(`public/${name}`));
+    const env = {
+      PULSAR_URL: pulsar.serviceUrl,
+      PULSAR_ADMIN_URL: pulsar.address.adminUrl,
+      PULSEWORK_NAMESPACE: `public/${name}`,
+      DATABASE_URL: url.href,
+    };
+    const site = new Site(
+      env,
+      headings.flatMap((heading) => INCIDENTS.get(heading)!),
+      onTestFinished,
+    );
+
+    await story(site, expect);
+
+    expect(site.commands).toEqual([]);
+  });
+}
+
+async function deployCharging(
+  site: Site,
+  handlers: NonNullable<PulseworkConfig['handlers']> = [],
+  ...others: WorkflowsOptions['definitions']
+) {
+  const service = chargingService(postgresIdempotencyStore({ pool: site.pool }));
+  const { runtime, workflows } = await site.deploy([service.pricing, ...handlers], service.settle, ...others);
+  return {
+    ...service,
+    workflows,
+    plug: (ids: string[], customer = '7') =>
+      Promise.all(ids.map((id) => runtime.publisher(sessions).publish({ id, customer, cents: 100 }, { key: id }))),
+    unplug: (ids: string[]) => Promise.all(ids.map((id) => runtime.publisher(unplugs).publish(id, { key: id }))),
+    countOf: async (status: 'completed' | 'cancelled') => (await workflows.list({ name: 'settle', status })).length,
+  };
+}
 
 function application(pool: pg.Pool) {
   const state = {
@@ -74,37 +214,27 @@ function application(pool: pg.Pool) {
             return id === 'doc-0' && !state.isFixed ? poison('bug') : ++state.ingested;
           }),
   });
-  return {
-    state,
-    handlers: [index, ...counters],
-    workflows: { store: postgresWorkflowStore({ pool }), definitions: [ingest], scanIntervalMs: 500 },
-  };
+  return { state, handlers: [index, ...counters], ingest };
 }
 
-test(
+test('every incident of the runbook has a story, and at most five commands', ({ expect }) => {
+  expect(playedHeadings.toSorted()).toEqual([...INCIDENTS.keys()].toSorted());
+  expect([...INCIDENTS].filter(([, commands]) => commands.length > 5)).toEqual([]);
+});
+
+incident(
   'the runbook repairs 20 of 20 documents, and no other subscription sees them again',
-  { timeout: 240_000 },
-  async ({ pulsar, expect, skip, onTestFinished }) => {
-    skip(postgresMissing() !== undefined, postgresMissing());
-    const server = await PostgresServer.start();
-    const pool = new pg.Pool({ connectionString: server.url });
-    onTestFinished(() => pool.end().then(() => server.stop()));
-    const namespace = `public/runbook-${randomUUID()}`;
-    await pulsar.admin.createNamespace(namespace);
-    const { state, ...parts } = application(pool);
-    const config = { ...parts, namespace, status: true, logger: consoleLogger({ level: 'silent' }) };
-    const { runtime, workflows } = await startApplication(config, wire({ serviceUrl: pulsar.serviceUrl }));
-    onTestFinished(() => runtime.close().then(() => pulsar.admin.deleteNamespace(namespace)));
-    const run = async (line: string, code = 0) => {
-      const result = await runCli(line.split(' '), {
-        config,
-        env: { PULSAR_URL: pulsar.serviceUrl, PULSAR_ADMIN_URL: pulsar.address.adminUrl },
-      });
-      expect(result.code, `${line}\n${result.stderr}`).toBe(code);
-      return result.stdout;
-    };
-    const commands = [...RUNBOOK.matchAll(/^pulsework (.*)$/gm)].map(([, line]) => line!);
-    const next = () => run(commands.shift()!);
+  [
+    'Find a message',
+    'Reprocess messages after a bad release',
+    'Run waiting retries now',
+    'Hold workflows while you fix a bug',
+    'Retry failed workflows',
+  ],
+  async (site, expect) => {
+    const { run, next } = site;
+    const { state, handlers, ingest } = application(site.pool);
+    const { runtime, workflows } = await site.deploy(handlers, ingest);
     const publish = (key: string) => runtime.publisher(documents).publish(key, { key });
     await Promise.all(Array.from({ length: 20 }, (_, n) => publish(`doc-${n}`)));
     await expect.poll(() => state, WAIT).toMatchObject({ audited: 20, outputs: 20, ingested: 19 });
@@ -132,17 +262,271 @@ test(
     for (const text of ['Stored the pause', 'Stored the resume', 'doc-0', 'Retried 1 workflow'])
       expect(await next()).toContain(text);
     await expect.poll(() => state, WAIT).toMatchObject({ audited: 21, ingested: 21 });
-    expect(commands).toEqual([]);
 
     const trigger = runtime.health().find(({ handler }) => handler.endsWith(':documents'))!.handler;
     for (const text of ['Replayed 1 of 1', '1 suppressed']) {
       expect(await run(`replay --handler ${trigger} --since 1h --key doc-7 --again --replay-id r1 --yes`)).toContain(
         text,
       );
-      expect(await workflows!.handle('ingest', 'doc-7').result()).toBe(22);
+      expect(await workflows.handle('ingest', 'doc-7').result()).toBe(22);
     }
-    const waiting = await workflows!.start('ingest', { id: 'wait', input: 'wait' });
-    await workflows!.signal('ingest', 'fork', 'go', 'early');
+    const waiting = await workflows.start('ingest', { id: 'wait', input: 'wait' });
+    await workflows.signal('ingest', 'fork', 'go', 'early');
     expect(await (await waiting.fork({ id: 'fork' })).result()).toBe('early');
+  },
+);
+
+incident(
+  '20 of 20 mispriced workflows are corrected, and the 10 right ones run once',
+  ['Correct the workflows that a bad release started'],
+  async (site, expect) => {
+    const { bugs, bank, plug, unplug, countOf } = await deployCharging(site);
+    const [wrongOpen, wrong, right, rightOpen] = [range(1, 8), range(9, 20), range(21, 25), range(26, 30)];
+    bugs.mispricedIds = new Set([...wrong, ...wrongOpen]);
+    await plug(range(1, 30));
+    await unplug([...wrong, ...right]);
+    await expect.poll(() => countOf('completed'), WAIT).toBe(17);
+    await expect.poll(() => Object.keys(bank), WAIT).toHaveLength(30);
+    await expect.poll(() => site.backlog(), WAIT).toBe(0);
+    bugs.mispricedIds.clear();
+
+    expect(await site.next()).toContain('pricing feeds the trigger "settle, from priced"');
+    expect(await site.next()).toMatch(
+      /30 starts ignored.*ignores 20 starts.*Next: .*settle:priced .*--newest --replace/s,
+    );
+    await expect.poll(() => site.backlog(), WAIT).toBe(0);
+    const counts = '0 runs started, 20 runs replaced, 40 starts ignored, 12 signals needed';
+    expect(await site.next()).toContain(counts);
+    const replaced = await site.next();
+    expect(replaced).toContain(counts);
+    expect(await site.run(`${/^Next: (.*)/m.exec(replaced)![1]} --dry-run`)).toContain('Would replay 12 messages');
+    expect(await site.next()).toContain('Replayed 12 of 12');
+    await unplug([...wrongOpen, ...rightOpen]);
+
+    await expect.poll(() => countOf('completed'), WAIT).toBe(30);
+    expect(bank).toEqual({
+      ...each(wrong, SETTLED_AGAIN),
+      ...each(wrongOpen, RELEASED_AND_SETTLED),
+      ...each([...right, ...rightOpen], SETTLED),
+    });
+  },
+);
+
+incident('the command that an interrupted replay prints sends no mail twice', [], async (site, expect) => {
+  const batched = topic<string>('mails', { producer: { batching: true } });
+  const { PULSAR_ADMIN_URL: url, PULSEWORK_NAMESPACE: namespace } = site.env;
+  const request = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: '3' };
+  expect((await fetch(`${url}/admin/v2/persistent/${namespace}/mails/partitions`, request)).ok).toBe(true);
+  const sent: string[] = [];
+  const handle = ({ payload }: Delivery<string>) => {
+    if (sent.push(payload) === 1_450) first.signal();
+    return success();
+  };
+  const { runtime } = await site.deploy([
+    defineHandler({ name: 'notify', source: batched, subscription: 'notify', handle }),
+  ]);
+  await Promise.all(range(1, 1_000).map((key) => runtime.publisher(batched).publish(key, { key })));
+  await expect.poll(() => site.backlog(), WAIT).toBe(0);
+
+  const first = site.start('replay --handler notify --since 1h --again --yes');
+  const { code, stderr } = await first.done;
+  expect([code, sent.length < 2_000]).toEqual([130, true]);
+  await site.run(`${/^Next: (.*)/m.exec(stderr)![1]} --yes`);
+
+  expect(sent.slice(1_000).toSorted()).toEqual(range(1, 1_000).toSorted());
+});
+
+incident(
+  '20 of 20 workflows with a wrong fee capture the right amount, and later ones run once',
+  ['Run a step again in finished workflows'],
+  async (site, expect) => {
+    const { bugs, bank, plug, unplug, countOf } = await deployCharging(site);
+    const [wrong, right] = [range(1, 20), range(21, 25)];
+    bugs.fee = 900;
+    await Promise.all([plug(wrong), unplug(wrong)]);
+    await expect.poll(() => countOf('completed'), WAIT).toBe(20);
+    bugs.fee = 0;
+    site.env['FIXED'] = new Date().toISOString();
+    expect(await site.next()).toContain('result of step "fee": 900');
+    await Promise.all([plug(right), unplug(right)]);
+    await expect.poll(() => countOf('completed'), WAIT).toBe(25);
+
+    for (const text of ['20 workflows', 'Forked 20 workflows']) expect(await site.next()).toContain(text);
+
+    await expect.poll(() => countOf('completed'), WAIT).toBe(45);
+    expect(bank).toEqual({ ...each(wrong, ['hold 100', 'capture 1000', 'capture 100']), ...each(right, SETTLED) });
+  },
+);
+
+incident(
+  'status shows a backlog and stuck workflows, and their work is then done once',
+  ['Find out why a backlog grows'],
+  async (site, expect) => {
+    const keys = Array.from({ length: 20 }, (_, at) => `doc-${40 + at}`);
+    const work: Record<string, string[]> = {};
+    const note = (key: string, entry: string) => (work[key] ??= []).push(entry);
+    let isFixed = false;
+    const index = defineHandler({
+      name: 'index',
+      source: documents,
+      subscription: 'index',
+      handle: ({ payload }) => (note(payload, 'index'), success()),
+    });
+    const ingest = defineWorkflow({
+      name: 'ingest',
+      version: 1,
+      input: z.string(),
+      onStepExhausted: 'hold',
+      triggers: [startOn(documents, { id: ({ payload }) => payload })],
+      async run(flow, key) {
+        await flow.step('store', () => note(key, 'store'));
+        const extract = () => (isFixed ? note(key, 'extract') : Promise.reject(new Error('no parser')));
+        await flow.step('extract', extract, { redelivery: { maxDeliveries: 1 } });
+      },
+    });
+    const { runtime, workflows } = await site.deploy([index], ingest);
+    await expect.poll(() => site.run('status'), WAIT).toMatch(/^index/m);
+    await site.run('pause index');
+    for (const key of keys) await runtime.publisher(documents).publish(key, { key });
+    await expect.poll(() => workflows.list({ status: 'stuck' }), WAIT).toHaveLength(20);
+
+    expect(await site.next()).toMatch(/^index +paused +1 +20 .*ingest: 20 stuck workflows/ms);
+    await site.next();
+    await expect.poll(() => work, WAIT).toEqual(each(keys, ['store', 'index']));
+    for (const text of ['doc-42', 'no parser']) expect(await site.next()).toContain(text);
+    isFixed = true;
+    expect(await site.next()).toContain('Retried 20 workflows');
+
+    await expect.poll(() => work, WAIT).toEqual(each(keys, ['store', 'index', 'extract']));
+  },
+);
+
+incident(
+  'status names a flooding tenant, and the recipe serves another one before the flood',
+  ['Serve other tenants during a flood'],
+  async (site, expect) => {
+    const flood = range(1, 2_000);
+    const sent: string[] = [];
+    let delayMs = 1_000;
+    const send = (address: string) => setTimeout(delayMs).then(() => void sent.push(address));
+    const mailer = defineHandler({
+      name: 'mailer',
+      source: mails,
+      subscription: 'mailer',
+      maxLaneMessages: 50,
+      fairness: { by: ({ properties }) => properties['tenant'], maxConcurrent: 1 },
+      handle: ({ payload }) => send(payload).then(() => success()),
+    });
+    const { runtime } = await site.deploy([mailer]);
+    const publish = (address: string, tenant: string) =>
+      runtime.publisher(mails).publish(address, { properties: { tenant } });
+    await Promise.all(flood.map((address) => publish(address, 'tenant-99')));
+    await publish('ann', 'tenant-1');
+
+    const status = site.commands.shift()!;
+    await expect.poll(() => site.run(status), WAIT).toMatch(/buffer full.*tenant-99/);
+    await runtime.drain();
+    expect(sent).not.toContain('ann');
+    const { Mailer } = loadRecipe('fairness', 'mailer.ts', { send }) as { Mailer: new () => object };
+    await site.deploy([Mailer]);
+    await expect.poll(() => sent, WAIT).toContain('ann');
+    const again = site.commands.shift()!;
+    await expect.poll(() => site.run(again), WAIT).toMatch(/^Mailer.deliver +\w+ +1 +[\d,]{3,} /m);
+
+    delayMs = 0;
+    await expect.poll(() => sent.toSorted(), WAIT).toEqual(['ann', ...flood].toSorted());
+  },
+);
+
+incident(
+  'a shared limit follows the new rate in handlers and steps',
+  ["Stay within a provider's limit"],
+  async (site, expect) => {
+    await site.pool.query(sqlOf('fairness'));
+    const { sharedLimit } = loadRecipe('fairness', 'shared-limit.ts') as {
+      sharedLimit: (pool: pg.Pool, name: string) => (run: { signal: AbortSignal }) => Promise<void>;
+    };
+    const turn = sharedLimit(site.pool, 'crm');
+    const callTimesMs: number[] = [];
+    const call = (run: { signal: AbortSignal }) => turn(run).then(() => callTimesMs.push(performance.now()));
+    const { runtime } = await site.deploy(
+      [
+        defineHandler({
+          name: 'crm',
+          source: mails,
+          subscription: 'crm',
+          handle: (mail) => call(mail).then(() => success()),
+        }),
+      ],
+      defineWorkflow({
+        name: 'sync',
+        version: 1,
+        input: z.string(),
+        triggers: [startOn(mails, { id: ({ payload }) => payload })],
+        run: (flow) => flow.step('call', call),
+      }),
+    );
+
+    const env = { PATH: process.env['PATH'], ...site.env };
+    await promisify(execFile)('sh', ['-c', `${site.commands.shift()} "$DATABASE_URL"`], { env });
+    const beganMs = performance.now();
+    await Promise.all(range(1, 20).map((key) => runtime.publisher(mails).publish(key, { key })));
+
+    await expect.poll(() => callTimesMs, WAIT).toHaveLength(40);
+    // A busy machine can only delay a call.
+    expect(callTimesMs.filter((atMs, earlier) => atMs - beganMs < (earlier - 1) * 50)).toEqual([]);
+  },
+);
+
+incident(
+  'an erased customer leaves nothing in the database, and their duplicates do not run',
+  ["Erase a customer's data"],
+  async (site, expect) => {
+    const effects = postgresEffects({ pool: site.pool });
+    const audit = defineHandler({
+      name: 'audit',
+      source: sessions,
+      subscription: 'audit',
+      handle: ({ key }) => (key === 's-1' ? success() : poison('no address')),
+    });
+    const greet = defineWorkflow({
+      name: 'greet',
+      version: 1,
+      input: z.string(),
+      run: (flow, address) => flow.step('save', () => address, { effects }),
+    });
+    const join = defineWorkflow({
+      name: 'join',
+      version: 1,
+      input: z.string(),
+      run: (flow, address) => flow.child(greet, address),
+    });
+    const { bank, pricedIds, workflows, plug, unplug, countOf } = await deployCharging(site, [audit], greet, join);
+    await Promise.all([plug(['s-1', 's-2'], '42'), plug(['s-10'], '421'), unplug(['s-1', 's-10'])]);
+    for (const [customer, input] of [
+      ['42', 'ann@example.com'],
+      ['421', 'joann@example.com'],
+    ] as const)
+      await (await workflows.start('join', { id: customer, input, attributes: { customer } })).result();
+    await expect.poll(() => bank, WAIT).toEqual({ ...each(['s-1', 's-10'], SETTLED), 's-2': ['hold 100'] });
+    await expect.poll(async () => [await countOf('completed'), await site.backlog()], WAIT).toEqual([2, 0]);
+
+    expect(await site.next()).toContain('cancellation of 1 workflow');
+    await expect.poll(() => countOf('cancelled'), WAIT).toBe(1);
+    for (const text of ['Selected 4 workflows', 'Deleted 4 workflows']) expect(await site.next()).toContain(text);
+    const traces = async () =>
+      [...new Set((await site.dump()).match(/"customer": ?"\d+"|\w+@example.com/g))].map((text) =>
+        text.replace(' ', ''),
+      );
+    expect(await traces()).toEqual(expect.arrayContaining(['"customer":"42"', 'ann@example.com']));
+    for (const text of ['payloads of 2 records', '1 dead letter']) expect(await site.next()).toContain(text);
+    await site.pool.query(sqlOf('personal-data'));
+
+    expect(new Set(await traces())).toEqual(new Set(['"customer":"421"', 'joann@example.com']));
+    expect((await site.run('dead-letters list')).match(/\bs-\d+/g)).toEqual(['s-10']);
+    await plug(['s-1'], '42');
+    await expect.poll(() => site.backlog(), WAIT).toBe(0);
+    expect(pricedIds.toSorted()).toEqual(['s-1', 's-10', 's-2']);
+    expect(await workflows.describe('settle', 's-1')).toBeUndefined();
   },
 );

@@ -27,6 +27,7 @@ import { CliError, EXIT } from '../exit-codes.js';
 import { readAllText } from '../../operations/json-input.js';
 import { toJson } from '../../operations/json-text.js';
 import { addBulkCommands } from '../workflow-bulk-commands.js';
+import { addDeleteAllCommand } from '../workflow-delete-all-command.js';
 import { addPurgeCommand } from '../workflow-purge-command.js';
 import { addStreamCommand } from '../workflow-stream-command.js';
 import { openWorkflowClient, openStoreOnlyWorkflowClient } from '../workflow-client.js';
@@ -67,6 +68,7 @@ export function addWorkflowsCommand(program: Command, cli: Cli): void {
   addBulkCommands(group, cli);
   addForkAllCommand(group, cli);
   addPauseCommands(group, cli);
+  addDeleteAllCommand(group, cli);
   addPurgeCommand(group, cli);
 }
 

@@ -130,6 +130,13 @@ export function fromRecordedOutcome(recorded: RecordedOutcome): FinalOutcome {
   }
 }
 
+/** Keeps the kind, so that a duplicate is settled as before. */
+export function withoutPayloads(recorded: RecordedOutcome): RecordedOutcome {
+  const reason = 'the recorded reason was erased';
+  if (recorded.kind === 'success') return { ...recorded, messages: [] };
+  return recorded.kind === 'skip' ? { ...recorded, reason } : { ...recorded, reason, error: undefined };
+}
+
 function unknownFormatError(what: string): PulseworkError {
   return new PulseworkError('STORE_FORMAT_UNKNOWN', `a stored outcome has unsupported ${what}; upgrade Pulsework`);
 }

@@ -9,6 +9,7 @@ import { runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { dateOption } from '../dead-letters/query.js';
 import type { DeadLettersOptions } from '../dead-letters/types.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
+import { eraseOutcomes } from './erase-outcomes.js';
 import { Inspection } from './inspection.js';
 import { MessageSearch } from './message-search.js';
 import { buildStories } from './message-story.js';
@@ -17,6 +18,8 @@ import { findWorkflowsById, type WorkflowLookup } from './related-workflows.js';
 import { Replay } from './replay/replay.js';
 import type { TimeRange } from './topic-range.js';
 import type {
+  EraseOutcomesOptions,
+  EraseOutcomesResult,
   FindOptions,
   FindResult,
   MessageRange,
@@ -56,6 +59,17 @@ const REPLAY_OPTIONS = {
   replayId: option.nonEmptyString(),
   dryRun: option.boolean(),
 } satisfies OptionTable<ReplayOptions>;
+const ERASE_OPTIONS = {
+  handler: REPLAY_OPTIONS.handler,
+  keys: {
+    ...option.custom((check, name, value) => {
+      if (value !== undefined && !(Array.isArray(value) && value.every((key) => typeof key === 'string')))
+        check.problem(`"${name}" must be an array of strings`);
+    }),
+    required: 'an array of idempotency keys',
+  },
+  dryRun: option.boolean(),
+} satisfies OptionTable<EraseOutcomesOptions>;
 
 /**
  * The retained messages of an application. Each call streams them in bounded memory.
@@ -148,6 +162,12 @@ export class Messages {
     return this.#inspect(options, (inspection) =>
       new Replay(inspection, this.#config, { ...options, ...this.#rangeOf(options) }, running).run(),
     );
+  }
+
+  /** Removes the outgoing messages and error texts from idempotency records. A duplicate still does not run. */
+  async eraseOutcomes(options: EraseOutcomesOptions): Promise<EraseOutcomesResult> {
+    assertValidOptions('eraseOutcomes', ERASE_OPTIONS, options);
+    return this.#inspect({}, (inspection) => eraseOutcomes(inspection, options));
   }
 
   /** Counts and lists the messages that wait for a retry. */

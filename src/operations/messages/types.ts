@@ -117,6 +117,20 @@ export interface ReplayResult extends ReplayProgress, Findings {
   readonly nextCommands?: readonly string[] | undefined;
 }
 
+export interface EraseOutcomesOptions {
+  /** A handler with `idempotent` or `effects`. */
+  readonly handler: string;
+  /** The texts that its `key` function returned. */
+  readonly keys: readonly string[];
+  /** Counts the records without changing them. @default false */
+  readonly dryRun?: boolean | undefined;
+}
+
+export interface EraseOutcomesResult extends Findings {
+  /** The number of records. Each event type, replay and redrive of a key can have its own. */
+  readonly erased: number;
+}
+
 export interface RetriesOptions {
   /** @default all handlers */
   readonly handler?: string | undefined;

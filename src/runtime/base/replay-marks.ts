@@ -5,6 +5,8 @@ import type { MessageProperties } from '../../core/message/properties.js';
 /** Names the handler too, so that forwarded properties affect no other handler. A dead letter keeps it. */
 const REPLAY_PROPERTY = 'pulsework-replay';
 
+export const REPLAY_SUFFIX_START = '/replay/';
+
 /** The work is already recorded, or it is a new run of a workflow whose current run has not ended. */
 export type SuppressionCause = 'recorded' | 'unfinished-run';
 
@@ -23,5 +25,5 @@ export function replayProperties(handler: string, replayId: string): MessageProp
 /** Distinguishes the keys and ids of a replay with `again`. Empty for any other delivery. */
 export function replaySuffix({ handler, properties }: Pick<Delivery, 'handler' | 'properties'>): string {
   const mark = properties[REPLAY_PROPERTY];
-  return mark?.startsWith(`${handler}/`) === true ? `/replay${mark.slice(handler.length)}` : '';
+  return mark?.startsWith(`${handler}/`) === true ? REPLAY_SUFFIX_START + mark.slice(handler.length + 1) : '';
 }

@@ -103,7 +103,7 @@ export class Effects<Tx extends object = object, P = unknown> {
   }
 
   /** The runtime opens this store at startup. */
-  get store(): Pick<EffectStore<Tx>, 'name' | 'open' | 'purgeExpired'> {
+  get store(): Pick<EffectStore<Tx>, 'name' | 'open' | 'purgeExpired' | 'rewriteOutcomes'> {
     return this.#options.store;
   }
 

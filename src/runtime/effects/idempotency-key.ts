@@ -2,9 +2,9 @@
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { eventTypeOf } from '../../core/handler/routing.js';
-import type { IdempotencyStore } from '../../ports/idempotency-store.js';
+import type { IdempotencyStore, RecordMatch } from '../../ports/idempotency-store.js';
 import { RoundedKeyError, roundedIntegersByDelivery, keyUsesRoundedInteger } from '../base/rounded-integers.js';
-import { replaySuffix } from '../base/replay-marks.js';
+import { REPLAY_SUFFIX_START, replaySuffix } from '../base/replay-marks.js';
 
 /** Fits a database key column. */
 const MAX_KEY_LENGTH = 1_024;
@@ -46,6 +46,15 @@ export function buildIdempotencyKey<P>(maker: string, options: KeyOptions<P>, de
   // Routes often use one entity's id as their key. An explicit scope can continue that of a handler without routes.
   const type = options.scope === undefined ? eventTypeOf(delivery) : undefined;
   return `${scope}\t${key}${type === undefined ? '' : `\ttype ${String(type)}`}${replaySuffix(delivery)}`;
+}
+
+/** Includes the records of the key's event types, redrives and replays. */
+export function recordsOfKey(scope: string, key: string): RecordMatch {
+  const stored = `${scope}\t${key}`;
+  return {
+    keys: [stored],
+    prefixes: ['\ttype ', '\tredrive ', '\trejected ', REPLAY_SUFFIX_START].map((suffix) => stored + suffix),
+  };
 }
 
 function invalidKeyError(maker: string, rule: string, cause?: unknown): PulseworkError {

@@ -21,12 +21,28 @@ function rescopeLookup(store: KeyLookup, scope: string): Pick<KeyLookup, 'findRe
   };
 }
 
+function rescopeRewrite(store: Pick<IdempotencyStore, 'rewriteOutcomes'>, scope: string): typeof store {
+  const rewriteOutcomes = store.rewriteOutcomes?.bind(store);
+  if (rewriteOutcomes === undefined) return {};
+  const rescope = (keys: readonly string[]): string[] => keys.map((key) => replaceKeyScope(scope, key));
+  return {
+    async rewriteOutcomes(match, rewrite) {
+      const [defaultScope = ''] = match.keys[0]?.split('\t') ?? [];
+      await rewriteOutcomes(match, rewrite);
+      await rewriteOutcomes({ keys: rescope(match.keys), prefixes: rescope(match.prefixes) }, (outcome, key) =>
+        rewrite(outcome, replaceKeyScope(defaultScope, key)),
+      );
+    },
+  };
+}
+
 export function rescopeIdempotencyStore(store: IdempotencyStore, scope: string): IdempotencyStore {
   return {
     name: store.name,
     ...{ [STORE_DATABASE_KEY]: databaseOf(store) },
     ...(store.purgeExpired !== undefined && { purgeExpired: store.purgeExpired.bind(store) }),
     ...rescopeLookup(store, scope),
+    ...rescopeRewrite(store, scope),
     async claim(key, owner, times) {
       const existing = await store.claim(key, owner, times);
       if (existing.kind !== 'claimed') return existing;
@@ -45,6 +61,7 @@ export function rescopeEffectStore<Tx extends object>(store: EffectStore<Tx>, sc
     ...{ [STORE_DATABASE_KEY]: databaseOf(store) },
     ...(store.purgeExpired !== undefined && { purgeExpired: store.purgeExpired.bind(store) }),
     ...rescopeLookup(store, scope),
+    ...rescopeRewrite(store, scope),
     open: (...args) => store.open(...args),
     async begin(key, times) {
       const existing = await store.begin(key, times);

@@ -4,6 +4,7 @@ import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import { rolledBackByHandlerError } from '../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes } from '../../ports/effect-store.js';
+import { matchesRecord, type OutcomeRewrite, type RecordMatch } from '../../ports/idempotency-store.js';
 
 interface MemoryTransaction {
   onCommit(effect: () => void): void;
@@ -38,6 +39,11 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
 
   async findRecorded(keys: readonly string[]): Promise<readonly string[]> {
     return keys.filter((key) => this.#recordedOutcomes.has(key));
+  }
+
+  async rewriteOutcomes(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void> {
+    for (const [key, outcome] of this.#recordedOutcomes)
+      if (matchesRecord(match, key)) this.#recordedOutcomes.set(key, rewrite(outcome, key) ?? outcome);
   }
 
   #startTransaction(key: string): EffectAnswer<Tx> {

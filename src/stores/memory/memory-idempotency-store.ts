@@ -3,7 +3,15 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
-import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../ports/idempotency-store.js';
+import {
+  matchesRecord,
+  type ClaimAnswer,
+  type IdempotencyStore,
+  type LeaseTimes,
+  type OutcomeRewrite,
+  type RecordMatch,
+  type RecordTimes,
+} from '../../ports/idempotency-store.js';
 
 export interface MemoryIdempotencyStoreOptions {
   /** Maximum keys, both claimed and recorded. @default 100,000 */
@@ -114,6 +122,16 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
 
   async findRecorded(keys: readonly string[], { nowMs }: { readonly nowMs: number }): Promise<readonly string[]> {
     return keys.filter((key) => (this.#recordedOutcomes.get(key)?.expiresMs ?? -Infinity) > nowMs);
+  }
+
+  async rewriteOutcomes(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void> {
+    for (const [key, recorded] of this.#recordedOutcomes) {
+      const outcome = matchesRecord(match, key) ? rewrite(recorded.outcome, key) : undefined;
+      if (outcome === undefined) continue;
+      const bytes = estimateEntryBytes(key, outcome);
+      this.#totalOutcomeBytes += bytes - recorded.bytes;
+      this.#recordedOutcomes.set(key, { ...recorded, outcome, bytes });
+    }
   }
 
   /** Makes room for one key. Never evicts a live claim, which would let two handlers process the same key. */

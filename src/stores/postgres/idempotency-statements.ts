@@ -1,7 +1,7 @@
 // SQL for the idempotency table. Each statement can run in the caller's transaction.
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import { toStorableText } from '../../core/records/stored-text.js';
-import type { ClaimAnswer } from '../../ports/idempotency-store.js';
+import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../ports/idempotency-store.js';
 import { toIndexableKey } from './indexable-key.js';
 import type { PostgresResult } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
@@ -20,7 +20,19 @@ const EXPIRED_CLAIM_RETENTION_SQL = `interval '1 day'`;
 
 export class IdempotencyStatements {
   readonly #sql: Readonly<
-    Record<'claim' | 'look' | 'find' | 'renew' | 'record' | 'recordInTransaction' | 'release' | 'remove', string>
+    Record<
+      | 'claim'
+      | 'look'
+      | 'find'
+      | 'match'
+      | 'rewrite'
+      | 'renew'
+      | 'record'
+      | 'recordInTransaction'
+      | 'release'
+      | 'remove',
+      string
+    >
   >;
 
   /**
@@ -38,6 +50,10 @@ export class IdempotencyStatements {
       look: `SELECT outcome, extract(epoch FROM until - ${now})::double precision * 1000 AS remaining_ms
         FROM ${table} WHERE key = $1`,
       find: `SELECT key FROM ${table} WHERE key = ANY ($1::text[]) AND outcome IS NOT NULL AND until > ${now}`,
+      // The index has the collation of the database, which does not serve prefixes. One scan therefore finds all keys.
+      match: `SELECT key, outcome FROM ${table}
+        WHERE outcome IS NOT NULL AND (key = ANY ($1::text[]) OR key ^@ ANY ($2::text[]))`,
+      rewrite: `UPDATE ${table} SET outcome = $3 WHERE key = $1 AND outcome = $2`,
       renew: `UPDATE ${table} SET until = ${later('$3')} WHERE key = $1 AND owner = $2 AND outcome IS NULL`,
       record: `UPDATE ${table} SET outcome = coalesce(outcome, $3::text),
         until = CASE WHEN outcome IS NULL THEN ${later('$4')} ELSE until END WHERE key = $1 AND owner = $2`,
@@ -80,6 +96,24 @@ export class IdempotencyStatements {
     const result = await reader?.query('looking up keys', this.#sql.find, [keys.map(toIndexableKey)]);
     const found = new Set(result?.rows.map((row) => row['key']));
     return keys.filter((key) => found.has(toIndexableKey(key)));
+  }
+
+  async rewriteOutcomes(
+    database: PostgresDatabase,
+    { keys, prefixes }: RecordMatch,
+    rewrite: OutcomeRewrite,
+  ): Promise<void> {
+    const keyByStored = new Map(keys.map((key) => [toIndexableKey(key), key]));
+    const { rows } = await database.query('finding outcomes', this.#sql.match, [
+      [...keyByStored.keys()],
+      prefixes.map(toStorableText),
+    ]);
+    for (const row of rows) {
+      const [key, text] = [String(row['key']), String(row['outcome'])];
+      const outcome = rewrite(JSON.parse(text) as RecordedOutcome, keyByStored.get(key) ?? key);
+      if (outcome !== undefined)
+        await database.query('rewriting an outcome', this.#sql.rewrite, [key, text, JSON.stringify(outcome)]);
+    }
   }
 
   async renewClaim(run: RunStatement, key: string, owner: string, leaseMs: number): Promise<boolean> {

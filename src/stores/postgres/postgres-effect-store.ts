@@ -5,6 +5,7 @@ import { seconds } from '../../core/base/options.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import { rolledBackByHandlerError } from '../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../ports/effect-store.js';
+import type { OutcomeRewrite, RecordMatch } from '../../ports/idempotency-store.js';
 import type { ClaimAnswer } from '../../ports/idempotency-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
 import { IdempotencyStatements, type RunStatement, type TransactionStatus } from './idempotency-statements.js';
@@ -75,6 +76,10 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
       if (remainingMs === undefined) throw error;
       return { kind: 'busy', remainingMs };
     }
+  }
+
+  rewriteOutcomes(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void> {
+    return this.#statements.rewriteOutcomes(this.#database, match, rewrite);
   }
 
   findRecorded(keys: readonly string[]): Promise<readonly string[]> {

@@ -1,6 +1,13 @@
 // A PostgreSQL IdempotencyStore shared by several processes. Uses the database server's clock.
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
-import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../ports/idempotency-store.js';
+import type {
+  ClaimAnswer,
+  IdempotencyStore,
+  LeaseTimes,
+  OutcomeRewrite,
+  RecordMatch,
+  RecordTimes,
+} from '../../ports/idempotency-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
 import { IdempotencyStatements } from './idempotency-statements.js';
 import type { PostgresDatabase } from './postgres-database.js';
@@ -40,6 +47,10 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
     if (isRecorded && this.#recordedOutcomeCount % OUTCOMES_BETWEEN_PURGES === 0)
       void this.purgeExpired().catch(() => undefined);
     return isRecorded;
+  }
+
+  rewriteOutcomes(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void> {
+    return this.#statements.rewriteOutcomes(this.#database, match, rewrite);
   }
 
   findRecorded(keys: readonly string[]): Promise<readonly string[]> {

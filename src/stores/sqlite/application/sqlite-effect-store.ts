@@ -4,6 +4,7 @@ import { PulseworkError, toError } from '../../../core/base/errors.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import { rolledBackByHandlerError } from '../../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../../ports/effect-store.js';
+import type { OutcomeRewrite, RecordMatch } from '../../../ports/idempotency-store.js';
 import { WRITE_LOCK_KEY } from '../../../ports/write-lock.js';
 import { enableDurableCommits, withBusyTimeout } from '../database/temporary-settings.js';
 import { toSqliteConnection, type SqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
@@ -84,6 +85,11 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
 
   findRecorded(keys: readonly string[]): Promise<readonly string[]> {
     return findRecordedKeys(this.#settings, keys);
+  }
+
+  async rewriteOutcomes(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void> {
+    await this.open();
+    await this.#file.write(() => this.#statements.rewriteOutcomes(match, rewrite));
   }
 
   purgeExpired(): Promise<boolean> {

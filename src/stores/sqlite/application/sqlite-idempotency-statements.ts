@@ -1,7 +1,7 @@
 // SQL for the idempotency table. Call each method in a transaction, which may be the user's.
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import { toStorableText } from '../../../core/records/stored-text.js';
-import type { ClaimAnswer } from '../../../ports/idempotency-store.js';
+import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../../ports/idempotency-store.js';
 import type { SqliteConnection, SqliteStatement } from '../database/sqlite-driver.js';
 
 /** Epoch milliseconds from the host clock. One process's clock may be paused while others run. */
@@ -13,6 +13,8 @@ const EXPIRED_CLAIM_RETENTION_MS = 24 * 3_600_000;
 
 export class SqliteIdempotencyStatements {
   readonly #selectByKey: SqliteStatement;
+  readonly #selectByPrefix: SqliteStatement;
+  readonly #rewriteOutcome: SqliteStatement;
   readonly #upsertClaim: SqliteStatement;
   readonly #renewClaim: SqliteStatement;
   readonly #recordOutcome: SqliteStatement;
@@ -26,6 +28,9 @@ export class SqliteIdempotencyStatements {
     this.#selectByKey = connection.prepare(
       `SELECT outcome, until_ms - ${now} AS remaining_ms FROM ${table} WHERE key = ?`,
     );
+    // No UTF-8 text contains the byte FF, so it sorts after every continuation.
+    this.#selectByPrefix = connection.prepare(`SELECT key FROM ${table} WHERE key >= ? AND key < ? || x'ff'`);
+    this.#rewriteOutcome = connection.prepare(`UPDATE ${table} SET outcome = ? WHERE key = ?`);
     this.#upsertClaim = connection.prepare(
       `INSERT OR REPLACE INTO ${table} (key, owner, until_ms) VALUES (?, ?, ${now} + ?)`,
     );
@@ -61,6 +66,15 @@ export class SqliteIdempotencyStatements {
   }
 
   /** @param onExpiredClaim called if this claim replaces one that never got an outcome */
+  rewriteOutcomes({ keys, prefixes }: RecordMatch, rewrite: OutcomeRewrite): void {
+    const rows = prefixes.map(toStorableText).flatMap((prefix) => this.#selectByPrefix.all(prefix, prefix));
+    for (const key of new Set([...keys, ...rows.map((row) => String(row['key']))])) {
+      const text = this.#selectByKey.get(toStorableText(key))?.['outcome'];
+      const outcome = typeof text === 'string' ? rewrite(JSON.parse(text) as RecordedOutcome, key) : undefined;
+      if (outcome !== undefined) this.#rewriteOutcome.run(JSON.stringify(outcome), toStorableText(key));
+    }
+  }
+
   claim(key: string, owner: string, leaseMs: number, onExpiredClaim?: () => void): ClaimAnswer {
     const row = this.#selectByKey.get(toStorableText(key));
     const remainingMs = Number(row?.['remaining_ms'] ?? 0);

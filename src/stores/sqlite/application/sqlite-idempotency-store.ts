@@ -1,6 +1,13 @@
 // A SQLite IdempotencyStore that processes on one host can share.
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
-import type { ClaimAnswer, IdempotencyStore, LeaseTimes, RecordTimes } from '../../../ports/idempotency-store.js';
+import type {
+  ClaimAnswer,
+  IdempotencyStore,
+  LeaseTimes,
+  OutcomeRewrite,
+  RecordMatch,
+  RecordTimes,
+} from '../../../ports/idempotency-store.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { findRecordedKeys } from './recorded-keys.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
@@ -53,6 +60,10 @@ export class SqliteIdempotencyStoreImpl implements SqliteIdempotencyStore {
 
   findRecorded(keys: readonly string[]): Promise<readonly string[]> {
     return findRecordedKeys(this.#options, keys, this.#nowSql);
+  }
+
+  rewriteOutcomes(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void> {
+    return this.#write((statements) => statements.rewriteOutcomes(match, rewrite));
   }
 
   purgeExpired(): Promise<boolean> {

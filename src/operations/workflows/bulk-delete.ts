@@ -1,0 +1,111 @@
+// Deletes the workflows that have given search attributes, and their children, which do not inherit attributes.
+import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { describeKey } from '../../workflow/define/workflow-errors.js';
+import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
+import { performAction } from './actions.js';
+import { MAX_SELECTED_WORKFLOWS, skipReasonOf, type BulkResult } from './bulk-actions.js';
+import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
+
+const PAGE_SIZE = 100;
+
+type Target = Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs' | 'parent'>;
+
+export interface DeletionSelection {
+  readonly workflows: readonly Target[];
+  readonly hasMore: boolean;
+  /** The children that the deletion cannot reach. */
+  readonly warnings: readonly string[];
+}
+
+export async function selectForDeletion(
+  operations: WorkflowOperations,
+  filter: Pick<WorkflowSearch, 'name' | 'attributes'>,
+): Promise<DeletionSelection> {
+  const selected = new Map<string, Target>();
+  const add = ({ name, id, status, createdMs, parent }: WorkflowRecord): void =>
+    void selected.set(workflowKeyString({ name, id }), { name, id, status, createdMs, parent });
+  let hasMore = true;
+  for (let after: WorkflowRecord | undefined; hasMore && selected.size < MAX_SELECTED_WORKFLOWS;) {
+    const page = await operations.search({ ...filter, after, limit: PAGE_SIZE });
+    page.records.forEach(add);
+    [after, hasMore] = [page.records.at(-1), page.hasMore];
+  }
+  const warnings: string[] = [];
+  // The loop also visits the children that it adds.
+  for (const parent of selected.values()) (await childrenOf(operations, parent, warnings)).forEach(add);
+  return { workflows: [...selected.values()], hasMore, warnings };
+}
+
+async function childrenOf(
+  operations: WorkflowOperations,
+  { name, id }: WorkflowKey,
+  warnings: string[],
+): Promise<WorkflowRecord[]> {
+  const history = await operations.clientFor(name).history(name, id).catch(ignoreUnreadableData);
+  if (history === undefined)
+    warnings.push(`${describeKey({ name, id })} cannot be decoded, so its children are not known.`);
+  const children: WorkflowRecord[] = [];
+  for (const entry of history?.journal ?? []) {
+    if (entry.kind !== 'command' || entry.child === undefined) continue;
+    const key = { name: entry.name, id: entry.child };
+    if (!operations.workflowNames.includes(key.name)) {
+      warnings.push(`The child ${describeKey(key)} belongs to another service. Delete it there.`);
+      continue;
+    }
+    const child = await operations.clientFor(key.name).describeOrOutline(key.name, key.id);
+    if (child?.parent?.name === name && child.parent.id === id) children.push(child);
+  }
+  return children;
+}
+
+/**
+ * A parent is deleted after its children, so that a repeat still finds those that remain.
+ * @param onProgress receives the number of workflows that are done, and may throw to stop.
+ */
+export async function deleteWorkflows(
+  operations: WorkflowOperations,
+  targets: readonly Target[],
+  onProgress: (done: number) => void,
+): Promise<BulkResult> {
+  const skipped: BulkResult['skipped'][number][] = [];
+  const parentsOfSkipped = new Set<string>();
+  for (const [index, target] of childrenFirst(targets).entries()) {
+    const { name, id, parent } = target;
+    const reason =
+      parentsOfSkipped.has(workflowKeyString(target)) && hasEnded(target.status)
+        ? `workflow ${describeKey(target)} is kept until its children are deleted`
+        : await deleteOne(operations, target).catch((error: unknown) => skipReasonOf(target, error));
+    if (reason !== undefined) skipped.push({ name, id, reason });
+    if (reason !== undefined && parent !== undefined) parentsOfSkipped.add(workflowKeyString(parent));
+    onProgress(index + 1);
+  }
+  return { completed: targets.length - skipped.length, skipped };
+}
+
+function childrenFirst(targets: readonly Target[]): Target[] {
+  const unvisited = new Map(targets.map((target) => [workflowKeyString(target), target]));
+  const withAncestors = (key: WorkflowKey | undefined): Target[] => {
+    const target = key && unvisited.get(workflowKeyString(key));
+    if (target === undefined) return [];
+    unvisited.delete(workflowKeyString(target));
+    return [...withAncestors(target.parent), target];
+  };
+  return targets.flatMap(withAncestors).toReversed();
+}
+
+/** @returns the reason if the workflow is kept */
+async function deleteOne(
+  operations: WorkflowOperations,
+  { name, id, createdMs, parent }: Target,
+): Promise<string | undefined> {
+  if (parent !== undefined && operations.workflowNames.includes(parent.name)) {
+    // The parent may still ask for the result, or start the child again.
+    const record = await operations.clientFor(parent.name).describeOrOutline(parent.name, parent.id);
+    if (record?.run === parent.run && !hasEnded(record.status))
+      return `workflow ${describeKey({ name, id })} is kept until its parent ${describeKey(parent)} has ended`;
+  }
+  await performAction(operations.clientFor(name), { name, id, createdMs }, { kind: 'delete' });
+  return undefined;
+}
