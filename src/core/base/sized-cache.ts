@@ -9,6 +9,10 @@ export class SizedCache<Value> {
     this.maxBytes = maxBytes;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get(key: string): Value | undefined {
     return this.#entries.get(key)?.value;
   }

@@ -139,7 +139,7 @@ export type JournalEntry =
       readonly timedOut?: true | undefined;
       /** For a step of `flow.map` whose item is a string or a number, a hash of that item. */
       readonly inputHash?: string | undefined;
-      /** For the step that begins a `flow.map`, the length of its list. */
+      /** For every other step of `flow.map`, the length of its list. */
       readonly itemCount?: number | undefined;
       /** The names of the getters that `value` lacks, by a hash of the field names of their object. */
       readonly lostGetters?: Readonly<Record<string, readonly string[]>> | undefined;
@@ -322,6 +322,8 @@ export interface SignalWithStartRequest extends RunStartOptions {
 /** A signal that was passed to its `flow.onSignal` handler. */
 export interface HandledSignal {
   readonly kind: 'signal';
+  /** Set if the engine sent it to a `flow.map`, because this item has given up its slot. `ordinal` counts the maps of that name. */
+  readonly freedItem?: { readonly map: string; readonly ordinal: number; readonly index: number } | undefined;
   readonly eventId?: string | undefined;
   readonly name: string;
   readonly value?: unknown;

@@ -160,6 +160,8 @@ class SpanBuilder {
       case 'attributes':
         return this.#addEvent('attributes changed', atMs, { value: note.attributes });
       case 'signal':
+        // The span of the item's step already shows its backoff.
+        if (note.freedItem !== undefined) return;
         return this.#addEvent(note.name, atMs, { kind: 'signal', value: note.value });
       case 'overdue':
         return this.#addEvent(`${note.subject} overdue`, atMs);

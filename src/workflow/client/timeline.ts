@@ -120,6 +120,10 @@ function describeJournalNote(
   note: JournalNote,
   { id }: WorkflowRecord,
 ): readonly (readonly [subject: string, detail: string])[] {
+  if (note.kind === 'signal' && note.freedItem !== undefined)
+    return [
+      [`map ${JSON.stringify(note.freedItem.map)}`, `the item at index ${note.freedItem.index} waits without a slot`],
+    ];
   switch (note.kind) {
     case 'origin':
       return [note.id === id ? ['retried', `after run ${note.run}`] : ['forked', `from ${JSON.stringify(note.id)}`]];

@@ -37,7 +37,8 @@ export function fromJournalError({ name, message, code, stack, fields, cause }: 
 }
 
 export function stepFailedError(step: string, error: JournalError): WorkflowError {
-  const message = `step ${JSON.stringify(step)} failed permanently: ${error.message}`;
+  const item = error.item === undefined ? '' : ` (${error.item})`;
+  const message = `step ${JSON.stringify(step)} failed permanently: ${error.message}${item}`;
   return new WorkflowError('WORKFLOW_STEP_FAILED', message, { step, cause: fromJournalError(error) });
 }
 

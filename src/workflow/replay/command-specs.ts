@@ -22,10 +22,26 @@ export interface ResolvedStepPolicy {
   readonly timeoutMs: number | undefined;
 }
 
+/** What a step of `flow.map` is for. The steps of one call share their `map`. */
+export type MapRole = { readonly name: string; readonly itemCount: number } & (
+  | { readonly kind: 'start' }
+  | { readonly kind: 'item'; readonly map: MapSlots; readonly index: number; readonly item: unknown }
+);
+
+export interface MapSlots {
+  readonly name: string;
+  /** Counts the run's maps of this name. */
+  readonly ordinal: number;
+  readonly concurrency: number;
+  /** Whether an item has a slot that another one could use. */
+  mayFreeSlot(index: number): boolean;
+}
+
 /** Has either `run` for a local step or `remote` for a step that a handler runs. */
 export interface StepSpec extends ResolvedStepPolicy {
   readonly run?: ((context: RunningStep) => unknown) | undefined;
   readonly remote?: RemoteStepSpec | undefined;
+  readonly mapRole?: MapRole | undefined;
   readonly onExhausted?: 'fail' | 'hold' | undefined;
   readonly rerunsOnCancel?: boolean | undefined;
   /** Set by `onCancel: 'finish'`. */

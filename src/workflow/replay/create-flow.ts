@@ -28,7 +28,7 @@ import {
 } from '../define/definition.js';
 import { checkGracePeriod } from '../define/grace-period.js';
 import { toStoredValue, deepCopyData } from '../define/plain-value.js';
-import { checkMapArguments, mapSteps, type MapArguments, type MapHost } from './map-steps.js';
+import { checkMapArguments, type MapArguments, type Maps } from './map-steps.js';
 import { HashedValues, type RandomValues } from '../values/run-values.js';
 import { createStepSpec, type StepArgument } from './step-command.js';
 import type { StreamWrites } from './stream-writes.js';
@@ -43,7 +43,7 @@ import type { WorkflowLog } from './workflow-log.js';
 import { linkToParts, race, type RaceHost } from './races.js';
 
 /** The part of an execution that a `Flow` uses. */
-interface FlowExecution extends RaceHost, MapHost {
+interface FlowExecution extends RaceHost {
   readonly workflow: RunnableWorkflow;
   readonly record: WorkflowRecord;
   readonly commands: readonly Command[];
@@ -55,6 +55,7 @@ interface FlowExecution extends RaceHost, MapHost {
   readonly isInWorkflowCode: boolean;
   readonly updates: Updates;
   readonly streams: StreamWrites;
+  readonly maps: Maps;
   readonly log: WorkflowLog;
   readonly signalHandlers: SignalHandlers;
   readonly resultsFromEarlierRun: EarlierRun | undefined;
@@ -127,7 +128,10 @@ export function createFlow(execution: FlowExecution): Flow {
       } catch (error) {
         return blockWorkflow(execution, `invalid flow call: ${toError(error).message}`);
       }
-      return mapSteps(execution, flow.step, ...args);
+      return execution.maps.run(
+        (name, createStep) => issueCommand(execution, name, () => ({ command: 'step', step: createStep() })),
+        ...args,
+      );
     },
     shouldContinue: () => execution.patches.shouldContinue?.(execution.hasLargeHistory) ?? false,
     write: (stream: string, chunk: unknown) => writeChunk(execution, stream, chunk),

@@ -24,6 +24,8 @@ import { isChild } from './commands/child.js';
 import { isStep, type StepCommand } from './commands/step.js';
 import type { FailureCauses } from './failure-causes.js';
 import type { JournalFormat } from './journal-format.js';
+import { findListChange } from './map-items.js';
+import type { Maps } from './map-steps.js';
 import type { Patches } from './patches.js';
 import { readStoredValue, type ReceivedValues } from './received-values.js';
 import type { RunLifecycle } from './run-lifecycle.js';
@@ -44,6 +46,7 @@ interface ApplierHost {
   readonly commands: readonly Command[];
   readonly open: readonly Command[];
   readonly ending: RunEnding | undefined;
+  readonly maps: Maps;
   readonly patches: Patches;
   readonly scopes: CancellationScopes;
   readonly settler: CommandSettler;
@@ -168,7 +171,11 @@ export class EntryApplier {
   }
 
   async #handleSignal(signal: HandledSignal, atMs: number): Promise<void> {
-    const { name, keptMs } = signal;
+    const { name, keptMs, freedItem } = signal;
+    if (freedItem !== undefined) {
+      this.#format.require(6);
+      return this.#code.runUntilWaiting(() => this.#host.maps.freeSlot(freedItem));
+    }
     const payload = this.#host.signalHandlers.handlers.has(name)
       ? await this.#host.values.read(signal)
       : { problem: 'the code registered no handler for it' };
@@ -247,6 +254,11 @@ export class EntryApplier {
   ): Promise<void> | undefined {
     if ('problem' in checked) {
       this.#host.block(`recorded ${describeCommand(command)} no longer matches its schema: ${checked.problem}`);
+      return undefined;
+    }
+    const listChange = findListChange(command, entry);
+    if (listChange !== undefined) {
+      this.#host.block(listChange);
       return undefined;
     }
     const { value } = checked;

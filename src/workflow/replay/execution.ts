@@ -39,6 +39,7 @@ import { FailureCauses } from './failure-causes.js';
 import { isFailureHandled, type TrialRun } from './handled-failure.js';
 import { JournalFormat, flowRunNumber, type ReplayRule } from './journal-format.js';
 import { wasRunBefore } from './kept-turns.js';
+import { Maps } from './map-steps.js';
 import type { Patches } from './patches.js';
 import { ReceivedValues } from './received-values.js';
 import { RunLifecycle } from './run-lifecycle.js';
@@ -81,6 +82,7 @@ export class Execution {
   readonly values: ReceivedValues = new ReceivedValues(this, () => this.#deps.logger);
   readonly attributes: SearchAttributes;
   readonly streams: StreamWrites = new StreamWrites(this);
+  readonly maps: Maps = new Maps(this);
   readonly log: WorkflowLog = new WorkflowLog(this);
   /** Set in a retry or fork. */
   origin: RunOrigin | undefined;
@@ -188,7 +190,8 @@ export class Execution {
 
   /** In a retry or fork, the signals, updates and completed work of the earlier run that the code has not received. */
   get unusedTurns(): readonly KeptTurn[] {
-    return this.#applier.rules?.keptTurns?.unused ?? [];
+    const unused = this.#applier.rules?.keptTurns?.unused ?? [];
+    return unused.filter(({ message }) => message?.kind !== 'signal' || message.freedItem === undefined);
   }
 
   /** Part of idempotency keys and message ids. */
@@ -393,8 +396,9 @@ export class Execution {
     return (this.#applier.rules ??= currentRules(this, [])).randomValues;
   }
 
-  hasHandler({ kind, name }: UpdateRequest | HandledSignal): boolean {
-    return (kind === 'update' ? this.updates : this.signalHandlers).handlers.has(name);
+  hasHandler(message: UpdateRequest | HandledSignal): boolean {
+    if (message.kind === 'signal' && message.freedItem !== undefined) return this.maps.holdsSlot(message.freedItem);
+    return (message.kind === 'update' ? this.updates : this.signalHandlers).handlers.has(message.name);
   }
 
   /** Returns the wait that receives the next signal with this name. The journal records the choice for replay. */

@@ -1,16 +1,25 @@
 // Implements `flow.map`. An item's step is issued only when an earlier one has ended, so the cost of a turn depends on
 // the concurrency and not on the number of items.
+//
+// An item in a backoff can give up its slot. The worker records that as a signal to the map, so that a replay, a retry
+// and a fork issue the next item at the same point.
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { MapOptions, RunningStep, StepCancelMode, StepOptions } from '../define/definition.js';
+import type { HandledSignal } from '../../core/records/workflow-journal.js';
+import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
+import type { MapOptions, RunningStep } from '../define/definition.js';
+import type { MapSlots, StepSpec } from './command-specs.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import type { SettlingRule } from './settling-rule.js';
 import { createStepSpec } from './step-command.js';
 
 const DEFAULT_CONCURRENCY = 10;
+/** Keeps an outage from using up the attempts of the whole list. */
+const MAX_FREED_ITEMS_PER_SLOT = 10;
 const STOP_CODES = new Set(['WORKFLOW_CANCELLED', 'WORKFLOW_SCOPE_CANCELLED', 'WORKFLOW_TIMED_OUT']);
 
-export interface MapHost {
+interface MapHost {
+  readonly promises: PromiseScope;
   readonly cancellationSignal: AbortSignal;
   /** False once the run is ending. */
   readonly acceptsUpdates: boolean;
@@ -23,11 +32,8 @@ export type MapArguments = readonly [
   run: (item: unknown, context: RunningStep) => unknown,
   options?: MapOptions<never>,
 ];
-type IssueStep = (
-  name: string,
-  run: (context: RunningStep) => unknown,
-  options?: StepOptions<never, StepCancelMode>,
-) => Promise<unknown>;
+type IssueStep = (name: string, createStep: () => StepSpec) => Promise<unknown>;
+type FreedItem = NonNullable<HandledSignal['freedItem']>;
 
 /** @throws ConfigurationError */
 export function checkMapArguments(...[name, items, run, options = {}]: MapArguments): void {
@@ -42,46 +48,147 @@ export function checkMapArguments(...[name, items, run, options = {}]: MapArgume
   createStepSpec(name, () => undefined, stepOptions);
 }
 
-export async function mapSteps(
-  host: MapHost,
-  step: IssueStep,
-  ...[name, given, run, options = {}]: MapArguments
-): Promise<unknown[]> {
-  const { concurrency = DEFAULT_CONCURRENCY, ...stepOptions } = options;
-  const items = [...given];
-  const results: unknown[] = items.map(() => undefined);
-  const errors: unknown[] = [];
-  /** The stops that cleanup has put off until its last item. */
-  const stops: unknown[] = [];
-  let next = 0;
-  const finishes = (): boolean => options.onCancel === 'finish' && next < items.length && host.settlingRule.adopt();
-  const onError = (error: unknown): void => void (isStop(error) && finishes() ? stops : errors).push(error);
-  const runItems = async (): Promise<void> => {
-    while (next < items.length && errors.length === 0) {
-      const index = next++;
-      try {
-        results[index] = await step(name, (context) => run(items[index], context), stepOptions);
-      } catch (error) {
-        onError(error);
-      }
-    }
-  };
-  // The concurrency decides the order of the commands. Recording it lets a deploy change it.
-  const record = (isCleanup: boolean): Promise<unknown> =>
-    step(`${name}: concurrency`, () => concurrency, isCleanup ? { onCancel: 'finish' } : undefined);
-  let recorded = 1;
-  try {
-    const isStopping = host.cancellationSignal.aborted || !host.acceptsUpdates;
-    if (items.length > 1) recorded = Number(await record(isStopping && finishes()));
-  } catch (error) {
-    if (!isStop(error) || !finishes()) throw error;
-    stops.push(error);
-    recorded = Number(await record(true));
+/** The maps of one execution. */
+export class Maps {
+  readonly #host: MapHost;
+  readonly #countByName: Map<string, number> = new Map();
+  /** Each has the asynchronous context of its call, which includes the scope. */
+  readonly #running: Map<ItemPool, unknown> = new Map();
+
+  constructor(host: MapHost) {
+    this.#host = host;
   }
-  await Promise.all(Array.from({ length: Math.min(recorded || concurrency, items.length) }, runItems));
-  if (errors.length > 0) throw errors[0];
-  if (stops.length > 0) throw stops[0];
-  return results;
+
+  get isEmpty(): boolean {
+    return this.#running.size === 0;
+  }
+
+  /** Recorded histories depend on the number of `await`s between a result and the next command. */
+  async run(issue: IssueStep, ...[name, given, run, options = {}]: MapArguments): Promise<unknown[]> {
+    const { concurrency = DEFAULT_CONCURRENCY, ...stepOptions } = options;
+    const items = [...given];
+    const ordinal = this.#countByName.get(name) ?? 0;
+    this.#countByName.set(name, ordinal + 1);
+    const host = this.#host;
+    /** The stops that cleanup has put off until its last item. */
+    const stops: unknown[] = [];
+    const finishes = (): boolean => options.onCancel === 'finish' && host.settlingRule.adopt();
+    const putsOff = (error: unknown): boolean => isStop(error) && finishes() && stops.push(error) > 0;
+    // The concurrency decides the order of the commands. Recording it lets a deploy change it.
+    const record = (isCleanup: boolean): Promise<unknown> =>
+      issue(`${name}: concurrency`, () => ({
+        ...createStepSpec(name, () => concurrency, isCleanup ? { onCancel: 'finish' } : undefined),
+        mapRole: { kind: 'start', name, itemCount: items.length },
+      }));
+    let recorded = 1;
+    try {
+      const isStopping = host.cancellationSignal.aborted || !host.acceptsUpdates;
+      if (items.length > 1) recorded = Number(await record(isStopping && finishes()));
+    } catch (error) {
+      if (!putsOff(error)) throw error;
+      recorded = Number(await record(true));
+    }
+    const runItem = (index: number): Promise<unknown> =>
+      issue(name, () => ({
+        ...createStepSpec(name, (context) => run(items[index], context), stepOptions),
+        mapRole: { kind: 'item', name, itemCount: items.length, map, index, item: items[index] },
+      }));
+    const map = new ItemPool({
+      name,
+      ordinal,
+      concurrency: recorded || concurrency,
+      length: items.length,
+      runItem,
+      putsOff,
+    });
+    this.#running.set(map, this.#host.promises.context);
+    await Promise.all(Array.from({ length: Math.min(map.concurrency, items.length) }, () => map.useSlot()));
+    for (const slot of map.reusedSlots) await slot;
+    this.#running.delete(map);
+    if (map.errors.length > 0) throw map.errors[0];
+    if (stops.length > 0) throw stops[0];
+    return map.results;
+  }
+
+  holdsSlot(item: FreedItem): boolean {
+    return this.#find(item) !== undefined;
+  }
+
+  /** Call in a turn. */
+  freeSlot(item: FreedItem): void {
+    const map = this.#find(item);
+    if (map !== undefined) this.#host.promises.withContext(this.#running.get(map), () => map.freeSlot(item.index));
+  }
+
+  #find({ map: name, ordinal, index }: FreedItem): ItemPool | undefined {
+    return [...this.#running.keys()].find(
+      (map) => map.name === name && map.ordinal === ordinal && map.holdsSlot(index),
+    );
+  }
+}
+
+interface PoolOptions extends Omit<MapSlots, 'mayFreeSlot'> {
+  readonly length: number;
+  runItem(index: number): Promise<unknown>;
+  /** Whether the remaining items run in spite of an error. */
+  putsOff(error: unknown): boolean;
+}
+
+class ItemPool implements MapSlots {
+  readonly name: string;
+  readonly ordinal: number;
+  readonly concurrency: number;
+  readonly results: unknown[];
+  readonly errors: unknown[] = [];
+  /** The calls of `useSlot` that took over from an item in a backoff. */
+  readonly reusedSlots: Promise<void>[] = [];
+  readonly #options: PoolOptions;
+  readonly #withSlot: Set<number> = new Set();
+  readonly #withoutSlot: Set<number> = new Set();
+  #nextIndex = 0;
+
+  constructor(options: PoolOptions) {
+    this.name = options.name;
+    this.ordinal = options.ordinal;
+    this.concurrency = options.concurrency;
+    this.results = Array.from({ length: options.length });
+    this.#options = options;
+  }
+
+  /** Runs items one after another, until none is left or one has given up the slot. */
+  async useSlot(): Promise<void> {
+    while (this.#hasNextItem) {
+      const index = this.#nextIndex++;
+      this.#withSlot.add(index);
+      try {
+        this.results[index] = await this.#options.runItem(index);
+      } catch (error) {
+        if (this.#nextIndex === this.results.length || !this.#options.putsOff(error)) this.errors.push(error);
+      }
+      this.#withSlot.delete(index);
+      if (this.#withoutSlot.delete(index)) return;
+    }
+  }
+
+  holdsSlot(index: number): boolean {
+    return this.#withSlot.has(index);
+  }
+
+  /** A concurrency of 1 promises the order of the list. */
+  mayFreeSlot(index: number): boolean {
+    const hasRoom = this.concurrency > 1 && this.#withoutSlot.size < MAX_FREED_ITEMS_PER_SLOT * this.concurrency;
+    return hasRoom && this.#hasNextItem && this.holdsSlot(index);
+  }
+
+  freeSlot(index: number): void {
+    this.#withSlot.delete(index);
+    this.#withoutSlot.add(index);
+    this.reusedSlots.push(this.useSlot());
+  }
+
+  get #hasNextItem(): boolean {
+    return this.#nextIndex < this.results.length && this.errors.length === 0;
+  }
 }
 
 function isStop(error: unknown): boolean {

@@ -4,11 +4,13 @@ import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { Command } from './command.js';
 import type { StepCommand } from './commands/step.js';
 import type { Execution } from './execution.js';
+import { withMapFacts } from './map-items.js';
 import { buildAttemptEndEntry, type AttemptEnd, type TimeAndRandom } from './step-end.js';
 import { rememberUnstorableResult } from './unstorable-results.js';
 
 /** Adds what a replay or retry must know about a result. Call it before recording the entry. */
-export function annotate(execution: Execution, entry: JournalEntry): JournalEntry {
+export function annotate(execution: Execution, given: JournalEntry): JournalEntry {
+  const entry = 'at' in given ? withMapFacts(execution.commands[given.at], given) : given;
   if (!execution.has('recordsDecisions')) return entry;
   if (entry.kind === 'cancelled') return { ...entry, isRepeatable: true };
   if (entry.kind !== 'completed' && entry.kind !== 'failed') return entry;

@@ -152,7 +152,9 @@ async function giveEvent(
   else {
     if (intercept !== undefined && command.kind !== 'sleep' && command.awaits !== 'token' && holder !== undefined)
       replaceResult(command, (value) => intercept(value, labelOf(command), command));
-    await execution.apply({ ...(entry as Result), ...parsed, at: command.at });
+    // A borrowed result says nothing about the list of this run's `flow.map`.
+    const anyList = { inputHash: undefined, itemCount: undefined };
+    await execution.apply({ ...(entry as Result), ...anyList, ...parsed, at: command.at });
   }
   return true;
 }

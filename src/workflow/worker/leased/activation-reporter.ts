@@ -53,7 +53,7 @@ export class ActivationReporter {
     if (observer?.event === undefined) return;
     const note = noteOf(entry);
     if (note?.kind === 'scope') observer.event(`scope ${note.outcome}`, note.name);
-    else if (note?.kind === 'signal') observer.event('signal handled', note.name);
+    else if (note?.kind === 'signal' && note.freedItem === undefined) observer.event('signal handled', note.name);
     else if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
       observer.event(entry.graceMs === undefined ? 'timed out' : 'grace period over', undefined);
     else if (entry.kind === 'completed' && command?.awaits === 'start') observer.event('child detached', command.name);

@@ -28,13 +28,15 @@ export class CommandStarter {
     const nowMs = this.#deps.clock.now();
     const { turn } = execution;
     const starting: StepCommand[] = [];
+    const mapAttempts = steps.countMapAttempts();
     for (const command of execution.runnable) {
       // A remote step that cannot be sent advances the method, which can change what may start.
       if (execution.turn !== turn) break;
-      if (!this.#isStepDue(command, nowMs) || !which(command)) continue;
+      if (!this.#isStepDue(command, nowMs) || !which(command) || !mapAttempts.hasRoomFor(command)) continue;
       const { step } = command;
       if (step.remote === undefined && !steps.tryTakeSlot()) continue;
       starting.push(command);
+      mapAttempts.add(command);
       if (step.remote === undefined) recorder.recordSilently(steps.nextAttemptEntry(command, nowMs));
       else await this.sendRemoteStep(command, step.remote);
     }

@@ -10,6 +10,7 @@ import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { outlivedStepEntry } from '../commands/command-results.js';
 import { childStartResendAtMs, stepInCrashBackoff } from '../commands/due-times.js';
+import { freedSlotEntry } from '../commands/map-slots.js';
 import { nextAttemptAtMs } from '../commands/remote-steps.js';
 import { isBoundDue, nextDeadlineMs } from '../commands/workflow-timeout.js';
 import { exitForEnding, type RunOutcomeDependencies } from '../exit/run-outcome.js';
@@ -187,6 +188,8 @@ export class RunLoop {
     if (problem !== undefined && this.#steps.isEmpty) return this.#leased.blockedExit(problem);
     if (ending !== undefined) return exitForEnding(this.#leased, execution, ending, this.#deps);
     if (problem === undefined && this.#mayHaveReadyWork && (await this.#tryProcessReadyWork())) return 'running';
+    const freedSlot = problem === undefined ? freedSlotEntry(execution, this.#nowMs) : undefined;
+    if (freedSlot !== undefined) return this.recorder.record(freedSlot).then(() => 'running');
     this.#inputs.onWaiting();
     const { turn } = execution;
     await this.#starter.startSteps(() => true);
@@ -251,10 +254,12 @@ export class RunLoop {
     this.recorder.recordChunks();
     const isNewlyBlocked = this.#execution.problem !== undefined && !hasReportedBlock;
     if (!writer.pending.isEmpty || heartbeats.hasUnsavedHeartbeat || isNewlyBlocked) await this.recorder.write();
+    const mapAttempts = this.#steps.countMapAttempts();
     // Work that cannot start now must not set the timer, or this loop would spin.
     const mayStart = (command: StepCommand): boolean =>
       !waker.isDraining &&
       !this.#steps.has(command) &&
+      mapAttempts.hasRoomFor(command) &&
       (!this.#steps.waitsForSlot || nextAttemptAtMs(command) > this.#nowMs);
     const wakeMs = this.#execution.isOver ? undefined : this.#timers.nextWakeMs(mayStart);
     const delayMs = (wakeMs ?? Infinity) - this.#nowMs;

@@ -18,6 +18,7 @@ import type { StepEffectStores } from '../../steps/step-effect-stores.js';
 import { withPlugins, type AroundStep, type StepStub } from '../../steps/step-plugins.js';
 import type { StepSlots } from '../../steps/step-slots.js';
 import { describeWaits } from '../commands/due-times.js';
+import { MapAttempts } from '../commands/map-slots.js';
 import { StepRun } from '../commands/step-run.js';
 import { TransactionalStepRun } from '../commands/transactional-step-run.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
@@ -75,6 +76,10 @@ export class RunningSteps {
 
   has(command: StepCommand): boolean {
     return this.#runs.has(command);
+  }
+
+  countMapAttempts(): MapAttempts {
+    return new MapAttempts(this.#execution.maps.isEmpty ? [] : this.#runs.keys());
   }
 
   get waitsForSlot(): boolean {

@@ -1,0 +1,52 @@
+// Ties the results of `flow.map` to its list. The facts go on results and not on commands, so that a deploy may still
+// change an item that has not finished.
+import { redactText } from '../../core/outcome/redaction.js';
+import type { EntryOfKind } from '../../core/records/decoded-entry.js';
+import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import { shortHash } from '../values/run-values.js';
+import type { Command } from './command.js';
+import { isStep } from './commands/step.js';
+
+const MAX_SHOWN_ITEM_LENGTH = 100;
+const REMEDY = 'restore the list, and make the change inside a step or behind flow.patched()';
+
+/** Adds the list's length, the item's hash or the failed item to a new entry. */
+export function withMapFacts(command: Command | undefined, entry: JournalEntry): JournalEntry {
+  if (!isStep(command) || command.step.mapRole === undefined || 'keptMs' in entry) return entry;
+  const role = command.step.mapRole;
+  if (entry.kind === 'completed')
+    return role.kind === 'item' && isScalar(role.item)
+      ? { ...entry, inputHash: hashOf(role.item) }
+      : { ...entry, itemCount: role.itemCount };
+  if (role.kind === 'start' || (entry.kind !== 'failed' && entry.kind !== 'stuck')) return entry;
+  const shown = isScalar(role.item) ? redactText(JSON.stringify(role.item), command.context.redact) : undefined;
+  const item = `item${shown === undefined || shown.length > MAX_SHOWN_ITEM_LENGTH ? '' : ` ${shown}`} at index ${role.index}`;
+  // The error of a held run is shown as it is, whereas the code receives a failure as the cause of another error.
+  const { error } = entry;
+  return {
+    ...entry,
+    error: { ...error, item, ...(entry.kind === 'stuck' && { message: `${error.message} (${item})` }) },
+  };
+}
+
+/** Says why a recorded result does not belong to the list that the code has now. */
+export function findListChange(command: Command, entry: EntryOfKind<'completed'>): string | undefined {
+  const role = isStep(command) ? command.step.mapRole : undefined;
+  // A retry may have a new list, as long as the items whose results it keeps are the same.
+  if (role === undefined || (role.kind === 'start' && entry.keptMs !== undefined)) return undefined;
+  const { itemCount = 0, inputHash } = entry;
+  if (role.itemCount < itemCount)
+    return `the history has ${itemCount} items for map ${JSON.stringify(role.name)}, but the code has ${role.itemCount}; ${REMEDY}`;
+  if (role.kind === 'start' || inputHash === undefined || !isScalar(role.item) || hashOf(role.item) === inputHash)
+    return undefined;
+  return `the history has a result for another item at index ${role.index} of map ${JSON.stringify(command.name)}; ${REMEDY}`;
+}
+
+/** A deploy may add a field to an object without making it another item. */
+function isScalar(item: unknown): item is string | number {
+  return typeof item === 'string' || typeof item === 'number';
+}
+
+function hashOf(item: string | number): string {
+  return shortHash(String(item));
+}

@@ -1,0 +1,38 @@
+// Lets the items of `flow.map` wait out a backoff without a slot, and keeps their next attempts within its concurrency.
+import { createFormatVersionEntry, type JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { MapSlots } from '../../replay/command-specs.js';
+import { isStep, type StepCommand } from '../../replay/commands/step.js';
+import type { Execution } from '../../replay/execution.js';
+
+/** Returns the entry that gives the slot of a waiting item to the next one. */
+export function freedSlotEntry(execution: Execution, atMs: number): JournalEntry | undefined {
+  if (execution.maps.isEmpty || !execution.has('recordsDecisions')) return undefined;
+  for (const command of execution.open) {
+    if (!isStep(command) || command.attempt.kind !== 'backing-off' || command.nextMs <= atMs) continue;
+    const role = command.step.mapRole;
+    if (role?.kind !== 'item' || command.stopReason !== undefined || !role.map.mayFreeSlot(role.index)) continue;
+    if (!execution.acceptsUpdates || execution.resultsFromEarlierRun?.isActive === true) return undefined;
+    const freedItem = { map: role.map.name, ordinal: role.map.ordinal, index: role.index };
+    return { ...createFormatVersionEntry(6, atMs), note: { kind: 'signal', name: 'pulsework/map-slot', freedItem } };
+  }
+  return undefined;
+}
+
+/** Counts the attempts of each map that are running or about to start. */
+export class MapAttempts {
+  #countByMap: Map<MapSlots, number> | undefined;
+
+  constructor(running: Iterable<StepCommand>) {
+    for (const command of running) this.add(command);
+  }
+
+  hasRoomFor({ step: { mapRole } }: StepCommand): boolean {
+    return mapRole?.kind !== 'item' || (this.#countByMap?.get(mapRole.map) ?? 0) < mapRole.map.concurrency;
+  }
+
+  add({ step: { mapRole } }: StepCommand): void {
+    if (mapRole?.kind !== 'item') return;
+    this.#countByMap ??= new Map();
+    this.#countByMap.set(mapRole.map, (this.#countByMap.get(mapRole.map) ?? 0) + 1);
+  }
+}
