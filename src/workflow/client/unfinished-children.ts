@@ -6,6 +6,7 @@ import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/
 import type { ClientHost } from './client-host.js';
 import { describeKey, wrongStateError } from '../define/workflow-errors.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
+import { isChildOf, uncompletedChildren } from '../records/left-children.js';
 
 const CHILD_END_TIMEOUT_MS = 10_000;
 const CHILD_POLL_INTERVAL_MS = 200;
@@ -65,21 +66,6 @@ export async function describeLeftChildren(
   return left;
 }
 
-/** The children whose completion the parent has not recorded. */
-function uncompletedChildren(
-  journal: WorkflowSnapshot['journal'],
-): readonly { readonly key: WorkflowKey; readonly hasFailed: boolean }[] {
-  const results = new Map(
-    journal.flatMap((entry) =>
-      entry.kind === 'completed' || entry.kind === 'failed' ? [[entry.at, entry.kind] as const] : [],
-    ),
-  );
-  return journal.flatMap((entry) => {
-    if (entry.kind !== 'command' || entry.child === undefined || results.get(entry.at) === 'completed') return [];
-    return { key: { name: entry.name, id: entry.child }, hasFailed: results.has(entry.at) };
-  });
-}
-
 /** Returns the child as it is at the deadline, or undefined if this parent has no such child. */
 async function awaitChildEnd(
   host: ClientHost,
@@ -92,7 +78,7 @@ async function awaitChildEnd(
     const isLate = host.clock.elapsedMs() >= deadlineMs;
     if (child === undefined) {
       if (isLate || host.clock.now() >= creationDeadlineMs) return undefined;
-    } else if (child.record.parent?.name !== parent.name || child.record.parent.id !== parent.id) return undefined;
+    } else if (!isChildOf(child.record, parent)) return undefined;
     else if (isLate || hasEnded(child.record.status)) return child;
     await sleep(host.clock, CHILD_POLL_INTERVAL_MS);
   }

@@ -14,6 +14,7 @@ import { allowsReuse, permitsIdReuse } from '../define/id-reuse-policy.js';
 import { unsupportedByStoreError } from '../define/workflow-errors.js';
 import { createStartCarryOverEvent } from '../records/event-ids.js';
 import { decodeEvent } from '../records/inbox-item.js';
+import { createLeftChildrenEvents } from '../records/left-children.js';
 import { withStartOptions } from '../records/start-options.js';
 import {
   createJoinedStartEvent,
@@ -57,6 +58,7 @@ export async function startNextRun(
   const numbers = { run: run + 1, runOffset: run, createdMs: nowMs, runStartedMs: nowMs };
   const record = { name, id, ...workflow, ...numbers, status: 'running', waits: [] } as const;
   const inbox = [
+    ...createLeftChildrenEvents(previous),
     ...(startEventId === undefined ? [] : [createSeenIdEvent(startRequestId(startEventId))]),
     ...startsAfterStop(previous, policy).map(createJoinedStartEvent),
     ...signalEventsForNextRun(previous, policy),

@@ -7,6 +7,7 @@ import type { WorkflowEvent, WorkflowRecord } from '../../ports/workflow-store.j
 import type { ChildResult } from '../events/event-message.js';
 import { isEventFor } from '../events/run-identity.js';
 import { barrierSentMs } from './barrier-event.js';
+import { decodeLeftChildren, type LeftChildren } from './left-children.js';
 import { isTimeoutExtensionEvent, type TimeoutExtension } from './timeout-extension.js';
 import { updateNameOf, type CarriedUpdateAnswers } from './update-events.js';
 import { decodeStartRequest, type StartItem } from './waiting-starts.js';
@@ -38,6 +39,7 @@ export type InboxItem =
   | { readonly kind: 'barrier'; readonly sentMs: number; readonly deadlinesMs?: number; readonly callbackKey?: string }
   | { readonly kind: 'child-ended'; readonly eventId: string; readonly end: ChildResult }
   | { readonly kind: 'step-done'; readonly reply: StepDonePayload }
+  | ({ readonly kind: 'left-children' } & LeftChildren)
   | StartItem
   /** The event was meant for a run that was replaced just before it was stored. */
   | { readonly kind: 'misaddressed'; readonly eventId: string }
@@ -49,6 +51,8 @@ export function decodeEvent(event: WorkflowEvent): InboxItem {
     case 'signal':
       return decodeSignal(event);
     case 'child-ended': {
+      const left = decodeLeftChildren(event);
+      if (left !== undefined) return { ...left, kind: 'left-children' };
       const sentMs = barrierSentMs(event);
       return sentMs === undefined
         ? { kind, eventId, end: payload as ChildResult }
@@ -110,7 +114,12 @@ export function decodeEventFor(record: WorkflowRecord, event: WorkflowEvent): In
 /** These stay in the inbox of an ended workflow, where a retry, the next run or a rehearsal looks for them. */
 export function outlivesRun({ kind }: InboxItem): boolean {
   return (
-    kind === 'update' || kind === 'start' || kind === 'cancel' || kind === 'terminate' || kind === 'timeout-extension'
+    kind === 'update' ||
+    kind === 'start' ||
+    kind === 'cancel' ||
+    kind === 'terminate' ||
+    kind === 'timeout-extension' ||
+    kind === 'left-children'
   );
 }
 

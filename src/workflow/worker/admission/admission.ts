@@ -1,5 +1,6 @@
 // Decides whether this worker may run a leased workflow now. The checks are, in order: the size of the history, a pause,
-// the start time, the version, the release, the permits and a hold on retries. A workflow that passes them is replayed.
+// the children of the previous run, the start time, the version, the release, the permits and a hold on retries. A
+// workflow that passes them is replayed.
 import { minutes } from '../../../core/base/options.js';
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { AcquiredWorkflow, WorkflowKey } from '../../../ports/workflow-store.js';
@@ -22,6 +23,7 @@ import type { Exit } from '../leased/exit.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { MissingPermit } from '../leased/limiter-client.js';
 import { buildEndWithoutRunningCode } from '../leased/workflow-end.js';
+import { checkEarlierChildren } from './earlier-children.js';
 import { replayRun, type ReplayRunDependencies } from './replay-run.js';
 import { delayedStatus, returnEarlyPermits, type StartDelayDependencies } from './start-delay.js';
 
@@ -74,6 +76,7 @@ export class Admission {
     const { definition, record, inbox, isPaused } = this.#leased;
     if (this.#omittedJournalBytes !== undefined) return this.#parkWithoutJournal(this.#omittedJournalBytes);
     if (isPaused) return { kind: 'pause', waits: record.waits };
+    if (this.#journal.length === 0 && inbox.has('left-children')) return this.#awaitEarlierChildren();
     if (this.#isDelayed) return this.#awaitStartTime();
     if (definition === undefined) return this.#parkWithoutDefinition();
     const extension = extensionForPause({ workflow: definition, record }, this.#journal, inbox, this.#nowMs);
@@ -93,6 +96,13 @@ export class Admission {
   #parkUnchanged(): Exit {
     const { status, waits, error } = this.#leased.record;
     return { kind: 'park', change: { status, waits, error }, wakeMs: this.#nowMs };
+  }
+
+  async #awaitEarlierChildren(): Promise<Decision> {
+    const wait = await checkEarlierChildren(this.#leased, this.#deps);
+    if (wait === undefined) return undefined;
+    if (this.#leased.inbox.has('cancel')) return this.#cancelBeforeCode();
+    return this.#leased.tryRelease(wait.change, wait.wakeMs);
   }
 
   get #isDelayed(): boolean {

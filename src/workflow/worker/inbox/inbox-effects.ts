@@ -77,6 +77,7 @@ export function effectOf(
       return effectOfBarrier(item.callbackKey, execution);
     case 'pause':
     case 'retry-now':
+    case 'left-children':
     case 'misaddressed':
       return {};
     case 'permit':
