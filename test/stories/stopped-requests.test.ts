@@ -8,7 +8,7 @@ import { running, startFleet } from './story.js';
 describe('an order whose payment service is down', () => {
   const [charges, refunds] = [topic<string>('charges'), topic('refunds')];
 
-  async function shop({ listsTopic = true } = {}) {
+  async function shop({ listsTopic = true, firstTimeoutMs = minutes(3) } = {}) {
     const [charged, refunded, audited] = [new Set<unknown>(), [] as unknown[], [] as string[]];
     const order = (timeoutMs: number) =>
       defineWorkflow({
@@ -26,7 +26,7 @@ describe('an order whose payment service is down', () => {
             },
           ),
       });
-    const fleet = await startFleet(running(order(minutes(3))));
+    const fleet = await startFleet(running(order(firstTimeoutMs)));
     const service = await fleet.startService(() => ({
       handlers: [
         defineHandler({
@@ -60,9 +60,11 @@ describe('an order whose payment service is down', () => {
   }
 
   it.each([
-    [1, 5, 1],
-    [1, 17, 1],
-    [4, 17, 1],
+    [1, 2, 1],
+    [4, 5, 1],
+    [1, 5, 0],
+    [1, 17, 0],
+    [4, 17, 0],
     [1, 20, 0],
   ])('is cancelled at minute %i, and keeps no charge if the service returns at minute %i', async (at, back, count) => {
     const { fleet, service, start, charged, refunded } = await shop();
@@ -78,12 +80,14 @@ describe('an order whose payment service is down', () => {
   });
 
   it.each(['cancelled', 'failed'])('ends %s and refunded after a deploy has shortened its timeout', async (status) => {
-    const { fleet, service, order, start, charged, refunded } = await shop();
+    const { fleet, service, order, start, charged, refunded } = await shop({ firstTimeoutMs: minutes(20) });
     await service.stop();
     await start('a');
     await fleet.advanceBy(seconds(1));
     if (status === 'cancelled') await fleet.workflows.cancel('order', 'a');
     await fleet.deploy(running(order(seconds(10))));
+    // The new timeout applies from the next activation.
+    await fleet.workflows.signal('order', 'a', 'wake');
     await fleet.advanceBy(minutes(15));
     await service.restart();
     await fleet.advanceBy(minutes(1));
@@ -98,7 +102,7 @@ describe('an order whose payment service is down', () => {
     const order = await start('a');
     await fleet.advanceBy(seconds(1));
     await order.cancel();
-    await fleet.advanceBy(minutes(10));
+    await fleet.advanceBy(minutes(4));
 
     expect(fleet.logs.filter(({ message }) => message.includes('waits for a late reply'))).toMatchObject([
       { fields: { step: 'step "charge"', untilMs: (await order.describe())?.waits[0]?.untilMs } },
@@ -107,8 +111,8 @@ describe('an order whose payment service is down', () => {
 
   it.each([
     ['terminated', 1],
-    ['completed', 2],
-  ])('is terminated, ends %s and reports the charge that nothing refunds', async (status, charges) => {
+    ['completed', 0],
+  ])('is terminated, ends %s and reports a charge only if no run keeps it', async (status, reports) => {
     const { fleet, service, start, charged } = await shop();
     await service.stop();
     const order = await start('a');
@@ -120,7 +124,7 @@ describe('an order whose payment service is down', () => {
     await fleet.advanceBy(minutes(1));
 
     const warnings = fleet.logs.filter(({ message }) => message.includes('ignores a late result'));
-    expect([(await order.describe())?.status, charged.size, warnings.length]).toEqual([status, charges, 1]);
+    expect([(await order.describe())?.status, charged.size, warnings.length]).toEqual([status, 1, reports]);
   });
 
   it('is skipped after its expiry by a handler without "publishes" that has replied before', async () => {

@@ -45,19 +45,22 @@ it.each([
   ['cancel', 'stop', 'cancelled', ['cancelled', 0, 0]],
   ['terminate', 'stop', 'terminated', ['terminated', 0, 0]],
   ['terminate', 'finish', 'terminated', ['terminated', 1, 0]],
-] as const)('a request outlives its attempt only in cleanup: %s() with onCancel %s', async (stop, onCancel, status, end) => {
-  const { fleet, service, start, outcome } = await startShop(onCancel);
-  await service.stop();
-  const order = await start();
-  await fleet.advanceBy(seconds(1));
-  await order[stop]();
-  await fleet.advanceBy(minutes(2));
-  expect(await outcome()).toEqual([status, 0, 0]);
-  await service.restart();
-  await fleet.advanceBy(seconds(10));
+] as const)(
+  'a request outlives its attempt only in cleanup: %s() with onCancel %s',
+  async (stop, onCancel, status, end) => {
+    const { fleet, service, start, outcome } = await startShop(onCancel);
+    await service.stop();
+    const order = await start();
+    await fleet.advanceBy(seconds(1));
+    await order[stop]();
+    await fleet.advanceBy(minutes(2));
+    expect(await outcome()).toEqual([status, 0, 0]);
+    await service.restart();
+    await fleet.advanceBy(seconds(10));
 
-  expect(await outcome()).toEqual(end);
-});
+    expect(await outcome()).toEqual(end);
+  },
+);
 
 it.each([
   [70, Infinity, ['completed', 1, 0]],
