@@ -19,6 +19,23 @@ const UNDECLARED_CONNECTIONS =
 
 export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   {
+    file: 'test/stories/runbook-holds.test.ts',
+    test: 'a held run compensates at the deadline of its workflow',
+    wrongResult:
+      'The time of a hold counted towards the timeout, which undid the work that the hold was meant to keep.',
+  },
+  {
+    file: 'test/stories/workflow-starts.test.ts',
+    test: 'due during a broker outage begins after 90 seconds',
+    wrongResult: 'A delayed run began 90 seconds late, although the store had been up and no call could be queued.',
+  },
+  {
+    file: 'test/postgres/workflow-event-ids.test.ts',
+    test: 'takes effect once if the client stores it before a deletion',
+    wrongResult:
+      'After a store outage, a call and a run went ahead at once, and overtook the calls that other processes had queued on the topic.',
+  },
+  {
     file: 'test/postgres/silent-failures.test.ts',
     test: 'no matter at which statement of workflow calls',
     wrongResult: UNDECLARED_CONNECTIONS,
