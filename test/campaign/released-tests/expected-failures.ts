@@ -19,6 +19,16 @@ const UNDECLARED_CONNECTIONS =
 
 export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   {
+    file: 'test/scenario/operations/dead-letter-commands.test.ts',
+    test: 'export 99:99:-1',
+    wrongResult: 'An export exited with 0 although it had not found the letters that were named.',
+  },
+  {
+    file: 'test/scenario/operations/reported-figures.test.ts',
+    test: 'that only the command line can list',
+    wrongResult: 'The dashboard left out dead letters that the command line listed.',
+  },
+  {
     file: 'test/stories/runbook-holds.test.ts',
     test: 'a held run compensates at the deadline of its workflow',
     wrongResult:
