@@ -56,7 +56,7 @@ function MessagesPage({ query }: PageProps): VNode {
         <ReplayAction {...choices} />
       </PageHeader>
       <ReplayProgress />
-      <form class="row" role="search" onSubmit={search}>
+      <form class="toolbar" role="search" onSubmit={search}>
         <Field label="Key or id">
           <input name="term" defaultValue={query.get('term') ?? ''} />
         </Field>
@@ -73,7 +73,7 @@ function MessagesPage({ query }: PageProps): VNode {
       <Card title="Waiting retries">
         <div class="row">
           {handlers.map((name) => (
-            <a key={name} href={retriesHref(name)}>
+            <a key={name} class="button" href={retriesHref(name)}>
               <HandlerName name={name} />
             </a>
           ))}
@@ -119,10 +119,7 @@ function MessagePage({ params: { id = '' }, query }: PageProps): VNode {
   const poll = usePoll<FindResult>('messages', { ...Object.fromEntries(query), term: id }, SCAN_INTERVAL_MS);
   return (
     <>
-      <PageHeader
-        title={`Message ${poll.data?.messages[0]?.id ?? id}`}
-        back={{ href: href(['messages']), label: 'Messages' }}
-      />
+      <PageHeader title={`Message ${id}`} back={{ href: href(['messages']), label: 'Messages' }} />
       <Loaded poll={poll}>
         {({ messages, notes }) => (
           <>

@@ -42,7 +42,7 @@ export function HandlerPage({ params }: PageProps): JSX.Element {
         title={useHandlerLabel()(handler)}
         subtitle={
           data &&
-          `${data.isBroadcast === true ? 'Broadcast' : 'Subscription'} ${data.subscriptionName} on ${data.sources.map(shortSource).join(', ')}`
+          `${data.isBroadcast === true ? 'Broadcast' : 'Subscription'} ${data.subscriptionName} on ${data.sources.map(shortSource).join(', ')}${data.label === handler ? '' : `. Commands call it ${handler}`}`
         }
         back={{ href: href([]), label: 'Overview' }}
         badge={data && <StatusBadge status={data.status} />}

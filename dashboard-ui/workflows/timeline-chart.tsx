@@ -136,11 +136,6 @@ function Cells({ row, axis }: { readonly row: Row; readonly axis: Axis }): VNode
         {attempts.map((attempt) => (
           <Bar span={attempt} axis={axis} look={`tone-${TONES[attempt.state]}`} />
         ))}
-        {row.error !== undefined && (
-          <span class="timeline-error step-error" title={row.error}>
-            {row.error}
-          </span>
-        )}
       </span>
       <span class="timeline-outcome">
         {state !== 'completed' && <span class="timeline-state">{state} </span>}
@@ -153,6 +148,11 @@ function Cells({ row, axis }: { readonly row: Row; readonly axis: Axis }): VNode
           <span class="timeline-duration">{formatDuration(endMs - startMs)}</span>
         )}
       </span>
+      {row.error !== undefined && (
+        <span class="timeline-error step-error" title={row.error}>
+          {row.error}
+        </span>
+      )}
     </>
   );
 }

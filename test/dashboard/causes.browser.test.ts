@@ -68,20 +68,18 @@ it('a completed workflow leads to its message, and runs again from a step', asyn
   await screenshots(page, 'find-workflow');
 });
 
-it.for([0, 2])('the topology fits a window of 1,440 px with %i more handlers in its chain', async (count, context) => {
+it.for([1, 2])('the topology fits a window of 1,440 px with %i more handlers in its chain', async (count, context) => {
   const { config } = chargingService();
   const stages = ['receipts', 'invoices', 'letters'];
-  const later = stages
-    .slice(0, count)
-    .map((source, at) =>
-      defineHandler({
-        name: `send-${source}`,
-        source,
-        subscription: 'post',
-        publishes: [topic(stages[at + 1]!)],
-        handle: () => success(),
-      }),
-    );
+  const later = stages.slice(0, count).map((source, at) =>
+    defineHandler({
+      name: `send-${source}`,
+      source,
+      subscription: 'post',
+      publishes: [topic(stages[at + 1]!)],
+      handle: () => success(),
+    }),
+  );
   const { board } = await startWithDashboard({ ...config, handlers: [...config.handlers, ...later] });
   const page = await browser.open(context, board);
   await page.setViewportSize({ width: 1440, height: 900 });
@@ -109,6 +107,10 @@ it('the overview leads to a full buffer, waiting retries and the dead letters of
   await follow('settle, from priced: 1 dead letter');
   await page.getByRole('cell', { name: 'settle, from priced' }).waitFor();
   await screenshots(page, 'trigger-dead-letters');
+  await page.getByRole('link', { name: 'payload does not match' }).click();
+  await follow('settle, from priced');
+  await page.getByText('Commands call it pulsework-workflow-settle:priced').waitFor();
+  await screenshots(page, 'trigger');
   await follow('Overview');
   await page.getByText('Filled by tenant-99 (5 messages)').waitFor();
   await screenshots(page, 'causes-overview');

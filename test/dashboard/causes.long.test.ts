@@ -87,19 +87,38 @@ it('the filter for failing steps omits deferred and recovered steps, pages, and 
   ]);
 });
 
-it.each([undefined, 'after-end'] as const)('a run with idReuse %s names the message that started it', async (idReuse) => {
-  const { board, open } = await startWithDashboard(chargingService(idReuse).config);
-  for (const source of [sessions, priced]) {
-    await open(source.name, undefined, source);
-    const { startMessage } = (await callApi<WorkflowView>(board, `workflows/show?name=settle&id=s-${source.name}`))
-      .body;
+it.each([undefined, 'after-end'] as const)(
+  'a run with idReuse %s names the message that started it',
+  async (idReuse) => {
+    const { board, open } = await startWithDashboard(chargingService(idReuse).config);
+    for (const source of [sessions, priced]) {
+      await open(source.name, undefined, source);
+      const { startMessage } = (await callApi<WorkflowView>(board, `workflows/show?name=settle&id=s-${source.name}`))
+        .body;
 
-    const { messages } = (await callApi<FindResult>(board, `messages?term=${encodeURIComponent(startMessage!.id)}`))
-      .body;
-    expect(messages).toMatchObject([
-      { topic: 'persistent://public/default/priced', payload: expect.stringContaining(source.name) },
-    ]);
-  }
+      const { messages } = (await callApi<FindResult>(board, `messages?term=${encodeURIComponent(startMessage!.id)}`))
+        .body;
+      expect(messages).toMatchObject([
+        { topic: 'persistent://public/default/priced', payload: expect.stringContaining(source.name) },
+      ]);
+    }
+  },
+);
+
+it.each([
+  ['pricing', /^\S+\/pricing\/0\/replay\/fix$/],
+  ['pulsework-workflow-settle:priced', /^\S+\/pricing\/0$/],
+])('a run that a replay to %s has started leads to its own message', async (handler, messageId) => {
+  const { board, open, workflows } = await startWithDashboard(chargingService('after-end').config);
+  await open('fine');
+  await workflows.signal('settle', 's-fine', 'unplugged', null);
+  await workflows.handle('settle', 's-fine').result();
+  await callApi(board, 'replay', { handler, sinceMs: 1, again: true, replayId: 'fix' });
+  await expect.poll(() => workflows.describe('settle', 's-fine'), WAIT).toMatchObject({ run: 2 });
+
+  const { messages } = (await callApi<FindResult>(board, 'messages?term=s-fine')).body;
+
+  expect(messages[0]?.properties['pulsework-message-id']).toMatch(messageId);
 });
 
 it.each([0, days(3)])('Messages opens with the newest messages without a scan, %i ms after the last', async (ageMs) => {

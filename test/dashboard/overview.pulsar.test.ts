@@ -9,6 +9,7 @@ import { screenshots, useBrowser } from '../support/browser.js';
 import { callApi, type DashboardAddress } from '../support/dashboard-api.js';
 import { startCli } from '../support/fixtures/run-cli.js';
 import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
+import type { FindResult } from '../../src/operations/messages/types.js';
 
 const browser = useBrowser();
 const WAIT = { timeout: 120_000, interval: 250 };
@@ -108,4 +109,15 @@ test('a worker reports the backlog of all partitions, with or without the admin 
 
   for (const { plugin } of [plain, withAdmin]) await callApi(plugin, 'handler/resume', { handler: 'charge' });
   await expect.poll(async () => (await charge(plain.plugin)).subscription?.backlog, WAIT).toBe(0);
+});
+
+test('Messages opens with the newest messages of all partitions, without a scan', async ({ pulsar }) => {
+  const { plugin, orders } = await (await application(pulsar)).worker(pulsar.adminUrl);
+  for (let round = 0; round < 30; round++) await Promise.all(Array.from({ length: 100 }, () => orders.publish('old')));
+  for (let n = 0; n < 30; n++) await orders.publish('new');
+
+  const { messages, scanned, isComplete } = (await callApi<FindResult>(plugin, 'messages')).body;
+
+  expect([isComplete, ...messages.map(({ payload }) => payload)]).toEqual([true, ...Array<string>(20).fill('new')]);
+  expect(scanned).toBeLessThan(700);
 });

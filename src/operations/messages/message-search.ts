@@ -12,7 +12,7 @@ import { loggedIdsOf } from '../trace-id.js';
 import type { Inspection } from './inspection.js';
 import { readRange, type TimeRange } from './topic-range.js';
 import type { FindOptions, HandlerFate } from './types.js';
-import type { StartMessage } from '../workflows/start-message.js';
+import { isMessageOf, type StartMessage } from '../workflows/start-message.js';
 import { rangeOfNewest } from './newest-messages.js';
 import { ConcurrencyLimit } from '../../transports/wire/cluster/concurrency-limit.js';
 
@@ -172,7 +172,8 @@ export class MessageSearch {
 
   #hasTerm({ id, key, properties }: ReceivedMessage, originId: string, term: string): boolean {
     if (term === originId || term === keyAsString(key) || loggedIdsOf(properties).includes(term)) return true;
-    if (this.#starts.some((start) => start.id === (properties['pulsework-message-id'] ?? originId))) return true;
+    const ownId = properties['pulsework-message-id'] ?? originId;
+    if (isMessageOf(term, ownId) || this.#starts.some((start) => isMessageOf(start.id, ownId))) return true;
     if (term === formatMessageId(id)) this.originIdOfTerm = originId;
     return false;
   }
