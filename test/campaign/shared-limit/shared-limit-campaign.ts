@@ -44,7 +44,11 @@ async function stop(worker: ChildProcess, signal: NodeJS.Signals): Promise<void>
 async function execute({ url }: PostgresServer, sql: string): Promise<void> {
   const client = new pg.Client(url);
   await client.connect();
-  await client.query(sql).finally(() => client.end());
+  try {
+    await client.query(sql);
+  } finally {
+    await client.end();
+  }
 }
 
 function peakPerSecond(calls: readonly Call[]): number {
