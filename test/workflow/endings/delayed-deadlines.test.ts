@@ -27,7 +27,7 @@ async function deploy(run: Code, options: Options) {
     start: () => api.start('booking', { id: 'a', input: null }),
     status: async () => (await api.describe('booking', 'a'))?.status,
     /** The minutes from the start to the timeout. */
-    async lifetime() {
+    lifetime: async () => {
       await fleet.advanceBy(minutes(15));
       const { createdMs = 0, endedMs = NaN, status } = (await api.describe('booking', 'a')) ?? {};
       expect(status).toBe('cancelled');
@@ -61,11 +61,13 @@ describe.each<[string, Code, Options]>([
     const { fleet, api, start, status } = await deploy(run, options);
     await start();
     await fleet.advanceBy(minutes(6));
-    const end = away === 'store' ? fleet.isolateDatabase() : await fleet.scale(0).then(() => () => fleet.scale(1));
+    const reconnect = away === 'store' ? fleet.isolateDatabase() : undefined;
+    if (away === 'workers') await fleet.scale(0);
     await fleet.advanceBy(minutes(minute - 6));
     await api.signal('booking', 'a', 'paid');
     await fleet.advanceBy(minutes(12 - minute));
-    await end();
+    reconnect?.();
+    await fleet.scale(1);
     await fleet.advanceBy(minutes(1));
 
     const timedOut = options.timeoutMs === undefined ? 'failed' : 'cancelled';

@@ -63,9 +63,10 @@ describe.each([
         terminate: () => client.terminate(list, id),
       };
       const code = await calls[call]().then(
-        () => void model.apply(call, value),
-        (error: PulseworkError) => error.code,
+        () => undefined,
+        (error: unknown) => (error instanceof PulseworkError ? error.code : error),
       );
+      if (code === undefined) model.apply(call, value);
       const updateCode = model.current === undefined ? 'ILLEGAL_STATE' : undefined;
       if (call !== 'update') expect(code).toBeUndefined();
       else expect(code).toBe(isStoreDown ? 'STORE_FAILED' : updateCode);

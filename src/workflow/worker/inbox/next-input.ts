@@ -56,11 +56,10 @@ export async function takeNextInput(
   const result = takesResult ? immediateResultEntry(execution, nowMs) : undefined;
   if (result !== undefined) return { kind: 'result', entry: await execution.values.parseKeptEntry(result) };
   if (execution.isOver) return undefined;
-  if (deadline !== undefined) {
-    const dueMs = wanted === 'any' && !hasKeptResults ? dueMsOfDeadline(execution, deadline) : undefined;
-    const earlier = dueMs === undefined ? undefined : await takeInputBefore(dueMs, execution, inbox, environment);
-    return earlier ?? (execution.problem === undefined ? { kind: 'deadline', entry: deadline } : undefined);
-  }
+  if (deadline !== undefined)
+    return wanted === 'stop' || hasKeptResults
+      ? { kind: 'deadline', entry: deadline }
+      : takeUpToDeadline(deadline, execution, inbox, environment);
   if (inbox.isEmpty) return undefined;
   const event = await inbox.takeNextApplicable(
     execution,
@@ -71,17 +70,19 @@ export async function takeNextInput(
 }
 
 /** A signal that a handler receives counts only once the conditions that wait for it have ended too. */
-async function takeInputBefore(
-  dueMs: number,
+async function takeUpToDeadline(
+  deadline: JournalEntry,
   execution: Execution,
   inbox: Inbox,
   environment: TimeAndRandom,
 ): Promise<NextInput | undefined> {
+  const dueMs = dueMsOfDeadline(execution, deadline);
+  if (dueMs === undefined) return { kind: 'deadline', entry: deadline };
   const condition = metConditionEntry(execution, environment.nowMs);
   if (condition !== undefined) return { kind: 'result', entry: condition };
   if (execution.isOver) return undefined;
   const event = await inbox.takeNextApplicable(execution, environment, (item) => inbox.confirmedMs(item) < dueMs);
   if (event !== undefined) return { kind: 'event', ...event };
   const finished = handlersFinishedEntry(execution, environment.nowMs);
-  return finished && { kind: 'result', entry: finished };
+  return finished === undefined ? { kind: 'deadline', entry: deadline } : { kind: 'result', entry: finished };
 }

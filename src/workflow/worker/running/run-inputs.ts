@@ -8,7 +8,7 @@ import type { TimeAndRandom } from '../../replay/step-end.js';
 import { isBoundDue, nextDeadlineMs } from '../commands/workflow-timeout.js';
 import { ConditionsFirst } from '../inbox/conditions-first.js';
 import type { AppliedItem } from '../inbox/inbox.js';
-import { takeNextInput } from '../inbox/next-input.js';
+import { takeNextInput, type NextInput } from '../inbox/next-input.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import { callbacksWithKey, takeKeyEvent, warnOfLateAnswer, type CallbackDependencies } from './callbacks.js';
 import type { CommandStarter } from './command-starter.js';
@@ -73,7 +73,7 @@ export class RunInputs {
     if (wanted === 'any')
       this.#resultsWithoutWait = input?.kind === 'result' && isLive ? this.#resultsWithoutWait + 1 : 0;
     if (input === undefined) return execution.isOver;
-    this.#isAheadOfDeadline = input.kind !== 'deadline' && isLive && isBoundDue(execution, this.#deps.clock.now());
+    this.#isAheadOfDeadline = this.#goesBeforeDeadline(input, isLive);
     if (input.kind === 'event') await this.#applyEvent(input);
     else if (input.entry !== undefined) {
       if (input.kind === 'deadline') this.#leased.log.logDeadline(input.entry);
@@ -81,6 +81,10 @@ export class RunInputs {
     }
     if (input.entry?.kind === 'cancelled') this.#recorder.steps.cancelAll();
     return true;
+  }
+
+  #goesBeforeDeadline({ kind }: NextInput, isLive: boolean): boolean {
+    return kind !== 'deadline' && isLive && isBoundDue(this.#execution, this.#deps.clock.now());
   }
 
   /** Records the update answers that the previous run has passed on. @returns false if there are none */
