@@ -1,9 +1,10 @@
 // Warns of the early signals, cancellations and answers that nothing has read in time. A purge deletes the expired
 // events of every service that shares the store, so the worker that purges reports them all.
-import { ENGINE_SIGNAL_NAMES, describeReservedSignalName } from '../../core/records/engine-signals.js';
+import { describeReservedSignalName } from '../../core/records/engine-signals.js';
 import type { Logger } from '../../ports/logger.js';
 import type { ExpiredSignal } from '../../ports/workflow-store.js';
 import { EXPIRED_ANSWER_WARNING } from '../records/callback-keys.js';
+import { decodeEvent } from '../records/inbox-item.js';
 import { isInternalRecord, recordKindOf, workflowOfRecord } from '../records/record-kinds.js';
 import type { RetentionPass } from './retention.js';
 
@@ -26,7 +27,7 @@ function report({ key, eventId, name }: ExpiredSignal, logger: Logger): void {
       logger.warn(EXPIRED_ANSWER_WARNING, { workflow: workflowOfRecord(key), source: name });
     return;
   }
-  const isCancel = name === ENGINE_SIGNAL_NAMES.earlyCancel;
+  const isCancel = decodeEvent({ kind: 'signal', eventId, name, payload: {} }).kind === 'cancel';
   const event = isCancel ? { event: 'cancel' } : { event: 'signal', name };
   if (isCancel || describeReservedSignalName(name) === undefined)
     logger.warn(

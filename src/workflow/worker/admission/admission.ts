@@ -8,6 +8,7 @@ import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { nextTryMs, retryHoldOf, type RetryHold } from '../../records/held-retries.js';
 import { historyTooLargeError, type HistoryLimits } from '../../records/history-limits.js';
 import { awaitsDelayedStart } from '../../records/start-options.js';
+import { findMissingUpdate } from '../../releases/added-updates.js';
 import {
   buildHandover,
   findMissingRelease,
@@ -83,7 +84,9 @@ export class Admission {
     if (extension !== undefined) await this.#leased.extendTimeout(extension);
     // That call reads the inbox.
     if (inbox.has('terminate')) return undefined;
-    const missing = await findMissingRelease(definition, { record, journal: this.#journal }, this.#deps);
+    const run = { record, journal: this.#journal };
+    const missing =
+      (await findMissingRelease(definition, run, this.#deps)) ?? findMissingUpdate(definition, run, this.#nowMs);
     return missing === undefined ? this.#replayWithPermits(definition) : this.#leaveToOtherWorkers(missing);
   }
 

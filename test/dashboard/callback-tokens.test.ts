@@ -1,0 +1,49 @@
+// Whoever has a token can answer its callback, so a read-only dashboard shows none.
+import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { expect, it, vi } from 'vitest';
+import { z } from 'zod';
+import { hideTokens } from '../../src/dashboard/http/hidden-tokens.js';
+import { createToken } from '../../src/workflow/events/callback-tokens.js';
+import { TOKEN, startWorker } from './server-kit.js';
+
+it.each([true, false])('with readOnly %s, the routes hide or show a token', async (readOnly) => {
+  let secret = '';
+  const job = defineWorkflow({
+    name: 'job',
+    version: 1,
+    input: z.null(),
+    async run(flow) {
+      const { token, result } = await flow.callback('approval');
+      flow.setAttributes({ link: token });
+      await flow.step('ask', () => `https://example.com/Zürich/${token}`);
+      await flow.step('tell', () => void (secret = token.slice(-24)));
+      return result;
+    },
+  });
+  const { plugin, runtime } = await startWorker({ token: TOKEN, readOnly });
+  const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [job] });
+  await workflows.start(job, { id: 'a', input: null });
+  await vi.waitUntil(() => secret, 60_000);
+  for (const route of ['export?', 'export?download=history', 'show?', 'span?run=1&index=1']) {
+    const response = await fetch(`${plugin.url}api/workflows/${route}&name=job&id=a`, {
+      headers: { 'x-pulsework-token': TOKEN },
+    });
+    const text = await response.text();
+    expect([route, text.includes(secret), text.includes('*'.repeat(24))]).toEqual([route, !readOnly, readOnly]);
+  }
+});
+
+it.each(['a', 'ab', 'abc', 'Zürich "]\\'])(
+  'the token of workflow %j is hidden in a word, in bytes and when it is cut short',
+  (id) => {
+    const token = createToken({ name: 'job', id });
+    const forms = (text: string) => [
+      `é WyJ_approve-${text}${text}-now`,
+      `${text.slice(0, -1)}…`,
+      JSON.stringify({ base64: Buffer.from(`\0${text}`).toString('base64') }),
+    ];
+    expect(forms(token).map((text) => hideTokens(text).toString())).toEqual(
+      forms(token.slice(0, -24) + '*'.repeat(24)),
+    );
+  },
+);
