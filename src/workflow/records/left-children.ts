@@ -52,7 +52,7 @@ export function createLeftChildrenEvents(previous: WorkflowSnapshot): readonly W
   const left = previous.inbox.map(decodeLeftChildren).find((each) => each !== undefined) ?? childrenLeftBy(previous);
   if (left.children.length === 0) return [];
   const payload = { run: 0, at: 0, sentMs: WAKE_UP_TIME, left };
-  return [{ kind: 'child-ended', eventId: EVENT_ID_PREFIX + previous.record.run, payload }];
+  return [{ kind: 'child-ended', eventId: `${EVENT_ID_PREFIX}${previous.record.run}`, payload }];
 }
 
 export function decodeLeftChildren({ eventId, payload }: WorkflowEvent): LeftChildren | undefined {
