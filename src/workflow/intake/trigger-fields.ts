@@ -82,21 +82,44 @@ export async function guardAddedFields(
   const starts = events.filter((event) => event.kind === 'start');
   // A signal that arrives before its run cannot be left to that run's version.
   const fieldOfEarlySignal = isForwarded && starts.length === 0 ? stripped[0] : undefined;
-  for (const event of events) {
-    const field = event.kind === 'start' ? findLostInputField(workflow, event.input, raw, traits) : fieldOfEarlySignal;
-    if (field === undefined || (await versionOfRun({ name: workflow.name, id: event.id }, deps)) !== undefined)
-      continue;
-    if (mayAwaitRollout(publishedMsOf(message), deps.clock.now())) {
-      warnOnce({ workflow, record: event }, deps.logger, DEFERRED_WARNING, field);
-      return defer(ROLLOUT_RETRY_MS, 'another release would keep a field that this worker drops');
-    }
-    warnOnce({ workflow, record: event }, deps.logger, STRIPPED_FIELD_WARNING, field);
-  }
+  const lostField = (event: EventMessage): string | undefined =>
+    event.kind === 'start' ? findLostInputField(workflow, event.input, raw, traits) : fieldOfEarlySignal;
+  const lost = await findLossOfNewRun(workflow, events, lostField, deps);
+  if (lost !== undefined) return deferOrWarn(workflow, lost, message, deps);
   const isKept =
     starts.length === 0 ? isForwarded : starts.every(({ input }) => hasLaterField(workflow, input, traits));
   for (const field of isKept ? [] : stripped)
     warnOnce({ workflow, record: events[0] }, deps.logger, STRIPPED_FIELD_WARNING, field);
   return undefined;
+}
+
+interface LostField {
+  readonly id: string;
+  readonly field: string;
+}
+
+async function findLossOfNewRun(
+  { name }: DeclaredWorkflow,
+  events: readonly EventMessage[],
+  lostField: (event: EventMessage) => string | undefined,
+  deps: IntakeDependencies,
+): Promise<LostField | undefined> {
+  for (const event of events) {
+    const [{ id }, field] = [event, lostField(event)];
+    if (field !== undefined && (await versionOfRun({ name, id }, deps)) === undefined) return { id, field };
+  }
+  return undefined;
+}
+
+function deferOrWarn(
+  workflow: DeclaredWorkflow,
+  { id, field }: LostField,
+  message: Delivery,
+  { clock, logger }: IntakeDependencies,
+): Outcome | undefined {
+  const waits = mayAwaitRollout(publishedMsOf(message), clock.now());
+  warnOnce({ workflow, record: { id } }, logger, waits ? DEFERRED_WARNING : STRIPPED_FIELD_WARNING, field);
+  return waits ? defer(ROLLOUT_RETRY_MS, 'another release would keep a field that this worker drops') : undefined;
 }
 
 function hasLaterSchema({ name }: AnySubscription, traits: readonly LiveTrait[]): boolean {

@@ -174,7 +174,7 @@ async function storeAndForward(
     for (const version of targets.filter((each) => !full.has(each)))
       await forwardMessage(triggerRecordKey(name, version), message, encodedOf(message), stored?.events ?? [], deps);
     for (const missed of targets.filter((each) => full.has(each)))
-      if (ids === undefined || withOtherIds.has(missed) || !(await areOwnRuns(name, ids, deps)))
+      if (withOtherIds.has(missed) || !(await areOwnRuns(name, ids, deps)))
         return poison(
           new Error(
             `the message may be meant for version ${missed} of workflow "${name}", which has no worker; deploy that version, then redrive the message`,
@@ -209,7 +209,8 @@ async function forwardUnread(
   }
 }
 
-async function areOwnRuns(name: string, ids: readonly string[], deps: IntakeDependencies): Promise<boolean> {
+async function areOwnRuns(name: string, ids: OwnVersions['ids'], deps: IntakeDependencies): Promise<boolean> {
+  if (ids === undefined) return false;
   for (const id of new Set(ids)) {
     const record = await deps.records.runs.getOutline({ name, id });
     if (record === undefined || findVersion(deps.versions(name), record.version) === undefined) return false;

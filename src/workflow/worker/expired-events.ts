@@ -27,7 +27,7 @@ function report({ key, eventId, name }: ExpiredSignal, logger: Logger): void {
       logger.warn(EXPIRED_ANSWER_WARNING, { workflow: workflowOfRecord(key), source: name });
     return;
   }
-  const isCancel = decodeEvent({ kind: 'signal', eventId, name, payload: {} }).kind === 'cancel';
+  const isCancel = decodeEvent({ kind: 'signal', eventId, name }).kind === 'cancel';
   const event = isCancel ? { event: 'cancel' } : { event: 'signal', name };
   if (isCancel || describeReservedSignalName(name) === undefined)
     logger.warn(

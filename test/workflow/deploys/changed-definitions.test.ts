@@ -170,18 +170,21 @@ const shared = (service: object) => lookUp(() => service);
 test.each([
   ['a service with a key under another name', shared({ merchant: 'test-key', charge }), 'via.merchant'],
   ['a service that the schema creates', lookUp(() => ({ ...plainGateway })), 'via.apiKey'],
-  ['settings with a key', shared({ key: 'test-key', region: 'eu' }), 'via.key'],
+  ['settings with a key', shared({ key: 'test-key', region: 'eu' }), 'via.key via.region'],
+  ['the label of a constant', shared({ label: 'test-key', fee: 30 }), 'via.label'],
   ['settings with a password in a URL', shared({ url: 'postgres://app:test-key@127.0.0.1/shop' }), 'via.url'],
   ['a default', z.object({ auth: z.object({ id: z.string() }).default({ id: 'test-key' }) }), 'auth.id'],
-])('a worker warns once when the history records %s', async (_, input, field) => {
+])('a worker warns once when the history records %s', async (_, input, fields) => {
   const { history, warnings } = await runWithSchema(input);
   expect(history).toContain('test-key');
-  expect(warnings).toMatchObject([{ level: 'warn', fields: { workflow: 'job', field } }]);
+  expect(warnings).toMatchObject(
+    fields.split(' ').map((field) => ({ level: 'warn', fields: { workflow: 'job', field } })),
+  );
   expect(JSON.stringify(warnings)).not.toContain('test-key');
 });
 
 test.each([
-  ['a constant', shared({ key: 'card', label: 'Credit card', fee: 30 }), 'card'],
+  ['a constant whose only string was sent', shared({ key: 'card', fee: 30 }), 'card'],
   ['a token that the caller sent', z.object({ via: z.object({ token: z.string().trim() }) }), { token: ' abc ' }],
 ])('a worker does not take %s for a secret', async (_, input, via) => {
   expect((await runWithSchema(input, via)).warnings).toEqual([]);
