@@ -112,7 +112,7 @@ test('a worker reports the backlog of all partitions, with or without the admin 
 });
 
 test('Messages opens with the newest messages of all partitions, without a scan', async ({ pulsar }) => {
-  const { plugin, orders } = await (await application(pulsar)).worker(pulsar.adminUrl);
+  const { plugin, orders } = await (await application(pulsar)).worker(pulsar.address.adminUrl);
   for (let round = 0; round < 30; round++) await Promise.all(Array.from({ length: 100 }, () => orders.publish('old')));
   for (let n = 0; n < 30; n++) await orders.publish('new');
 
