@@ -116,14 +116,20 @@ function describeTimeout(timeoutMs: number, graceMs: number | undefined): string
     : `the grace period of ${formatDuration(graceMs)} is over; the code was stopped`;
 }
 
+function describeMessage(note: Extract<JournalNote, { kind: 'signal' | 'update' }>): readonly [string, string] {
+  const item = note.kind === 'signal' ? note.freedItem : undefined;
+  if (item !== undefined)
+    return [`map ${JSON.stringify(item.map)}`, `the item at index ${item.index} waits without a slot`];
+  return [
+    `${note.kind} ${JSON.stringify(note.name)}`,
+    note.keptMs === undefined ? 'received' : 'kept from the earlier run',
+  ];
+}
+
 function describeJournalNote(
   note: JournalNote,
   { id }: WorkflowRecord,
 ): readonly (readonly [subject: string, detail: string])[] {
-  if (note.kind === 'signal' && note.freedItem !== undefined)
-    return [
-      [`map ${JSON.stringify(note.freedItem.map)}`, `the item at index ${note.freedItem.index} waits without a slot`],
-    ];
   switch (note.kind) {
     case 'origin':
       return [note.id === id ? ['retried', `after run ${note.run}`] : ['forked', `from ${JSON.stringify(note.id)}`]];
@@ -139,12 +145,7 @@ function describeJournalNote(
       return [[note.subject, note.at === undefined ? 'still running after its deadline' : 'waiting for a late reply']];
     case 'signal':
     case 'update':
-      return [
-        [
-          `${note.kind} ${JSON.stringify(note.name)}`,
-          note.keptMs === undefined ? 'received' : 'kept from the earlier run',
-        ],
-      ];
+      return [describeMessage(note)];
     case 'answers':
       return (note.isCarried ? [] : note.answers).map(({ name, error, rejected }) => [
         `update ${JSON.stringify(name)}`,

@@ -52,6 +52,7 @@ interface FlowExecution extends RaceHost {
   readonly runNumber: number;
   readonly hasLargeHistory: boolean;
   readonly nowMs: number;
+  readonly cancellationSignal: AbortSignal;
   readonly isInWorkflowCode: boolean;
   readonly updates: Updates;
   readonly streams: StreamWrites;

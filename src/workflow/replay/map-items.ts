@@ -1,6 +1,6 @@
 // Ties the results of `flow.map` to its list. The facts go on results and not on commands, so that a deploy may still
 // change an item that has not finished.
-import { redactText } from '../../core/outcome/redaction.js';
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { EntryOfKind } from '../../core/records/decoded-entry.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import { shortHash } from '../values/run-values.js';
@@ -11,7 +11,8 @@ const MAX_SHOWN_ITEM_LENGTH = 100;
 const REMEDY = 'restore the list, and make the change inside a step or behind flow.patched()';
 
 /** Adds the list's length, the item's hash or the failed item to a new entry. */
-export function withMapFacts(command: Command | undefined, entry: JournalEntry): JournalEntry {
+export function withMapFacts(commands: readonly Command[], entry: JournalEntry): JournalEntry {
+  const command = 'at' in entry ? commands[entry.at] : undefined;
   if (!isStep(command) || command.step.mapRole === undefined || 'keptMs' in entry) return entry;
   const role = command.step.mapRole;
   if (entry.kind === 'completed')
@@ -19,8 +20,7 @@ export function withMapFacts(command: Command | undefined, entry: JournalEntry):
       ? { ...entry, inputHash: hashOf(role.item) }
       : { ...entry, itemCount: role.itemCount };
   if (role.kind === 'start' || (entry.kind !== 'failed' && entry.kind !== 'stuck')) return entry;
-  const shown = isScalar(role.item) ? redactText(JSON.stringify(role.item), command.context.redact) : undefined;
-  const item = `item${shown === undefined || shown.length > MAX_SHOWN_ITEM_LENGTH ? '' : ` ${shown}`} at index ${role.index}`;
+  const item = describeItem(role.item, role.index, command.context.redact);
   // The error of a held run is shown as it is, whereas the code receives a failure as the cause of another error.
   const { error } = entry;
   return {
@@ -40,6 +40,11 @@ export function findListChange(command: Command, entry: EntryOfKind<'completed'>
   if (role.kind === 'start' || inputHash === undefined || !isScalar(role.item) || hashOf(role.item) === inputHash)
     return undefined;
   return `the history has a result for another item at index ${role.index} of map ${JSON.stringify(command.name)}; ${REMEDY}`;
+}
+
+function describeItem(item: unknown, index: number, redact: Redact | undefined): string {
+  const shown = isScalar(item) ? redactText(JSON.stringify(item), redact) : undefined;
+  return `item${shown === undefined || shown.length > MAX_SHOWN_ITEM_LENGTH ? '' : ` ${shown}`} at index ${index}`;
 }
 
 /** A deploy may add a field to an object without making it another item. */

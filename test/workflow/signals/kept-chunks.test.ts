@@ -52,7 +52,7 @@ it.each(['a restart', 'a crash'])(
   async (event) => {
     const fleet = await copyPages();
     await fleet.advanceBy(seconds(130));
-    if (event === 'a crash') for (const worker of fleet.workers) await worker.crash();
+    if (event === 'a crash') for (const worker of fleet.workers) worker.crash();
     await fleet.restart();
     expect(shownChunks(await readLog(fleet))).toEqual(LINES);
   },
@@ -106,7 +106,7 @@ it('a retry copies 8 MB in small reads and writes, and begins again if its worke
       const answer = await inner.write(key, write);
       if (!hasCrashed && write.streamBatches?.[1]?.run === 2) {
         hasCrashed = true;
-        void fleet.worker(1).crash();
+        fleet.worker(1).crash();
       }
       return answer;
     },

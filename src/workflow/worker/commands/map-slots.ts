@@ -6,7 +6,7 @@ import type { Execution } from '../../replay/execution.js';
 
 /** Returns the entry that gives the slot of a waiting item to the next one. */
 export function freedSlotEntry(execution: Execution, atMs: number): JournalEntry | undefined {
-  if (execution.maps.isEmpty || !execution.has('recordsDecisions')) return undefined;
+  if (execution.maps.isEmpty || execution.isOver || !execution.has('recordsDecisions')) return undefined;
   for (const command of execution.open) {
     if (!isStep(command) || command.attempt.kind !== 'backing-off' || command.nextMs <= atMs) continue;
     const role = command.step.mapRole;

@@ -188,8 +188,13 @@ export class RunLoop {
     if (problem !== undefined && this.#steps.isEmpty) return this.#leased.blockedExit(problem);
     if (ending !== undefined) return exitForEnding(this.#leased, execution, ending, this.#deps);
     if (problem === undefined && this.#mayHaveReadyWork && (await this.#tryProcessReadyWork())) return 'running';
-    const freedSlot = problem === undefined ? freedSlotEntry(execution, this.#nowMs) : undefined;
+    const freedSlot = freedSlotEntry(execution, this.#nowMs);
     if (freedSlot !== undefined) return this.recorder.record(freedSlot).then(() => 'running');
+    return this.#startStepsAndWait();
+  }
+
+  async #startStepsAndWait(): Promise<Phase | Exit> {
+    const execution = this.#execution;
     this.#inputs.onWaiting();
     const { turn } = execution;
     await this.#starter.startSteps(() => true);

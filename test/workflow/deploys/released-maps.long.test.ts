@@ -1,0 +1,42 @@
+// A map that workers of this release and of 1.2.0 take over from each other.
+import { minutes, seconds } from 'pulsework';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { hasCommit } from '../../support/workflow/released-package.js';
+import { current, twoReleases } from '../../support/workflow/two-releases.js';
+
+const ITEMS = Array.from({ length: 12 }, (_, n) => n);
+
+it.for([
+  ['runs on both, if no item has given up its slot', 1, 'send'],
+  ['waits for this release, once an item has given up its slot', 2, 'format'],
+] as const)('a map %s', async ([, concurrency, waitOnOldWorker], context) => {
+  context.skip(!hasCommit('506a99dd'), 'the clone lacks the commit of 1.2.0');
+  const sent: number[] = [];
+  const { old, clock, store, addWorker } = await twoReleases((release) => {
+    const send = (n: number, { attempt }: { attempt: number }) =>
+      attempt === 1 ? release.retryAfter(minutes(n < 6 ? 1 : 5), 'busy') : (sent.push(n), n);
+    return [
+      release.defineWorkflow({
+        name: 'job',
+        version: 1,
+        input: z.null(),
+        run: (flow) => flow.map('send', ITEMS, send, { concurrency }),
+      }),
+    ];
+  }, '506a99dd');
+  for (const [release, forMs] of [
+    [old, seconds(90)],
+    [current, seconds(90)],
+    [old, minutes(5)],
+  ] as const) {
+    const worker = await addWorker(release);
+    await worker.workflows.start('job', { id: 'a', input: null });
+    await clock.advanceBy(forMs);
+    await worker.stop();
+  }
+  expect((await store.get({ name: 'job', id: 'a' }))?.waits[0]?.name).toContain(waitOnOldWorker);
+  await addWorker(current);
+  await clock.advanceBy(minutes(35));
+  expect([(await store.get({ name: 'job', id: 'a' }))?.result, sent.toSorted((a, b) => a - b)]).toEqual([ITEMS, ITEMS]);
+});
