@@ -42,6 +42,7 @@ export class FleetWorld implements TestKitDependencies {
     this.clock,
     () => settle(this),
     () => this.#findLastWarning(),
+    () => this.determinism.throwIfFailed(),
   );
   readonly reports: SettlementReport[] = [];
   readonly logs: FleetLogLine[] = [];

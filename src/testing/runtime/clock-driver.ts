@@ -12,14 +12,24 @@ export class ClockDriver {
   readonly #clock: FakeClock;
   readonly #settle: () => Promise<void>;
   readonly #findLastWarning: (() => string | undefined) | undefined;
+  readonly #throwIfTestFailed: (() => void) | undefined;
   /** Concurrent calls share each step, so that they take no more virtual time than one call. */
   #step: Promise<unknown> | undefined;
 
-  /** @param findLastWarning explains a call that timed out. */
-  constructor(clock: FakeClock, settle: () => Promise<void>, findLastWarning?: () => string | undefined) {
+  /**
+   * @param findLastWarning explains a call that timed out.
+   * @param throwIfTestFailed ends a workflow call that would otherwise wait a day for a blocked workflow.
+   */
+  constructor(
+    clock: FakeClock,
+    settle: () => Promise<void>,
+    findLastWarning?: () => string | undefined,
+    throwIfTestFailed?: () => void,
+  ) {
     this.#clock = clock;
     this.#settle = settle;
     this.#findLastWarning = findLastWarning;
+    this.#throwIfTestFailed = throwIfTestFailed;
   }
 
   /**
@@ -27,16 +37,21 @@ export class ClockDriver {
    * @param realMs how long to wait for real I/O first.
    * @throws PulseworkError CALL_TIMED_OUT after a virtual day.
    */
-  async run<T>(work: PromiseLike<T>, what: string, realMs: number = 0): Promise<T> {
+  async run<T>(work: PromiseLike<T>, what: string, realMs: number = 0, beforeStep?: () => void): Promise<T> {
     const state = { isDone: false, isOverdue: false };
     const finish = (): void => void (state.isDone = true);
     work.then(finish, finish);
     const limit = this.#clock.setTimer(MAX_WAIT_MS, () => (state.isOverdue = true));
     await this.#settle();
     for (let waitedMs = 0; !state.isDone && waitedMs < realMs; waitedMs++) await sleepOneRealMs().then(this.#settle);
-    while (!state.isDone && !state.isOverdue)
-      await (this.#step ??= this.#clock.advanceToNextTimer().finally(() => (this.#step = undefined)));
-    limit.cancel();
+    try {
+      while (!state.isDone && !state.isOverdue) {
+        beforeStep?.();
+        await (this.#step ??= this.#clock.advanceToNextTimer().finally(() => (this.#step = undefined)));
+      }
+    } finally {
+      limit.cancel();
+    }
     if (state.isDone) return work;
     const warning = this.#findLastWarning?.();
     const warned = warning === undefined ? '' : `; the last warning was: ${warning}`;
@@ -59,7 +74,7 @@ export class ClockDriver {
         const result = call();
         if (!isPromise(result)) return driveIfHandle(result);
         const work = guard(result.then(driveIfHandle));
-        return whenAwaited(work, () => this.run(work, `${method}()`));
+        return whenAwaited(work, () => this.run(work, `${method}()`, 0, this.#throwIfTestFailed));
       },
       Symbol.asyncIterator in api ? { [Symbol.asyncIterator]: () => driven } : overrides,
     );

@@ -142,3 +142,17 @@ describe.each(['testRuntime', 'testFleet'] as const)('%s', (name) => {
 it('testWorkflow rejects `strict` together with a weaker guard', async () => {
   await expect(testWorkflow(randomPayment, { strict: true, determinismGuard: 'off' })).rejects.toThrow('"strict"');
 });
+
+it('a strict fleet fails a call that waits for a workflow as soon as a mistake blocks it', async () => {
+  const dice = defineWorkflow({
+    name: 'dice',
+    version: 1,
+    input: z.null(),
+    run: (flow) => flow.sleep('shake', 5_000).then(() => Math.random()),
+  });
+  const workflows = { store: memoryWorkflowStore(), definitions: [dice] };
+  await using fleet = await testFleet({ workflows }, { strict: true });
+  const handle = await fleet.workflows.start(dice, { id: 'a', input: null });
+
+  await expect(handle.result()).rejects.toMatchObject({ code: 'WORKFLOW_DIVERGED' });
+});
