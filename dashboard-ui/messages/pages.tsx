@@ -21,8 +21,7 @@ export const pages: Page[] = [
 ];
 
 function MessagesPage({ query }: PageProps): VNode {
-  const choices = usePoll<MessageChoices>('messages/choices').data;
-  const { topics = [], handlers = [] } = choices ?? {};
+  const { topics = [], handlers = [] } = usePoll<MessageChoices>('messages/choices').data ?? {};
   const poll = usePoll<FindResult>('messages', query, SCAN_INTERVAL_MS);
   const options = topics.map((topic) => (
     <option key={topic} value={topic}>
@@ -53,7 +52,7 @@ function MessagesPage({ query }: PageProps): VNode {
             <textarea name="payload" required rows={5} spellcheck={false} />
           </Field>
         </Action>
-        <ReplayAction {...choices} />
+        <ReplayAction handlers={handlers} />
       </PageHeader>
       <ReplayProgress />
       <form class="toolbar" role="search" onSubmit={search}>

@@ -1,11 +1,12 @@
 // The Replay dialog, and the progress and effect of the latest replay.
 import type { VNode } from 'preact';
-import type { MessageChoices, ReplayJob } from '../../src/dashboard/routes/messages.js';
+import type { ReplayJob } from '../../src/dashboard/routes/messages.js';
 import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatCount, plural } from '../frame/format.js';
 import { useHandlerLabel } from '../frame/handler-name.js';
 import { Card, Field, Notice, Stat, Stats } from '../frame/layout.js';
+import { useSession } from '../frame/session.js';
 import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Notes } from './repairs.js';
@@ -22,18 +23,17 @@ function start(form: FormData): unknown {
   return post('replay', { ...readFormWithRange(form), ...switches });
 }
 
-export function ReplayAction({ handlers = [], process }: Partial<MessageChoices>): VNode {
+export function ReplayAction({ handlers }: { readonly handlers: readonly string[] }): VNode {
+  const { standalone, host, processId } = useSession();
   const labelOf = useHandlerLabel();
   return (
     <Action label="Replay" confirm={{ title: 'Replay messages to one handler', label: 'Start' }} run={start}>
-      {process && (
-        <Notice title={`The code of ${process.isWorker ? 'this worker' : 'this dashboard process'} will run`}>
-          The handler runs in process {process.id} on {process.host}.{' '}
-          {process.isWorker
-            ? 'Deploy your fix to this worker first.'
-            : 'Deploying the workers does not update it, so restart it with your fix first.'}
-        </Notice>
-      )}
+      <Notice title={`The code of ${standalone ? 'this dashboard process' : 'this worker'} will run`}>
+        The handler runs in process {processId} on {host}.{' '}
+        {standalone
+          ? 'Deploying the workers does not update it, so restart it with your fix first.'
+          : 'Deploy your fix to this worker first.'}
+      </Notice>
       <Field label="Handler">
         <select name="handler">
           {handlers.map((name) => (

@@ -20,8 +20,6 @@ export interface MessageChoices {
   readonly topics: readonly string[];
   readonly handlers: readonly string[];
   readonly traceUrl: string | undefined;
-  /** The process in which a replay runs its handler. */
-  readonly process: { readonly isWorker: boolean; readonly host: string; readonly id: number };
 }
 
 /** The latest replay of this dashboard. Empty if there was none. */
@@ -35,7 +33,6 @@ export function messageRoutes(context: DashboardContext): Route[] {
       topics: sourceTopicsOf(context),
       handlers: context.getHandlerPlans().map(({ name }) => name),
       traceUrl: context.traceUrl,
-      process: processOf(context),
     })),
     getRoute('messages', (request) => find(context, request)),
     postRoute('messages/publish', 'publish a message', (request) =>
@@ -57,11 +54,6 @@ export function messageRoutes(context: DashboardContext): Route[] {
 
 function messagesOf(context: DashboardContext): Messages {
   return new Messages(applicationOptionsOf(context));
-}
-
-function processOf(context: DashboardContext): MessageChoices['process'] {
-  const { host, processId } = context.startPlan().options.environment;
-  return { isWorker: context.config === undefined, host, id: processId };
 }
 
 function sourceTopicsOf(context: DashboardContext): string[] {

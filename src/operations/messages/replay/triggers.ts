@@ -16,6 +16,7 @@ import {
 } from '../../../workflow/intake/trigger-versions.js';
 import { startRequestId } from '../../../workflow/records/waiting-starts.js';
 import type { PulseworkConfig } from '../../config.js';
+import { handlerLabelOf } from '../../handler-labels.js';
 import { openStoredWorkflows, type StoredWorkflows } from '../../rehearse/base/stored-workflows.js';
 import { WorkflowHandlers } from '../../workflow-handlers.js';
 import type { Inspection } from '../inspection.js';
@@ -39,10 +40,10 @@ export class Trigger {
   readonly #openStore: OpenStore;
 
   constructor(workflow: string, subscription: TriggerSubscription, inspection: Inspection, openStore: OpenStore) {
-    const { name, first, versions } = subscription;
+    const { name, versions } = subscription;
     this.workflow = workflow;
     this.plan = inspection.planOf(name);
-    this.label = `${workflow}, from ${first.topic.name}`;
+    this.label = handlerLabelOf(this.plan);
     this.versions = versions.map((each) => each.workflow);
     this.canStart = versions[0]?.triggers.some(({ kind }) => kind === 'start') === true;
     this.signalNames = versions.flatMap(({ triggers }) =>
