@@ -67,25 +67,10 @@ export function ReplayAction({ handlers }: { readonly handlers: readonly string[
   );
 }
 
-export function ReplayProgress(): VNode | null {
-  const labelOf = useHandlerLabel();
-  const job = usePoll<ReplayJob>('replay', undefined, ({ isRunning }) => (isRunning ? 500 : 5_000)).data;
-  if (job?.handler === undefined) return null;
-  const { completed = 0, selected = 0, suppressed = 0, failed = 0, skipped = 0, notes = [] } = job;
-  const { workflows, position, nextCommands = [] } = job;
-  const ending = job.isComplete ? 'finished' : 'incomplete';
-  const note = job.dryRun ? 'predicted' : undefined;
+function ReplayEffect({ dryRun, workflows, notes = [], position, nextCommands = [] }: ReplayJob): VNode {
+  const note = dryRun ? 'predicted' : undefined;
   return (
-    <Card
-      title={`Replay to ${labelOf(job.handler)}: ${job.isRunning ? 'running' : ending}`}
-      note={`Replay id ${job.replayId}`}
-      actions={job.isRunning && <Action label="Stop" run={() => post('replay/cancel')} />}
-    >
-      <p>
-        {job.dryRun
-          ? `Would replay ${plural(selected, 'message')}.`
-          : `Replayed ${completed} of ${selected}: ${suppressed} suppressed, ${failed} failed, ${skipped} skipped.`}
-      </p>
+    <>
       {workflows && (
         <Stats>
           <Stat label="Runs started" value={formatCount(workflows.runsStarted)} note={note} />
@@ -105,6 +90,28 @@ export function ReplayProgress(): VNode | null {
           Next: <code>{command}</code>
         </p>
       ))}
+    </>
+  );
+}
+
+export function ReplayProgress(): VNode | null {
+  const labelOf = useHandlerLabel();
+  const job = usePoll<ReplayJob>('replay', undefined, ({ isRunning }) => (isRunning ? 500 : 5_000)).data;
+  if (job?.handler === undefined) return null;
+  const { completed = 0, selected = 0, suppressed = 0, failed = 0, skipped = 0 } = job;
+  const ending = job.isComplete ? 'finished' : 'incomplete';
+  return (
+    <Card
+      title={`Replay to ${labelOf(job.handler)}: ${job.isRunning ? 'running' : ending}`}
+      note={`Replay id ${job.replayId}`}
+      actions={job.isRunning && <Action label="Stop" run={() => post('replay/cancel')} />}
+    >
+      <p>
+        {job.dryRun
+          ? `Would replay ${plural(selected, 'message')}.`
+          : `Replayed ${completed} of ${selected}: ${suppressed} suppressed, ${failed} failed, ${skipped} skipped.`}
+      </p>
+      <ReplayEffect {...job} />
     </Card>
   );
 }

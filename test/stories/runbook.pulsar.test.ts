@@ -118,7 +118,8 @@ function incident(
     const name = `runbook_${randomUUID().slice(0, 8)}`;
     const url = new URL((await (postgres ??= PostgresServer.start())).url);
     const administrator = new pg.Pool({ connectionString: url.href });
-    await administrator.query(`CREATE DATABASE ${name}`).finally(() => administrator.end());
+    await administrator.query(`CREATE DATABASE ${name}`);
+    await administrator.end();
     url.pathname = name;
     await pulsar.admin.createNamespace(`public/${name}`);
     onTestFinished(() => pulsar.admin.deleteNamespace(`public/${name}`));

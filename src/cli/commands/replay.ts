@@ -29,8 +29,8 @@ export function addReplayCommand(program: Command, cli: Cli): void {
     .requiredOption('--since <time>', 'only published from this time on: 2h, or 2025-03-01T14:00Z', parsePointInTime)
     .option('--until <time>', 'only published before this time', parsePointInTime)
     .option('--key <key>', 'only this message key')
-    .option('--type <type>', 'only this event type (repeatable)', (type: string, types: string[] = []) => [
-      ...types,
+    .option('--type <type>', 'only this event type (repeatable)', (type: string, types: string[] | undefined) => [
+      ...(types ?? []),
       type,
     ])
     .option('--again', 'repeat work that "idempotent", "effects" or a trigger has already recorded')
