@@ -54,7 +54,8 @@ async function exportDeadLetters(cli: Cli, ids: string[], flags: SelectionFlags 
       cli.host.stdout.write(line);
       await cli.out.waitForDrain();
     }
-    return requireAllIds();
+    requireAllIds();
+    return;
   }
   const path = resolve(cli.host.cwd, flags.output);
   // An earlier export may be the only copy of purged letters, and payloads are written decrypted.

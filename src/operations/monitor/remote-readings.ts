@@ -62,12 +62,16 @@ async function readWorkflowProblems(
   const { declaredWorkflows } = new WorkflowHandlers(workflows, workflowCodec);
   const stored = await openStoredWorkflows(workflows.store, declaredWorkflows, { ...options, workflowCodec });
   if (stored === undefined) return [];
-  return listProblemGroups({
-    workflowNames: [...new Set(declaredWorkflows.map(({ name }) => name))].toSorted(),
-    redactRuleFor: () => workflows.redact,
-    async search({ limit, ...filter }) {
-      const records = await stored.records.runs.list({ ...filter, order: stored.newestFirst, limit: limit + 1 });
-      return { records: records.slice(0, limit), hasMore: records.length > limit };
-    },
-  }).finally(() => stored.close());
+  try {
+    return await listProblemGroups({
+      workflowNames: [...new Set(declaredWorkflows.map(({ name }) => name))].toSorted(),
+      redactRuleFor: () => workflows.redact,
+      async search({ limit, ...filter }) {
+        const records = await stored.records.runs.list({ ...filter, order: stored.newestFirst, limit: limit + 1 });
+        return { records: records.slice(0, limit), hasMore: records.length > limit };
+      },
+    });
+  } finally {
+    await stored.close();
+  }
 }

@@ -28,7 +28,7 @@ async function mailer(runMs: number, options: HandlerOptions) {
   return {
     reported,
     wait: (count: number) => clock.advanceBy(seconds(count)),
-    async send(count: number, key: string, body = 'hi') {
+    send: async (count: number, key: string, body = 'hi') => {
       for (let n = 0; n < count; n++) await runtime.publisher(topic<string>('mails')).publish(body, { key });
     },
     status: () => assessStatus(reported(), { ...NO_READINGS, workers: watch.workers(), plans: [], outbox: undefined }),
