@@ -64,7 +64,10 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
   printSelection(cli, selection);
   reportSkipped(cli, selection);
   if (workflows.length > 0) await notePausedType(cli, operations, name);
-  if (flags.dryRun === true) return cli.printResult(selection, () => out.printToStderr(`Selected ${count}.`));
+  if (flags.dryRun === true) {
+    cli.printResult(selection, () => out.printToStderr(`Selected ${count}.`));
+    return;
+  }
   if (workflows.length > 0)
     await cli.confirm(`Fork ${count} from ${JSON.stringify(from)}? The originals' work is not undone.`);
   const { interruptSignal } = cli;

@@ -58,6 +58,7 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     'workflow-kills': async () => (await import('./workflow-kills/workflow-kills-campaign.js')).workflowKillsCampaign,
     'workflow-programs': async () =>
       (await import('./workflow-programs/workflow-programs-campaign.js')).workflowProgramsCampaign,
+    'stopped-sagas': async () => (await import('./stopped-sagas/stopped-sagas-campaign.js')).stoppedSagasCampaign,
     'workflow-retries': async () =>
       (await import('./workflow-retries/workflow-retries-campaign.js')).workflowRetriesCampaign,
     'workflow-backlog': async () =>

@@ -102,7 +102,11 @@ export class CommandSettler {
     for (const command of this.#host.open) {
       // The cleanup code of a scope that has just lost a race must still run.
       if (!isFailure && command.scope?.hasUndeliveredCancellation === true) continue;
-      const action = actionOnRunClose(command, isFailure);
+      const action = actionOnRunClose(
+        command,
+        isFailure,
+        this.#host.resultsFromEarlierRun?.owesResult?.(command) === true,
+      );
       if (action === 'await') continue;
       this.#cancelChild(command);
       if (action === 'cancel') continue;

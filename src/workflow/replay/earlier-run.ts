@@ -24,6 +24,8 @@ export interface EarlierRun {
   resultOfPublish(command: Command, atMs: number): JournalEntry | undefined;
   /** Whether the earlier run was still waiting for the command. A stopped scope then waits too, or a race could flip. */
   wasRunning(command: Command): boolean;
+  /** Whether a kept result must reach the command even if the run fails first. The plans of formats 2 and 3 cannot tell. */
+  owesResult?(command: Command): boolean;
   /** Returns the earlier child that the next command repeats, if any. */
   earlierChild(name: string, awaits: ChildWorkflowSpec['awaits']): EarlierChild | undefined;
 }

@@ -169,6 +169,12 @@ export class KeptTurns implements EarlierRun {
     return place !== undefined && attempts === 0 && this.#undelivered.size > 0 && this.#runningPlaces.has(place);
   }
 
+  owesResult(command: Command): boolean {
+    const turn = this.#undeliveredTurnOf(command);
+    if (turn?.result === undefined || turn.isTentative === true) return false;
+    return this.#certainTurnsLeft > 0 || (hasEffect(turn) && command.compensate !== undefined);
+  }
+
   earlierChild(name: string, awaits: ChildWorkflowSpec['awaits']): EarlierChild | undefined {
     const [earlier] = this.#findEarlier({ command: 'child', name, awaits });
     if (earlier?.child === undefined) return undefined;

@@ -31,16 +31,24 @@ export function actionOnScopeStop(command: Command, isReused: boolean): 'await' 
 
 /**
  * The method has ended.
+ * @param isOwedResult a retry or fork has yet to deliver the command's kept result
  * @returns `withdraw` to cancel a child too, or `cancel` to cancel it and await it
  */
-export function actionOnRunClose(command: Command, isFailure: boolean): 'await' | 'withdraw' | 'cancel' {
+export function actionOnRunClose(
+  command: Command,
+  isFailure: boolean,
+  isOwedResult: boolean,
+): 'await' | 'withdraw' | 'cancel' {
   if (isStep(command) && command.hasOutlivedBoundedScope) return 'withdraw';
   // A deadline still limits the work that the run waits for. Its scope withdraws it.
   if (command.isDeadline || alwaysFinishes(command)) return 'await';
   if (command.isWait) return 'withdraw';
-  if (!isFailure) return 'await';
+  if (!isFailure || (isOwedResult && command.context.settlingRule.adopt())) return 'await';
   if (!isStep(command)) return awaitsEffect(command) ? 'cancel' : 'withdraw';
-  return command.inDoubt || !command.context.has('failureStopsWork') || awaitsEffect(command) ? 'await' : 'withdraw';
+  if (!command.context.has('failureStopsWork')) return 'await';
+  // The failure of another branch stops the step as a cancellation does.
+  if (command.step.rerunsOnCancel === true) command.onStopped();
+  return command.inDoubt || awaitsEffect(command) ? 'await' : 'withdraw';
 }
 
 /** A publish is sent with its command, so nothing can stop it. */

@@ -36,7 +36,7 @@ inVirtualTime('two forks and a retry of a terminated workflow refund its charge 
 
   for (const run of runs) expect((await run.describe())?.status).toBe('failed');
   expect(refunds).toEqual(['A refunds A1']);
-  expect(warnings(fleet)).toEqual([SHARED, SHARED]);
+  expect(warnings(fleet)).toEqual([expect.stringContaining('is retried although it has a fork'), SHARED, SHARED]);
 });
 
 inVirtualTime('a fork and its own fork warn that the running original can compensate their charge', async (fleet) => {
