@@ -57,10 +57,7 @@ export function effectOf(
     case 'signal':
       return effectOfSignal(item, execution, atMs);
     case 'update':
-      if (isAnswerName(item.name)) return effectOfCallbackAnswer(item, execution, confirmedMs, atMs);
-      return isUpdateForNewerRelease(item, execution.workflow, confirmedMs, atMs)
-        ? undefined
-        : effectOfUpdate(item, execution, atMs);
+      return effectOfUpdateOrAnswer(item, execution, confirmedMs, atMs);
     case 'answers':
       return effectOfCarriedAnswers(item, execution, atMs);
     case 'cancel':
@@ -158,6 +155,17 @@ export async function parseSignal(
   );
   if (isOfTopic && schema !== signals?.[name]) execution.values.warnOfSecondTransform(payload, checked);
   return orAccepted(checked, acceptance);
+}
+
+function effectOfUpdateOrAnswer(
+  item: UpdateItem,
+  execution: Execution,
+  confirmedMs: number,
+  atMs: number,
+): Promise<InboxEffect | undefined> | undefined {
+  if (isAnswerName(item.name)) return effectOfCallbackAnswer(item, execution, confirmedMs, atMs);
+  if (isUpdateForNewerRelease(item, execution.workflow, confirmedMs, atMs)) return undefined;
+  return effectOfUpdate(item, execution, atMs);
 }
 
 /** An update stays in the inbox until the method registers its handler. */
