@@ -122,7 +122,7 @@ async function halfway(route: Route, ...schemas: z.ZodType[]) {
 const results = async (fleet: TestFleet) =>
   (await fleet.workflows.list({ name: 'job' })).map(({ result, status }) => result ?? status);
 const droppedFields = ({ logs }: TestFleet) =>
-  logs.filter(({ message }) => message.includes('drops a field')).map(({ fields }) => fields?.['field']);
+  logs.filter(({ message }) => message.includes('drops a field')).map(({ fields }) => fields['field']);
 
 describe.each<[string, Route]>(Object.entries(ROUTES))('a fee that is added to %s', (name, route) => {
   test('arrives with a new version', async () => {

@@ -102,6 +102,6 @@ it.each<[string, string[], Partial<WorkflowOptions>, Run?]>([
     [],
     { input: Order, triggers: [startOn(orders, { id, input: ({ payload }) => ({ amount: payload.amount / 100 }) })] },
   ],
-])('with %s, the fields that are transformed twice are %j', async (_, expected, options, run = undefined) => {
+])('with %s, the fields that are transformed twice are %j', async (_, expected, options, run?: Run) => {
   expect(await warnedFields('transformed twice', options, { amount: 5 }, run)).toEqual(expected);
 });
