@@ -9,7 +9,7 @@ const ITEMS = Array.from({ length: 12 }, (_, n) => n);
 
 it.for([
   ['runs on both, if no item has given up its slot', 1, 'send'],
-  ['waits for this release, once an item has given up its slot', 2, 'format'],
+  ['waits for this release, once an item has given up its slot', 2, 'journal format 6'],
 ] as const)('a map %s', async ([, concurrency, waitOnOldWorker], context) => {
   context.skip(!hasCommit('506a99dd'), 'the clone lacks the commit of 1.2.0');
   const sent: number[] = [];
@@ -35,7 +35,8 @@ it.for([
     await clock.advanceBy(forMs);
     await worker.stop();
   }
-  expect((await store.get({ name: 'job', id: 'a' }))?.waits[0]?.name).toContain(waitOnOldWorker);
+  expect((await store.get({ name: 'job', id: 'a' }))?.waits.at(-1)?.name).toContain(waitOnOldWorker);
+  expect(sent).toHaveLength(6);
   await addWorker(current);
   await clock.advanceBy(minutes(35));
   expect([(await store.get({ name: 'job', id: 'a' }))?.result, sent.toSorted((a, b) => a - b)]).toEqual([ITEMS, ITEMS]);

@@ -41,7 +41,7 @@ interface Feature {
 const repeat =
   (act: Feature['run']): Feature['run'] =>
   async (flow, world) => {
-    for (const _ of world.items) await act(flow, world);
+    for (let left = world.items.length; left > 0; left--) await act(flow, world);
   };
 const sendRow = ({ api }: World) => api().signal('job', 'a', 'row', TEXT);
 const stop = ({ api }: World) => api().signal('job', 'a', 'stop', null);
@@ -81,7 +81,11 @@ const FEATURES: Readonly<Record<string, Feature>> = {
   },
   signals: { run: repeat((flow) => flow.signal('row')), call: sendRow },
   'signal handlers and queries': {
-    run: (flow) => (flow.onSignal('row', () => undefined), flow.query('state', () => 1), flow.signal('stop')),
+    run(flow) {
+      flow.onSignal('row', () => undefined);
+      flow.query('state', () => 1);
+      return flow.signal('stop');
+    },
     call: (world, n) => sendRow(world).then(() => n % 5 === 0 && world.api().handle('job', 'a').query('state')),
     finish: stop,
   },
