@@ -51,10 +51,14 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     ],
     'Listing workflows': ['WorkflowFilter'],
     'Progress events': ['ProgressOptions'],
+  },
+  'workflow-flow': {
     'The flow object': ['Flow', 'SignalOptions', 'FailureOptions', 'UpdateHandlerOptions'],
     Children: ['ChildOptions'],
-    Steps: ['StepOptions', 'StepPolicy', 'StepContext'],
-    'Remote steps': ['RemoteStep', 'StepFailureOptions'],
+  },
+  'workflow-steps': { Steps: ['StepOptions', 'StepPolicy', 'StepContext'] },
+  'workflow-remote-steps': { 'Remote steps': ['RemoteStep', 'StepFailureOptions'] },
+  'workflow-testing': {
     testWorkflow: ['TestWorkflowOptions'],
     replayHistory: ['ReplayHistoryOptions'],
     workflowCrashes: ['CrashScenario', 'CrashOptions'],
