@@ -58,10 +58,28 @@ function promisesIn(expression: Node, file: WorkflowCode['file']): Node[] {
   return file.subtreeOf(expression).flatMap((node) => (file.bindingOf(node) === undefined ? [node] : file.trace(node)));
 }
 
-function mayBeCancelled(node: Node, { file, flow }: WorkflowCode): boolean {
-  if (node.type !== 'CallExpression' || !flow.startsOperation(node)) return false;
+function mayBeCancelled(node: Node, code: WorkflowCode): boolean {
+  if (node.type !== 'CallExpression' || !code.flow.startsOperation(node)) return false;
+  return !isMarkedAsCleanup(node, code) && !isInCleanupScope(node, code);
+}
+
+/** The scope's function may be inline, or declared in the function that opens the scope. */
+function isInCleanupScope(node: Node, code: WorkflowCode): boolean {
+  const { file } = code;
+  return ancestorsOf(node)
+    .filter(isFunction)
+    .flatMap((owner) => file.nodesOf(owner))
+    .some(
+      (call) =>
+        call.type === 'CallExpression' &&
+        isMarkedAsCleanup(call, code) &&
+        file.functionsOf(call.arguments[1]).some((body) => isWithin(node, body)),
+    );
+}
+
+function isMarkedAsCleanup(node: Call, { file }: WorkflowCode): boolean {
   const modes = file.propertyOf(node.arguments.at(-1), 'onCancel');
-  return !modes.some((mode) => /^['"]finish['"]/.test(file.textOf(mode)));
+  return modes.some((mode) => /^['"]finish['"]/.test(file.textOf(mode)));
 }
 
 function isInCleanup(node: Node): boolean {
