@@ -107,7 +107,7 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
     options?: UpdateOptions,
   ): Promise<UpdateResult<W, N>>;
   cancel(options: Pick<SignalSendOptions, 'requireRunning'>): Promise<void>;
-  // oxlint-disable-next-line typescript/unified-signatures -- an optional parameter would not fit an event listener
+  // An optional parameter would not fit an event listener.
   cancel(): Promise<void>;
   retry(options?: RetryWorkflowOptions): Promise<void>;
   fork(options: ForkOptions): Promise<HandleOf<W>>;
@@ -147,8 +147,4 @@ type HandleKind<Streams> = Streams extends unknown ? (unknown extends Streams ? 
 
 type MayHaveStreams<W> = false extends HasNoStreams<W> ? true : unknown;
 
-type HasNoStreams<W> = [W] extends [string | WorkflowClass]
-  ? false
-  : string extends Names<W, never>['stream']
-    ? true
-    : false;
+type HasNoStreams<W> = [W] extends [string | WorkflowClass] ? false : string extends Names<W>['stream'] ? true : false;

@@ -1,10 +1,12 @@
 // `instanceof` with the error classes of two copies of the package.
+import type * as Core from 'pulsework';
+import type * as Engine from 'pulsework/workflow';
 import { expect, it, vi } from 'vitest';
 
 /** A query string makes the test runner evaluate a module again. */
 async function loadCopy(copy: string) {
-  const base = await vi.importActual<typeof import('pulsework')>(`../../../../src/core/base/errors.ts?${copy}`);
-  const { WorkflowError } = await vi.importActual<typeof import('pulsework/workflow')>(
+  const base = await vi.importActual<typeof Core>(`../../../../src/core/base/errors.ts?${copy}`);
+  const { WorkflowError } = await vi.importActual<typeof Engine>(
     `../../../../src/workflow/define/workflow-errors.ts?${copy}`,
   );
   return [base.PulseworkError, base.ConfigurationError, base.TransportError, WorkflowError] as const;
