@@ -39,7 +39,7 @@ export function isSameLimit(one: WorkflowLimit, other: WorkflowLimit): boolean {
 }
 
 /** Of two rates with the same average, the one with the smaller bursts is slower. */
-function isSlower(one: WorkflowLimit['rate'], other: WorkflowLimit['rate']): boolean {
+export function isSlower(one: WorkflowLimit['rate'], other: WorkflowLimit['rate']): boolean {
   if (one === undefined || other === undefined) return one !== undefined;
   return (one.limit * other.perMs - other.limit * one.perMs || one.limit - other.limit) < 0;
 }

@@ -20,7 +20,7 @@ const workflow = (
   run: (flow: FlowOf<unknown>) => unknown = (f) => f.signal('paid'),
 ) => defineWorkflow({ name: 'ship', version: 1, input: z.unknown(), ...options, run: async (flow) => run(flow) });
 
-describe('a trigger', () => {
+describe('triggers', () => {
   const byId = { id: ({ payload }: { payload: { id: string } }) => payload.id };
   const payments = topic('payments', { payload: Order });
   const paid = signalOn(payments, { signal: 'paid', ...byId });
@@ -37,7 +37,7 @@ describe('a trigger', () => {
       signalOn(payments, { signal: 'paid', subscription: 's', ...byId }),
       /"ship"/,
     ],
-  ])('that is removed %s leaves a run waiting, as predicted', async (_, status, version, trigger, text) => {
+  ])('a trigger that is removed %s leaves a run waiting, as predicted', async (_, status, version, trigger, text) => {
     const after = { ...running(withTriggers(version)), status };
     const fleet = await startFleet({ ...running(withTriggers(version, trigger)), status });
     expect(await verdictOf(fleet, after)).toMatchObject({ ok: true });
@@ -49,14 +49,14 @@ describe('a trigger', () => {
     expect(await fleet.workflows.describe('ship', 'a')).toMatchObject({ status: 'running' });
   });
 
-  test('fails a release that changes its signal but keeps its subscription', async () => {
+  test('a trigger fails a release that changes its signal but keeps its subscription', async () => {
     const fleet = await startFleet({ ...running(withTriggers(1, paid)), status: true });
     await fleet.workflows.start('ship', { id: 'a', input: {} });
     const after = running(withTriggers(1, signalOn(payments, { signal: 'settled', ...byId })));
     expect(await verdictOf(fleet, after)).toMatchObject(fails(/error: .*"paid"/));
   });
 
-  test.each([true, false])('can be removed through a new version, with status: %s', async (status) => {
+  test.each([true, false])('a trigger can be removed through a new version, with status: %s', async (status) => {
     const [first, second] = [workflow({ triggers: [startOn(orders, byId), paid] }), withTriggers(2)];
     const fleet = await startFleet({ ...running(first), status });
     await fleet.publish('orders', { id: 'a' });
@@ -69,7 +69,7 @@ describe('a trigger', () => {
   });
 });
 
-describe('a retired patch that only chooses a value', () => {
+describe('retired patches', () => {
   const priced = (patches: WorkflowOptions['patches'], isLate = false) =>
     running(
       workflow({ patches }, async (flow) => {
@@ -93,14 +93,14 @@ describe('a retired patch that only chooses a value', () => {
     expect(await fleet.workflows.handle('ship', 'new').result()).toBe(200);
   }
 
-  test('fails while a run has passed it unpatched, even if no unfinished run shows where it is', async () => {
+  test('retiring a value patch fails while a run has passed it unpatched, even if no unfinished run shows where it is', async () => {
     const fleet = await fleetWithOldRun(false);
     expect(await verdictOf(fleet, priced(retired))).toMatchObject(fails(/unchecked: .*1 run may have passed/));
     await finishRun(fleet);
     expect(await verdictOf(fleet, priced(retired))).toMatchObject(fails(/error: .*1 run passed it unpatched/));
   });
 
-  test('passes if a finished run shows that the waiting runs have not reached it', async () => {
+  test('retiring a value patch passes if a finished run shows that the waiting runs have not reached it', async () => {
     const fleet = await fleetWithOldRun(true);
     await finishRun(fleet);
     expect(await verdictOf(fleet, priced(retired, true))).toMatchObject(passes());
@@ -124,26 +124,29 @@ describe('without running workers', () => {
   });
 });
 
-describe('a handler', () => {
-  test('with a backlog can be removed on purpose', async () => {
+describe('handlers', () => {
+  test('a handler with a backlog can be removed on purpose', async () => {
     const fleet = await startFleet({ handlers: [audit, handler({ handle: () => Promise.reject(new Error('down')) })] });
     await fleet.publish('orders', { id: 'a' });
     await expectToFailUntilAccepted(fleet, { handlers: [audit] }, /error: .*would keep a backlog of 1/);
     expect(await verdictOf(fleet, { handlers: [audit] }, { accept: ['billing'] })).toMatchObject({ ok: true });
   });
 
-  test('has a warning if its idempotency scope cannot be compared', async () => {
+  test('a handler has a warning if its idempotency scope cannot be compared', async () => {
     const fleet = await startFleet({ handlers: [handler(guarded('before'))], status: false });
     const verdict = await verdictOf(fleet, { handlers: [handler(guarded('after'))] });
     expect(verdict).toMatchObject(passes(/warning: could not compare the idempotency scope of "charge"/));
   });
 
-  test.each([true, false])('with its own consumer name does not look renamed, with status: %s', async (status) => {
-    const release = { handlers: [handler({ ...guarded(), consumer: { consumerName: 'till' } })], status };
-    expect(await verdictOf(await startFleet(release), release)).toMatchObject(passes(/^(?![^]*renaming)/));
-  });
+  test.each([true, false])(
+    'a handler with its own consumer name does not look renamed, with status: %s',
+    async (status) => {
+      const release = { handlers: [handler({ ...guarded(), consumer: { consumerName: 'till' } })], status };
+      expect(await verdictOf(await startFleet(release), release)).toMatchObject(passes(/^(?![^]*renaming)/));
+    },
+  );
 
-  test('on a pattern is checked on each topic', async () => {
+  test('a handler on a pattern is checked on each topic', async () => {
     const regional = (settings: object) => ({
       handlers: [handler({ source: { pattern: /orders-.+/ }, payload: Order, ...guarded('a'), ...settings })],
       status: true,
@@ -158,7 +161,7 @@ describe('a handler', () => {
     expect(await verdictWith({ source: { pattern: /orders-e./ } })).toMatchObject(passes(/no handler .*orders-us/));
   });
 
-  test('on a scalable topic is checked, and found when it is removed', async () => {
+  test('a handler on a scalable topic is checked, and found when it is removed', async () => {
     const ledger = (payload: z.ZodType) => handler({ source: topic('topic://public/default/payments', { payload }) });
     const fleet = await startFleet({ handlers: [audit, ledger(Order)], status: true });
     await fleet.publish('topic://public/default/payments', { id: 'a' });
@@ -168,8 +171,8 @@ describe('a handler', () => {
   });
 });
 
-describe('a waiting message that the new code rejects', () => {
-  test('does not fail a release if the running one has dead-lettered others for the same reason', async () => {
+describe('rejected messages', () => {
+  test('a rejected message does not fail a release if the running one has dead-lettered others for the same reason', async () => {
     const release = { handlers: [handler()] };
     const fleet = await startFleet(release);
     await fleet.publish('orders', { id: 1 });
@@ -181,7 +184,7 @@ describe('a waiting message that the new code rejects', () => {
     await expectToFailUntilAccepted(fleet, release, /error: .*1 of 2 waiting/);
   });
 
-  test('fails a release that was rolled back for that reason', async () => {
+  test('a rejected message fails a release that was rolled back for that reason', async () => {
     const strict = { handlers: [handler({ source: topic('orders', { payload: Order.extend({ vat: z.int() }) }) })] };
     const fleet = await startFleet(strict);
     await fleet.publish('orders', { id: 'a' });

@@ -24,7 +24,7 @@ type Identify = (id: string) => string | undefined;
 const same: Identify = (id) => id;
 const prefixed: Identify = (id) => `north/${id}`;
 
-describe('a trigger', () => {
+describe('triggers', () => {
   const loan = (start = same, signal = start, { version = 1, eventId = undefined as Identify | undefined } = {}) =>
     defineWorkflow({
       ...{ name: 'loan', version, input: Loan },
@@ -48,7 +48,7 @@ describe('a trigger', () => {
     return fleet;
   }
 
-  test('whose signals go to other ids fails, and leaves a run waiting as predicted', async () => {
+  test('a trigger whose signals go to other ids fails, and leaves a run waiting as predicted', async () => {
     const [fleet, after] = [await library(), running(loan(same, prefixed))];
     await expectToFailUntilAccepted(
       fleet,
@@ -61,7 +61,7 @@ describe('a trigger', () => {
     expect(await fleet.workflows.describe('loan', 'b')).toMatchObject({ status: 'running' });
   });
 
-  test('whose starts get other ids fails even before the first signal', async () => {
+  test('a trigger whose starts get other ids fails even before the first signal', async () => {
     await expectToFailUntilAccepted(
       await library(undefined, []),
       running(loan(prefixed)),
@@ -69,13 +69,13 @@ describe('a trigger', () => {
     );
   });
 
-  test('that ignores messages which it used to send causes a warning', async () => {
+  test('a trigger that ignores messages which it used to send causes a warning', async () => {
     expect(await verdictOf(await library(), running(loan(same, () => undefined)))).toMatchObject(
       passes(/the message for "a" is ignored/),
     );
   });
 
-  test('with another event id causes a warning', async () => {
+  test('a trigger with another event id causes a warning', async () => {
     const fleet = await library(running(loan(same, same, { eventId: same })));
     expect(await verdictOf(fleet, running(loan(same, same, { eventId: same })))).toMatchObject(passes());
     expect(await verdictOf(fleet, running(loan(same, same, { eventId: prefixed })))).toMatchObject(
@@ -83,13 +83,13 @@ describe('a trigger', () => {
     );
   });
 
-  test('has no finding if its ids stay, it accepts more messages, or a new version changes it', async () => {
+  test('a trigger has no finding if its ids stay, it accepts more messages, or a new version changes it', async () => {
     const fleet = await library(running(loan((id) => (id === 'internal' ? undefined : id))));
     expect(await verdictOf(fleet, running(loan()))).toMatchObject(passes());
     expect(await verdictOf(fleet, running(loan(), loan(prefixed, prefixed, { version: 2 })))).toMatchObject(passes());
   });
 
-  test('of a callback causes a warning if its key or that of the callback changes', async () => {
+  test('a trigger of a callback causes a warning if its key or that of the callback changes', async () => {
     const awaiting = (ofTrigger: Identify, ofCallback: Identify) =>
       running(
         defineWorkflow({
@@ -110,7 +110,7 @@ describe('a trigger', () => {
   });
 });
 
-describe('an idempotency key', () => {
+describe('idempotency keys', () => {
   const fines = (store: IdempotencyStore | undefined, key = same) => ({
     status: true,
     handlers: [
@@ -131,7 +131,7 @@ describe('an idempotency key', () => {
     return fleet;
   }
 
-  test('causes a warning if the records are under other keys or in another store, or the option is removed', async () => {
+  test('an idempotency key causes a warning if the records are under other keys or in another store, or the option is removed', async () => {
     const store = memoryIdempotencyStore();
     const fleet = await handled(store);
     expect(await verdictOf(fleet, fines(store))).toMatchObject(passes());
@@ -143,7 +143,7 @@ describe('an idempotency key', () => {
     expect(store.size).toBe(2);
   });
 
-  test('of a transactional inbox is looked up too', async () => {
+  test('an idempotency key of a transactional inbox is looked up too', async () => {
     const store = memoryOutbox().effects();
     const inbox = (key: Identify) => ({
       status: true,
@@ -164,7 +164,7 @@ describe('an idempotency key', () => {
     expect(await verdictOf(fleet, inbox(prefixed))).toMatchObject(passes(/would find no record/));
   });
 
-  test('fails if its function returns no key', async () => {
+  test('an idempotency key fails if its function returns no key', async () => {
     const store = memoryIdempotencyStore();
     expect(
       await verdictOf(
@@ -174,7 +174,7 @@ describe('an idempotency key', () => {
     ).toMatchObject(fails(/"key" function .* must return a string/));
   });
 
-  test('has no finding if the handler gains it, or its records have expired', async () => {
+  test('an idempotency key has no finding if the handler gains it, or its records have expired', async () => {
     const store = memoryIdempotencyStore();
     expect(await verdictOf(await handled(undefined), fines(store))).toMatchObject(passes());
     const fleet = await handled(store);
@@ -187,7 +187,7 @@ describe('an idempotency key', () => {
   test.each<[string, IdempotencyStore['findRecorded'], RegExp]>([
     ['cannot look up keys', undefined, /has no findRecorded/],
     ['fails', () => Promise.reject(new Error('permission denied')), /permission denied/],
-  ])('is named as not checked if the store %s', async (_, findRecorded, reason) => {
+  ])('an idempotency key is named as not checked if the store %s', async (_, findRecorded, reason) => {
     const store = Object.assign(memoryIdempotencyStore(), { findRecorded }) as IdempotencyStore;
     const { ok, findings, notChecked } = await rehearsalOf(await handled(store), fines(store, prefixed));
     expect({ ok, findings }).toEqual({ ok: true, findings: [] });

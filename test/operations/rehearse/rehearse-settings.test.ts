@@ -50,22 +50,22 @@ async function busyOffice(release = interviews()) {
   return fleet;
 }
 
-describe('a duration', () => {
-  test('causes a warning if it changes tenfold, or is shorter than runs have needed', async () => {
+describe('durations', () => {
+  test('a duration causes a warning if it changes tenfold, or is shorter than runs have needed', async () => {
     const fleet = await busyOffice();
     const verdict = (settings: Settings) => verdictOf(fleet, interviews(settings));
     expect(await verdict({ pauseMs: 4 })).toMatchObject(passes(/would wait 4 ms instead of 4 s for sleep "pause"$/));
     expect(await verdict({ answerMs: hours(1) })).toMatchObject(passes(/1 h instead of 1 min for signal "answered"$/));
     expect(await verdict({ answerMs: seconds(15) })).toMatchObject(passes(/15 s instead of 1 min .* later .* 1 run$/));
     expect(await verdict({ timeoutMs: seconds(10) })).toMatchObject(
-      passes(/time out after 10 s, but 1 of 1 completed/),
+      passes(/time out after 10 s, but 1 of 1 completed .* "timeoutMs"/),
     );
     expect(await verdict({ answerMs: seconds(30), pauseMs: seconds(9), timeoutMs: seconds(40) })).toMatchObject(
       passes(),
     );
   });
 
-  test('has no finding once the running release has used it', async () => {
+  test('a duration has no finding once the running release has used it', async () => {
     const fleet = await busyOffice();
     await fleet.deploy(interviews({ answerMs: hours(1) }));
     await fleet.workflows.start('interview', { id: 'cy', input: { candidate: {} } });
@@ -73,8 +73,8 @@ describe('a duration', () => {
   });
 });
 
-describe('a default', () => {
-  test('that senders rely on causes a warning if it changes, and is redacted', async () => {
+describe('defaults', () => {
+  test('a default that senders rely on causes a warning if it changes, and is redacted', async () => {
     const fleet = await busyOffice();
     expect(await verdictOf(fleet, interviews({ language: () => 'fr' }))).toMatchObject(
       passes(/default of the input from {"candidate":{"language":"en"}} to {"candidate":{"language":"fr"}}/),
@@ -85,7 +85,7 @@ describe('a default', () => {
     );
   });
 
-  test('of the topic of a start trigger causes a warning if it changes, but not if it is generated', async () => {
+  test('a default of the topic of a start trigger causes a warning if it changes, but not if it is generated', async () => {
     let serial = 0;
     const applying = (language: string) => {
       const input = z.object({
@@ -105,14 +105,14 @@ describe('a default', () => {
     expect(await verdictOf(fleet, applying('en'))).toMatchObject(passes());
   });
 
-  test('that is generated has no finding', async () => {
+  test('a default that is generated has no finding', async () => {
     let count = 0;
     const release = interviews({ language: () => `dialect-${count++}` });
     expect(await verdictOf(await busyOffice(release), release)).toMatchObject(passes());
   });
 });
 
-describe('a schedule of the config', () => {
+describe('schedules', () => {
   const report = defineWorkflow({ name: 'report', version: 1, input: z.null(), run: async () => null });
   const scheduled = (...schedules: { id: string; cron: string }[]) => ({
     workflows: {
@@ -122,7 +122,7 @@ describe('a schedule of the config', () => {
   });
   const nightly = { id: 'nightly', cron: '0 2 * * *' };
 
-  test('causes a warning if it is removed, is renamed or ticks at a very different rate', async () => {
+  test('a schedule causes a warning if it is removed, is renamed or ticks at a very different rate', async () => {
     const fleet = await startFleet(scheduled(nightly), 1);
     const verdict = (...schedules: (typeof nightly)[]) => verdictOf(fleet, scheduled(...schedules));
     expect(await verdict()).toMatchObject(passes(/^warning: schedule "nightly" of workflow "report" .* would stop$/));
@@ -133,7 +133,19 @@ describe('a schedule of the config', () => {
     expect(await verdict({ ...nightly, cron: '0 4 * * 1-5' }, { ...nightly, id: 'second' })).toMatchObject(passes());
   });
 
-  test('has no finding once it has stopped', async () => {
+  test('a moved schedule causes a warning only if the deploy doubles or skips a tick', async () => {
+    const at = (minute: number) => scheduled({ id: 'hourly', cron: `${minute} * * * *` });
+    const fleet = await startFleet(at(2), 1);
+    await fleet.advanceBy(seconds(180));
+    expect(await verdictOf(fleet, at(50))).toMatchObject(
+      passes(/"hourly" .* tick twice in one period .*:02:00.000Z and .*:50:00.000Z: .* 48 min apart instead of 1 h$/),
+    );
+    expect(await verdictOf(fleet, at(1))).toMatchObject(passes(/skip a period .*T01:01:00.000Z and .*T01:02:00/));
+    expect(await verdictOf(fleet, at(2))).toMatchObject(passes());
+    expect(await verdictOf(fleet, scheduled({ id: 'hourly', cron: '2,32 * * * *' }))).toMatchObject(passes());
+  });
+
+  test('a schedule has no finding once it has stopped', async () => {
     const fleet = await startFleet(scheduled(nightly), 1);
     await fleet.deploy(scheduled());
     await fleet.advanceBy(seconds(180));
@@ -141,10 +153,10 @@ describe('a schedule of the config', () => {
   });
 });
 
-describe('a handler', () => {
+describe('handlers', () => {
   const scans = topic<string>('scans');
 
-  test('causes a warning if it would forget a key before its duplicates arrive', async () => {
+  test('a handler causes a warning if it would forget a key before its duplicates arrive', async () => {
     const store = memoryIdempotencyStore();
     const keeping = (ttlMs: number) => {
       const once = idempotent(scans, { key: ({ payload }) => payload, store, ttlMs });
@@ -163,7 +175,7 @@ describe('a handler', () => {
     expect(await verdictOf(fleet, keeping(hours(1)))).toMatchObject(passes());
   });
 
-  test('causes a warning if it would allow fewer attempts than recent messages needed', async () => {
+  test('a handler causes a warning if it would allow fewer attempts than recent messages needed', async () => {
     const allowing = (maxDeliveries: number) => ({
       handlers: [
         defineHandler({

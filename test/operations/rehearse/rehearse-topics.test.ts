@@ -31,7 +31,7 @@ describe.each([
 ])('%s', (_, settings) => {
   const reading = (source: string | string[]) => release(handler('index', source, settings));
 
-  test('that moves to a topic without traffic fails', async () => {
+  test('a consumer that moves to a topic without traffic fails', async () => {
     const fleet = await withTraffic(reading('pages'), 'pages');
     await expectToFailUntilAccepted(
       fleet,
@@ -41,13 +41,13 @@ describe.each([
     expect(await verdictOf(fleet, reading(['pages', 'articles']))).toMatchObject(passes());
   });
 
-  test('that is removed, or follows its producers, causes a warning', async () => {
+  test('a consumer that is removed, or follows its producers, causes a warning', async () => {
     const fleet = await withTraffic(reading(['pages', 'articles']), 'pages', 'articles');
     for (const after of [release(), reading('articles'), release(handler('other', 'drafts', settings))])
       expect(await verdictOf(fleet, after)).toMatchObject(passes(/pages, although the topic has recent messages/));
   });
 
-  test('may move from a topic that has gone quiet', async () => {
+  test('a consumer may move from a topic that has gone quiet', async () => {
     const fleet = await withTraffic(reading('pages'), 'pages');
     const since = new Date(fleet.clock.now());
     expect(await verdictOf(fleet, reading('articles'), { since })).toMatchObject({ ok: true });
@@ -62,7 +62,7 @@ test('a move causes a warning while the workers are stopped', async () => {
   );
 });
 
-describe('a workflow', () => {
+describe('workflows', () => {
   const byId = { id: ({ payload }: { payload: unknown }) => (payload as { id: string }).id };
   const editing = (approvals = 'approvals') =>
     running(
@@ -76,7 +76,7 @@ describe('a workflow', () => {
       }),
     );
 
-  test('whose trigger moves to a topic without traffic fails', async () => {
+  test('a workflow whose trigger moves to a topic without traffic fails', async () => {
     await expectToFailUntilAccepted(
       await withTraffic(editing(), 'approvals'),
       editing('reviews'),
@@ -87,7 +87,7 @@ describe('a workflow', () => {
   test.each([
     ['a trigger', true],
     ['a client', false],
-  ])('that %s started fails in another namespace', async (_, isTriggered) => {
+  ])('a workflow that %s started fails in another namespace', async (_, isTriggered) => {
     const fleet = await withTraffic(editing(), ...(isTriggered ? ['drafts'] : []));
     if (!isTriggered) await fleet.workflows.start('edit', { id: 'a', input: null });
     const staging = { ...editing(), namespace: 'public/staging' };
@@ -101,7 +101,7 @@ describe('a workflow', () => {
     expect(await verdictOf(fleet, staging)).toMatchObject({ ok: true });
   });
 
-  test('whose remote step goes to a topic without a subscription causes a warning', async () => {
+  test('a workflow whose remote step goes to a topic without a subscription causes a warning', async () => {
     const asking = (name: string) => ({
       ...running(
         defineWorkflow({
@@ -144,11 +144,11 @@ test.each([true, false])('a topic that loses its producer causes a warning (stat
   );
 });
 
-describe.each([true, false])('a table (status: %s)', (status) => {
+describe.each([true, false])('tables (status: %s)', (status) => {
   const withTable = () => ({ ...release(handler('index', 'authors')), tables: [table(topic('authors'))], status });
   const without = { ...release(handler('index', 'authors')), status };
 
-  test('that is added causes a warning, and none once it runs', async () => {
+  test('a table that is added causes a warning, and none once it runs', async () => {
     const fleet = await withTraffic(without, 'authors');
     expect(await verdictOf(fleet, withTable)).toMatchObject(passes(/table \S+authors is new/));
     await fleet.deploy(withTable);
@@ -156,7 +156,7 @@ describe.each([true, false])('a table (status: %s)', (status) => {
     expect(await verdictOf(fleet, withTable)).toMatchObject(passes());
   });
 
-  test('that is removed causes a warning if the workers report it', async () => {
+  test('a table that is removed causes a warning if the workers report it', async () => {
     const { findings } = await rehearsalOf(await withTraffic(withTable, 'authors'), without);
     expect(findings).toMatchObject(
       status ? [{ status: 'warning', message: expect.stringMatching(/authors is removed/) }] : [],

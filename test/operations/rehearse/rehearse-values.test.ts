@@ -116,8 +116,8 @@ const charging = (result: unknown, read: (receipt: Receipt) => unknown): Change 
   },
 });
 
-describe('a release that would break the waiting runs later', () => {
-  test('fails, and names the recorded value that the code can no longer use', async () => {
+describe('later harm', () => {
+  test('a release with later harm fails, and names the recorded value that the code can no longer use', async () => {
     const fleet = await busyHotel();
     expect(await verdictOf(fleet, hotel(rateInCents))).toMatchObject(
       fails(
@@ -181,11 +181,11 @@ describe('a release that would break the waiting runs later', () => {
       { leave: (flow, facts) => flow.step('log', () => 1).then(() => rateInCents.leave?.(flow, facts)) },
       /NaN.*step "rate"/,
     ],
-  ])('fails for %s', async (_, change, text) => {
+  ])('a release with later harm fails for %s', async (_, change, text) => {
     expect(await verdictOf(await busyHotel(), hotel(change))).toMatchObject(fails(text));
   });
 
-  test('warns without a completed run, and says what it could not compare', async () => {
+  test('a release with later harm warns without a completed run, and says what it could not compare', async () => {
     const fleet = await startFleet(hotel(), 1);
     await stay(fleet, 'expected', 1);
     expect(await verdictOf(fleet, hotel(rateInCents))).toMatchObject(
@@ -200,7 +200,7 @@ describe('a release that would break the waiting runs later', () => {
   });
 });
 
-describe('a release that changes a value', () => {
+describe('changed values', () => {
   const sending = (map: (...args: Sent) => Sent, method: 'publish' | 'child' = 'publish'): Change => ({
     leave(flow, facts) {
       const send = flow[method] as unknown as (...args: Sent) => unknown;
@@ -262,11 +262,11 @@ describe('a release that changes a value', () => {
       { options: { input: Stay.omit({ voucher: true }).extend({ coupon: z.string().optional() }) } },
       /the input.*"voucher".*"coupon"/,
     ],
-  ])('%s causes a warning', async (_, change, text) => {
+  ])('a changed value %s causes a warning', async (_, change, text) => {
     expect(await verdictOf(await busyHotel(), hotel(change))).toMatchObject(passes(text));
   });
 
-  test('that names a later signal causes a warning', async () => {
+  test('a changed value that names a later signal causes a warning', async () => {
     const fleet = await startFleet(hotel(), 1);
     await stay(fleet, 'short', 1, 'arrived', 'left');
     await stay(fleet, 'expected', 1);
@@ -275,7 +275,7 @@ describe('a release that changes a value', () => {
     );
   });
 
-  test('shows both values after redaction', async () => {
+  test('a warning shows the old and the new value after redaction', async () => {
     const release = hotel(sending((to, bill, options) => [to, { ...bill, to: bill.to.toUpperCase() }, options]));
     const redacting = { ...release, workflows: { ...release.workflows, redact: [/(?<="to":)"[^"]*"/] } };
     expect(await verdictOf(await busyHotel(), redacting)).toMatchObject(
@@ -284,7 +284,7 @@ describe('a release that changes a value', () => {
   });
 });
 
-describe('a safe release', () => {
+describe('safe releases', () => {
   test.each<[string, Change]>([
     ['that changes nothing', {}],
     [
@@ -339,11 +339,11 @@ describe('a safe release', () => {
     ['that adds an optional field to a signal', { guest: Guest.extend({ pets: z.number().optional() }) }],
     ['whose schema compares with the clock', { options: { input: Stay.refine(() => false) } }],
     ['that changes a timeout', { options: { timeoutMs: days(90) } }],
-  ])('%s has no finding', async (_, change) => {
+  ])('a safe release %s has no finding', async (_, change) => {
     expect(await verdictOf(await busyHotel(), hotel(change))).toMatchObject(passes());
   });
 
-  test('has no finding for completed runs from before an earlier change of a result', async () => {
+  test('a safe release has no finding for completed runs from before an earlier change of a result', async () => {
     const fleet = await startFleet(hotel(), 1);
     await stay(fleet, 'old', 1, 'arrived', 'left');
     await fleet.deploy(hotel(rateInCents));
@@ -351,7 +351,7 @@ describe('a safe release', () => {
     expect(await verdictOf(fleet, hotel(rateInCents))).toMatchObject(passes());
   });
 
-  test('has no finding once the latest completed runs agree with an earlier change of a value', async () => {
+  test('a safe release has no finding once the latest completed runs agree with an earlier change of a value', async () => {
     const dearer = hotel({ leave: using(({ rate }) => ({ rate: rate * 2 })) });
     const fleet = await startFleet(hotel(), 1);
     for (const id of ['a', 'b', 'c']) await stay(fleet, id, 1, 'arrived', 'left');
@@ -361,7 +361,7 @@ describe('a safe release', () => {
     expect(await verdictOf(fleet, dearer)).toMatchObject(passes());
   });
 
-  test('has no warning for a change behind a patch, or for retiring that patch', async () => {
+  test('a safe release has no warning for a change behind a patch, or for retiring that patch', async () => {
     const doubled = (patches: WorkflowOptions['patches']): Change => ({
       options: { patches },
       leave: (flow, facts) => leave(flow, { ...facts, rate: patches?.retired || flow.patched('dear') ? 200 : 100 }),

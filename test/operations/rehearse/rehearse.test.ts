@@ -69,7 +69,7 @@ const withKey = (id: string) => ({
 });
 const recordOf = async (fleet: TestFleet) => (await fleet.workflows.list({ name: 'ship', limit: 1 }))[0];
 
-describe('a run that waits for a signal', () => {
+describe('waiting runs', () => {
   const buggy = (flow: Flow) => steps('scan', 'pack')(flow).then(() => (undefined as never as { id: string }).id);
   const timing = running(ship((flow) => (Date.now(), steps('scan', 'pack')(flow))));
   const guarded = { workflows: { ...timing.workflows, determinismGuard: 'block' as const } };
@@ -94,22 +94,25 @@ describe('a run that waits for a signal', () => {
     ['a removed encryption key', withKey('newer'), /unreadable/, 'running', withKey('old')],
   ];
 
-  test.each(UNSAFE)('is harmed by %s, as predicted', async (_, after, text, status, before = scanning) => {
-    const fleet = await startFleet(before);
-    await fleet.workflows.start('ship', { id: 'a', input: {} });
-    await expectOnlyNewReleaseFails(fleet, before, after, text);
-    await fleet.deploy(after);
-    await fleet.operate(async ({ workflows }) => {
-      const event = { kind: 'signal', name: 'paid', eventId: 'paid' } as const;
-      await workflows!.store.append({ name: 'ship', id: 'a' }, event, { nowMs: fleet.clock.now(), keepMs: 0 });
-    });
-    await fleet.advanceBy(seconds(30));
-    expect(await fleet.operate(({ workflows }) => workflows!.store.get({ name: 'ship', id: 'a' }))).toMatchObject({
-      status,
-    });
-  });
+  test.each(UNSAFE)(
+    'a waiting run is harmed by %s, as predicted',
+    async (_, after, text, status, before = scanning) => {
+      const fleet = await startFleet(before);
+      await fleet.workflows.start('ship', { id: 'a', input: {} });
+      await expectOnlyNewReleaseFails(fleet, before, after, text);
+      await fleet.deploy(after);
+      await fleet.operate(async ({ workflows }) => {
+        const event = { kind: 'signal', name: 'paid', eventId: 'paid' } as const;
+        await workflows!.store.append({ name: 'ship', id: 'a' }, event, { nowMs: fleet.clock.now(), keepMs: 0 });
+      });
+      await fleet.advanceBy(seconds(30));
+      expect(await fleet.operate(({ workflows }) => workflows!.store.get({ name: 'ship', id: 'a' }))).toMatchObject({
+        status,
+      });
+    },
+  );
 
-  test('changes its price after a patch is retired too early, as predicted', async () => {
+  test('a waiting run changes its price after a patch is retired too early, as predicted', async () => {
     const before = running(ship((flow) => (flow.patched('check') ? 200 : 100), current));
     const after = running(ship(() => 200, { patches: { retired: ['check'] } }));
     const fleet = await startFleet(running(ship(() => 100)));
@@ -122,7 +125,7 @@ describe('a run that waits for a signal', () => {
     expect(await fleet.workflows.handle('ship', 'a').result()).toBe(200);
   });
 
-  test('keeps a patch needed, until only patched runs are left', async () => {
+  test('a waiting run keeps a patch needed, until only patched runs are left', async () => {
     const after = running(ship(patched, current));
     const fleet = await startFleet(scanning);
     await fleet.workflows.start('ship', { id: 'a', input: {} });
@@ -135,7 +138,7 @@ describe('a run that waits for a signal', () => {
     expect(await findingsOf(fleet, after)).toMatchObject([{ message: expect.stringContaining('can now be retired') }]);
   });
 
-  test('does not fail a release if it is blocked already, or belongs to another service', async () => {
+  test('a waiting run does not fail a release if it is blocked already, or belongs to another service', async () => {
     const broken = running(ship(steps('extract')));
     const fleet = await startFleet(scanning);
     const waiting = defineWorkflow({ name: 'other', version: 1, input: z.unknown(), run: (flow) => flow.signal('x') });
@@ -194,7 +197,7 @@ function shop() {
   return { handled, handler, release: (settings?: Settings) => ({ handlers: [handler(settings)] }) };
 }
 
-describe('a message', () => {
+describe('messages', () => {
   test.each<[string, string, Settings, RegExp]>([
     ['that waits', 'a required field', { source: ordersOf(Strict) }, /dead-letter 1 of 1 waiting.*currency/],
     ['that waits', 'a size limit', { maxPayloadBytes: 2 }, /1 of 1 waiting.*maxPayloadBytes/],
@@ -206,7 +209,7 @@ describe('a message', () => {
     ],
     ['on a removed retry topic', 'a required field', { source: ordersOf(Strict) }, /waiting.*RETRY.*currency/],
     ['like the recent ones', 'a required field', { source: ordersOf(Strict) }, /1 of 1 recent message \(100%\)/],
-  ])('%s is dead-lettered by %s, as predicted', async (place, _, settings, text) => {
+  ])('a message %s is dead-lettered by %s, as predicted', async (place, _, settings, text) => {
     const { release } = shop();
     const before = release({ retryTopic: place.includes('retry') });
     const fleet = await startFleet(before);
@@ -219,7 +222,7 @@ describe('a message', () => {
     expect(fleet.deadLetters('orders')).toHaveLength(1);
   });
 
-  test('that a trigger turns into an invalid input is dead-lettered, as predicted', async () => {
+  test('a message that a trigger turns into an invalid input is dead-lettered, as predicted', async () => {
     const triggers = [startOn(topic('orders', { payload: Order }), { id: ({ payload }) => payload.id })];
     const [before, after] = [Order, Strict].map((input) => running(ship(() => 1, { input, triggers })));
     const fleet = await startFleet(before!);
@@ -231,7 +234,7 @@ describe('a message', () => {
     expect(fleet.deadLetters('orders')).toHaveLength(1);
   });
 
-  test('that the running release has dead-lettered does not fail a rehearsal', async () => {
+  test('a message that the running release has dead-lettered does not fail a rehearsal', async () => {
     const { release } = shop();
     const fleet = await startFleet(release());
     await fleet.publish('orders', 'garbage');
@@ -251,8 +254,8 @@ test.each([
   await expect(fleet.deploy(release(using(Strict)))).rejects.toThrow(/currency/);
 });
 
-describe('a handler', () => {
-  test('with a renamed subscription handles old messages again, as predicted', async () => {
+describe('handlers', () => {
+  test('a handler with a renamed subscription handles old messages again, as predicted', async () => {
     const { release, handled } = shop();
     const after = release({ subscription: 'billing-v2' });
     const fleet = await startFleet(release());
@@ -265,7 +268,7 @@ describe('a handler', () => {
   test.each<[string, Settings, Settings | undefined]>([
     ['a new subscription from the latest message', {}, { subscription: 'billing-v2', initialPosition: 'latest' }],
     ['its removal', {}, undefined],
-  ])('loses its backlog through %s, as predicted', async (_, old, changed) => {
+  ])('a handler loses its backlog through %s, as predicted', async (_, old, changed) => {
     const { handler, handled } = shop();
     const audit = handler({ name: 'audit', source: topic('audits') });
     const before = { handlers: [audit, handler(old)] };
@@ -280,7 +283,7 @@ describe('a handler', () => {
   });
 
   test.each([true, false])(
-    'finishes a removed custom retry topic only if it was recorded (%s), as predicted',
+    'a handler finishes a removed custom retry topic only if it was recorded (%s), as predicted',
     async (isRecorded) => {
       const { release, handled } = shop();
       const [before, after] = [release({ retryTopic: 'later' }), release()];
@@ -306,7 +309,7 @@ describe('a handler', () => {
   test.each([
     ['name', { name: 'collect' }, undefined, false],
     ['scope', {}, 'payments', true],
-  ])('with a new %s runs a duplicate again, as predicted', async (_, settings, newScope, status) => {
+  ])('a handler with a new %s runs a duplicate again, as predicted', async (_, settings, newScope, status) => {
     const { release, handled } = shop();
     const store = memoryIdempotencyStore();
     const guarded = (more: Settings, scope?: string) => ({

@@ -28,6 +28,16 @@ export class FieldUsage {
     if (hasOptionalField) this.#visit(fields, value, output, '');
   }
 
+  /** A field is not new if the running release has given it the same default. Call this after `add`. */
+  compareOutputs(earlier: unknown, current: unknown, prefix = ''): void {
+    if (!isPlainData(earlier) || !isPlainData(current)) return;
+    const level = [...this.#levelByFields.values()].find((each) => each.prefix === prefix);
+    for (const [name, part] of Object.entries(earlier)) {
+      if (isDeepStrictEqual(part, current[name])) level?.absent.delete(name);
+      this.compareOutputs(part, current[name], Array.isArray(earlier) ? prefix : `${prefix}${name}.`);
+    }
+  }
+
   /** Returns a schema that also adds each value that it accepts. */
   watching(schema: StandardSchemaV1 | undefined): StandardSchemaV1 | undefined {
     if (schema === undefined) return undefined;

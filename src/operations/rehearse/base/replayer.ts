@@ -6,10 +6,17 @@ import { applyPendingEvents, replaySnapshot, type DryRunDependencies } from '../
 
 export type ReplayDependencies = ExecutionDependencies & Pick<DryRunDependencies, 'clock' | 'random'>;
 
+type Flow = Parameters<Awaited<ReturnType<RunnableWorkflow['method']>>>[0];
+
+/** Replace the arguments of the workflow method in a trial. */
+export interface Replacements {
+  readonly flow?: (flow: Flow) => Flow;
+  readonly input?: (input: unknown) => unknown;
+}
+
 export interface Replayer {
   readonly workflow: RunnableWorkflow;
-  /** @param replaceInput replaces the input on its way to the code */
-  replay(snapshot: WorkflowSnapshot, replaceInput?: (input: unknown) => unknown): Promise<ReplayedRun>;
+  replay(snapshot: WorkflowSnapshot, replace?: Replacements): Promise<ReplayedRun>;
 }
 
 export interface ReplayedRun {
@@ -21,12 +28,13 @@ export interface ReplayedRun {
 export function createReplayer(workflow: RunnableWorkflow, deps: ReplayDependencies): Replayer {
   return {
     workflow,
-    async replay(snapshot, replaceInput) {
+    async replay(snapshot, replace) {
       const method: RunnableWorkflow['method'] = async () => {
         const run = await workflow.method();
-        return (flow, input) => run(flow, replaceInput?.(input) as never);
+        return (flow, input) =>
+          run(replace?.flow?.(flow) ?? flow, replace?.input === undefined ? input : (replace.input(input) as never));
       };
-      const own = replaceInput === undefined ? workflow : { ...workflow, method };
+      const own = replace === undefined ? workflow : { ...workflow, method };
       const { execution, inbox } = await replaySnapshot(own, snapshot, deps, snapshot.record.runStartedMs);
       const clock = Object.create(deps.clock, { now: { value: () => execution.nowMs } }) as ReplayDependencies['clock'];
       return { execution, applyPending: () => applyPendingEvents(execution, inbox, { ...deps, clock }) };

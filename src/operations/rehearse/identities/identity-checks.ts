@@ -4,6 +4,7 @@ import { callbackSubscriptionsOf } from '../../../workflow/intake/callback-trigg
 import { triggerSubscriptionsOf } from '../../../workflow/intake/trigger-versions.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { acceptNameOf } from '../base/acceptance.js';
+import type { FieldUsage } from '../base/field-usage.js';
 import { createCallbackKeyCheck } from './callback-trigger-keys.js';
 import { createIdempotencyCheck } from './idempotency-keys.js';
 import type { IdentityCheck } from './identity-check.js';
@@ -23,13 +24,13 @@ export function createIdentityCheck(
   plan: HandlerPlan,
   topic: string,
   running: LiveSubscription | undefined,
-  { inspection, stored, receiversByWorkflow }: IdentitySources,
+  { inspection, stored, receiversByWorkflow, fields }: IdentitySources & { readonly fields: FieldUsage },
 ): IdentityCheck | undefined {
   const isOwn = ({ name }: { readonly name: string }): boolean => name === plan.name;
   const acceptName = acceptNameOf(plan.spec.subscription, topic);
   for (const [workflow, receivers] of receiversByWorkflow) {
     if (stored === undefined) break;
-    const context = { workflow, topic, acceptName, receivers, stored, redact: plan.redact };
+    const context = { workflow, topic, acceptName, receivers, stored, fields, redact: plan.redact };
     const triggers = triggerSubscriptionsOf(stored.versions(workflow)).find(isOwn);
     if (triggers !== undefined) return createTriggerIdCheck(triggers, context);
     const callbacks = callbackSubscriptionsOf(workflow, stored.versions(workflow)).find(isOwn);

@@ -8,6 +8,7 @@ import { messageIdentityOf } from '../../../workflow/intake/trigger-events.js';
 import { eventsByVersion, type TriggerSubscription } from '../../../workflow/intake/trigger-versions.js';
 import { storedEventId } from '../../../workflow/records/event-ids.js';
 import { latestOf, type IdentityCheck } from './identity-check.js';
+import type { FieldUsage } from '../base/field-usage.js';
 import { isStored, type StoredWorkflows } from '../base/stored-workflows.js';
 import { MAX_EXAMPLES, counted, displayText } from '../base/tally.js';
 import { TriggerInputs } from './trigger-inputs.js';
@@ -28,6 +29,7 @@ export interface TriggerContext {
   readonly acceptName: string;
   readonly receivers: Receivers;
   readonly stored: StoredWorkflows;
+  readonly fields: FieldUsage;
   readonly redact: Redact | undefined;
 }
 
@@ -115,8 +117,8 @@ async function startFindings(messages: readonly MappedMessage[], context: Trigge
 }
 
 async function inputFindings(inputs: TriggerInputs, context: TriggerContext): Promise<RehearsalFinding[]> {
-  const { workflow, topic, stored, redact } = context;
-  return (await inputs.findChanges(workflow, stored)).map(({ text, ids }) => ({
+  const { workflow, topic, stored, fields, redact } = context;
+  return (await inputs.findChanges(workflow, stored, fields)).map(({ text, ids }) => ({
     ...{ check, status: 'warning', count: ids.length },
     examples: ids.slice(0, MAX_EXAMPLES).map((id) => displayText(id, redact)),
     message: `the start trigger of "${workflow}" would change the input for ${counted(ids.length, 'recent message')} on ${topic} ${displayText(text, redact)}`,

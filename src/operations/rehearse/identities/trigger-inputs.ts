@@ -2,6 +2,7 @@
 // does not record which fields came from a default of the topic's schema.
 import { groupBy } from '../../dead-letters/queues.js';
 import { latestOf } from './identity-check.js';
+import type { FieldUsage } from '../base/field-usage.js';
 import type { StoredWorkflows } from '../base/stored-workflows.js';
 import { findDifferences, showPart } from '../base/value-comparison.js';
 
@@ -27,14 +28,22 @@ export class TriggerInputs {
     this.#starts = latestOf([...this.#starts, start]).slice(0, MAX_RUNS_READ);
   }
 
-  /** @returns phrases such as `from 1 to 2`, with the runs that show them */
-  async findChanges(name: string, stored: StoredWorkflows): Promise<{ text: string; ids: string[] }[]> {
+  /**
+   * @param fields learns which defaults the running release has too
+   * @returns phrases such as `from 1 to 2`, with the runs that show them
+   */
+  async findChanges(
+    name: string,
+    stored: StoredWorkflows,
+    fields: FieldUsage,
+  ): Promise<{ text: string; ids: string[] }[]> {
     const version = stored.versions(name)[0]?.options.version;
     const compared: { id: string; text: string }[][] = [];
     for (const { id, input, publishTimeMs } of this.#starts.filter((each) => !this.#repeatedIds.has(each.id))) {
       // An unreadable run has a finding of its own.
       const run = await stored.records.runs.get({ name, id }).catch(() => undefined);
       if (run?.run !== 1 || run.version !== version || run.createdMs < publishTimeMs) continue;
+      fields.compareOutputs(run.input, input);
       // A field that the schema has dropped is not read either.
       const differences = findDifferences(run.input, input).filter(({ after }) => after !== undefined);
       compared.push(

@@ -85,7 +85,7 @@ export function findShortTimeout(completed: readonly WorkflowSnapshot[], timeout
   const slow = comparable.filter(isSlow);
   return [
     {
-      text: `would time out after ${formatDuration(timeoutMs)}, but ${slow.length} of ${counted(comparable.length, 'completed run')} took longer, up to ${formatDuration(Math.max(...slow.map(workingTimeOf)))}`,
+      text: `would time out after ${formatDuration(timeoutMs)}, but ${slow.length} of ${counted(comparable.length, 'completed run')} took longer than this "timeoutMs", up to ${formatDuration(Math.max(...slow.map(workingTimeOf)))}`,
       ids: slow.map(({ record }) => record.id),
       fix: 'check "timeoutMs", which is in milliseconds',
     },

@@ -10,9 +10,11 @@ import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import type { Command } from '../../../workflow/replay/command.js';
 import type { Execution } from '../../../workflow/replay/execution.js';
 import { findInputEntry, parseOnce, withMissingFields } from '../../../workflow/values/parsed-values.js';
+import { findDrawnParts, type DrawnPart } from './drawn-values.js';
 import { asSent, readEarlierOutputs, type SentMessages, type SentValue } from './earlier-outputs.js';
 import { RESULT, findHarm, hasDiverged, outputsOf, type HarmSearch, type Output } from './run-outputs.js';
 import {
+  forAnyList,
   keysOfCommands,
   labelOf,
   messageOf,
@@ -23,6 +25,7 @@ import {
   valueHolderOf,
   type Projection,
 } from './run-projection.js';
+import { findUnmetConditions } from './unmet-conditions.js';
 import type { Replayer } from '../base/replayer.js';
 import type { StoredWorkflows } from '../base/stored-workflows.js';
 import { describePath, findDifferences, showPart, type Difference } from '../base/value-comparison.js';
@@ -73,9 +76,10 @@ export interface CompletedReplay {
  * @throws store errors
  */
 export async function replayCompleted(
-  run: WorkflowSnapshot,
+  completed: WorkflowSnapshot,
   context: ReplayContext,
 ): Promise<{ readonly plain: CompletedReplay; readonly withDefaults: CompletedReplay }> {
+  const run = { ...completed, journal: completed.journal.map(forAnyList) };
   const plain = await compareRun(run, context);
   if (plain.harm === undefined && plain.changes.length === 0 && plain.divergence === undefined)
     return { plain, withDefaults: plain };
@@ -107,7 +111,7 @@ async function compareRun(run: WorkflowSnapshot, context: ReplayContext): Promis
     versions,
   };
   const harm = await findHarm(projection, search);
-  const changes = harm === undefined ? await findChanges(matching, earlier) : [];
+  const changes = harm === undefined ? await findChangesOnSamePath(run, { at, matching, earlier }, context) : [];
   const [key, entry] = [keys[at], recorded[at]];
   const replay = { run, projection, search, outputs: outputsOf(projection.execution, versions), harm };
   if (!isDifferent || key === undefined || entry === undefined) return { ...replay, changes, divergence: undefined };
@@ -126,6 +130,37 @@ function valuesOf(earlier: ReadonlyMap<string, SentValue>, edited: Execution | u
   const values = new Map([...earlier].map(([key, { value }]) => [key, value]));
   if (edited?.ending?.kind === 'completed' && edited.ending.value === undefined) values.delete(RESULT);
   return values;
+}
+
+/** The part of a run in which the new code issues the recorded commands. */
+interface SharedPath {
+  /** The position of the first different command. */
+  readonly at: number;
+  readonly matching: readonly Output[];
+  readonly earlier: ReadonlyMap<string, SentValue>;
+}
+
+async function findChangesOnSamePath(
+  run: WorkflowSnapshot,
+  { at, matching, earlier }: SharedPath,
+  { replayer, stored }: ReplayContext,
+): Promise<Change[]> {
+  const changes = await findChanges(matching, earlier);
+  const drawn =
+    changes.length === 0 ? [] : await findDrawnParts(run, matching, replayer, (name) => stored.versions(name));
+  const unmet = (await findUnmetConditions(run, at, replayer)).map((name) => {
+    const text = `never meet condition ${JSON.stringify(name)}, which the same signals and results used to meet`;
+    // A run that has issued the condition may still wait for it.
+    return { key: RESULT, kind: text, text };
+  });
+  return [...changes.map((change) => withDrawnCause(change, drawn)), ...unmet];
+}
+
+function withDrawnCause(change: Change, drawn: readonly DrawnPart[]): Change {
+  const part = drawn.find(({ output, difference }) => changeOf(output, difference).kind === change.kind);
+  if (part === undefined) return change;
+  const cause = `it depends on ${part.call}, whose values shift when a call is added, removed or moved`;
+  return { ...change, text: `${change.text}; ${cause}` };
 }
 
 async function findChanges(outputs: readonly Output[], earlier: ReadonlyMap<string, SentValue>): Promise<Change[]> {

@@ -28,6 +28,8 @@ export interface ProjectionOptions {
   readonly intercept?: (value: unknown, source: string, command?: Command) => unknown;
   /** The result of a command that the donor lacks. @default a wildcard, whose use ends the projection */
   readonly unknownResult?: { readonly value: unknown } | undefined;
+  /** While a condition is open, only the donor can end a wait. */
+  readonly stopsAtCondition?: boolean;
 }
 
 export interface Projection {
@@ -73,7 +75,12 @@ export async function project(
   options: ProjectionOptions,
 ): Promise<Projection> {
   const { intercept, unknownResult } = options;
-  const { execution, applyPending } = await replayer.replay(run, intercept && ((input) => intercept(input, INPUT)));
+  const { execution, applyPending } = await replayer.replay(
+    run,
+    intercept && { input: (input) => intercept(input, INPUT) },
+  );
+  // Borrowed events have the times of another run, whose timeout a pause may have extended.
+  execution.timeoutExtensionMs = Infinity;
   const events = eventsOf(options.donor, run.journal);
   const state: { guesses: number; voidFrom?: number } = { guesses: 0 };
   while (state.voidFrom === undefined) {
@@ -89,7 +96,7 @@ export async function project(
       if (await giveEvent(execution, event.entry, openByKey.get(event.key), options)) continue;
       break;
     }
-    const unknown = chooseUnknown(execution.open);
+    const unknown = chooseUnknown(execution.open, options);
     if (unknown === undefined || state.guesses++ === MAX_UNKNOWN_RESULTS) break;
     const guess = unknownResult ?? { value: createWildcard(() => (state.voidFrom ??= execution.commands.length)) };
     if (unknown.kind !== 'sleep') replaceResult(unknown, () => guess.value);
@@ -152,11 +159,14 @@ async function giveEvent(
   else {
     if (intercept !== undefined && command.kind !== 'sleep' && command.awaits !== 'token' && holder !== undefined)
       replaceResult(command, (value) => intercept(value, labelOf(command), command));
-    // A borrowed result says nothing about the list of this run's `flow.map`.
-    const anyList = { inputHash: undefined, itemCount: undefined };
-    await execution.apply({ ...(entry as Result), ...anyList, ...parsed, at: command.at });
+    await execution.apply({ ...(forAnyList(entry) as Result), ...parsed, at: command.at });
   }
   return true;
+}
+
+/** A result of `flow.map` is tied to its list, but a run that has yet to reach the map may have another list. */
+export function forAnyList(entry: JournalEntry): JournalEntry {
+  return entry.kind === 'completed' ? { ...entry, inputHash: undefined, itemCount: undefined } : entry;
 }
 
 /** Returns the new schema of the value in an entry. @param command the command that receives the entry, if any */
@@ -178,7 +188,9 @@ function replaceResult(command: Command, replace: (value: unknown) => unknown): 
 }
 
 /** Work ends before waits do, and a signal arrives before a timeout. */
-function chooseUnknown(open: readonly Command[]): Command | undefined {
+function chooseUnknown(open: readonly Command[], { stopsAtCondition }: ProjectionOptions): Command | undefined {
+  if (stopsAtCondition === true && open.some(({ awaits }) => awaits === 'condition'))
+    return open.find(({ isWait, isDeadline }) => !isWait && !isDeadline);
   const possible = open.filter(({ isDeadline, awaits }) => !isDeadline && awaits !== 'condition');
   return possible.find(({ isWait }) => !isWait) ?? possible.find(({ kind }) => kind === 'signal') ?? possible[0];
 }

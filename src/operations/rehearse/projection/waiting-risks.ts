@@ -30,12 +30,14 @@ export async function findWaitingRisks(
   for (const run of waiting) {
     const { id, name: workflow } = run.record;
     const { execution } = await replayer.replay(run);
-    for (const { source, schema, value } of storedValuesOf(execution, run)) {
+    for (const { source, schema, value, parsed } of storedValuesOf(execution, run)) {
       const checked = await validateStoredValue(schema, value);
       const entry = bySource.get(source) ?? { usage: new FieldUsage(), ids: new Set() };
       bySource.set(source, entry);
       entry.ids.add(id);
-      if ('value' in checked) entry.usage.add(schema, fromStoredValue(value), checked.value);
+      if (!('value' in checked)) continue;
+      entry.usage.add(schema, fromStoredValue(value), checked.value);
+      entry.usage.compareOutputs(fromStoredValue(parsed), checked.value);
     }
     for (const { name, work, recorded } of execution.open.filter(isOpenCallback)) {
       const { key } = work.callback;

@@ -10,6 +10,7 @@ import type { Inspection } from '../../messages/inspection.js';
 import { acceptNameOf } from '../base/acceptance.js';
 import { BROADCASTS, readsSource, type LiveSubscription, type LiveSubscriptions } from '../base/live-subscriptions.js';
 import { lostBroadcastFindings, lostConsumerFinding, type TrafficContext } from './lost-consumers.js';
+import { mayHavePublished } from './lost-producers.js';
 import { routeFindings } from './route-findings.js';
 import { counted } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
@@ -35,7 +36,7 @@ export async function handlerFindings(
       const ofTopic =
         own === undefined
           ? [await newSubscriptionFinding(plan, topic, live, countRetained)]
-          : [typeFinding(plan, own), ...scopeFindings(plan, own), ...routeFindings(plan, own)];
+          : [typeFinding(plan, own), ...(await scopeFindings(plan, own, context)), ...routeFindings(plan, own)];
       for (const found of ofTopic)
         if (found !== undefined && !findings.some(({ message }) => message === found.message)) findings.push(found);
     }
@@ -261,7 +262,11 @@ function typeFinding(
   };
 }
 
-function scopeFindings(plan: HandlerPlan, { subscription, consumers }: LiveSubscription): RehearsalFinding[] {
+async function scopeFindings(
+  plan: HandlerPlan,
+  { subscription, consumers }: LiveSubscription,
+  context: TrafficContext,
+): Promise<RehearsalFinding[]> {
   const scope = idempotencyScopeOf(plan);
   const renamed = consumers.find(({ handler = plan.name }) => handler !== plan.name);
   const defaultScope = defaultIdempotencyScope(subscription, plan.name);
@@ -289,9 +294,13 @@ function scopeFindings(plan: HandlerPlan, { subscription, consumers }: LiveSubsc
     const message = `"${plan.name}" loses its "idempotent" or "effects" option, so duplicates would run again`;
     findings.push({ check, status: 'warning', message, fix: 'keep the option, unless the handler is safe to repeat' });
   }
-  if (renamed !== undefined) {
-    const message = `renaming "${renamed.handler}" to "${plan.name}" changes the ids of its outgoing messages`;
-    findings.push({ check, status: 'warning', message, fix: 'keep the name if a consumer deduplicates by these ids' });
-  }
+  if (renamed?.handler !== undefined) findings.push(await renameFinding(renamed.handler, plan, context));
   return findings;
+}
+
+async function renameFinding(before: string, plan: HandlerPlan, context: TrafficContext): Promise<RehearsalFinding> {
+  const message = `renaming "${before}" to "${plan.name}" changes the ids of its outgoing messages`;
+  if ((plan.publishes?.size ?? 0) > 0 || (await mayHavePublished(before, context)))
+    return { check, status: 'warning', message, fix: 'keep the name if a consumer deduplicates by these ids' };
+  return { check, status: 'info', message: `${message}, but no recent one was found` };
 }

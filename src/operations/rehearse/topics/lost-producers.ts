@@ -56,6 +56,23 @@ export async function lostProducerFindings(
   return [...findings, ...lostOutboxFindings(context)];
 }
 
+/** False only if the workers report no output of a running handler, and no recent message has an id from it. */
+export async function mayHavePublished(handler: string, context: TrafficContext): Promise<boolean> {
+  const { ownReports, topics, hasStatistics } = context.live;
+  const reports = ownReports.flatMap(({ handlers }) => handlers).filter((each) => each.handler === handler);
+  if (reports.length === 0 || reports.some(({ outputs }) => outputs.length > 0)) return true;
+  // A worker reports only what it has published since its start.
+  if (!hasStatistics || topics.length > MAX_TOPICS_READ) return true;
+  const hasSent = (messageId: string): boolean => isFromHandler(messageId, handler);
+  const producer: Producer = { label: handler, declared: new Set(), reported: undefined, hasSent };
+  const sent = await readSentTopics([producer], context).catch(() => undefined);
+  return sent?.get(producer)?.length !== 0;
+}
+
+function isFromHandler(messageId: string, handler: string): boolean {
+  return messageId.includes(`/${handler}/`) && !messageId.startsWith('workflow/');
+}
+
 /** Leaves out the handlers whose successors may publish anywhere. */
 function runningHandlers({ live, inspection: { start } }: TrafficContext): Producer[] {
   const producers = new Map<string, Producer>();
@@ -72,7 +89,7 @@ function runningHandlers({ live, inspection: { start } }: TrafficContext): Produ
         label: `handler "${handler}"`,
         declared: plan?.publishes ?? new Set(),
         reported: outputs.length === 0 ? undefined : [...new Set(outputs)],
-        hasSent: (messageId) => messageId.includes(`/${handler}/`) && !messageId.startsWith('workflow/'),
+        hasSent: (messageId) => isFromHandler(messageId, handler),
       });
     }
   return [...producers.values()];

@@ -79,7 +79,7 @@ async function checkTopic(
   const fields = new FieldUsage();
   const judge = createMessageJudge(plan, inspection, fields);
   const running = findSubscription(deps.live, plan, topic);
-  const identities = createIdentityCheck(plan, topic, running, deps);
+  const identities = createIdentityCheck(plan, topic, running, { ...deps, fields });
   const foreignLetters = new ForeignLetterFilter(plan, SILENT_LOGGER);
   const tally: Tally<MessageSubject> = {};
   const counts = { waiting: 0, recent: 0 };
@@ -130,8 +130,8 @@ async function checkTopic(
     const reason = displayText(limits.message, plan.redact);
     return { sample, findings, notChecked: [`the attempt limit of "${plan.name}", because ${reason}`] };
   }
-  findings.push(...renameFindings(fields, `"${plan.name}"`, `messages of ${topic}`, plan.redact));
   const compared = (await identities?.finish(deadLettered).catch((error: unknown) => toError(error).message)) ?? [];
+  findings.push(...renameFindings(fields, `"${plan.name}"`, `messages of ${topic}`, plan.redact));
   if (typeof compared !== 'string') return { sample, findings: [...findings, ...compared], notChecked: [] };
   return { sample, findings, notChecked: [`${identities?.subject}, because ${displayText(compared, plan.redact)}`] };
 }

@@ -60,7 +60,10 @@ async function judgeSchedule(record: WorkflowRecord, stored: StoredWorkflows): P
     const { cron, timeZone, everyMs } = options;
     return isRemoved
       ? schedule
-      : { ...schedule, fromConfig: { workflow: name, id: record.id, cron, timeZone, everyMs } };
+      : {
+          ...schedule,
+          fromConfig: { workflow: name, id: record.id, createdMs: record.createdMs, cron, timeZone, everyMs },
+        };
   }
   if (newest === undefined) return { ...schedule, kind: 'schedule-of-unknown-type' };
   const { input, version = 1 } = options;

@@ -11,7 +11,8 @@ import { replayCompleted, type CompletedReplay, type ReplayContext } from '../pr
 import { findFutureChanges } from '../projection/future-changes.js';
 import { findFutureHarm, findHarmWithoutDonor, type FutureHarm } from '../projection/future-harm.js';
 import { recordedKeysOf } from '../projection/run-projection.js';
-import type { RunSample } from '../projection/run-sample.js';
+import { readRuns, type RunSample } from '../projection/run-sample.js';
+import { findAbsentFields, storedResultsOf } from '../projection/stored-results.js';
 import { MAX_EXAMPLES, counted, displayText } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 import { findWaitingRisks } from '../projection/waiting-risks.js';
@@ -24,6 +25,8 @@ const MAX_HARMS = 5;
 const MAX_DONORS_PER_HARM = 3;
 const MAX_CHANGES = 10;
 const MAX_RUNS_WITHOUT_DONOR = 40;
+const MAX_RUNS_EXPLAINED = 10;
+const MAX_SUSPECTS = 3;
 
 export interface OutlookContext extends ReplayContext {
   readonly redact: Redact | undefined;
@@ -62,6 +65,9 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
       message: `${workflow} has ${counted(usage.runs, 'unfinished run')}, and in ${ids.length} of ${counted(plain.length, 'completed run')} the new code would ${displayText(text, redact)}`,
       fix: 'if the unfinished runs must keep the old behaviour, put the change in a new version',
     });
+  const differing = plain.filter(({ harm, changes, divergence }) => (harm ?? divergence ?? changes[0]) !== undefined);
+  const symptoms = { findings, completed: findings.length === 0 ? [] : differing.map(({ run }) => run) };
+  findings.push(...(await suspectFindings(usage, waiting, symptoms, context)));
   for (const { text, ids, fix } of await findWaitingRisks(waiting, plain, context))
     findings.push({
       ...{ check, status: 'warning', count: ids.length, examples: shown(ids), fix },
@@ -77,7 +83,40 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
       command?.kind === 'step' && message !== undefined ? [[message.topic.name, subject] as const] : [],
     ),
   );
-  return { findings, completedRuns: plain.length, remoteSteps: Object.fromEntries(remoteSteps) };
+  const resultSources = [...new Set(waiting.flatMap(storedResultsOf).map(({ source }) => source))];
+  return { findings, completedRuns: plain.length, remoteSteps: Object.fromEntries(remoteSteps), resultSources };
+}
+
+/** For a version with no run that replays. @throws store errors */
+export async function explainBlockedRuns(usage: VersionUsage, context: OutlookContext): Promise<Outlook | undefined> {
+  const findings = await suspectFindings(usage, [], { findings: [], completed: [] }, context);
+  return findings.length === 0
+    ? undefined
+    : { findings, completedRuns: 0, remoteSteps: {}, failure: 'they would block' };
+}
+
+/** Names the absent fields that may be why runs block or change, unless a finding names them already. */
+async function suspectFindings(
+  usage: VersionUsage,
+  waiting: readonly WorkflowSnapshot[],
+  symptoms: { readonly findings: readonly RehearsalFinding[]; readonly completed: readonly WorkflowSnapshot[] },
+  { replayer, stored, redact }: OutlookContext,
+): Promise<RehearsalFinding[]> {
+  const blocking = await readRuns(
+    usage.blockingIds.map((id) => ({ name: usage.name, id })),
+    stored,
+  );
+  const runs = [...blocking, ...symptoms.completed].slice(0, MAX_RUNS_EXPLAINED);
+  return (await findAbsentFields(runs, [...blocking, ...waiting].flatMap(storedResultsOf), replayer))
+    .map((text) => displayText(text, redact))
+    .filter((text) => !symptoms.findings.some(({ message }) => message.includes(text)))
+    .slice(0, MAX_SUSPECTS)
+    .map((text) => ({
+      check,
+      status: 'warning',
+      message: `the runs of ${describeWorkflow(usage)} may behave differently because ${text}`,
+      fix: 'if the field is new or renamed, accept the stored form too, or put the change in a new version',
+    }));
 }
 
 async function findDefinitionRisks(

@@ -5,6 +5,7 @@ import type { PulseworkConfig } from '../../config.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { bindUnconnectedRefs } from '../../references.js';
 import { locateRetiredPatches } from './finished-runs.js';
+import { checkLimitChanges } from './limit-changes.js';
 import { createRunJudge } from './run-verdict.js';
 import { scheduleChangeFindings } from './schedule-changes.js';
 import { openStoredWorkflows, type StoredWorkflows } from '../base/stored-workflows.js';
@@ -48,6 +49,7 @@ export async function rehearseWorkflows(
   const findings = schedules instanceof Error ? [invalidScheduleFinding(schedules)] : [];
   let stored: StoredWorkflows | undefined;
   let state = emptyScanState();
+  let limits: PartialReport = { findings: [], notChecked: [] };
   try {
     stored = await openStoredWorkflows(store, declared, { clock, callTimeoutMs, workflowCodec });
     if (stored === undefined) findings.push(missingTablesFinding(store.name, names.map(ownerOf)));
@@ -65,6 +67,7 @@ export async function rehearseWorkflows(
         await options.supervision?.onReplay(undefined);
       }
       for (const usage of state.versions) await locateRetiredPatches(usage, stored);
+      limits = await checkLimitChanges(names, stored, clock.now(), workflows.redact);
     }
   } catch (error) {
     findings.push(failedCheck('workflows', `all workflows in store "${store.name}"`, error, workflows.redact));
@@ -85,8 +88,14 @@ export async function rehearseWorkflows(
   );
   if (!(schedules instanceof Error))
     findings.push(...scheduleChangeFindings(running, schedules, clock.now(), workflows.redact));
-  findings.unshift(...workflowFindings(state, declared, ownerOf));
-  return { ...state, findings, notChecked: versionsNotChecked(state), stored, receiversByWorkflow };
+  findings.unshift(...workflowFindings(state, declared, ownerOf), ...limits.findings);
+  return {
+    ...state,
+    findings,
+    notChecked: [...versionsNotChecked(state, workflows.redact), ...limits.notChecked],
+    stored,
+    receiversByWorkflow,
+  };
 }
 
 function invalidScheduleFinding(error: Error): RehearsalFinding {

@@ -6,6 +6,7 @@ import { createNextTickFunction, type ScheduleTiming } from '../../../workflow/s
 import { differsGreatly } from '../projection/changed-durations.js';
 import { displayText } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
+import { describeMovedTick } from './moved-ticks.js';
 
 /** Enough to even out the gaps of a schedule such as one for working hours. */
 const TICKS_COMPARED = 50;
@@ -13,6 +14,7 @@ const TICKS_COMPARED = 50;
 export interface RunningSchedule extends ScheduleTiming {
   readonly workflow: string;
   readonly id: string;
+  readonly createdMs: number;
 }
 
 export function scheduleChangeFindings(
@@ -35,7 +37,10 @@ export function scheduleChangeFindings(
     const after = configured.find((each) => isSame(before, each));
     if (after !== undefined) {
       const [beforeMs, afterMs] = [averageGapOf(before, nowMs), averageGapOf(after.options, nowMs)];
-      if (beforeMs === undefined || afterMs === undefined || !differsGreatly(beforeMs, afterMs)) return [];
+      if (beforeMs === undefined || afterMs === undefined || !differsGreatly(beforeMs, afterMs)) {
+        const moved = describeMovedTick(before, after.options, nowMs);
+        return moved === undefined ? [] : warning(moved, 'deploy outside that time, unless this is harmless');
+      }
       return warning(
         `would tick about every ${formatDuration(afterMs)} instead of every ${formatDuration(beforeMs)}`,
         'check "cron" or "everyMs"; the first of six cron fields is the second',

@@ -1,14 +1,15 @@
 // Examines a sample of the runs of each version that has unfinished ones. A failure here fails no rehearsal.
 import { minutes } from '../../../core/base/options.js';
 import { toError } from '../../../core/base/errors.js';
+import type { Redact } from '../../../core/outcome/redaction.js';
 import { takenStartIds } from '../../../workflow/records/event-ids.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { SentMessages } from '../projection/earlier-outputs.js';
-import { lookAhead } from './outlook.js';
+import { explainBlockedRuns, lookAhead } from './outlook.js';
 import { readRunSample, type RunSample } from '../projection/run-sample.js';
 import type { RunJudge } from './run-verdict.js';
 import { withinCallTimeout, type StoredWorkflows } from '../base/stored-workflows.js';
-import { displayText } from '../base/tally.js';
+import { MAX_EXAMPLES, displayText } from '../base/tally.js';
 import type { Receivers } from '../identities/trigger-ids.js';
 import { describeWorkflow } from './workflow-findings.js';
 import type { Outlook, ScanOptions, ScanState, VersionUsage } from './workflow-scan.js';
@@ -52,11 +53,12 @@ async function outlookOf(
 ): Promise<Outlook | undefined> {
   const { judge, stored, inspection, signal, clock, workflows } = options;
   const replayer = await judge.replayerOf(usage);
-  // A version that is gone, and runs that would block, have findings of their own.
-  if (replayer === undefined || sample.waiting.length === 0) return undefined;
+  // A version that is gone has a finding of its own.
+  if (replayer === undefined) return undefined;
   const sinceMs = Math.min(clock.now(), ...sample.completed.map(({ record }) => record.runStartedMs));
   const sent = inspection && new SentMessages(inspection, usage.name, sinceMs);
-  const looking = lookAhead(usage, sample, { replayer, stored, sent, signal, redact: workflows.redact });
+  const context = { replayer, stored, sent, signal, redact: workflows.redact };
+  const looking = sample.waiting.length === 0 ? explainBlockedRuns(usage, context) : lookAhead(usage, sample, context);
   return withinCallTimeout('replaying the completed runs', looking, { clock, callTimeoutMs: OUTLOOK_TIMEOUT_MS });
 }
 
@@ -71,10 +73,17 @@ function endlessOutlook(usage: VersionUsage): Outlook {
   };
 }
 
-/** Names the versions whose future no completed run has shown. */
-export function versionsNotChecked({ versions }: ScanState): string[] {
+/** Names the versions whose future no completed run has shown, and the stored results that a step may read. */
+export function versionsNotChecked({ versions }: ScanState, redact: Redact | undefined): string[] {
   return versions.flatMap(({ outlook, ...usage }) => {
-    if (outlook === undefined || outlook.completedRuns > 0) return [];
+    if (outlook === undefined) return [];
+    if (outlook.completedRuns > 0) {
+      const { resultSources: sources = [] } = outlook;
+      if (sources.length === 0) return [];
+      const shown = displayText(sources.slice(0, MAX_EXAMPLES).join(', '), redact);
+      const more = sources.length > MAX_EXAMPLES ? ` and ${sources.length - MAX_EXAMPLES} more` : '';
+      return `whether later steps of ${describeWorkflow(usage)} can still read the stored results of ${shown}${more}`;
+    }
     const reason = outlook.failure ?? 'that version has no completed run to compare with';
     return `what the unfinished runs of ${describeWorkflow(usage)} will do with their stored values, because ${reason}`;
   });

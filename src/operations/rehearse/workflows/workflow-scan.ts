@@ -17,7 +17,7 @@ import { addWaitingId, type WaitingIds } from '../projection/run-sample.js';
 import type { RunJudge, RunProblemKind, RunVerdict } from './run-verdict.js';
 import type { RunningSchedule } from './schedule-changes.js';
 import type { StoredWorkflows } from '../base/stored-workflows.js';
-import { addToTally, displayText, type Tally } from '../base/tally.js';
+import { MAX_EXAMPLES, addToTally, displayText, type Tally } from '../base/tally.js';
 import type { RehearsalFinding, RehearseOptions } from '../base/types.js';
 
 /** A run that a worker resumes during the scan is listed again, instead of being missed. */
@@ -54,6 +54,8 @@ export interface RunSubject {
 export interface Outlook {
   readonly findings: readonly RehearsalFinding[];
   readonly completedRuns: number;
+  /** The steps and children whose results the runs have stored. */
+  readonly resultSources?: readonly string[] | undefined;
   /** Why the runs could not be examined. */
   readonly failure?: string | undefined;
   /** The topics of the remote steps that the runs would send, as the code names them, with the steps' descriptions. */
@@ -71,6 +73,8 @@ export interface VersionUsage {
   readonly waitingBySignal: Record<string, number>;
   /** Some of the runs that replay. */
   readonly waitingIds: WaitingIds;
+  /** Some of the runs that would block. */
+  readonly blockingIds: string[];
   /** Some of the topics whose messages started the runs. */
   readonly triggerTopics: string[];
   outlook?: Outlook | undefined;
@@ -239,6 +243,8 @@ export class WorkflowScan {
     countSignalWaits(usage, record);
     addTriggerTopic(usage, record);
     if (verdict.problems.every(({ kind }) => MINOR_PROBLEMS.includes(kind))) addWaitingId(usage.waitingIds, record);
+    else if (verdict.problems[0]?.kind === 'blocks' && usage.blockingIds.length < MAX_EXAMPLES)
+      usage.blockingIds.push(id);
     const problems = new Map(verdict.problems.map((each) => [`${each.kind} ${each.cause}`, each]));
     for (const { kind, cause } of problems.values())
       addToTally(state.groups, { kind, name, version }, { id, cause }, redact);
@@ -298,6 +304,7 @@ function usageOf({ versions }: ScanState, { name, version }: Pick<VersionUsage, 
         patches: [],
         waitingBySignal: {},
         waitingIds: {},
+        blockingIds: [],
         triggerTopics: [],
       }),
     );
