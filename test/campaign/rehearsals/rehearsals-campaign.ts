@@ -29,7 +29,9 @@ export const rehearsalsCampaign: Campaign = {
     const round = ROUNDS[choices['service']!]!;
     const { deploys } = round;
     const [unchanged, ...rehearsals] = await rehearseAll(round, [[], ...deploys.map(({ edits }) => edits)]);
-    const violations = unchanged!.findings.map(({ message }) => `the unchanged release has a finding: ${message}`);
+    const found = unchanged!.findings.map(({ status, message }) => `${status}: ${message}`).join('; ');
+    const advice = round.advice === undefined ? '' : `info: ${round.advice}`;
+    const violations = found === advice ? [] : [`the unchanged release has the findings [${found}], not [${advice}]`];
     for (const [mistake, most] of Object.entries(MOST_ALLOWED)) {
       const names = deploys
         .filter((each, index) => mistakeOf(each, rehearsals[index]!) === mistake)
