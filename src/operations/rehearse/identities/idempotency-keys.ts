@@ -34,6 +34,43 @@ export function createIdempotencyCheck(
   // A handler that gains the option has no records, and a changed scope has a finding of its own.
   const hasRecords = running?.consumers.every(({ idempotencyScope = scope }) => idempotencyScope === scope) === true;
   const handled: HandledMessage[] = [];
+  const keylessCauses: string[] = [];
+  const compareKeys: IdentityCheck['finish'] = async (deadLettered) => {
+    if (store.findRecorded === undefined) return `store "${store.name}" has no findRecorded method`;
+    // Only in a test do the workers share this process's memory.
+    if (store.name === 'memory' && start.options.transport.name !== 'embedded') return 'its store is in memory';
+    const isExpired = ({ publishTimeMs }: HandledMessage): boolean => publishTimeMs + ttlMs <= clock.now();
+    const latest = latestOf(handled.filter((each) => !isExpired(each)));
+    const repeats = latestOf(findLateRepeats(handled, ttlMs).filter(isExpired));
+    if (latest.length + repeats.length === 0) return [];
+    const lookup = store.findRecorded(
+      [...latest, ...repeats].map(({ key }) => key),
+      { nowMs: clock.now() },
+    );
+    const found = new Set(await withinCallTimeout('looking up idempotency keys', lookup, start.options));
+    // A record that has outlived the new period shows that the running release keeps it longer.
+    const suppressed = repeats.filter(({ key }) => found.has(key));
+    if (suppressed.length > 0) return [shortPeriodFinding(plan, topic, ttlMs, suppressed)];
+    if (latest.every(({ key }) => found.has(key))) return [];
+    const failed = await deadLettered();
+    const finished = latest.filter(({ originId }) => !failed.has(originId));
+    const missing = finished.filter(({ key }) => !found.has(key));
+    // A few messages may wait on a retry topic, and older ones may be from before the handler had the option.
+    const [newest] = missing;
+    const isCommon = missing.length * 4 > finished.length && finished.slice(0, 3).some((each) => each === newest);
+    if (newest === undefined || !isCommon) return [];
+    const example = displayText(JSON.stringify(newest.key.split('\t')[1]), plan.redact);
+    return [
+      {
+        check: 'handlers',
+        status: 'warning',
+        message: `"${plan.name}" would find no record under its idempotency key, such as ${example}, for ${missing.length} of ${counted(finished.length, 'finished message')} on ${topic}, so their duplicates would run again`,
+        count: missing.length,
+        examples: missing.slice(0, MAX_EXAMPLES).map(({ id }) => id),
+        fix: 'keep the "key" function, the scope and the store, unless no duplicate of an earlier message can arrive',
+      },
+    ];
+  };
   return {
     subject: `the idempotency keys of "${plan.name}"`,
     async add(delivery, message, isHandled) {
@@ -45,44 +82,16 @@ export function createIdempotencyCheck(
         return undefined;
       } catch (error) {
         const { message: text, cause } = toError(error);
-        return cause === undefined ? text : `${text}: ${toError(cause).message}`;
+        const problem = cause === undefined ? text : `${text}: ${toError(cause).message}`;
+        if (!isHandled || plan.deadLetter !== 'skip') return problem;
+        keylessCauses.push(problem);
+        return undefined;
       }
     },
     async finish(deadLettered) {
-      if (store.findRecorded === undefined) return `store "${store.name}" has no findRecorded method`;
-      // Only in a test do the workers share this process's memory.
-      if (store.name === 'memory' && start.options.transport.name !== 'embedded') return 'its store is in memory';
-      const isExpired = ({ publishTimeMs }: HandledMessage): boolean => publishTimeMs + ttlMs <= clock.now();
-      const latest = latestOf(handled.filter((each) => !isExpired(each)));
-      const repeats = latestOf(findLateRepeats(handled, ttlMs).filter(isExpired));
-      if (latest.length + repeats.length === 0) return [];
-      const lookup = store.findRecorded(
-        [...latest, ...repeats].map(({ key }) => key),
-        { nowMs: clock.now() },
-      );
-      const found = new Set(await withinCallTimeout('looking up idempotency keys', lookup, start.options));
-      // A record that has outlived the new period shows that the running release keeps it longer.
-      const suppressed = repeats.filter(({ key }) => found.has(key));
-      if (suppressed.length > 0) return [shortPeriodFinding(plan, topic, ttlMs, suppressed)];
-      if (latest.every(({ key }) => found.has(key))) return [];
-      const failed = await deadLettered();
-      const finished = latest.filter(({ originId }) => !failed.has(originId));
-      const missing = finished.filter(({ key }) => !found.has(key));
-      // A few messages may wait on a retry topic, and older ones may be from before the handler had the option.
-      const [newest] = missing;
-      const isCommon = missing.length * 4 > finished.length && finished.slice(0, 3).some((each) => each === newest);
-      if (newest === undefined || !isCommon) return [];
-      const example = displayText(JSON.stringify(newest.key.split('\t')[1]), plan.redact);
-      return [
-        {
-          check: 'handlers',
-          status: 'warning',
-          message: `"${plan.name}" would find no record under its idempotency key, such as ${example}, for ${missing.length} of ${counted(finished.length, 'finished message')} on ${topic}, so their duplicates would run again`,
-          count: missing.length,
-          examples: missing.slice(0, MAX_EXAMPLES).map(({ id }) => id),
-          fix: 'keep the "key" function, the scope and the store, unless no duplicate of an earlier message can arrive',
-        },
-      ];
+      const compared = await compareKeys(deadLettered);
+      if (keylessCauses.length === 0) return compared;
+      return [keylessFinding(plan, topic, keylessCauses), ...(typeof compared === 'string' ? [] : compared)];
     },
   };
 }
@@ -93,6 +102,17 @@ function findLateRepeats(messages: readonly HandledMessage[], ttlMs: number): Ha
   return [...groupBy(oldestFirst, ({ key }) => key).values()].flatMap(([first, ...repeats]) =>
     repeats.slice(-1).filter(({ publishTimeMs }) => publishTimeMs - first.publishTimeMs > ttlMs),
   );
+}
+
+/** Without a dead letter, nothing shows whether the running release has skipped these messages too. */
+function keylessFinding({ name, redact }: HandlerPlan, topic: string, causes: readonly string[]): RehearsalFinding {
+  return {
+    check: 'messages',
+    status: 'warning',
+    message: `"${name}" would skip ${counted(causes.length, 'recent message')} on ${topic}: ${displayText(causes[0] ?? '', redact)}`,
+    count: causes.length,
+    fix: 'correct the "key" function, unless the running release skips these messages too',
+  };
 }
 
 function shortPeriodFinding(

@@ -38,6 +38,8 @@ export interface ReplayContext {
   readonly stored: StoredWorkflows;
   /** Undefined without a broker. */
   readonly sent: SentMessages | undefined;
+  /** Whether the code may need something that only a worker has, such as what `onStart` loads. */
+  readonly mayLackSetup: boolean;
 }
 
 export interface Change {
@@ -87,6 +89,14 @@ export async function replayCompleted(
   return { plain, withDefaults: journal === undefined ? plain : await compareRun({ ...run, journal }, context) };
 }
 
+/** A completed run skips the patches that came after it, but a waiting run takes them. Only harm counts there. */
+export async function replayPatched(replay: CompletedReplay, replayer: Replayer): Promise<CompletedReplay> {
+  const { run, search } = replay;
+  if ([...replay.projection.execution.patches.answers.values()].every(Boolean)) return replay;
+  const projection = await project(replayer, rewound(run, 0), { donor: run.journal, parsesAgain: false });
+  return { ...replay, projection, harm: await findHarm(projection, search) };
+}
+
 async function compareRun(run: WorkflowSnapshot, context: ReplayContext): Promise<CompletedReplay> {
   const { replayer, stored } = context;
   const versions: HarmSearch['versions'] = (name) => stored.versions(name);
@@ -107,7 +117,7 @@ async function compareRun(run: WorkflowSnapshot, context: ReplayContext): Promis
   const search: HarmSearch = {
     earlier: valuesOf(earlier, isDifferent ? projection.execution : undefined),
     from: 0,
-    failed: new Set(run.journal.flatMap((entry) => (entry.kind === 'failed' ? (keys[entry.at] ?? []) : []))),
+    ignored: new Set(run.journal.flatMap((entry) => (entry.kind === 'failed' ? (keys[entry.at] ?? []) : []))),
     versions,
   };
   const harm = await findHarm(projection, search);

@@ -3,18 +3,18 @@
 import { isCommandEntry } from '../../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import { normalizeReason } from '../../dead-letters/fingerprint.js';
-import type { CompletedReplay } from './completed-replay.js';
+import type { CompletedReplay, ReplayContext } from './completed-replay.js';
+import { isInevitable, isUnexpected } from './harm-evidence.js';
 import { MissingPartSearch, describeMissingPart, sourcesOf } from './missing-parts.js';
 import { findHarm, type HarmSearch } from './run-outputs.js';
-import { INPUT, keysOfCommands, project, recordedKeysOf } from './run-projection.js';
+import { keysOfCommands, project, recordedKeysOf } from './run-projection.js';
 import type { Replayer } from '../base/replayer.js';
-import { isPlainData, watchValue } from '../base/stand-ins.js';
 
 export interface FutureHarm {
   readonly id: string;
   /** Such as `produce NaN as the result`, with its cause if that is known. */
   readonly text: string;
-  /** False if the harm may depend on a result that the new code has yet to produce. */
+  /** False if the harm may be intended, or depend on something that a rehearsal cannot know. */
   readonly isCertain: boolean;
 }
 
@@ -22,8 +22,9 @@ export interface FutureHarm {
 export async function findFutureHarm(
   completed: CompletedReplay,
   waiting: readonly WorkflowSnapshot[],
-  replayer: Replayer,
+  context: ReplayContext,
 ): Promise<FutureHarm[]> {
+  const { replayer } = context;
   const isSame = (harm: string | undefined): boolean =>
     harm !== undefined && normalizeReason(harm) === normalizeReason(completed.harm ?? '');
   // A failure is followed by compensations, which a run that is fixed does not need.
@@ -36,35 +37,18 @@ export async function findFutureHarm(
   });
   const found: FutureHarm[] = [];
   for (const run of waiting) {
-    const { harm, usesStepResult } = await continueWith(completed, run, replayer);
+    const projection = await project(replayer, run, { donor: completed.run.journal, parsesAgain: true });
+    const harm = await findHarm(projection, { ...completed.search, from: commandCountOf(run) });
     if (harm === undefined || !isSame(harm)) continue;
     const cause = await causes.findCause(sourcesOf(run));
     if (cause === 'future') continue;
     const text = cause === undefined ? harm : `${harm}, because ${describeMissingPart(cause)}`;
-    found.push({ id: run.record.id, text, isCertain: cause !== undefined || !usesStepResult });
+    const isCertain =
+      (cause !== undefined && (await isUnexpected(cause, run, projection.execution))) ||
+      (await isInevitable(harm, run, completed, context));
+    found.push({ id: run.record.id, text, isCertain });
   }
   return found;
-}
-
-async function continueWith(
-  completed: CompletedReplay,
-  run: WorkflowSnapshot,
-  replayer: Replayer,
-): Promise<{ readonly harm: string | undefined; readonly usesStepResult: boolean }> {
-  let reads = 0;
-  const onRead = (): void => void (reads += 1);
-  const projection = await project(replayer, run, {
-    donor: completed.run.journal,
-    parsesAgain: true,
-    intercept(value, source, command) {
-      if (source === INPUT || command?.kind === 'signal' || command?.resultSchema !== undefined) return value;
-      // Only the use of plain data can be seen.
-      if (value !== undefined && !isPlainData(value)) onRead();
-      return watchValue(value, { boxes: false, onRead, onMissing: () => false });
-    },
-  });
-  const harm = await findHarm(projection, { ...completed.search, from: commandCountOf(run) });
-  return { harm, usesStepResult: reads > 0 || projection.hasGuessed };
 }
 
 /** Continues a run as far as its code needs no value that is still to come. */

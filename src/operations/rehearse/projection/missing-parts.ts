@@ -62,6 +62,9 @@ export class MissingPartSearch {
   }
 
   async #findParts(): Promise<readonly MissingPart[]> {
+    // Watching alone may change what the code does, for example if it calls `structuredClone`.
+    const never = (): boolean => false;
+    if (await this.#isFixed(await this.#trial(never, never))) return [];
     const parts = new Map<string, MissingPart>();
     for (const boxed of [undefined, ...[...sourcesOf(this.#run)].slice(0, MAX_SOURCES)])
       await this.#trial(

@@ -34,8 +34,8 @@ export interface HarmSearch {
   readonly earlier: EarlierOutputs;
   /** The number of commands that the run had issued before. */
   readonly from: number;
-  /** The keys of the commands that failed in the earlier run too. */
-  readonly failed?: ReadonlySet<string>;
+  /** The keys of the commands whose outputs do not count, such as those that failed in the earlier run too. */
+  readonly ignored?: ReadonlySet<string>;
   readonly versions: (name: string) => readonly DeclaredWorkflow[];
 }
 
@@ -80,12 +80,12 @@ export function hasDiverged({ problem }: Execution): boolean {
 /** @returns a phrase such as `produce NaN in the result` */
 export async function findHarm(
   { execution, hasGuessed, voidFrom }: Projection,
-  { earlier, from, failed, versions }: HarmSearch,
+  { earlier, from, ignored, versions }: HarmSearch,
 ): Promise<string | undefined> {
   for (const output of outputsOf(execution, versions)) {
     const at = output.command?.at ?? Infinity;
     if (voidFrom !== undefined && at >= voidFrom) break;
-    if (at < from || failed?.has(output.key) === true) continue;
+    if (at < from || ignored?.has(output.key) === true) continue;
     const before = hasGuessed && output.value === undefined ? undefined : earlier.get(output.key);
     const harm = await findHarmInOutput(output, before);
     if (harm !== undefined) return harm;

@@ -86,18 +86,21 @@ async function findMove(
   return undefined;
 }
 
-function isSuccessor(plan: HandlerPlan, { subscription, consumers }: LiveSubscription): boolean {
+function isSuccessor(plan: HandlerPlan, { topic, subscription, consumers }: LiveSubscription): boolean {
   const [{ handler, signals }] = [...consumers, {} as Partial<LiveConsumer>];
   if (handler === undefined) return plan.spec.subscription === subscription;
   // The triggers of a workflow share a subscription, but the one that is added may do something else.
   const own = triggerSignalsByHandler.get(plan.definition);
   const isOtherTrigger = signals !== undefined && own !== undefined && signalNamesOf(signals) !== signalNamesOf(own);
-  return withoutTopic(handler) === withoutTopic(plan.name) && !isOtherTrigger;
+  const isSameName =
+    handler === plan.name || withoutTopic(handler, [topic]) === withoutTopic(plan.name, plan.spec.topics);
+  return isSameName && !isOtherTrigger;
 }
 
 /** The name of a trigger's handler, or of a class with routes, ends with its topic. */
-function withoutTopic(handler: string): string {
-  return handler.replace(/[@:].*/, '');
+function withoutTopic(handler: string, topics: readonly string[]): string {
+  const ending = handler.split(/[:/]/).at(-1);
+  return handler.replace(topics.some((topic) => topic.endsWith(`/${ending}`)) ? /[@:].*/ : /@.*/, '');
 }
 
 function signalNamesOf(signals: readonly TriggerSignal[]): string {

@@ -7,7 +7,12 @@ import { normalizeReason } from '../../dead-letters/fingerprint.js';
 import { groupBy } from '../../dead-letters/queues.js';
 import { findChangedDefaults } from '../projection/changed-defaults.js';
 import { findChangedTimers, findShortTimeout, type DefinitionRisk } from '../projection/changed-durations.js';
-import { replayCompleted, type CompletedReplay, type ReplayContext } from '../projection/completed-replay.js';
+import {
+  replayCompleted,
+  replayPatched,
+  type CompletedReplay,
+  type ReplayContext,
+} from '../projection/completed-replay.js';
 import { findFutureChanges } from '../projection/future-changes.js';
 import { findFutureHarm, findHarmWithoutDonor, type FutureHarm } from '../projection/future-harm.js';
 import { recordedKeysOf } from '../projection/run-projection.js';
@@ -38,18 +43,20 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
   const { replayer, redact, signal } = context;
   const { waiting } = sample;
   const [plain, withDefaults]: [CompletedReplay[], CompletedReplay[]] = [[], []];
+  const patched: CompletedReplay[] = [];
   for (const run of withoutRetiredPaths(sample, replayer.workflow.options.patches?.retired ?? [])) {
     signal?.throwIfAborted();
     const replays = await replayCompleted(run, context);
     plain.push(replays.plain);
     withDefaults.push(replays.withDefaults);
+    patched.push(await replayPatched(replays.plain, replayer));
   }
   const workflow = describeWorkflow(usage);
   const shown = (ids: readonly string[]): string[] => ids.slice(0, MAX_EXAMPLES).map((id) => displayText(id, redact));
   const runs = (count: number): string =>
     `${usage.runs > waiting.length ? 'at least ' : ''}${counted(count, 'run')} of ${workflow}`;
   const findings: RehearsalFinding[] = [];
-  const harms = await findHarms([...new Set([...plain, ...withDefaults])], waiting, context);
+  const harms = await findHarms([...new Set([...plain, ...withDefaults, ...patched])], waiting, context);
   for (const group of groupBy(harms, ({ text, isCertain }) => `${isCertain} ${normalizeReason(text)}`).values()) {
     const [{ text, isCertain }] = group;
     findings.push({
@@ -140,15 +147,16 @@ async function findDefinitionRisks(
 async function findHarms(
   replays: readonly CompletedReplay[],
   waiting: readonly WorkflowSnapshot[],
-  { replayer, stored, signal }: OutlookContext,
+  context: OutlookContext,
 ): Promise<FutureHarm[]> {
+  const { replayer, stored, signal } = context;
   const harmById = new Map<string, FutureHarm>();
   const unharmed = (): WorkflowSnapshot[] => waiting.filter(({ record }) => !harmById.has(record.id));
   const harmed = replays.filter(({ harm }) => harm !== undefined);
   for (const group of [...groupBy(harmed, ({ harm = '' }) => normalizeReason(harm)).values()].slice(0, MAX_HARMS))
     for (const completed of group.slice(0, MAX_DONORS_PER_HARM)) {
       signal?.throwIfAborted();
-      for (const found of await findFutureHarm(completed, unharmed(), replayer)) harmById.set(found.id, found);
+      for (const found of await findFutureHarm(completed, unharmed(), context)) harmById.set(found.id, found);
     }
   const paths = replays.map(({ run }) => new Set(recordedKeysOf(run)));
   const hasDonor = (keys: readonly string[]): boolean => paths.some((path) => keys.every((key) => path.has(key)));

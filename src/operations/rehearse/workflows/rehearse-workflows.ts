@@ -61,7 +61,9 @@ export async function rehearseWorkflows(
       ({ state } = scan);
       try {
         await scan.run();
-        receiversByWorkflow = await addOutlooks(state, { ...scanOptions, judge, stored, inspection });
+        // A config for the command line may create its classes without their services.
+        const mayLackSetup = config.onStart !== undefined || typeof workflows.resolve === 'function';
+        receiversByWorkflow = await addOutlooks(state, { ...scanOptions, judge, stored, inspection, mayLackSetup });
       } finally {
         judge.close();
         await options.supervision?.onReplay(undefined);

@@ -5,7 +5,7 @@ import type { Redact } from '../../../core/outcome/redaction.js';
 import { takenStartIds } from '../../../workflow/records/event-ids.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { SentMessages } from '../projection/earlier-outputs.js';
-import { explainBlockedRuns, lookAhead } from './outlook.js';
+import { explainBlockedRuns, lookAhead, type OutlookContext } from './outlook.js';
 import { readRunSample, type RunSample } from '../projection/run-sample.js';
 import type { RunJudge } from './run-verdict.js';
 import { withinCallTimeout, type StoredWorkflows } from '../base/stored-workflows.js';
@@ -17,7 +17,7 @@ import type { Outlook, ScanOptions, ScanState, VersionUsage } from './workflow-s
 /** Ends the wait for a resolver or a schema that never answers. */
 const OUTLOOK_TIMEOUT_MS = minutes(2);
 
-export interface OutlookOptions extends ScanOptions {
+export interface OutlookOptions extends ScanOptions, Pick<OutlookContext, 'mayLackSetup'> {
   readonly judge: RunJudge;
   readonly stored: StoredWorkflows;
   /** Undefined without a broker. */
@@ -51,13 +51,13 @@ async function outlookOf(
   sample: RunSample,
   options: OutlookOptions,
 ): Promise<Outlook | undefined> {
-  const { judge, stored, inspection, signal, clock, workflows } = options;
+  const { judge, stored, inspection, signal, clock, workflows, mayLackSetup } = options;
   const replayer = await judge.replayerOf(usage);
   // A version that is gone has a finding of its own.
   if (replayer === undefined) return undefined;
   const sinceMs = Math.min(clock.now(), ...sample.completed.map(({ record }) => record.runStartedMs));
   const sent = inspection && new SentMessages(inspection, usage.name, sinceMs);
-  const context = { replayer, stored, sent, signal, redact: workflows.redact };
+  const context = { replayer, stored, sent, signal, mayLackSetup, redact: workflows.redact };
   const looking = sample.waiting.length === 0 ? explainBlockedRuns(usage, context) : lookAhead(usage, sample, context);
   return withinCallTimeout('replaying the completed runs', looking, { clock, callTimeoutMs: OUTLOOK_TIMEOUT_MS });
 }
