@@ -133,7 +133,8 @@ describe('a remote step', () => {
   });
 
   it.each([
-    [2, 'charged', 4],
+    // Three of the four requests have expired. The service executes the fourth, and one renewal.
+    [2, 'charged', 2],
     [7, 'failed', 0],
   ])('whose service is down for %i hours ends as %s', async (length, outcome, calls) => {
     const { fleet, service, charged, audited, start } = await shop({ timeoutMs: minutes(30) });
@@ -144,7 +145,7 @@ describe('a remote step', () => {
     await fleet.advanceBy(minutes(30));
 
     expect([await outcomesOf(fleet), charged.length]).toEqual([[outcome], calls]);
-    expect(audited).toHaveLength(length === 2 ? 4 : 10);
+    expect(audited).toHaveLength(length === 2 ? 5 : 10);
   });
 
   it('sends an expired request again if an outage has kept the step open', async () => {
