@@ -1,6 +1,13 @@
 // What becomes of the remote requests and updates around a stopped run, as in docs/guides/stopping-workflows.md.
 import { defineHandler, minutes, seconds, success, topic, type Delivery } from 'pulsework';
-import { defineWorkflow, remoteStep, stepResult, workflowEvents, type FullFlow } from 'pulsework/workflow';
+import {
+  defineWorkflow,
+  remoteStep,
+  stepResult,
+  workflowEvents,
+  type ExtendedFlow,
+  type FullFlow,
+} from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from './story.js';
@@ -8,19 +15,21 @@ import { running, startFleet } from './story.js';
 describe('an order whose payment service is down', () => {
   const [charges, refunds] = [topic<string>('charges'), topic('refunds')];
 
-  async function shop({ listsTopic = true, firstTimeoutMs = minutes(3) } = {}) {
+  async function shop({ listsTopic = true, firstTimeoutMs = minutes(3), reruns = false } = {}) {
     const [charged, refunded, audited] = [new Set<unknown>(), [] as unknown[], [] as string[]];
     const order = (timeoutMs: number) =>
       defineWorkflow({
         name: 'order',
         version: 1,
         input: z.null(),
-        run: (flow: FullFlow) =>
+        idReuse: 'after-end',
+        run: (flow: ExtendedFlow) =>
           flow.step(
             'charge',
             { topic: charges, input: flow.id },
             {
               timeoutMs,
+              onCancel: reruns ? 'rerun' : 'stop',
               redelivery: { maxDeliveries: 5 },
               compensate: { topic: refunds, input: (key) => key },
             },
@@ -125,6 +134,36 @@ describe('an order whose payment service is down', () => {
 
     const warnings = fleet.logs.filter(({ message }) => message.includes('ignores a late result'));
     expect([(await order.describe())?.status, charged.size, warnings.length]).toEqual([status, 1, reports]);
+  });
+
+  it.each(['running', 'ended'])('is replaced, and reports a late charge when the new run is %s', async (state) => {
+    const { fleet, service, start, charged } = await shop({ listsTopic: false });
+    await service.stop();
+    await start('a');
+    await fleet.advanceBy(seconds(1));
+    const next = await fleet.workflows.start('order', { id: 'a', input: null, ifRunning: 'replace' });
+    await fleet.advanceBy(minutes(7));
+    if (state === 'ended') await next.terminate();
+    await service.restart();
+    await fleet.advanceBy(seconds(10));
+
+    const fieldsOf = (text: string) =>
+      fleet.logs.filter(({ message }) => message.includes(text)).map(({ fields }) => fields);
+    expect(fieldsOf('received no reply')).toMatchObject([{ id: 'a', idempotencyKey: [...charged][0] }]);
+    expect(fieldsOf('succeeded after its run was replaced')).toMatchObject([{ id: 'a', at: 0 }]);
+  });
+
+  it.each([true, false])('refunds a late charge if the step reruns (expiry observed: %s)', async (listsTopic) => {
+    const { fleet, service, start, charged, refunded } = await shop({ listsTopic, reruns: true });
+    await service.stop();
+    const order = await start('a');
+    await fleet.advanceBy(seconds(1));
+    await order.cancel();
+    await fleet.advanceBy(minutes(8));
+    await service.restart();
+    await fleet.advanceBy(seconds(10));
+
+    expect([(await order.describe())?.status, charged.size, refunded]).toEqual(['cancelled', 1, [...charged]]);
   });
 
   it('is skipped after its expiry by a handler without "publishes" that has replied before', async () => {

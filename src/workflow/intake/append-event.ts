@@ -5,6 +5,7 @@ import type { StepDonePayload } from '../../core/records/step-address.js';
 import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
 import { isAnswerName } from '../events/callback-tokens.js';
 import type { InboxMessage } from '../events/event-message.js';
+import { LATE_REPLY_WARNING, REPLACED_RUN_REPLY_WARNING, isSuccessOfReplacedRun } from '../events/late-replies.js';
 import { isAnswerFor, namesRun, startIdOf } from '../events/run-identity.js';
 import { mayHoldReleasedId, releasedEventId, storedEventId } from '../records/event-ids.js';
 import { decodeEvent, toEarlyCancellation } from '../records/inbox-item.js';
@@ -19,9 +20,6 @@ import { isStartedBy, parentCommandOf } from './parent-replies.js';
 
 /** How long a signal or cancellation is kept if it arrives before its workflow starts. */
 export const EARLY_EVENT_RETENTION_MS = hours(24);
-
-export const LATE_REPLY_WARNING =
-  'workflow ignores a late result: a remote step succeeded after it had failed or was cancelled, and is not compensated';
 
 /** @param precedesStart the event is part of a start, so it is expected to come early */
 export async function appendEvent(
@@ -66,23 +64,27 @@ async function logIgnoredEvent(
   const item = decodeEvent(event);
   const about = { workflow: key.name, id: key.id, event: event.kind, name: event.name, answer };
   const why = answer === 'ended' ? 'the workflow has ended' : 'its run was replaced';
+  const warning = item.kind === 'step-done' ? await warningForReply(key, item.reply, deps) : undefined;
   if (item.kind === 'signal')
     deps.logger.warn(`workflow signal not delivered: ${why}`, { ...about, eventId: event.eventId });
-  else if (item.kind === 'step-done' && (await isUnrecordedSuccess(key, item.reply, deps)))
-    deps.logger.warn(LATE_REPLY_WARNING, { workflow: key.name, id: key.id, at: item.reply.at });
+  else if (item.kind === 'step-done' && warning !== undefined)
+    deps.logger.warn(warning, { workflow: key.name, id: key.id, at: item.reply.at });
   else if (item.kind !== 'barrier') deps.logger.info('workflow event ignored', about);
 }
 
 /** Tells a late result from the duplicate of a recorded one. */
-async function isUnrecordedSuccess(
+async function warningForReply(
   key: WorkflowKey,
   reply: StepDonePayload,
   deps: IntakeDependencies,
-): Promise<boolean> {
-  if (reply.error !== undefined) return false;
+): Promise<string | undefined> {
+  if (reply.error !== undefined) return undefined;
   const snapshot = await deps.records.quiet.runs.read(key).catch(() => undefined);
-  if (snapshot === undefined || !isAnswerFor(snapshot.record, reply)) return false;
-  return !snapshot.journal.some((entry) => (entry.kind === 'completed' || 'late' in entry) && entry.at === reply.at);
+  if (snapshot === undefined) return undefined;
+  const { record, journal } = snapshot;
+  if (isSuccessOfReplacedRun(reply, record)) return REPLACED_RUN_REPLY_WARNING;
+  const isRecorded = journal.some((entry) => (entry.kind === 'completed' || 'late' in entry) && entry.at === reply.at);
+  return isAnswerFor(record, reply) && !isRecorded ? LATE_REPLY_WARNING : undefined;
 }
 
 /** An event keeps the id of earlier releases where one of them may have stored it, so that a repeat is recognized. */

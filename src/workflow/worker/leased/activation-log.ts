@@ -2,6 +2,7 @@
 import { toError } from '../../../core/base/errors.js';
 import { MISTAKE_WARNINGS } from '../../../core/handler/mistake-warnings.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
+import type { StepDonePayload } from '../../../core/records/step-address.js';
 import {
   noteOf,
   type CommandEntry,
@@ -12,7 +13,8 @@ import {
 import type { LogFields, Logger } from '../../../ports/logger.js';
 import type { WorkflowKey } from '../../../ports/workflow-store.js';
 import { isOperationFailure } from '../../define/workflow-errors.js';
-import { LATE_REPLY_WARNING } from '../../intake/append-event.js';
+import { LATE_REPLY_WARNING, REPLACED_RUN_REPLY_WARNING, isSuccessOfReplacedRun } from '../../events/late-replies.js';
+import { idempotencyKeyOf } from '../../events/workflow-ids.js';
 import { isHistoryTooLarge } from '../../records/history-limits.js';
 import { describeCommand, type Command } from '../../replay/command.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
@@ -252,8 +254,23 @@ export class ActivationLog {
     const command = entry?.kind === 'attempt-failed' ? commands[entry.at] : undefined;
     if (!isStep(command) || command.attempt.kind !== 'overdue') return;
     const what =
-      'workflow waits for a late reply to compensate: the request of a remote step can run until it expires; start its service to end the wait';
+      'workflow waits for a late reply to compensate: the service of a remote step may still be executing its request';
     this.#write('warn', what, { step: describeCommand(command), untilMs: command.dueMs });
+  }
+
+  /** Call before the entry is applied. The service may have lost its reply, or may ignore the expiry. */
+  warnIfReplyIsGivenUp(entry: JournalEntry | undefined, execution: Execution): void {
+    if (entry?.kind !== 'failed' || entry.late !== undefined) return;
+    const { at, atMs } = entry;
+    const command = execution.commands[at];
+    if (!isStep(command) || command.attempt.kind !== 'overdue' || atMs < command.attempt.dueMs) return;
+    const what =
+      'workflow cannot compensate a remote step that received no reply; check whether its service has executed the request';
+    this.#write('warn', what, { step: describeCommand(command), at, idempotencyKey: idempotencyKeyOf(execution, at) });
+  }
+
+  warnIfRunWasReplaced(reply: StepDonePayload, { record }: Execution): void {
+    if (isSuccessOfReplacedRun(reply, record)) this.#write('warn', REPLACED_RUN_REPLY_WARNING, { at: reply.at });
   }
 
   logLateReply(command: Command): void {

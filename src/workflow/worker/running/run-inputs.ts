@@ -175,6 +175,7 @@ export class RunInputs {
   #logEventProblems({ item, lateStep, resultProblem, dropReason }: AppliedItem): void {
     const { log } = this.#leased;
     if (lateStep !== undefined) log.logLateReply(lateStep);
+    else if (item.kind === 'step-done') log.warnIfRunWasReplaced(item.reply, this.#execution);
     if (resultProblem !== undefined) log.logChildResultUnparsed(resultProblem);
     if (item.kind === 'misaddressed') log.logMisaddressedEvent(item.eventId);
     if (item.kind === 'signal' && dropReason !== undefined) log.logSignalDropped(item, dropReason);

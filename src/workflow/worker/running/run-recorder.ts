@@ -116,6 +116,7 @@ export class RunRecorder {
   async advance(entry: JournalEntry | undefined): Promise<void> {
     const { execution } = this;
     const { lease, log, rows, waker, writer } = this.#leased;
+    log.warnIfReplyIsGivenUp(entry, execution);
     if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
     if (execution.problem !== undefined) return;
     if (entry?.kind === 'cancelled') log.logCancelledOperations(execution.settler.lastCancelled);
