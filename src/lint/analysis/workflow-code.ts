@@ -68,6 +68,10 @@ export class WorkflowCode {
     return this.#handlers.has(ownerOf(node));
   }
 
+  isRunFunction(node: Node): boolean {
+    return this.#entryPoints.some(({ owner, kind }) => kind === 'run' && owner === node);
+  }
+
   /** Whether a node belongs to the module, or to a function that declares a workflow. */
   isOutsideWorkflows(node: Node): boolean {
     const owner = ownerOf(node);
