@@ -6,7 +6,7 @@ import { systemGlobalGuard } from '../../system/global-guard.js';
 import { warnVisibly } from '../../system/process-warning.js';
 import { DETERMINISM_GUARD_TEST_HOOK, REPLAY_AFTER_STEP_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import { NONDETERMINISM_WARNING, isNondeterminismError } from '../../workflow/define/determinism.js';
-import { WorkflowError } from '../../workflow/define/workflow-errors.js';
+import { NonFlowAwaitError, WorkflowError } from '../../workflow/define/workflow-errors.js';
 
 /** Only the guard of a test kit blocks the calls in a constructor or a field initialiser. */
 const TEST_GUARD = { [DETERMINISM_GUARD_TEST_HOOK]: systemGlobalGuard };
@@ -46,7 +46,8 @@ export class DeterminismCheck {
     return {
       ...boundMethodsOf(logger),
       error: (message, fields) => {
-        if (isNondeterminismError(fields?.['error'])) this.#recordFailure(fields);
+        const error = fields?.['error'];
+        if (isNondeterminismError(error) || error instanceof NonFlowAwaitError) this.#recordFailure(fields);
         logger.error(message, fields);
       },
     };

@@ -4,6 +4,7 @@ import { sleepOneRealMs } from '../../system/real-event-loop.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import type { FakeClock } from '../faults/fake-clock.js';
 import { ClockDriver } from './clock-driver.js';
+import type { DeterminismCheck } from './determinism-check.js';
 
 /** A test that leaves the clock alone for this long is waiting for the call, and has not just begun it early. */
 const STALLED_AFTER_REAL_MS = 1_000;
@@ -22,7 +23,12 @@ export function settleDuringQueriesAndUpdates(workflows: Workflows, kit: Kit): v
 }
 
 /** Advances the clock for a call that has stalled the test. Real I/O would look the same, so it must have none. */
-export function advanceForStalledCalls(workflows: Workflows, kit: Kit, isClosed: () => boolean): void {
+export function advanceForStalledCalls(
+  workflows: Workflows,
+  kit: Kit,
+  determinism: DeterminismCheck,
+  isClosed: () => boolean,
+): void {
   const { clock } = kit;
   const watch = (call: () => unknown, method: string): Promise<unknown> => {
     const work = call() as Promise<unknown>;
@@ -34,7 +40,7 @@ export function advanceForStalledCalls(workflows: Workflows, kit: Kit, isClosed:
         if (isDone || isClosed()) return work;
         if (clock.activityCount !== before) stalledMs = 0;
       }
-      return driver.run(work, `${method}()`);
+      return driver.run(work, `${method}()`, 0, () => determinism.throwIfFailed());
     };
     return Promise.race([work, rescue()]).finally(() => (isDone = true));
   };

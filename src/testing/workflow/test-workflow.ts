@@ -484,9 +484,9 @@ export class WorkflowTest implements AsyncDisposable {
       releaseGlobals();
       void inner.close();
     };
-    settleDuringQueriesAndUpdates(workflows, this);
-    advanceForStalledCalls(workflows, this, () => this.#isClosed);
-    this.#simulatedWorker = { runtime, workflows, end };
+    settleDuringQueriesAndUpdates(workflows as Workflows, this);
+    advanceForStalledCalls(workflows as Workflows, this, this.#determinism, () => this.#isClosed);
+    this.#simulatedWorker = { runtime, workflows: workflows as Workflows, end };
   }
 
   /** Wraps the store so that an outage can be simulated. */

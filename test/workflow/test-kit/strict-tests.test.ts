@@ -92,6 +92,20 @@ describe.each(Object.entries(KITS))('%s', (_, open) => {
     await expect(run(randomPayment, true, seconds(1))).rejects.toThrow(/order "A-1".*randomUUID.*use flow\./);
   });
 
+  it('fails a strict test that awaits a call outside a step', async () => {
+    const unrecorded = order(() => new Promise(() => undefined));
+
+    await expect(run(unrecorded, true, seconds(1))).rejects.toThrow(/order "A-1".*non-flow promise/);
+  });
+
+  it('fails a call that waits for a workflow as soon as a mistake blocks it in a strict test', async () => {
+    const dice = order((flow) => flow.sleep('shake', seconds(5)).then(() => Math.random()));
+    await using kit = await open(dice, true);
+    const handle = await kit.workflows.start('order', START);
+
+    await expect(handle.result()).rejects.toMatchObject({ code: 'WORKFLOW_DIVERGED' });
+  });
+
   it('fails a strict test at its close if it never advances the clock', async () => {
     @Workflow('order', { version: 1, input: z.null() })
     class Stamped {
@@ -141,18 +155,4 @@ describe.each(['testRuntime', 'testFleet'] as const)('%s', (name) => {
 
 it('testWorkflow rejects `strict` together with a weaker guard', async () => {
   await expect(testWorkflow(randomPayment, { strict: true, determinismGuard: 'off' })).rejects.toThrow('"strict"');
-});
-
-it('a strict fleet fails a call that waits for a workflow as soon as a mistake blocks it', async () => {
-  const dice = defineWorkflow({
-    name: 'dice',
-    version: 1,
-    input: z.null(),
-    run: (flow) => flow.sleep('shake', 5_000).then(() => Math.random()),
-  });
-  const workflows = { store: memoryWorkflowStore(), definitions: [dice] };
-  await using fleet = await testFleet({ workflows }, { strict: true });
-  const handle = await fleet.workflows.start(dice, { id: 'a', input: null });
-
-  await expect(handle.result()).rejects.toMatchObject({ code: 'WORKFLOW_DIVERGED' });
 });
