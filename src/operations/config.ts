@@ -56,11 +56,6 @@ export function declaredStoreOptions(options: PulseworkConfig): DeclaredStoreOpt
  * @example
  * export default defineConfig({ handlers: [chargeOrder] });
  */
-export function defineConfig(
-  config: PulseworkConfig & { readonly workflows: object },
-): PulseworkConfig & { readonly workflows: object };
-/** Types a config that may have no workflows. */
-export function defineConfig(config: PulseworkConfig): PulseworkConfig;
 export function defineConfig(config: PulseworkConfig): PulseworkConfig {
   const check = new OptionChecker('config');
   check.object('config', config, 'defineConfig({ handlers })');

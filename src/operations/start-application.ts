@@ -29,11 +29,6 @@ export interface RunningApplication {
  * @example
  * const { runtime } = await startApplication(config, wireFromEnv(config.connection));
  */
-export function startApplication(
-  config: PulseworkConfig & { readonly workflows: object },
-  transport: Transport,
-): Promise<RunningApplication & { readonly workflows: Workflows }>;
-/** Starts a config that may have no workflows. */
 export function startApplication(config: PulseworkConfig, transport: Transport): Promise<RunningApplication>;
 /** For the NestJS module. @internal */
 export function startApplication(

@@ -63,8 +63,8 @@ async function storeRuns(path: string, runs: readonly string[]) {
   });
   const config = { workflows: { store: sqliteWorkflowStore({ path }), definitions: [ship] } };
   const { runtime, workflows } = await startApplication(config, embedded());
-  for (const id of runs) await workflows.start(ship, { id, input: {} });
-  const waits = async () => (await workflows.list({ name: 'ship', limit: 100 })).map((run) => run.waits[0]?.name);
+  for (const id of runs) await workflows!.start(ship, { id, input: {} });
+  const waits = async () => (await workflows!.list({ name: 'ship', limit: 100 })).map((run) => run.waits[0]?.name);
   await expect.poll(waits).toEqual(runs.map(() => 'paid'));
   await runtime.drain();
 }

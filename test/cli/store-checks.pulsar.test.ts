@@ -75,7 +75,7 @@ it('an application starts after `diagnose` has checked its config', async () => 
   const { runtime, workflows } = await startApplication(config, closedAfterTest(wire({ serviceUrl })));
   closedAfterTest(runtime);
 
-  expect(await workflows.list()).toEqual([]);
+  expect(await workflows?.list()).toEqual([]);
 });
 
 it.for([

@@ -59,7 +59,7 @@ it('an operator publishes, opens, retries and replays a message, and pauses work
   expect(runs).toBe(3);
   await screenshots(page, 'messages');
 
-  await workflows.start('job', { id: 'a', input: null });
+  await workflows!.start('job', { id: 'a', input: null });
   await page.evaluate(`location.hash = '/workflows/job/a'`);
   await click('Pause');
   await page.getByText('paused until the workflow is resumed').first().waitFor();

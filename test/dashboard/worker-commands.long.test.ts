@@ -188,8 +188,8 @@ async function withHeldOrder() {
   const config = { ...setup.config, workflows: { store, definitions: [order], scanIntervalMs: 200 } };
   const { runtime, workflows } = await startApplication(config, wire({ serviceUrl: setup.env.PULSAR_URL }));
   closedAfterTest(runtime);
-  await workflows.start('order', { id: 'a', input: null });
-  await expect.poll(() => workflows.describe('order', 'a')).toMatchObject({ status: 'stuck' });
+  await workflows!.start('order', { id: 'a', input: null });
+  await expect.poll(() => workflows!.describe('order', 'a')).toMatchObject({ status: 'stuck' });
   return (line: string) => runCli(line.split(' '), { ...setup, config });
 }
 

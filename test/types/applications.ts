@@ -1,6 +1,6 @@
-// `startApplication` returns `workflows` if the type of the config has them.
+// One variable can hold a config or an application with workflows, and later one without.
 import { embedded } from 'pulsework/embedded';
-import { defineConfig, startApplication, type PulseworkConfig } from 'pulsework/operations';
+import { defineConfig, startApplication } from 'pulsework/operations';
 import { Signal, Workflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
@@ -19,17 +19,15 @@ class Counter {
 }
 
 const store = memoryWorkflowStore();
-const config = defineConfig({ workflows: { store, definitions: [Counter] } });
+let config = defineConfig({ workflows: { store, definitions: [Counter] } });
 // @ts-expect-error -- an unknown option
 defineConfig({ workflows: { store, definitions: [Counter], concurency: 1 } });
-declare const anyConfig: PulseworkConfig;
 
-const { workflows } = await startApplication({ ...config, only: [] }, embedded());
-await workflows.list();
-// @ts-expect-error -- the workflows are removed
-await (await startApplication({ ...config, workflows: undefined }, embedded())).workflows.list();
-// @ts-expect-error -- the config may have none
-await (await startApplication(anyConfig, embedded())).workflows.list();
+export let app = await startApplication(config, embedded());
+export let { workflows } = app;
+config = defineConfig({ handlers: [] });
+app = await startApplication(config, embedded());
+workflows = app.workflows;
 
 // The schema supplies the payload, and the type of a class does not show its schemas.
-await workflows.signal(Counter, 'a', 'add');
+await workflows?.signal(Counter, 'a', 'add');

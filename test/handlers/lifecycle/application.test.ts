@@ -346,7 +346,7 @@ describe('a dead letter redrive', () => {
       },
     });
     const worker = await startApplication({ handlers: [failing], workflows }, embedded({ broker }));
-    await worker.workflows.start(cart, { id: 'A-1', input: 'lamp' });
+    await worker.workflows?.start(cart, { id: 'A-1', input: 'lamp' });
     await worker.runtime.publisher(orders).publish('A-1');
     await expect.poll(() => broker.stats('orders').subscriptions.get('ask')?.backlog).toBe(0);
     await worker.runtime.drain();

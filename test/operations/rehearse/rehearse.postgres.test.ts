@@ -34,9 +34,9 @@ test('a read-only role rehearses tables that await a migration, and nothing chan
   const { pool, schema } = postgres;
   const broker = new EmbeddedBroker({ clock: systemClock });
   const { runtime, workflows } = await startApplication(release('scan', pool, schema), embedded({ broker }));
-  for (const id of ['a', 'b']) await workflows.start('ship', { id, input: {} });
-  await workflows.schedules.set('ship', 'yearly', { cron: '0 0 1 1 *', input: {} });
-  const waits = async () => (await workflows.list({ name: 'ship', limit: 9 })).map((run) => run.waits[0]?.name);
+  for (const id of ['a', 'b']) await workflows!.start('ship', { id, input: {} });
+  await workflows!.schedules.set('ship', 'yearly', { cron: '0 0 1 1 *', input: {} });
+  const waits = async () => (await workflows!.list({ name: 'ship', limit: 9 })).map((run) => run.waits[0]?.name);
   await expect.poll(waits).toEqual(['paid', 'paid']);
   await runtime.drain();
   const { role, url } = await postgres.newRole();

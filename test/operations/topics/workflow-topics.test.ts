@@ -40,7 +40,7 @@ it.each([
   const ids = (await listAll(letters)).map(({ id }) => id);
 
   expect(await letters.redrive({ ids, payload })).toMatchObject({ completed: 1, routes: { handler: 1 } });
-  expect(await workflows.handle(checkout, 'A-1').result()).toBe('shipped A-1');
+  expect(await workflows?.handle(checkout, 'A-1').result()).toBe('shipped A-1');
   expect(await listAll(letters)).toEqual([]);
 });
 
@@ -66,7 +66,7 @@ it('a redrive skips a dead-lettered remote step request, unless `via` is set or 
   const { runtime, workflows } = await startApplication({ ...config, logger }, world.transport());
   onTestFinished(async () => void (await runtime.close()));
   world.outcome = () => poison('declined');
-  await expect((await workflows.start(pay, { id: 'A-1', input: null })).result()).rejects.toThrow('declined');
+  await expect((await workflows!.start(pay, { id: 'A-1', input: null })).result()).rejects.toThrow('declined');
   await expect.poll(() => listAll(world.letters([handler]))).toHaveLength(1);
   world.outcome = () => success();
 

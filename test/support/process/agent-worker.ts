@@ -40,6 +40,6 @@ const { runtime, workflows } = await startApplication(
   },
   wireFromEnv(),
 );
-const server = await serveChats(workflows);
+const server = await serveChats(workflows!);
 console.log(`url http://127.0.0.1:${(server.address() as { port: number }).port}`);
 process.once('SIGTERM', () => void runtime.drain().then(() => process.exit(0)));
