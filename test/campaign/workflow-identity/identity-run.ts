@@ -143,7 +143,9 @@ class Caller {
     const isCurrent =
       record && (tokenOf(record) === send.token || this.#ledger.readers.get(label)?.has(tokenOf(record)));
     for (const handle of send.handles) {
-      const result = await handle.result({ timeoutMs: 0 }).catch((error: unknown) => (error as PulseworkError).code);
+      const result = await this.#world
+        .settled(handle.result({ timeoutMs: 0 }))
+        .catch((error: unknown) => (error as PulseworkError).code);
       if (typeof result !== 'string') send.results.push(result);
       else if (result === 'WORKFLOW_NOT_FOUND' && isCurrent === true)
         this.#ledger.violations.add(`handle lost its run: that of ${send.token} did not find ${tokenOf(record)}`);
