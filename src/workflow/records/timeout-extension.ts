@@ -12,6 +12,8 @@ export interface TimeoutExtension {
   readonly countedUntilMs: number;
   /** A step has held the run since `countedUntilMs`. */
   readonly isHeld: boolean;
+  /** A child that the run awaits was paused or held at `countedUntilMs`. */
+  readonly hasHaltedChild?: boolean | undefined;
 }
 
 export function createTimeoutExtensionEvent(extension: TimeoutExtension, unique: string): WorkflowEvent {

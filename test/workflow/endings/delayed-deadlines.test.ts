@@ -17,10 +17,12 @@ const BOUNDED = { ...TIMEOUT, graceMs: minutes(1) };
 const ONCE = { redelivery: { maxDeliveries: 1 } };
 const fail = () => Promise.reject(new Error('bug'));
 
-async function deploy(run: Code, options: Options) {
+async function deploy(run: Code, options: Options, child: Code = (flow) => flow.step('bill', () => null)) {
   const booking = defineWorkflow({ name: 'booking', version: 1, input: z.null(), run, ...options });
-  const fleet = await startFleet({ ...running(booking), status: false }, { workers: 1 });
-  const api = await fleet.connectClient([booking]);
+  const bill = defineWorkflow({ name: 'bill', version: 1, input: z.null(), run: child });
+  const trip = defineWorkflow({ name: 'trip', version: 1, input: z.null(), run: (flow) => flow.child('bill', null) });
+  const fleet = await startFleet({ ...running(booking, bill, trip), status: false }, { workers: 1 });
+  const api = await fleet.connectClient([booking, bill]);
   return {
     fleet,
     api,
@@ -39,6 +41,17 @@ async function deploy(run: Code, options: Options) {
 describe.each<[string, Code, Options]>([
   ['a workflow', (flow) => flow.signal('paid'), TIMEOUT],
   ['a workflow with a grace period', (flow) => flow.signal('paid'), BOUNDED],
+  [
+    'a workflow with steps and a child after the signal',
+    async (flow) => {
+      await flow.signal('paid');
+      await flow.step('confirm', ({ attempt }) => (attempt < 2 ? fail() : null));
+      await flow.publish(topic<string>('confirmed'), flow.id);
+      await flow.child('bill', null);
+      await flow.step('mail', () => null);
+    },
+    { ...TIMEOUT, graceMs: hours(1) },
+  ],
   ['a scope', (flow) => flow.scope('pay', () => flow.signal('paid'), BOUNDED), {}],
   [
     'a workflow that handles the signal and publishes',
@@ -85,6 +98,57 @@ it('a run that no worker has begun receives a signal from before its deadline', 
   await fleet.advanceBy(minutes(1));
 
   expect(await status()).toBe('completed');
+});
+
+it.each<[string, Code, Options, number]>([
+  ['waits for a late signal', (flow) => flow.step('confirm', () => null).then(() => flow.signal('late')), TIMEOUT, 14],
+  [
+    'races a child with a late signal',
+    (flow) => flow.race({ bill: flow.child('bill', null), late: flow.signal('late') }),
+    TIMEOUT,
+    18,
+  ],
+  ['needs time to clean up', (flow) => flow.child('bill', null), { ...TIMEOUT, graceMs: minutes(6) }, 15],
+])('a run that is reached four minutes late still times out if it %s', async (_, next, options, expected) => {
+  const { fleet, api, start, lifetime } = await deploy(
+    (flow) => flow.signal('paid').then(() => next(flow)),
+    options,
+    (flow) => flow.signal('never'),
+  );
+  await start();
+  await fleet.advanceBy(minutes(1));
+  await fleet.scale(0);
+  await api.signal('booking', 'a', 'paid');
+  await fleet.advanceBy(minutes(13));
+  await api.signal('booking', 'a', 'late');
+  await fleet.scale(1);
+
+  expect(await lifetime()).toBe(expected);
+});
+
+it.each([
+  ['a paused child', 'bill'],
+  ['a paused grandchild', 'trip'],
+  ['a held child', 'bill'],
+])('%s from minute 4 to minute 21 extends the timeout of the parent', async (cause, name) => {
+  const isHold = cause.includes('held');
+  let hasBug = isHold;
+  const { fleet, api, start, lifetime } = await deploy(
+    async (flow) => {
+      await flow.sleep('scan', minutes(4));
+      await flow.child(name, null, { id: 'b' });
+      await flow.signal('never');
+    },
+    BOUNDED,
+    (flow) => flow.step('bill', () => (hasBug ? fail() : null), { ...ONCE, onExhausted: 'hold' }),
+  );
+  if (!isHold) await api.pauseType('bill');
+  await start();
+  await fleet.advanceBy(minutes(21));
+  hasBug = false;
+  await (isHold ? api.resume('bill', 'b') : api.resumeType('bill'));
+
+  expect(await lifetime()).toBe(27);
 });
 
 describe.each(['type', 'workflow'])('a pause of a %s from minute 1 to minute 30', (scope) => {

@@ -46,10 +46,27 @@ export function timeoutEntry(run: TimedRun, atMs: number): Cancelled | undefined
   return { kind: 'cancelled', atMs, timeoutMs: workflowTimeoutMs(run), ...(graceEndMs(run) <= atMs && { graceMs }) };
 }
 
+/**
+ * Code that a worker reached only after the deadline may act on what was confirmed in time. Returns until when the
+ * timeout waits for that work, or undefined if there is none.
+ */
+export function catchUpEndMs(execution: Execution): number | undefined {
+  const deadlineMs = workflowDeadlineMs(execution) ?? Infinity;
+  if (execution.nowMs <= deadlineMs || execution.cancellationSignal.aborted) return undefined;
+  const issuedMs = (command: Command | undefined): number => command?.recorded?.atMs ?? execution.nowMs;
+  const isLate = (command: Command): boolean => issuedMs(command) > deadlineMs;
+  if (!execution.open.some((each) => !each.isWait && isLate(each))) return undefined;
+  const startMs = issuedMs(execution.commands.find(isLate));
+  // The other half is for the cleanup.
+  const halfOfGraceMs = Math.floor((graceEndMs(execution) - startMs) / 2);
+  const allowedMs = Math.min(startMs - deadlineMs, workflowTimeoutMs(execution) ?? 0, halfOfGraceMs);
+  return allowedMs > 0 ? startMs + allowedMs : undefined;
+}
+
 /** Returns when `deadlineEntry` has an entry, or Infinity. */
 export function nextDeadlineMs(execution: Execution): number {
   if (workflowTimeoutMs(execution) === undefined && !execution.scopes.wasUsed) return Infinity;
-  const timeoutAtMs = execution.acceptsTimeout ? workflowDeadlineMs(execution) : undefined;
+  const timeoutAtMs = execution.acceptsTimeout ? (catchUpEndMs(execution) ?? workflowDeadlineMs(execution)) : undefined;
   const graceAtMs = isBounded(execution) ? graceEndMs(execution) : Infinity;
   const scopeAtMs = firstBoundedTimer(execution)?.graceEndMs ?? Infinity;
   return Math.min(timeoutAtMs ?? Infinity, graceAtMs, scopeAtMs, firstOverdue(execution)?.warnMs ?? Infinity);
@@ -59,7 +76,7 @@ export function nextDeadlineMs(execution: Execution): number {
 export function deadlineEntry(execution: Execution, atMs: number): JournalEntry | undefined {
   const timeout = timeoutEntry(execution, atMs);
   if (timeout?.graceMs !== undefined && isBounded(execution)) return timeout;
-  if (timeout !== undefined && execution.acceptsTimeout)
+  if (timeout !== undefined && execution.acceptsTimeout && (catchUpEndMs(execution) ?? atMs) <= atMs)
     return { kind: 'cancelled', atMs, timeoutMs: timeout.timeoutMs };
   const timer = firstBoundedTimer(execution);
   if (timer !== undefined && timer.graceEndMs <= atMs) return timer.firedEntry(atMs);

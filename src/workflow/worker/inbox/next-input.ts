@@ -1,11 +1,13 @@
 // Chooses what a workflow's code receives next. Queries use the same order as activations, so that a query shows only
 // states that the workflow will reach.
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { InboxItem } from '../../records/inbox-item.js';
 import type { Execution } from '../../replay/execution.js';
 import { annotate } from '../../replay/new-entries.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
 import { handlersFinishedEntry, immediateResultEntry, metConditionEntry } from '../commands/command-results.js';
 import {
+  catchUpEndMs,
   deadlineEntry,
   dueMsOfDeadline,
   nextDeadlineMs,
@@ -28,12 +30,16 @@ export function inputBeforeStart(execution: Execution, inbox: Inbox, atMs: numbe
   return entry && annotate(execution, entry);
 }
 
+function isMessage({ kind }: InboxItem): boolean {
+  return kind === 'signal' || kind === 'update';
+}
+
 /** A run that began in time first receives the messages that were confirmed in time. */
 function timeoutBeforeStart(execution: Execution, inbox: Inbox, atMs: number): JournalEntry | undefined {
   const timeout = timeoutEntry(execution, atMs);
   const dueMs = workflowDeadlineMs(execution) ?? Infinity;
   if (timeout === undefined || execution.record.runStartedMs >= dueMs) return timeout;
-  const messages = inbox.items.filter(({ kind }) => kind === 'signal' || kind === 'update');
+  const messages = inbox.items.filter(isMessage);
   return messages.some((item) => inbox.confirmedMs(item) < dueMs) ? undefined : timeout;
 }
 
@@ -61,10 +67,11 @@ export async function takeNextInput(
       ? { kind: 'deadline', entry: deadline }
       : takeUpToDeadline(deadline, execution, inbox, environment);
   if (inbox.isEmpty) return undefined;
-  const event = await inbox.takeNextApplicable(
-    execution,
-    environment,
-    ({ kind }) => wanted === 'any' || kind === 'cancel',
+  const passedDeadlineMs = catchUpEndMs(execution) === undefined ? undefined : workflowDeadlineMs(execution);
+  const isTooLate = (item: InboxItem): boolean =>
+    passedDeadlineMs !== undefined && isMessage(item) && inbox.confirmedMs(item) >= passedDeadlineMs;
+  const event = await inbox.takeNextApplicable(execution, environment, (item) =>
+    wanted === 'any' ? !isTooLate(item) : item.kind === 'cancel',
   );
   return event && { kind: 'event', ...event };
 }

@@ -2,6 +2,7 @@
 // the code a finished attempt, an event or a timer, or else starts steps. A change is stored before anything depends on it.
 import { WorkflowError, describeKey } from '../../define/workflow-errors.js';
 import { historyTooLargeError, type HistoryLimits } from '../../records/history-limits.js';
+import type { TimeoutExtension } from '../../records/timeout-extension.js';
 import { isUpdateForNewerRelease } from '../../releases/added-updates.js';
 import type { SkippedRecords } from '../../releases/handover.js';
 import { isChild } from '../../replay/commands/child.js';
@@ -22,6 +23,7 @@ import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import { newTokenEntry } from './callbacks.js';
 import { CommandStarter } from './command-starter.js';
 import type { ExecutionCache } from './execution-cache.js';
+import { HaltedChildren } from './halted-children.js';
 import { RunInputs, type InputDependencies } from './run-inputs.js';
 import { RunRecorder, type RecorderDependencies } from './run-recorder.js';
 import { RunTimers, type TimerDependencies } from './run-timers.js';
@@ -58,6 +60,7 @@ export class RunLoop {
   readonly #starter: CommandStarter;
   readonly #timers: RunTimers;
   readonly #inputs: RunInputs;
+  readonly #haltedChildren: HaltedChildren;
 
   constructor(run: AdmittedRun, deps: RunLoopDependencies) {
     this.#leased = run.leased;
@@ -68,6 +71,7 @@ export class RunLoop {
     this.#steps = this.recorder.steps;
     this.#starter = new CommandStarter(run.leased, this.recorder, deps);
     this.#timers = new RunTimers(run, deps);
+    this.#haltedChildren = new HaltedChildren(run, deps.historyLimits);
     this.#inputs = new RunInputs(run.leased, this.recorder, this.#starter, this.#timers, deps);
   }
 
@@ -109,14 +113,22 @@ export class RunLoop {
     if (writer.pending.entries.length >= MAX_ENTRIES_PER_WRITE) return this.#flush().then(() => phase);
     if (this.recorder.hasQueuedResults) return this.#inputs.applyQueuedResult().then(() => phase);
     const extension = extensionForHold(this.#execution, this.#leased.inbox, this.#nowMs);
-    if (extension !== undefined) {
-      this.#execution.timeoutExtensionMs = extensionMsOf(extension);
-      return this.#leased.extendTimeout(extension).then(() => phase);
-    }
+    if (extension !== undefined) return this.#extendTimeout(extension).then(() => phase);
+    if (this.#haltedChildren.isCheckDue(this.#nowMs)) return this.#checkChildren().then(() => phase);
     if (phase === 'recovering') return this.#recoverInterruptedSteps();
     return this.#deps.queuedCalls.mayExistFor(lease.key)
       ? this.#processAfterQueuedCalls()
       : this.#processOrWaitForWork();
+  }
+
+  async #checkChildren(): Promise<void> {
+    const extension = await this.#haltedChildren.check(this.#nowMs);
+    if (extension !== undefined) await this.#extendTimeout(extension);
+  }
+
+  #extendTimeout(extension: TimeoutExtension): Promise<void> {
+    this.#execution.timeoutExtensionMs = extensionMsOf(extension);
+    return this.#leased.extendTimeout(extension);
   }
 
   /** The lease has outlasted a store outage. */

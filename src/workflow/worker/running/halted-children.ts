@@ -1,0 +1,81 @@
+// Keeps a parent from timing out while a child that it awaits is paused or held. Children do not report that, so the
+// parent reads them at its deadline.
+import { seconds } from '../../../core/base/options.js';
+import { hasEnded } from '../../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowSnapshot } from '../../../ports/workflow-store.js';
+import { isParkedByPause, pausedSinceMs } from '../../pauses/pauses.js';
+import type { HistoryLimits } from '../../records/history-limits.js';
+import { childrenLeftBy, isChildOf } from '../../records/left-children.js';
+import type { TimeoutExtension } from '../../records/timeout-extension.js';
+import { isChild } from '../../replay/commands/child.js';
+import { workflowDeadlineMs } from '../commands/workflow-timeout.js';
+import { storedExtension } from '../inbox/timeout-extensions.js';
+import type { AdmittedRun } from '../leased/admitted-run.js';
+
+const MIN_CHECK_INTERVAL_MS = seconds(30);
+/** Bounds the delay of a large fan-out's timeout. */
+const MAX_READS = 100;
+
+export class HaltedChildren {
+  readonly #run: AdmittedRun;
+  readonly #limits: HistoryLimits;
+  #checkedDeadlineMs: number | undefined;
+  #hasChecked = false;
+
+  constructor(run: AdmittedRun, limits: HistoryLimits) {
+    this.#run = run;
+    this.#limits = limits;
+  }
+
+  isCheckDue(nowMs: number): boolean {
+    const { execution } = this.#run;
+    const deadlineMs = workflowDeadlineMs(execution);
+    if (deadlineMs === undefined || execution.isOver || execution.cancellationSignal.aborted) return false;
+    if (deadlineMs <= nowMs) return deadlineMs !== this.#checkedDeadlineMs;
+    return !this.#hasChecked && execution.timeoutExtensionMs > 0 && this.#stored.hasHaltedChild === true;
+  }
+
+  /** Returns a new extension if a child is halted, or was at the previous check. */
+  async check(nowMs: number): Promise<TimeoutExtension | undefined> {
+    const deadlineMs = workflowDeadlineMs(this.#run.execution) ?? Infinity;
+    this.#hasChecked = true;
+    if (deadlineMs <= nowMs) this.#checkedDeadlineMs = deadlineMs;
+    const { totalMs, countedUntilMs, hasHaltedChild } = this.#stored;
+    const haltMs = await this.#findHaltBefore(deadlineMs);
+    const sinceMs = hasHaltedChild === true ? countedUntilMs : haltMs;
+    if (sinceMs === undefined) return undefined;
+    const delayMs = Math.max(nowMs - Math.max(sinceMs, countedUntilMs), nowMs + MIN_CHECK_INTERVAL_MS - deadlineMs);
+    return { totalMs: totalMs + delayMs, countedUntilMs: nowMs, isHeld: false, hasHaltedChild: haltMs !== undefined };
+  }
+
+  /** Returns since when a descendant has been paused or held. */
+  async #findHaltBefore(deadlineMs: number): Promise<number | undefined> {
+    const { execution, leased } = this.#run;
+    const queue: { readonly key: WorkflowKey; readonly parent: WorkflowKey }[] = execution.open
+      .filter(isChild)
+      .map(({ child: { name, id }, recorded }) => ({
+        key: { name, id: recorded?.child ?? id },
+        parent: leased.record,
+      }));
+    for (const [index, { key, parent }] of queue.entries()) {
+      if (index === MAX_READS) break;
+      const child = await leased.lease.records.runs.readOutline(key, { maxJournalBytes: this.#limits.maxLoadedBytes });
+      if (child === undefined || hasEnded(child.record.status) || !isChildOf(child.record, parent)) continue;
+      const sinceMs = haltedSinceMs(child);
+      if (sinceMs < deadlineMs) return sinceMs;
+      for (const each of childrenLeftBy(child).children) queue.push({ key: each.key, parent: key });
+    }
+    return undefined;
+  }
+
+  get #stored(): TimeoutExtension {
+    return storedExtension(this.#run.leased.record, this.#run.leased.inbox);
+  }
+}
+
+/** Infinity unless the run is paused or held. A stuck compensation is not a hold. */
+function haltedSinceMs({ record, journal }: WorkflowSnapshot): number {
+  const lastEntryMs = Math.max(record.runStartedMs, journal.at(-1)?.atMs ?? 0);
+  if (record.status === 'stuck' && record.waits.some(({ command }) => command === 'step')) return lastEntryMs;
+  return isParkedByPause(record) ? Math.max(lastEntryMs, pausedSinceMs(record) ?? 0) : Infinity;
+}
