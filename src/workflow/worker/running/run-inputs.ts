@@ -151,12 +151,15 @@ export class RunInputs {
     if (isKeptForNextRun !== true) writer.pending.consumedInboxSeqs.push(seq);
     for (const later of applied.laterSeqs ?? []) writer.pending.consumedInboxSeqs.push(later);
     if (item.kind === 'barrier') this.#timers.barrier.onBarrierReceived(item.sentMs, item.deadlinesMs);
-    if (item.kind === 'retry-now')
-      for (const step of this.#execution.open.filter(isStep)) step.endBackoff(this.#deps.clock.now());
+    if (item.kind === 'retry-now') this.#endBackoffs();
     if (item.kind === 'step-done' && expiredStep?.step.remote !== undefined)
       await this.#starter.sendRemoteStep(expiredStep, expiredStep.step.remote, item.reply.attempt);
     for (const child of commandsToResend) await this.#starter.startChild(child);
     if (entry !== undefined) await this.#recorder.record(entry);
+  }
+
+  #endBackoffs(): void {
+    for (const step of this.#execution.open.filter(isStep)) step.endBackoff(this.#deps.clock.now());
   }
 
   async #answerCallbacks(keyId: string): Promise<void> {

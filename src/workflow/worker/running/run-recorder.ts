@@ -119,8 +119,7 @@ export class RunRecorder {
     log.warnIfReplyIsGivenUp(entry, execution);
     if (entry !== undefined && execution.problem === undefined) await execution.apply(entry);
     if (execution.problem !== undefined) return;
-    if (entry?.kind === 'cancelled') log.logCancelledOperations(execution.settler.lastCancelled);
-    log.warnIfAwaitingLateReply(entry, execution);
+    this.#logStoppedWork(entry);
     announcePatches(execution, this.#deps);
     const { settler, unrecordedCommands } = execution;
     if (settler.stepsToAbort.length > 0) for (const command of settler.stepsToAbort.splice(0)) this.steps.stop(command);
@@ -138,6 +137,12 @@ export class RunRecorder {
     if (interruption !== undefined) await interruption;
     for (const result of results) this.#leased.addEntry(execution, result);
     this.#queuedResults.push(...results);
+  }
+
+  #logStoppedWork(entry: JournalEntry | undefined): void {
+    const { log } = this.#leased;
+    if (entry?.kind === 'cancelled') log.logCancelledOperations(this.execution.settler.lastCancelled);
+    log.warnIfAwaitingLateReply(entry, this.execution);
   }
 
   /** Stores the pending write and keeps the lease. @param starting steps that start as soon as it is stored */
