@@ -17,6 +17,8 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     'durable-kills': async () => (await import('./durable-kills/durable-kills-campaign.js')).durableKillsCampaign,
     'ordering-kills': async () => (await import('./ordering-kills/ordering-kills-campaign.js')).orderingKillsCampaign,
     'outbox-kills': async () => (await import('./outbox-kills/outbox-kills-campaign.js')).outboxKillsCampaign,
+    'database-crashes': async () =>
+      (await import('./database-crashes/database-crashes-campaign.js')).databaseCrashesCampaign,
     'database-faults': async () =>
       (await import('./database-faults/database-faults-campaign.js')).databaseFaultsCampaign,
     'workflow-load': async () => (await import('./workflow-load/workflow-load-campaign.js')).workflowLoadCampaign,
