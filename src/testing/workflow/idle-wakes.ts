@@ -8,15 +8,17 @@ import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { isInternalRecord, recordKindOf } from '../../workflow/records/record-kinds.js';
 import { describeWait } from '../../workflow/replay/command.js';
 import { workflowTimeoutMs } from '../../workflow/worker/commands/workflow-timeout.js';
+import type { FakeClock } from '../faults/fake-clock.js';
 import type { FlowUseTracker } from './flow-use-tracker.js';
 import { hasMessageInProgress, waitsOnlyForInput } from './pending-work.js';
 
 /** Few enough for the warning to appear before a test runner's timeout. */
 const WAKES_PER_CHECK = 500;
-/** Allows for changes that the kit cannot see, such as a timer of the test itself. */
+/** Allows for changes that the kit cannot see, such as a variable of the test. */
 const MAX_UNCHANGED_CHECKS = 9;
 
 interface World {
+  readonly clock: FakeClock;
   readonly store: WorkflowStore;
   readonly broker: EmbeddedBroker;
   readonly workflows: readonly DeclaredWorkflow[];
@@ -26,6 +28,8 @@ interface World {
 export class IdleWakeWatch {
   readonly #awaited: WorkflowKey;
   readonly #world: World;
+  /** A timer that the test has set may send the signal. */
+  readonly #lastTimerMs: number;
   #wakes = 0;
   #state: string | undefined;
   #unchangedChecks = 0;
@@ -36,6 +40,7 @@ export class IdleWakeWatch {
   constructor(awaited: WorkflowKey, world: World) {
     this.#awaited = awaited;
     this.#world = world;
+    this.#lastTimerMs = world.clock.now() + world.clock.pendingTimers.reduce((last, ms) => Math.max(last, ms), 0);
   }
 
   /** Call it after each jump in time. @param record undefined if the awaited workflow has not started */
@@ -47,7 +52,7 @@ export class IdleWakeWatch {
     const state = await this.#readState();
     this.#unchangedChecks = state !== undefined && state === this.#state ? this.#unchangedChecks + 1 : 0;
     this.#state = state;
-    return this.#unchangedChecks >= MAX_UNCHANGED_CHECKS;
+    return this.#unchangedChecks >= MAX_UNCHANGED_CHECKS && this.#world.clock.now() > this.#lastTimerMs;
   }
 
   #warnOnce(record: WorkflowRecord | undefined): void {

@@ -274,7 +274,13 @@ export class WorkflowTest implements AsyncDisposable {
     let messageWaitMs = seconds(1);
     const idleWakes = new IdleWakeWatch(
       { name: workflowNameOf(workflow) ?? '', id },
-      { store: this.#store, broker: this.broker, workflows: this.#declaredWorkflows, flowUses: this.#flowUses },
+      {
+        clock: this.clock,
+        store: this.#store,
+        broker: this.broker,
+        workflows: this.#declaredWorkflows,
+        flowUses: this.#flowUses,
+      },
     );
     for (let looks = 0; looks < MAX_POLLS_WITHOUT_PROGRESS; looks++) {
       await this.settled();

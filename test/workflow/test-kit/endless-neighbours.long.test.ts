@@ -59,3 +59,12 @@ it.each(['a step', 'the time'])('test.result warns, and waits for a poller that 
   expect(await test.result(approval, 'A-1')).toBe('at last');
   expect(warn.mock.calls).toEqual([[expect.stringContaining('still waits for signal "paid"'), 'PulseworkWarning']]);
 });
+
+it('test.result waits for a signal from a timer of the test', async () => {
+  await using test = await testWorkflow([poller, approval]);
+  await test.start(poller, { id: 'poller', input: -1 });
+  await test.start(approval, { id: 'A-1', input: null });
+  test.clock.setTimer(minutes(5_600), () => void test.workflows.signal(approval, 'A-1', 'paid', 'by the timer'));
+
+  expect(await test.result(approval, 'A-1')).toBe('by the timer');
+});
