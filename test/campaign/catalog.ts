@@ -12,6 +12,7 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     'long-outages': async () => (await import('./long-outages/long-outages-campaign.js')).longOutagesCampaign,
     'load-balance': async () => (await import('./load-balance/load-balance-campaign.js')).loadBalanceCampaign,
     'shared-limit': async () => (await import('./shared-limit/shared-limit-campaign.js')).sharedLimitCampaign,
+    site: async () => (await import('./site/site-campaign.js')).siteCampaign,
     'idle-refusals': async () => (await import('./idle-refusals/idle-refusals-campaign.js')).idleRefusalsCampaign,
     kill: async () => (await import('./kill/kill-campaign.js')).killCampaign,
     'durable-kills': async () => (await import('./durable-kills/durable-kills-campaign.js')).durableKillsCampaign,

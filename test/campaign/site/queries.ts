@@ -1,0 +1,23 @@
+// Model-written queries, chosen without sight of the site, each with the pages that answer it.
+export const QUERIES: Readonly<Record<string, readonly string[]>> = {
+  'getting started': ['docs/getting-started'],
+  'retry failed message': ['docs/guides/retries'],
+  'dead letter queue': ['docs/guides/dead-letters'],
+  'workflow timeout': ['docs/reference/workflow-timeouts', 'docs/guides/stopping-workflows'],
+  'send signal to workflow': ['docs/guides/workflows', 'docs/guides/workflow-client'],
+  'cancel workflow': ['docs/guides/stopping-workflows', 'docs/guides/workflows'],
+  'unit test handler': ['docs/guides/testing'],
+  'delayed message': ['docs/guides/handlers', 'docs/guides/client-options'],
+  'cron schedule': ['docs/guides/workflow-schedules', 'docs/reference/workflow-schedules'],
+  'message ordering': ['docs/guides/ordering'],
+  idempotency: ['docs/guides/idempotency'],
+  'schema evolution': ['docs/guides/schemas', 'docs/guides/changing-handlers'],
+  'saga compensation': ['docs/guides/workflows', 'docs/guides/stopping-workflows'],
+  'authentication token': ['docs/guides/connecting'],
+  'graceful shutdown': ['docs/guides/production'],
+  'prometheus metrics': ['docs/guides/observability', 'docs/reference/telemetry'],
+  'deploy to kubernetes': ['docs/guides/production'],
+  'child workflow': ['docs/guides/workflows', 'docs/reference/workflow-flow'],
+  'change running workflow code': ['docs/guides/workflow-versioning'],
+  'request reply': ['docs/guides/http-api', 'docs/guides/workflow-client'],
+};
