@@ -94,6 +94,20 @@ test.each<[string, Run]>([
   ]);
 });
 
+test.each<[string, Run]>([
+  ['has ended', withTimeout],
+  ['has moved on', (flow, ask) => withTimeout(flow, ask).then(() => flow.signal('never'))],
+])('a duplicate of the accepted event is not reported as late if its workflow %s', async (_, run) => {
+  const { fleet, warnings } = await waiting(run);
+  const counts: number[] = [];
+  for (const answer of ['yes', 'yes', 'no', 'yes']) {
+    await fleet.publish(answers, answer, { key: 'a' });
+    await fleet.advanceBy(seconds(10));
+    counts.push(warnings('had closed').length);
+  }
+  expect(counts).toEqual([0, 0, 1, 1]);
+});
+
 test('only the early events that nothing has read leave a warning when they expire', async () => {
   const { fleet, client, byKey, warnings } = await waiting(withTimeout, 1);
   for (const id of ['in time', 'too late', 'never']) await client.signal('job', id, 'paid');

@@ -93,13 +93,13 @@ export class CallbackKeys {
     return {
       addWaiter: (waiter) => this.#calls.write(label, (connection) => logOf(connection).addWaiter(waiter)),
       eventsFor: (waiter) => this.#calls.read(label, (connection) => logOf(connection).eventsFor(waiter)),
-      unreadEvents: () => this.#calls.read(label, (connection) => logOf(connection).unreadEvents()),
+      missedEvent: (eventId) => this.#calls.read(label, (connection) => logOf(connection).missedEvent(eventId)),
       take: (event, waiter) => this.#calls.write(label, (connection) => logOf(connection).take(event, waiter)),
     };
   }
 }
 
-export type CallbackKey = Pick<KeyLog, 'addWaiter' | 'eventsFor' | 'unreadEvents' | 'take'>;
+export type CallbackKey = Pick<KeyLog, 'addWaiter' | 'eventsFor' | 'missedEvent' | 'take'>;
 
 /** Every method may be repeated after a store error. */
 class KeyLog {
@@ -121,10 +121,7 @@ class KeyLog {
     const ids = new Set((await this.#read()).flatMap((entry) => (entry.kind === 'waiting' ? entry.id : [])));
     const notifiedIds: string[] = [];
     for (const id of ids) if (await this.#notify(id, storedIdOf(event))) notifiedIds.push(id);
-    const isMissed =
-      ids.size > 0 &&
-      notifiedIds.length === 0 &&
-      (await this.unreadEvents()).some(({ eventId }) => eventId === event.eventId);
+    const isMissed = ids.size > 0 && notifiedIds.length === 0 && (await this.missedEvent(event.eventId)) !== undefined;
     return { notifiedIds, missedId: isMissed ? [...ids].at(-1) : undefined };
   }
 
@@ -146,8 +143,17 @@ class KeyLog {
     return untakenEvents([...log.filter(({ kind }) => kind === 'event'), ...used]);
   }
 
-  async unreadEvents(): Promise<readonly KeyEvent[]> {
-    return untakenEvents(await this.#read());
+  /**
+   * Returns an unread event, unless it repeats the answer of the last callback: providers send some events twice.
+   * @param eventId @default the latest
+   */
+  async missedEvent(eventId?: string): Promise<KeyEvent | undefined> {
+    const log = await this.#read();
+    const event = untakenEvents(log).findLast((each) => eventId === undefined || each.eventId === eventId);
+    const last = log.findLast(({ kind }) => kind !== 'event');
+    if (event === undefined || last?.kind !== 'taken') return event;
+    const answers = log.flatMap((each) => (each.kind === 'event' && each.eventId === last.eventId ? each : []));
+    return answers.some(({ value }) => JSON.stringify(value) === JSON.stringify(event.value)) ? undefined : event;
   }
 
   take({ eventId }: KeyEvent, waiter: KeyWaiter): Promise<void> {

@@ -93,7 +93,7 @@ export async function warnOfLateAnswer(
   { key, records }: Lease,
   deps: CallbackDependencies,
 ): Promise<void> {
-  const event = (await records.callbackKeys.of(key.name, keyId).unreadEvents()).at(-1);
+  const event = await records.callbackKeys.of(key.name, keyId).missedEvent();
   if (event !== undefined)
     deps.logger.warn(LATE_ANSWER_WARNING, { workflow: key.name, id: key.id, source: event.source });
 }
