@@ -10,11 +10,19 @@ import { isStep } from './commands/step.js';
 const MAX_SHOWN_ITEM_LENGTH = 100;
 const REMEDY = 'restore the list, and make the change inside a step or behind flow.patched()';
 
+interface MapRun {
+  readonly commands: readonly Command[];
+  readonly record: { readonly id: string };
+  readonly origin: { readonly id: string } | undefined;
+}
+
 /** Adds the list's length, the item's hash or the failed item to a new entry. */
-export function withMapFacts(commands: readonly Command[], entry: JournalEntry): JournalEntry {
-  const command = 'at' in entry ? commands[entry.at] : undefined;
-  if (!isStep(command) || command.step.mapRole === undefined || 'keptMs' in entry) return entry;
+export function withMapFacts(run: MapRun, entry: JournalEntry): JournalEntry {
+  const command = 'at' in entry ? run.commands[entry.at] : undefined;
+  if (!isStep(command) || command.step.mapRole === undefined) return entry;
   const role = command.step.mapRole;
+  if ('keptMs' in entry)
+    return entry.kind === 'completed' && role.kind === 'item' ? withItemOfFork(run, role.item, entry) : entry;
   if (entry.kind === 'completed')
     return role.kind === 'item' && isScalar(role.item)
       ? { ...entry, inputHash: hashOf(role.item) }
@@ -27,6 +35,17 @@ export function withMapFacts(commands: readonly Command[], entry: JournalEntry):
     ...entry,
     error: { ...error, item, ...(entry.kind === 'stuck' && { message: `${error.message} (${item})` }) },
   };
+}
+
+/** An item may contain `flow.id`, as a file name does. It is the same item in a fork, which has another id. */
+function withItemOfFork(
+  { record: { id }, origin }: MapRun,
+  item: unknown,
+  kept: EntryOfKind<'completed'>,
+): JournalEntry {
+  if (origin === undefined || origin.id === id || typeof item !== 'string') return kept;
+  const originals = [item.replace(id, () => origin.id), item.replaceAll(id, () => origin.id)];
+  return originals.some((each) => hashOf(each) === kept.inputHash) ? { ...kept, inputHash: hashOf(item) } : kept;
 }
 
 /** Says why a recorded result does not belong to the list that the code has now. */

@@ -10,7 +10,7 @@ import { rememberUnstorableResult } from './unstorable-results.js';
 
 /** Adds what a replay or retry must know about a result. Call it before recording the entry. */
 export function annotate(execution: Execution, given: JournalEntry): JournalEntry {
-  const entry = withMapFacts(execution.commands, given);
+  const entry = withMapFacts(execution, given);
   if (!execution.has('recordsDecisions')) return entry;
   if (entry.kind === 'cancelled') return { ...entry, isRepeatable: true };
   if (entry.kind !== 'completed' && entry.kind !== 'failed') return entry;

@@ -41,3 +41,31 @@ it.for([
   await clock.advanceBy(minutes(35));
   expect([(await store.get({ name: 'job', id: 'a' }))?.result, sent.toSorted((a, b) => a - b)]).toEqual([ITEMS, ITEMS]);
 });
+
+it('a run survives a rollback after brief failures of its items', async (context) => {
+  context.skip(!hasCommit('506a99dd'), 'the clone lacks the commit of 1.2.0');
+  const { old, clock, store, addWorker } = await twoReleases(
+    (release) => [
+      release.defineWorkflow({
+        name: 'job',
+        version: 1,
+        input: z.null(),
+        async run(flow) {
+          const sent = await flow.map('send', ITEMS, (n, { attempt }) =>
+            attempt < 3 ? Promise.reject(new Error('connection reset')) : n,
+          );
+          await flow.sleep('rest', minutes(1));
+          return sent;
+        },
+      }),
+    ],
+    '506a99dd',
+  );
+  const worker = await addWorker(current);
+  await worker.workflows.start('job', { id: 'a', input: null });
+  await clock.advanceBy(seconds(30));
+  await worker.stop();
+  await addWorker(old);
+  await clock.advanceBy(minutes(2));
+  expect((await store.get({ name: 'job', id: 'a' }))?.result).toEqual(ITEMS);
+});

@@ -94,7 +94,7 @@ it.each(range(sampleSize(4, 40)))(
         peak = Math.max(peak, ++active);
         await sleep(Math.ceil(random() * 1_000));
         active -= 1;
-        if (random() < 0.3) return retryAfter(Math.ceil(random() * 5_000), 'busy');
+        if (random() < 0.3) return retryAfter(Math.ceil(random() * 15_000), 'busy');
         return broken.delete(n) ? poison('no address') : (done.push(n), n);
       };
       return running(define('job', (flow) => flow.map('send', range(30), send, { concurrency, compensate })));
@@ -128,4 +128,20 @@ it.each([
   await fleet.workflows.handle('job', 'a').retry();
   await fleet.advanceBy(seconds(1));
   expect((await fleet.workflows.describe('job', 'a'))?.status).toBe(status);
+});
+
+it('a fork keeps the results of items that contain the id of the workflow, and so does its own fork', async () => {
+  const job = define('job', async (flow) => {
+    const files = await flow.map('render', [`${flow.id}/1.pdf`, `${flow.id}/2.pdf`, 'terms.pdf'], (file) => file);
+    return flow.step('send', () => files);
+  });
+  const { workflows } = await startFleet(running(job));
+  const files = await (await workflows.start('job', { id: '1', input: null })).result();
+  for (const [original, id] of [
+    ['1', '2'],
+    ['2', '2-fork'],
+  ] as const) {
+    const fork = await workflows.fork('job', original, { id, from: 'send' });
+    expect(await fork.result({ timeoutMs: minutes(1) })).toEqual(files);
+  }
 });

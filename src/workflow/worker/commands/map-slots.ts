@@ -1,14 +1,19 @@
 // Lets the items of `flow.map` wait out a backoff without a slot, and keeps their next attempts within its concurrency.
+import { seconds } from '../../../core/base/options.js';
 import { createFormatVersionEntry, type JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { MapSlots } from '../../replay/command-specs.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 
+/** A freed slot needs format 6, which would let one brief failure stop the run after a rollback. */
+const MAX_BACKOFF_WITH_SLOT_MS = seconds(5);
+
 /** Returns the entry that gives the slot of a waiting item to the next one. */
 export function freedSlotEntry(execution: Execution, atMs: number): JournalEntry | undefined {
   if (execution.maps.isEmpty || execution.isOver || !execution.has('recordsDecisions')) return undefined;
   for (const command of execution.open) {
-    if (!isStep(command) || command.attempt.kind !== 'backing-off' || command.nextMs <= atMs) continue;
+    if (!isStep(command) || command.attempt.kind !== 'backing-off' || command.nextMs <= atMs + MAX_BACKOFF_WITH_SLOT_MS)
+      continue;
     const role = command.step.mapRole;
     if (role?.kind !== 'item' || command.stopReason !== undefined || !role.map.mayFreeSlot(role.index)) continue;
     if (!execution.acceptsUpdates || execution.resultsFromEarlierRun?.isActive === true) return undefined;
