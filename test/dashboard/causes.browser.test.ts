@@ -24,6 +24,8 @@ it('an operator filters for a failing step, reads its error, and queries and pau
 
   await click('Query');
   await page.getByLabel('Query name').fill('card');
+  await expectAccessible(page);
+  await screenshots(page, 'query-dialog');
   await click('Send query');
   expect(await page.getByRole('group', { name: 'Answer to card' }).innerText()).toMatch(/declined[^]*\[redacted]/);
   await expectAccessible(page);
