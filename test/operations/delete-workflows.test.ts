@@ -37,3 +37,30 @@ it.each([
   expect(await endAndDelete(second)).toEqual({ completed: 2, skipped: [] });
   expect(await fleet.workflows.list({})).toMatchObject([{ id: '421' }, { id: '421' }]);
 });
+
+it("a deletion reaches the fork of a child, and keeps another customer's child", async () => {
+  const referral = defineWorkflow({
+    name: 'referral',
+    version: 1,
+    input: z.null(),
+    async run(flow) {
+      await flow.child(child, null, { id: 'own' });
+      await flow.child(child, null, { id: 'friend', attributes: { customer: '43' } });
+    },
+  });
+  const fleet = await startFleet(running(referral, child));
+  const operations = new WorkflowOperations(fleet.worker(1).runtime);
+  const erase = async () => {
+    await fleet.advanceBy(seconds(2));
+    const { workflows } = await selectForDeletion(operations, { attributes: { customer: '42' } });
+    return deleteWorkflows(operations, workflows, () => undefined);
+  };
+  for (const id of ['own', 'friend']) await fleet.workflows.signal('child', id, 'end', null);
+  await (await fleet.workflows.start('referral', { id: 'a', input: null, attributes: { customer: '42' } })).result();
+  const fork = await fleet.workflows.fork('child', 'own', { id: 'copy', from: 'end' });
+
+  expect(await erase()).toMatchObject({ completed: 0 });
+  await fork.signal('end', null);
+  expect(await erase()).toEqual({ completed: 3, skipped: [] });
+  expect(await fleet.workflows.list({})).toMatchObject([{ id: 'friend' }]);
+});

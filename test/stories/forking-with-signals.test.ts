@@ -88,3 +88,23 @@ test('a repeated bulk fork reaches the workflows beyond its limit', async () => 
   }
   expect(ran.toSorted()).toEqual(['a', 'a-fork', 'b', 'b-fork', 'c', 'c-fork']);
 });
+
+test('a second bulk fork keeps the correction of the first, and a repeat forks nothing', async () => {
+  const fees = [999, 100];
+  const charged: unknown[] = [];
+  const { fleet, handle } = await start(async (flow) => {
+    const fee = await flow.step('fee', () => fees.shift());
+    await flow.step('charge', () => charged.push(fee));
+  });
+  await handle.result();
+  const operations = new WorkflowOperations(fleet.worker(1).runtime);
+
+  for (const from of ['fee', 'charge', 'charge']) {
+    const fork = { from, suffix: `-${from}`, withSignals: true };
+    const { workflows } = await selectOriginals(operations, { name: 'job' }, fork);
+    expect(await forkOriginals(operations, workflows, fork)).toMatchObject({ skipped: [] });
+    await fleet.workflows.handle('job', `a-${from}`).result();
+  }
+
+  expect(charged).toEqual([999, 100, 100]);
+});

@@ -4,8 +4,10 @@ import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
+import { isChildOf } from '../../workflow/records/left-children.js';
 import { performAction } from './actions.js';
 import { MAX_SELECTED_WORKFLOWS, skipReasonOf, type BulkResult } from './bulk-actions.js';
+import { descendantForksOf } from './bulk-forks.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
 
 const PAGE_SIZE = 100;
@@ -34,10 +36,18 @@ export async function selectForDeletion(
   }
   const warnings: string[] = [];
   // The loop also visits the children that it adds.
-  for (const parent of selected.values()) (await childrenOf(operations, parent, warnings)).forEach(add);
+  for (const parent of selected.values())
+    for (const child of await childrenOf(operations, parent, warnings))
+      if (!hasOtherValue(child, filter.attributes)) add(child);
   return { workflows: [...selected.values()], hasMore, warnings };
 }
 
+/** For example, a referral starts a child for another customer. */
+function hasOtherValue({ attributes }: WorkflowRecord, wanted: WorkflowSearch['attributes'] = {}): boolean {
+  return Object.entries(wanted).some(([name, value]) => (attributes[name] ?? value) !== value);
+}
+
+/** Includes their forks, which have the same data but no parent. */
 async function childrenOf(
   operations: WorkflowOperations,
   { name, id }: WorkflowKey,
@@ -54,8 +64,12 @@ async function childrenOf(
       warnings.push(`The child ${describeKey(key)} belongs to another service. Delete it there.`);
       continue;
     }
-    const child = await operations.clientFor(key.name).describeOrOutline(key.name, key.id);
-    if (child?.parent?.name === name && child.parent.id === id) children.push(child);
+    const client = operations.clientFor(key.name);
+    const child = await client.describeOrOutline(key.name, key.id);
+    if (child === undefined || !isChildOf(child, { name, id })) continue;
+    // Only the child leads to its forks, so it must outlast them as a parent does.
+    const parent = child.parent && { ...child.parent, ...key, run: child.run };
+    children.push(child, ...(await descendantForksOf(client, child)).map((fork) => ({ ...fork, parent })));
   }
   return children;
 }

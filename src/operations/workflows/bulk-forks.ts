@@ -54,16 +54,27 @@ export async function selectOriginals(
   const skipped: BulkResult['skipped'][number][] = [];
   const leftOut = { alreadyForked: 0, isFork: 0, lacksStep: 0 };
   for await (const record of searchAll(operations, filter, [filter.status ?? 'completed'])) {
-    const { name, id, status, createdMs } = record;
+    const { name, id } = record;
     const client = operations.clientFor(name);
     try {
-      const reason = await findReasonToLeaveOut(client, record, fork);
+      const forks = await descendantForksOf(client, record);
+      const reason = await findReasonToLeaveOut(client, record, forks, fork);
       if (reason !== undefined) leftOut[reason] += 1;
       else if (workflows.length >= limit) return { workflows, hasMore: true, leftOut, skipped };
       else {
-        const warning = await describeRepeats(client, record, { ...fork, kind: 'fork' });
+        // The original still has the results that an earlier repair has corrected.
+        const source = forks.findLast((each) => each.status === 'completed') ?? record;
+        const { status, createdMs } = source;
+        const warning = await describeRepeats(client, source, { ...fork, kind: 'fork' });
         const repeats = redactDetail(operations, name, warning, MAX_WARNING_LENGTH);
-        workflows.push({ name, id, status, createdMs, forkId: id + (fork.suffix ?? DEFAULT_FORK_SUFFIX), repeats });
+        workflows.push({
+          name,
+          id: source.id,
+          status,
+          createdMs,
+          forkId: id + (fork.suffix ?? DEFAULT_FORK_SUFFIX),
+          repeats,
+        });
       }
     } catch (error) {
       skipped.push({ name, id, reason: skipReasonOf(record, error) });
@@ -72,12 +83,23 @@ export async function selectOriginals(
   return { workflows, hasMore: false, leftOut, skipped };
 }
 
+/** The existing forks of a workflow and of those forks, oldest first. */
+export async function descendantForksOf(client: WorkflowClient, record: WorkflowRecord): Promise<WorkflowRecord[]> {
+  const family = new Map([[record.id, record]]);
+  for (const member of family.values())
+    for (const { id, status } of await client.forksOf(member)) {
+      const fork = status === 'gone' ? undefined : await client.describeOrOutline(record.name, id);
+      if (fork !== undefined) family.set(id, fork);
+    }
+  return [...family.values()].slice(1).toSorted((a, b) => a.createdMs - b.createdMs);
+}
+
 async function findReasonToLeaveOut(
   client: WorkflowClient,
   record: WorkflowRecord,
+  forks: readonly WorkflowRecord[],
   { from, suffix }: BulkFork,
 ): Promise<LeftOutReason | undefined> {
-  const forks = (await client.forksOf(record)).filter(({ status }) => status !== 'gone');
   if (forks.some(({ id }) => suffix === undefined || id === record.id + suffix)) return 'alreadyForked';
   const history = await client.history(record.name, record.id);
   if (isFork(history)) return 'isFork';

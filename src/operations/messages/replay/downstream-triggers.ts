@@ -1,5 +1,6 @@
 // Follows the outputs of a replayed handler to the triggers that read them. A worker ignores the start of an existing
 // workflow, so a corrected output alone corrects no workflow.
+import { keyAsString } from '../../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { subscribesTo } from '../../../core/message/topic-pattern.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
@@ -13,7 +14,8 @@ import { pluralizeCount } from '../../monitor/handler-status.js';
 import type { Inspection } from '../inspection.js';
 import { readRange } from '../topic-range.js';
 import type { ReplayOptions } from '../types.js';
-import { hasInputOf, isStartedBy, type Trigger } from './triggers.js';
+import { findInputChanges } from './input-changes.js';
+import { isStartedBy, type Trigger } from './triggers.js';
 import { WorkflowTally, type StartEffect } from './workflow-tally.js';
 
 interface OutputCounts {
@@ -22,6 +24,8 @@ interface OutputCounts {
   outdated: number;
   /** Those of them whose run has not ended. */
   unfinished: number;
+  /** Set if the replay selects one key, and all its outputs have the same key. */
+  sharedKey?: string | undefined;
 }
 
 export class DownstreamTriggers {
@@ -54,7 +58,7 @@ export class DownstreamTriggers {
     const { since, from, replayId } = this.#options;
     const next: ReplayOptions[] = [];
     for (const trigger of this.#triggers) {
-      const { outputs, outdated, unfinished } = await this.#countOutputs(trigger);
+      const { outputs, outdated, unfinished, sharedKey: key } = await this.#countOutputs(trigger);
       // An outbox or another handler publishes later, and an earlier part of this replay has published before.
       const isPartial = outputs === 0 || from !== undefined || this.#inspection.start.options.outbox !== undefined;
       if (isPartial || !trigger.canStart || anyVersionPermitsIdReuse(trigger.versions)) this.#describe(trigger);
@@ -68,7 +72,15 @@ export class DownstreamTriggers {
         );
       const mayHaveStarts = isPartial && trigger.canStart && (outputs > 0 || this.#plan.publishes !== undefined);
       if (outdated > 0 || mayHaveStarts)
-        next.push({ handler: trigger.plan.name, since, again: true, newest: true, replace: unfinished > 0, replayId });
+        next.push({
+          handler: trigger.plan.name,
+          since,
+          key,
+          again: true,
+          newest: true,
+          replace: unfinished > 0,
+          replayId,
+        });
     }
     return next;
   }
@@ -88,15 +100,17 @@ export class DownstreamTriggers {
   }
 
   async #countOutputs(trigger: Trigger): Promise<OutputCounts> {
-    const counts = { outputs: 0, outdated: 0, unfinished: 0 };
+    const counts: OutputCounts = { outputs: 0, outdated: 0, unfinished: 0 };
     for await (const message of this.#outputsFor(trigger)) {
+      if (this.#options.key !== undefined) counts.sharedKey = sharedKeyAfter(counts, message);
       counts.outputs += 1;
       for (const start of (await trigger.eventsOf(message)) ?? []) {
         if (start.kind !== 'start') continue;
         const history = await trigger.historyOf(start.id);
         const effect = history === undefined ? 'started' : this.#effectOn(history.record, start, trigger);
         (this.tally ??= new WorkflowTally()).add(effect, history && messagesIn(history).map(({ name }) => name));
-        if (history === undefined || effect !== 'ignored' || hasInputOf(history.record, start) === true) continue;
+        if (history === undefined || effect !== 'ignored') continue;
+        if ((await findInputChanges(history.record, start, trigger.versions))?.length === 0) continue;
         counts.outdated += 1;
         if (!hasEnded(history.record.status)) counts.unfinished += 1;
       }
@@ -122,6 +136,11 @@ export class DownstreamTriggers {
         if (id.includes(`/${this.#plan.name}/`) && id.endsWith(this.#suffix)) yield message;
       }
   }
+}
+
+function sharedKeyAfter({ outputs, sharedKey }: OutputCounts, next: ReceivedMessage): string | undefined {
+  const key = keyAsString(next.key);
+  return outputs === 0 || key === sharedKey ? key : undefined;
 }
 
 /** Follows `publishes` through other handlers. Without that option, a handler may feed any topic but its source. */

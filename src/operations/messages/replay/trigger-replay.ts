@@ -6,8 +6,10 @@ import type { SuppressionCause } from '../../../runtime/base/replay-marks.js';
 import type { InboxMessage, StartEvent } from '../../../workflow/events/event-message.js';
 import { messagesIn, storedEventId } from '../../../workflow/records/event-ids.js';
 import type { ReplayOptions } from '../types.js';
+import { findInputChanges } from './input-changes.js';
 import { MAX_WORKFLOW_IDS, NewestStarts } from './newest-starts.js';
-import { hasInputOf, isStartedBy, type Trigger } from './triggers.js';
+import { describeRisks } from './replacement-risks.js';
+import { isStartedBy, type Trigger } from './triggers.js';
 import { WorkflowTally, type StartEffect } from './workflow-tally.js';
 
 export interface PlannedStart {
@@ -15,6 +17,7 @@ export interface PlannedStart {
   /** The run that has the id before the start. */
   readonly record: WorkflowRecord | undefined;
   readonly signals: readonly string[];
+  readonly risks: readonly string[];
   /** That run began with another input. */
   readonly isOutdated: boolean;
   /** Its message has no other event, so the result of the message is the result of the start. */
@@ -30,12 +33,16 @@ export type Selection =
 
 type Omission = 'older-start' | 'same-input' | 'signal-of-other-run';
 
+/** The fields of an input may be data, such as ids. */
+const MAX_RISKS = 20;
+
 export const DELIVER: Selection = { kind: 'deliver', starts: [] };
 
 export class TriggerReplay {
   readonly trigger: Trigger;
   readonly tally: WorkflowTally = new WorkflowTally();
   readonly omitted: Record<Omission, number> = { 'older-start': 0, 'same-input': 0, 'signal-of-other-run': 0 };
+  readonly replacedCountByRisk: Map<string, number> = new Map();
   /** Whether a start has another input than its run. */
   hasOutdatedRuns = false;
   /** Whether a message addresses a run that this replay id began. */
@@ -80,11 +87,19 @@ export class TriggerReplay {
       };
     const [event] = events;
     if (event?.kind === 'signal') return this.#selectSignal(message, event);
-    if (event?.kind !== 'start') return { kind: 'omit' };
+    return event?.kind === 'start' ? this.#selectStart(message, event) : { kind: 'omit' };
+  }
+
+  async #selectStart(message: ReceivedMessage, event: StartEvent): Promise<Selection> {
     if (!this.#newest.isNewest(message, event)) return { kind: 'omit', why: 'older-start' };
     const start = await this.#plan(event, true);
     if (start.record === undefined) return { kind: 'deliver', starts: [start] };
     if (!start.isOutdated) return { kind: 'omit', why: 'same-input' };
+    if (start.record.createdMs > (this.#options.until?.getTime() ?? Infinity))
+      return {
+        kind: 'skip',
+        reason: 'would replace a run that began after "until" (--until), whose input may be newer',
+      };
     if (!this.#isOwn(start.record)) return { kind: 'deliver', starts: [start] };
     return { kind: 'skip', reason: 'would replace a run that this replay id began. Use a new replay id' };
   }
@@ -106,9 +121,15 @@ export class TriggerReplay {
     return (fate) => {
       this.tally.add(effects[fate], signals);
       if (effects[fate] !== 'replaced' || record === undefined) return;
+      for (const risk of start.risks) this.#countRisk(risk);
       this.oldestReplacedMs = Math.min(this.oldestReplacedMs, record.createdMs);
       if (fate === 'dry-run' && !hasEnded(record.status)) this.cancelledCount += 1;
     };
+  }
+
+  #countRisk(risk: string): void {
+    const counts = this.replacedCountByRisk;
+    if (counts.has(risk) || counts.size < MAX_RISKS) counts.set(risk, (counts.get(risk) ?? 0) + 1);
   }
 
   #predict({ id, record, isAlone }: PlannedStart): StartEffect {
@@ -122,12 +143,15 @@ export class TriggerReplay {
   async #plan(start: StartEvent, isAlone: boolean): Promise<PlannedStart> {
     const { id } = start;
     const history = await this.trigger.historyOf(id);
-    if (history === undefined) return { id, record: undefined, signals: [], isOutdated: false, isAlone };
+    if (history === undefined) return { id, record: undefined, signals: [], risks: [], isOutdated: false, isAlone };
     const { record } = history;
     this.hasOwnRuns ||= this.#isOwn(record);
-    const isCurrent =
-      hasInputOf(record, start) ?? (isStartedBy(record, start) || !this.#newest.haveInputsDiffered(start));
-    return { id, record, signals: messagesIn(history).map(({ name }) => name), isOutdated: !isCurrent, isAlone };
+    const changes = await findInputChanges(record, start, this.trigger.versions);
+    const isOutdated = changes
+      ? changes.length > 0
+      : !isStartedBy(record, start) && this.#newest.haveInputsDiffered(start);
+    const signals = messagesIn(history).map(({ name }) => name);
+    return { id, record, signals, risks: describeRisks(history, changes), isOutdated, isAlone };
   }
 
   /** Only a run that this replay began lacks signals, and only those from before its start. */

@@ -46,12 +46,14 @@ function correctionOf({ tally, hasOutdatedRuns }: TriggerReplay, options: Replay
   if (!hasOutdatedRuns || !mayMissRuns) return undefined;
   // A replay never replaces its own runs, which may have received an older start.
   const replayId = isExact || options.dryRun === true ? options.replayId : undefined;
-  return { ...options, again: true, newest: true, replace: unfinished > 0, replayId, from: undefined };
+  // Nor does it replace a run that began after its range.
+  const until = replayId === undefined ? undefined : options.until;
+  return { ...options, until, again: true, newest: true, replace: unfinished > 0, replayId, from: undefined };
 }
 
 function describeStarts(replay: TriggerReplay, { dryRun, again, newest, replace }: ReplayOptions): string[] {
   const { trigger, tally, omitted, cancelledCount, hasOutdatedRuns } = replay;
-  const { replaced, unfinished, ignored } = tally.starts;
+  const { started, replaced, unfinished, ignored } = tally.starts;
   const runs = (count: number, noun = 'run'): string => `${pluralizeCount(count, noun)} of ${trigger.workflow}`;
   const [cancels, replaces, keeps] =
     dryRun === true ? ['Would cancel', 'Would replace', 'Would keep'] : ['Cancelled', 'Replaced', 'Kept'];
@@ -63,6 +65,10 @@ function describeStarts(replay: TriggerReplay, { dryRun, again, newest, replace 
     cancelledCount > 0 && `${cancels} ${runs(cancelledCount, 'unfinished run')}, with compensations.`,
     replaced > 0 &&
       `${replaces} ${runs(replaced)}. A replacement deletes the history and runs every step again. It does not undo a completed run.`,
+    ...[...replay.replacedCountByRisk].map(([risk, count]) => `This includes ${runs(count)} ${risk}.`),
+    dryRun === true &&
+      started > 0 &&
+      `Would start ${runs(started)} whose id is free. A workflow that was deleted, or whose retention has ended, runs again.`,
     omitted['same-input'] > 0 && `${keeps} ${runs(omitted['same-input'])} whose input is already the newest.`,
     unfinished > 0 && `${keeps} ${runs(unfinished, 'unfinished run')}. ${remedy}`,
     again === true &&

@@ -1,5 +1,4 @@
 // The workflow triggers of an application, and the runs that their messages address.
-import { isDeepStrictEqual } from 'node:util';
 import { PulseworkError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { WorkflowRecord, WorkflowSnapshot } from '../../../ports/workflow-store.js';
@@ -111,12 +110,4 @@ export function registrationOf(
 /** Whether the message of this start began the run, in a worker or in any replay. */
 export function isStartedBy({ startEventId, startId = '' }: WorkflowRecord, { eventId = '' }: StartEvent): boolean {
   return startEventId === eventId || `${startId}/`.startsWith(`${startRequestId(eventId)}/`);
-}
-
-/** Returns undefined for a run that has continued as new, because it no longer has its first input. */
-export function hasInputOf(record: WorkflowRecord, { input }: StartEvent): boolean | undefined {
-  const { run, runOffset = 0, retries = 0 } = record;
-  if (run - runOffset - retries > 1) return undefined;
-  const asStored = (value: unknown): unknown => JSON.parse(JSON.stringify({ value }));
-  return isDeepStrictEqual(asStored(record.input), asStored(input));
 }
