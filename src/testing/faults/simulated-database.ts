@@ -11,8 +11,15 @@ import type { CrashableClock } from './crashable-clock.js';
 import { IdlePolls } from './idle-polls.js';
 import { interceptMethods } from './intercept-methods.js';
 
-/** These methods do not wait for a server. */
-const LOCAL_METHODS: ReadonlySet<string> = new Set(['close', 'onNews', 'end', 'rollback', 'abort']);
+/** These methods work without a connection, and after their transaction has ended. */
+const LOCAL_METHODS: ReadonlySet<string> = new Set([
+  'close',
+  'onNews',
+  'end',
+  'rollback',
+  'abort',
+  'wasCommittedByUser',
+]);
 /** These methods create no work for another worker. */
 const PASSIVE_METHODS = /^(?:due|get|read|list|count|inbox|now|lead|purge)/;
 /** Covers the leases of outgoing messages, which only a poll finds expired. */

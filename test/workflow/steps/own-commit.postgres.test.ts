@@ -6,10 +6,11 @@ import { retry } from 'pulsework';
 import { postgresEffects, postgresWorkflowStore } from 'pulsework/postgres';
 import { sqliteEffects } from 'pulsework/sqlite';
 import type { ExtendedFlow } from 'pulsework/workflow';
-import { describe, expect, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import type { EffectStore } from '../../../src/ports/effect-store.js';
 import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
 import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+import { running, startFleet } from '../../stories/story.js';
 import { test, type PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
 import { Fleet } from '../../support/workflow/every-store.js';
 import { define, gate } from '../../support/workflow/fleet-tools.js';
@@ -58,6 +59,17 @@ async function run({ pool, schema }: PostgresPlace, code: (flow: ExtendedFlow) =
   });
   return [outcome, fleet.logs.some((line) => line.includes(WARNING))];
 }
+
+it('a test fleet reports the COMMIT of a step as a worker does', async () => {
+  const ledger = await sqliteLedger();
+  const debit = ({ tx }: { tx: object }) => ledger.debitAndCommit(tx).then(() => retry('busy'));
+  const fleet = await startFleet(
+    running(define('pay', (flow) => flow.step('debit', debit, { effects: ledger.effects }))),
+  );
+  const handle = await fleet.workflows.start('pay', { id: 'a', input: null });
+  await expect(handle.result({ timeoutMs: 10_000 })).rejects.toThrow(/own COMMIT.*retry/);
+  expect([await ledger.count(), fleet.logs.some(({ message }) => message.includes(WARNING))]).toEqual([1, true]);
+});
 
 describe.each([
   ['PostgreSQL', postgresLedger],

@@ -65,7 +65,6 @@ export class SqliteIdempotencyStatements {
     return this.#selectByKey.get(toStorableText(key))?.['outcome'] === null;
   }
 
-  /** @param onExpiredClaim called if this claim replaces one that never got an outcome */
   rewriteOutcomes({ keys, prefixes }: RecordMatch, rewrite: OutcomeRewrite): void {
     const rows = prefixes.map(toStorableText).flatMap((prefix) => this.#selectByPrefix.all(prefix, prefix));
     for (const key of new Set([...keys, ...rows.map((row) => String(row['key']))])) {
@@ -75,6 +74,7 @@ export class SqliteIdempotencyStatements {
     }
   }
 
+  /** @param onExpiredClaim called if this claim replaces one that never got an outcome */
   claim(key: string, owner: string, leaseMs: number, onExpiredClaim?: () => void): ClaimAnswer {
     const row = this.#selectByKey.get(toStorableText(key));
     const remainingMs = Number(row?.['remaining_ms'] ?? 0);
