@@ -14,7 +14,7 @@ import {
 import { FakeClock } from 'pulsework/testing';
 import { describe, expect, onTestFinished } from 'vitest';
 import { deferred } from '../../src/core/base/waits.js';
-import { beginWithLocksSql } from '../../src/stores/postgres/workflow-call-batcher.js';
+import { beginWithLocksSql } from '../../src/stores/postgres/locked-statement.js';
 import { DECLARATION_LOCK_CLASS } from '../../src/stores/postgres/connection-budget.js';
 import { toWorkflowIndexKey } from '../../src/stores/postgres/workflow-rows.js';
 import {
@@ -109,7 +109,7 @@ describe('a worker whose PostgreSQL connection goes silent without closing', () 
         let statements = 0;
         const lost = deferred<boolean>();
         proxy.onRequest = (text) => {
-          if (/^[QPB]/.test(text) && ++statements === lostAt) {
+          if (/^[QPBC]/.test(text) && ++statements === lostAt) {
             proxy.silence();
             lost.resolve(false);
           }
@@ -168,8 +168,11 @@ describe('a worker whose PostgreSQL connection goes silent without closing', () 
       if (text.includes('pg_advisory_xact_lock')) lost.proxy.silence();
       return text;
     };
-    healthy.proxy.onRequest = (text) => text.replace('lock_timeout = 5000', 'lock_timeout =   50');
-    startAndAcquireLease(first).catch(() => undefined);
+    healthy.proxy.onRequest = (text) => text.replace('\u00045000', '\u0004  50');
+    // A small start is sent together with its commit, and so leaves no lock behind.
+    first
+      .start(WORKFLOW_KEY, { version: 1, input: 'x'.repeat(40_000), seed: 's', attributes: {} }, 0)
+      .catch(() => undefined);
     const locks = `${BLOCKING_LOCKS} JOIN pg_stat_activity USING (pid) WHERE locktype = 'advisory'`;
     await expect.poll(() => countOf(postgres, locks, lost.name)).toBe(1);
 

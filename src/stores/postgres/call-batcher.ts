@@ -5,7 +5,7 @@ import type { Clock } from '../../ports/clock.js';
 /** With larger groups, the worker and the server take turns instead of working in parallel. */
 const MAX_CALLS_PER_GROUP = 32;
 /** A larger call runs alone, which bounds the size of a statement. */
-const MAX_GROUPED_CALL_JSON_LENGTH = 64 * 1024;
+export const MAX_GROUPED_CALL_JSON_LENGTH: number = 64 * 1024;
 /** While this many groups run, new calls accumulate. */
 const MAX_RUNNING_GROUPS = 2;
 /** A group stops counting as running after this time, so that a dead connection delays only its own calls. */
@@ -20,6 +20,8 @@ export interface GroupedCall {
 
 export interface CallBatcherOptions<Call, Result> {
   readonly clock: Clock;
+  /** Whether identical calls share a result. A read that has not been sent yet is as fresh as a new one. */
+  readonly sharesResults?: boolean | undefined;
   /** Resolves in the next turn of the real event loop. */
   readonly nextTick: () => Promise<void>;
   /** Runs the calls atomically, and returns their results in order. A call without a result is then run alone. */
@@ -29,6 +31,7 @@ export interface CallBatcherOptions<Call, Result> {
 
 interface QueuedCall<Call, Result> {
   readonly call: Call;
+  readonly result: Promise<Result>;
   readonly resolve: (result: Result | Promise<Result>) => void;
 }
 
@@ -43,12 +46,15 @@ export class CallBatcher<Call extends GroupedCall, Result> {
   }
 
   run(call: Call): Promise<Result> {
-    if (call.argumentsJson.length > MAX_GROUPED_CALL_JSON_LENGTH || this.#queuedCallByKey.has(call.key))
+    const queued = this.#queuedCallByKey.get(call.key);
+    if (this.#options.sharesResults === true && queued?.call.argumentsJson === call.argumentsJson) return queued.result;
+    if (call.argumentsJson.length > MAX_GROUPED_CALL_JSON_LENGTH || queued !== undefined)
       return this.#options.runSingle(call);
-    return new Promise((resolve) => {
-      this.#queuedCallByKey.set(call.key, { call, resolve });
-      this.#scheduleFlush();
-    });
+    let resolve!: QueuedCall<Call, Result>['resolve'];
+    const result = new Promise<Result>((settle) => (resolve = settle));
+    this.#queuedCallByKey.set(call.key, { call, result, resolve });
+    this.#scheduleFlush();
+    return result;
   }
 
   #scheduleFlush(): void {

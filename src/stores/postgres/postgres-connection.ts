@@ -11,7 +11,7 @@ import { isConnectionError, isQueryTimeout, isReadOnlyServerError } from './post
 /** The server ends a short transaction after this long without a statement. */
 const SHORT_TRANSACTION_IDLE_TIMEOUT_MS = seconds(10);
 /** Shorter than `SHORT_TRANSACTION_IDLE_TIMEOUT_MS`, so that the waiting statements of a lost worker never inherit its lock. */
-const LOCK_TIMEOUT_MS = seconds(5);
+export const LOCK_TIMEOUT_MS: number = seconds(5);
 /** The server ends a long transaction or a session that holds a lock after this long without a heartbeat. */
 export const HEARTBEAT_TIMEOUT_MS: number = seconds(30);
 export const HEARTBEAT_INTERVAL_MS: number = seconds(5);
@@ -30,6 +30,11 @@ const TCP_KEEPALIVE_SETTINGS = [
 /** Begins a transaction of a few quick statements. Its settings end with it. */
 export const BEGIN_SHORT_TRANSACTION_SQL: string = `${beginSql('ISOLATION LEVEL READ COMMITTED', SHORT_TRANSACTION_IDLE_TIMEOUT_MS)}
   SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS};`;
+
+/** SQL expressions for the limits of `BEGIN_SHORT_TRANSACTION_SQL`, except the lock timeout. */
+export const SET_SHORT_TRANSACTION_LIMITS_SQL: string = transactionLimits(SHORT_TRANSACTION_IDLE_TIMEOUT_MS)
+  .map((setting) => `set_config('${setting.replace(' = ', "', '")}', true)`)
+  .join(', ');
 
 /** Begins a transaction of any duration, which needs `keepTransactionAlive`. Its settings end with it. */
 export function beginLongTransactionSql(mode: string = ''): string {
@@ -56,13 +61,17 @@ export const SET_TCP_USER_TIMEOUT_SQL: string = `set_config('tcp_user_timeout', 
 
 /** One message, so that the transaction is never open without its limits. */
 function beginSql(mode: string, idleMs: number): string {
-  const settings = [`idle_in_transaction_session_timeout = ${idleMs}`, ...TCP_KEEPALIVE_SETTINGS];
+  const settings = transactionLimits(idleMs);
   return `BEGIN ${mode}; ${settings.map((setting) => `SET LOCAL ${setting};`).join(' ')}`;
 }
 
-/** A prepared statement of `pg`. */
-interface NamedStatement {
-  readonly name: string;
+function transactionLimits(idleMs: number): readonly string[] {
+  return [`idle_in_transaction_session_timeout = ${idleMs}`, ...TCP_KEEPALIVE_SETTINGS];
+}
+
+/** A prepared statement or a custom query of `pg`. */
+interface PgQuery {
+  readonly name?: string;
   readonly text: string;
 }
 
@@ -105,7 +114,7 @@ export class PostgresConnection implements PostgresQuerier {
 
   /** @param timeoutMs by default none during `keepTransactionAlive`, which detects a dead connection itself */
   query(
-    statement: string | NamedStatement,
+    statement: string | PgQuery,
     values?: unknown[],
     timeoutMs: number = this.#heartbeat === undefined ? this.#owner.statementTimeoutMs : Infinity,
   ): Promise<PostgresResult> {

@@ -8,6 +8,7 @@ import { inspectConnectionLimit } from './connection-budget.js';
 import { ConnectionSource } from './connection-source.js';
 import { inspectDatabase } from './database-inspection.js';
 import { ExtraConnections } from './extra-connections.js';
+import { runLocked, type LockedStatement } from './locked-statement.js';
 import type { PgPool } from './pg-driver.js';
 import { detectPoolerMode, type PoolerMode } from './pooler-detection.js';
 import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
@@ -169,15 +170,19 @@ export class PostgresDatabase implements StoreDatabase {
     return this.#preparedStatements.enableIfSupported(this.#options.pool, () => this.isBehindSessionSharingPooler());
   }
 
-  /**
-   * Like `query`, for a frequent statement whose best plan does not depend on its values.
-   * @param begin the SQL that starts a transaction around the statement
-   */
-  preparedQuery(doing: string, text: string, values: unknown[], begin?: string): Promise<PostgresResult> {
+  /** Like `query`, for a frequent statement whose best plan does not depend on its values. */
+  preparedQuery(doing: string, text: string, values: unknown[]): Promise<PostgresResult> {
     return this.#withRetries(doing, (connection) => {
       const act = (): Promise<PostgresResult> => this.#preparedStatements.query(connection, text, values);
-      return begin === undefined && !this.#pinsIsolation ? act() : connection.transaction(act, begin);
+      return this.#pinsIsolation ? connection.transaction(act) : act();
     });
+  }
+
+  /** Like `query`, under advisory locks. The statement sees the changes of all earlier lock holders. */
+  lockedQuery(doing: string, statement: LockedStatement): Promise<PostgresResult> {
+    return this.#withRetries(doing, (connection) =>
+      runLocked(connection, this.#preparedStatements, this.#options.schema, statement),
+    );
   }
 
   /**

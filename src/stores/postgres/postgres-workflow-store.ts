@@ -38,6 +38,7 @@ import { isCacheCurrent, createInitialState, keepsStreamBatches } from '../../po
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
 import { createCommandAppender, type QueuedCommand } from './command-appender.js';
 import { readServerTimeMs } from './database-inspection.js';
+import { beginWithLocksSql } from './locked-statement.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import { BEGIN_SHORT_TRANSACTION_SQL } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
@@ -52,7 +53,7 @@ import {
   type WorkflowCall,
 } from './workflow-calls.js';
 import type { BatchableOperation } from './workflow-batch-statements.js';
-import { WorkflowCallBatcher, beginWithLocksSql } from './workflow-call-batcher.js';
+import { WorkflowCallBatcher } from './workflow-call-batcher.js';
 import {
   parseInboxEvents,
   toPartialSnapshot,
@@ -106,6 +107,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
   );
   /** Counts the runtimes that have the store open. */
   readonly #openRefCount: RefCountedResource;
+  /** Whether this store has written outgoing messages since its last claim. */
+  #hasNewOutgoing = false;
 
   /** @param turn resolves in the next turn of the real event loop */
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
@@ -231,6 +234,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
       buildWriteCall(key, write, current && String(current['beginning'])),
     );
     if (written !== undefined) {
+      this.#hasNewOutgoing ||= write.outgoing.length > 0;
       if (write.change.status !== 'continued' && hasEnded(write.change.status)) this.#notifications.send(key, true);
       return toWriteAnswer(write, written);
     }
@@ -255,14 +259,15 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   async takeOutgoing(request: OutgoingRequest): Promise<readonly TakenOutgoing[]> {
     const doing = 'claiming outgoing workflow messages';
-    // The table is usually empty, so check before taking the lock.
-    if (
-      (await this.#query(doing, this.#statements.selectAnyLeasableMessage(request.owner, request.nowMs))).length === 0
-    )
-      return [];
-    return this.#withAdvisoryLock(doing, 'messages', async (client) =>
-      (await queryRows(client, this.#statements.leaseOutgoingMessages(request))).map(parseOutgoingMessageRow),
-    );
+    this.#requireOpen();
+    if (!this.#hasNewOutgoing) {
+      // The table is usually empty, so check before taking the lock.
+      const found = await this.#query(doing, this.#statements.selectAnyLeasableMessage(request.owner, request.nowMs));
+      if (found.length === 0) return [];
+    }
+    this.#hasNewOutgoing = false;
+    const claim = { ...this.#statements.leaseOutgoingMessages(request), lockNames: ['messages'], isPrepared: false };
+    return (await this.#database.lockedQuery(doing, claim)).rows.map(parseOutgoingMessageRow);
   }
 
   async sent(messageIds: readonly string[]): Promise<void> {

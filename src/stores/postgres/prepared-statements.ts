@@ -2,22 +2,35 @@
 import { createHash } from 'node:crypto';
 import { toError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
+import { runPipeline, type PipelinedStatement } from './pipeline.js';
 import type { PostgresClient, PostgresPool, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 
 /** A plan made for a small table scans it. PostgreSQL would keep that plan until the next ANALYZE, despite any growth. */
 const MAX_QUERY_PLAN_AGE_MS = 1_000;
+/** Planning costs more than running, so a quiet connection keeps its plans for this many statements. */
+const MIN_QUERY_PLAN_USES = 50;
+const MAX_QUIET_QUERY_PLAN_AGE_MS = 60_000;
 /** The statement does not exist, or exists already: the session was reset or replaced. */
 const SESSION_CHANGED_SQLSTATES: readonly unknown[] = ['26000', '42P05'];
+
+type Statement = Omit<PipelinedStatement, 'name'>;
+
+const BEGIN: Statement = { text: 'BEGIN ISOLATION LEVEL READ COMMITTED', values: [] };
+const COMMIT: Statement = { text: 'COMMIT', values: [] };
 
 export class PreparedStatements {
   readonly #clock: Clock;
   readonly #statementNameBySql: Map<string, string> = new Map();
-  readonly #plansResetMsByClient: WeakMap<PostgresClient, number> = new WeakMap();
+  readonly #plansByClient: WeakMap<PostgresClient, { readonly madeMs: number; uses: number }> = new WeakMap();
   #isEnabled = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
+  }
+
+  get isEnabled(): boolean {
+    return this.#isEnabled;
   }
 
   async enableIfSupported(pool: PostgresPool, sharesSessions: () => Promise<boolean>): Promise<void> {
@@ -35,13 +48,40 @@ export class PreparedStatements {
   /** @param text one of a bounded set of statements, because connections never drop them */
   async query(connection: PostgresConnection, text: string, values: unknown[]): Promise<PostgresResult> {
     if (!this.#isEnabled) return connection.query(text, values);
-    const nowMs = this.#clock.elapsedMs();
-    const plannedMs = this.#plansResetMsByClient.get(connection.client);
-    if (plannedMs === undefined || nowMs - plannedMs > MAX_QUERY_PLAN_AGE_MS) {
-      this.#plansResetMsByClient.set(connection.client, nowMs);
-      if (plannedMs !== undefined) await connection.query('DISCARD PLANS');
-    }
+    if (this.#needsNewPlans(connection.client)) await connection.query('DISCARD PLANS');
     return connection.query({ name: this.#statementNameFor(text), text }, values);
+  }
+
+  /** Runs a transaction in one round trip. Requires `isEnabled` and `canPipeline`. @returns the rows of `last` */
+  async transaction(
+    connection: PostgresConnection,
+    setUp: readonly Statement[],
+    last: Statement & { readonly isPrepared: boolean },
+  ): Promise<PostgresResult> {
+    if (this.#needsNewPlans(connection.client)) await connection.query('DISCARD PLANS');
+    // `pg` keeps its own list of the statements that it has prepared, so these need other names.
+    const named = ({ text, values }: Statement): PipelinedStatement => ({
+      name: `${this.#statementNameFor(text)}_p`,
+      text,
+      values,
+    });
+    const main = last.isPrepared ? named(last) : { ...last, name: '' };
+    try {
+      return await runPipeline(connection, [named(BEGIN), ...setUp.map(named), main, named(COMMIT)], main);
+    } catch (error) {
+      await connection.rollback();
+      throw error;
+    }
+  }
+
+  /** Counts one use of the connection's plans. */
+  #needsNewPlans(client: PostgresClient): boolean {
+    const nowMs = this.#clock.elapsedMs();
+    const plans = this.#plansByClient.get(client) ?? { madeMs: nowMs, uses: 0 };
+    const maxAgeMs = ++plans.uses < MIN_QUERY_PLAN_USES ? MAX_QUIET_QUERY_PLAN_AGE_MS : MAX_QUERY_PLAN_AGE_MS;
+    const isOld = nowMs - plans.madeMs > maxAgeMs;
+    this.#plansByClient.set(client, isOld ? { madeMs: nowMs, uses: 0 } : plans);
+    return isOld;
   }
 
   /** A name always stands for the same SQL, even if another process prepared it. */

@@ -26,6 +26,13 @@ export type BatchableOperation =
   | 'readSince'
   | 'stream';
 
+type EntrySource = 'calls' | 'parameter' | 'lz4Parameter';
+
+const SELECT_ENTRIES_SQL: Readonly<Record<EntrySource, string>> = {
+  calls: 'SELECT number, entries FROM written WHERE entries IS NOT NULL',
+  parameter: 'SELECT number, $2::text FROM written',
+  lz4Parameter: `SELECT number, $2::text FROM written WHERE set_config('default_toast_compression', 'lz4', true) = 'lz4'`,
+};
 const OPTIONAL_WRITE_CLAUSES: readonly OptionalWriteClause[] = [
   'events',
   'continued',
@@ -72,17 +79,27 @@ export class WorkflowBatchStatements {
     this.#streamTable = table('workflow_stream');
   }
 
-  sqlFor(operation: BatchableOperation, calls: readonly WorkflowCall[], locked: LockedRowPolicy): string {
+  sqlFor(
+    operation: BatchableOperation,
+    calls: readonly WorkflowCall[],
+    locked: LockedRowPolicy,
+    entries: EntrySource = 'calls',
+  ): string {
     const parts = OPTIONAL_WRITE_CLAUSES.filter((part) =>
       calls.some((call) => call.neededWriteClauses?.[part] === true),
     );
-    const name = [operation, locked, ...parts].join();
-    const text = this.#sqlCache.get(name) ?? this.#buildSql(operation, locked, parts);
+    const name = [operation, locked, entries, ...parts].join();
+    const text = this.#sqlCache.get(name) ?? this.#buildSql(operation, locked, parts, entries);
     this.#sqlCache.set(name, text);
     return text;
   }
 
-  #buildSql(operation: BatchableOperation, locked: LockedRowPolicy, parts: readonly OptionalWriteClause[]): string {
+  #buildSql(
+    operation: BatchableOperation,
+    locked: LockedRowPolicy,
+    parts: readonly OptionalWriteClause[],
+    entries: EntrySource,
+  ): string {
     switch (operation) {
       case 'start':
         return this.#startWorkflowSql();
@@ -91,7 +108,7 @@ export class WorkflowBatchStatements {
       case 'acquire':
         return this.#acquireLeaseSql(locked);
       case 'write':
-        return this.#writeWorkflowSql(locked, parts);
+        return this.#writeWorkflowSql(locked, parts, entries);
       case 'inbox':
         return `SELECT w.key, CASE WHEN w.last_event > c.seen THEN (
             SELECT string_agg('[' || e.seq || ',' || e.event || ']', ',' ORDER BY e.seq) FROM ${this.#eventsTable} e
@@ -193,7 +210,7 @@ export class WorkflowBatchStatements {
   }
 
   /** Returns a row if the write is accepted. A call has `seen` if it releases the lease, and `seed` if it continues. */
-  #writeWorkflowSql(locked: LockedRowPolicy, parts: readonly OptionalWriteClause[]): string {
+  #writeWorkflowSql(locked: LockedRowPolicy, parts: readonly OptionalWriteClause[], entries: EntrySource): string {
     const fields = `epoch bigint, write_version bigint, entries text, consumed bigint[], seen bigint, wake_ms float8,
       status text, waits text, error text, result text, ended_ms float8, run_started_ms float8, input text, seed text,
       version bigint, sender text, message_ids text[], messages text[], beginning text, attributes text[],
@@ -222,7 +239,7 @@ export class WorkflowBatchStatements {
           AND (g.unless_new_event IS NOT TRUE OR w.last_event <= g.handled)
         RETURNING g.*, w.was_released, w.last_event),
       ${parts.map((part) => `${this.#writeClauseSql(part)},`).join(' ')}
-      added AS (INSERT INTO ${this.#journalTable} (workflow, entry) SELECT number, entries FROM written WHERE entries IS NOT NULL)
+      added AS (INSERT INTO ${this.#journalTable} (workflow, entry) ${SELECT_ENTRIES_SQL[entries]})
       SELECT key, was_released, CASE WHEN keeps_inbox AND last_event <= handled THEN 0 ELSE last_event END AS last_event
       FROM written`;
   }

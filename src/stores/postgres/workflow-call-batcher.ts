@@ -1,14 +1,15 @@
 // Runs the frequent workflow operations, grouped with those of other workflows.
-import { createHash } from 'node:crypto';
 import { CallBatcher } from './call-batcher.js';
 import type { PostgresRow } from './postgres-client.js';
-import { BEGIN_SHORT_TRANSACTION_SQL } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import type { WorkflowCall } from './workflow-calls.js';
 import { WorkflowBatchStatements, type BatchableOperation, type LockedRowPolicy } from './workflow-batch-statements.js';
 
 /** A group of starts waits this long for a locked key. Then each start runs alone. */
-const SET_BATCH_LOCK_TIMEOUT_SQL = "SET LOCAL lock_timeout = '200ms';";
+const GROUP_LOCK_TIMEOUT_MS = 200;
+/** lz4 needs a fraction of the CPU time of the default method, but not every server has it. */
+const FIND_LZ4_SQL = `SELECT 1 FROM pg_catalog.pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)`;
+const READS: readonly BatchableOperation[] = ['inbox', 'read', 'readSince', 'stream', 'get'];
 
 const SETTINGS_BY_OPERATION: Readonly<
   Record<BatchableOperation, { readonly doing: string; readonly skipsLocked: boolean }>
@@ -28,24 +29,25 @@ type Rows = readonly PostgresRow[];
 
 export class WorkflowCallBatcher {
   readonly #database: PostgresDatabase;
-  readonly #schema: string;
   readonly #nextTick: () => Promise<void>;
   readonly #statements: WorkflowBatchStatements;
   readonly #batcherByOperation: Partial<Record<BatchableOperation, CallBatcher<WorkflowCall, Rows>>> = {};
+  #hasLz4: boolean | undefined;
 
   /** @param turn resolves in the next turn of the real event loop */
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
     this.#database = database;
-    this.#schema = schema;
     this.#nextTick = turn;
     this.#statements = new WorkflowBatchStatements(schema);
   }
 
   /** Resolves after the commit, with the call's row if the statement returned one. */
   run(operation: BatchableOperation, call: WorkflowCall): Promise<Rows> {
+    if (call.largeEntries !== undefined) return this.#writeLarge(call);
     const groups = (this.#batcherByOperation[operation] ??= new CallBatcher<WorkflowCall, Rows>({
       clock: this.#database.clock,
       nextTick: this.#nextTick,
+      sharesResults: READS.includes(operation),
       runBatch: (calls) => this.#runBatch(operation, calls),
       runSingle: (single) => this.#query(operation, [single], 'wait'),
     }));
@@ -69,24 +71,17 @@ export class WorkflowCallBatcher {
   async #query(operation: BatchableOperation, calls: readonly WorkflowCall[], locked: LockedRowPolicy): Promise<Rows> {
     const text = this.#statements.sqlFor(operation, calls, locked);
     const values = [`[${calls.map(({ argumentsJson }) => argumentsJson).join()}]`];
-    const begin = operation === 'start' ? this.#beginWithStartLocksSql(calls, locked) : undefined;
-    return (await this.#database.preparedQuery(SETTINGS_BY_OPERATION[operation].doing, text, values, begin)).rows;
+    const { doing } = SETTINGS_BY_OPERATION[operation];
+    if (operation !== 'start') return (await this.#database.preparedQuery(doing, text, values)).rows;
+    const lockNames = calls.map(({ key }) => key);
+    const lockTimeoutMs = locked === 'skip' ? GROUP_LOCK_TIMEOUT_MS : undefined;
+    return (await this.#database.lockedQuery(doing, { text, values, lockNames, lockTimeoutMs, isPrepared: true })).rows;
   }
 
-  #beginWithStartLocksSql(calls: readonly WorkflowCall[], locked: LockedRowPolicy): string {
-    const keys = calls.map(({ key }) => key);
-    return beginWithLocksSql(this.#schema, keys, locked === 'skip' ? SET_BATCH_LOCK_TIMEOUT_SQL : '');
+  async #writeLarge(call: WorkflowCall): Promise<Rows> {
+    const { doing } = SETTINGS_BY_OPERATION.write;
+    this.#hasLz4 ??= (await this.#database.query(doing, FIND_LZ4_SQL)).rows.length > 0;
+    const text = this.#statements.sqlFor('write', [call], 'wait', this.#hasLz4 ? 'lz4Parameter' : 'parameter');
+    return (await this.#database.preparedQuery(doing, text, [`[${call.argumentsJson}]`, call.largeEntries])).rows;
   }
-}
-
-/**
- * Begins a transaction with advisory locks, sorted to prevent deadlocks. READ COMMITTED lets the transaction see commits
- * made while it waited.
- */
-export function beginWithLocksSql(schema: string, names: readonly string[], settings: string = ''): string {
-  const locks = names
-    .toSorted()
-    .map((name) => createHash('sha256').update(`pulsework workflow of ${schema} ${name}`).digest().readBigInt64BE());
-  return `${BEGIN_SHORT_TRANSACTION_SQL} ${settings}
-    SELECT count(pg_advisory_xact_lock(n)) FROM unnest('{${locks.join()}}'::bigint[]) n`;
 }

@@ -10,7 +10,7 @@ import type {
   WorkflowKey,
   WorkflowWrite,
 } from '../../ports/workflow-store.js';
-import type { GroupedCall } from './call-batcher.js';
+import { MAX_GROUPED_CALL_JSON_LENGTH, type GroupedCall } from './call-batcher.js';
 import { toIndexableKey } from './indexable-key.js';
 import {
   toAttributeIndexKey,
@@ -24,6 +24,8 @@ import {
 export type OptionalWriteClause = 'events' | 'continued' | 'outgoing' | 'attributes' | 'stream';
 
 export interface WorkflowCall extends GroupedCall {
+  /** Entries that are too large for a group. As a parameter of their own, they are not escaped a second time. */
+  readonly largeEntries?: string | undefined;
   readonly neededWriteClauses?: Readonly<Record<OptionalWriteClause, boolean>>;
 }
 
@@ -72,11 +74,13 @@ export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning
   const { change, consumed, entries, outgoing, release, attributes, keepsInbox, unlessNewEvent, streamBatches } = write;
   const continued = change.status === 'continued';
   const ends = !continued && hasEnded(change.status);
+  // Readers join the rows of a journal with commas, so one row can hold all entries of a write.
+  const row = continued || entries.length === 0 ? undefined : JSON.stringify(entries).slice(1, -1);
+  const largeEntries = row !== undefined && row.length > MAX_GROUPED_CALL_JSON_LENGTH ? row : undefined;
   const call = buildWorkflowCall(key, {
     epoch: write.epoch,
     write_version: write.expectedVersion,
-    // Readers join the rows of a journal with commas, so one row can hold all entries of a write.
-    entries: continued || entries.length === 0 ? undefined : JSON.stringify(entries).slice(1, -1),
+    entries: largeEntries === undefined ? row : undefined,
     consumed,
     last_consumed: continued ? consumed.reduce((last, seq) => Math.max(last, seq), 0) : undefined,
     seen: release?.seen,
@@ -102,7 +106,7 @@ export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning
     attributes: attributes !== undefined,
     stream: streamBatches !== undefined,
   };
-  return { key: call.key, argumentsJson: call.argumentsJson, neededWriteClauses: parts };
+  return { key: call.key, argumentsJson: call.argumentsJson, neededWriteClauses: parts, largeEntries };
 }
 
 function toAttributeIndexKeys(attributes: WorkflowState['attributes']): readonly string[] {

@@ -18,6 +18,12 @@ import {
   toWorkflowIndexKey,
 } from './workflow-rows.js';
 
+/**
+ * An SQL expression that lets the commit return before it is on disk. Only for the outbox: a claim that a server crash
+ * forgets is like one that has expired, and a forgotten deletion repeats a message with its id, as a worker's crash does.
+ */
+const SKIP_FLUSH_SQL = `set_config('synchronous_commit', 'off', true)`;
+
 export interface Statement {
   readonly text: string;
   readonly values: unknown[];
@@ -149,7 +155,7 @@ export class WorkflowStatements {
         ORDER BY own.seq LIMIT $4),
       taken AS (UPDATE ${this.#outgoingMessagesTable} o SET owner = $1::text, until_ms = $3
         WHERE o.seq = ANY (ARRAY(SELECT seq FROM picked)) RETURNING o.seq, o.key, o.message)
-      SELECT key, message FROM taken ORDER BY seq`;
+      SELECT key, message, ${SKIP_FLUSH_SQL} FROM taken ORDER BY seq`;
     return {
       text,
       values: [toStorableText(owner), nowMs, nowMs + leaseMs, limit, exceptWorkflows.map(serializeWorkflowKey)],
@@ -157,7 +163,8 @@ export class WorkflowStatements {
   }
 
   deleteSentMessages(messageIds: readonly string[]): Statement {
-    const text = `DELETE FROM ${this.#outgoingMessagesTable} WHERE message_id = ANY ($1::text[])`;
+    const text = `WITH gone AS (DELETE FROM ${this.#outgoingMessagesTable} WHERE message_id = ANY ($1::text[]))
+      SELECT ${SKIP_FLUSH_SQL}`;
     return { text, values: [messageIds.map(toIndexableKey)] };
   }
 

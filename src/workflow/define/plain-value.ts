@@ -6,9 +6,12 @@ import { watchCopy } from './lost-getters.js';
 
 const TYPE_TAG_KEY = '$pulsework';
 
+/** The field names and indexes that lead to a part of a value. */
+type Path = (number | string)[];
+
 class UnstorableValueError extends Error {
-  constructor(path: string, what: string) {
-    super(`${path === '' ? 'it' : path} is ${what}`);
+  constructor(path: Path, what: string) {
+    super(`${path.length === 0 ? 'it' : `.${path.join('.')}`} is ${what}`);
   }
 }
 
@@ -19,7 +22,7 @@ class UnstorableValueError extends Error {
  */
 export function toStoredValue(value: unknown, what: string): unknown {
   try {
-    return value === undefined ? undefined : encode(value, '', new Set());
+    return value === undefined ? undefined : encode(value, [], new Set());
   } catch (error) {
     const rule = `${what} must consist of JSON data, Date, Map, Set, bigint and Uint8Array values`;
     if (error instanceof UnstorableValueError)
@@ -98,7 +101,7 @@ function taggedValue(type: string, value: unknown): unknown {
   return { [TYPE_TAG_KEY]: type, value };
 }
 
-function encode(value: unknown, path: string, above: Set<object>): unknown {
+function encode(value: unknown, path: Path, above: Set<object>): unknown {
   if (value === undefined) return taggedValue('undefined', null);
   if (typeof value === 'bigint') return taggedValue('bigint', String(value));
   if (typeof value === 'number' && !Number.isFinite(value)) throw new UnstorableValueError(path, String(value));
@@ -113,8 +116,13 @@ function encode(value: unknown, path: string, above: Set<object>): unknown {
   return encoded;
 }
 
-function encodeObject(value: object, path: string, above: Set<object>): unknown {
-  const encodePart = (part: unknown, name: number | string): unknown => encode(part, `${path}.${name}`, above);
+function encodeObject(value: object, path: Path, above: Set<object>): unknown {
+  const encodePart = (part: unknown, name: number | string): unknown => {
+    path.push(name);
+    const encoded = encode(part, path, above);
+    path.pop();
+    return encoded;
+  };
   if (Array.isArray(value)) return Array.from(value, encodePart);
   // Unlike `instanceof`, this recognises values from other realms.
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
@@ -124,10 +132,12 @@ function encodeObject(value: object, path: string, above: Set<object>): unknown 
   if (type === 'Uint8Array' || type === 'ArrayBuffer')
     return taggedValue(Buffer.isBuffer(value) ? 'Buffer' : type, Buffer.from(value as Uint8Array).toString('base64'));
   if (type !== 'Object' || hasUnserializableState(value)) throw new UnstorableValueError(path, describeValue(value));
-  const entries = Object.entries(value)
-    .filter(([, part]) => part !== undefined)
-    .map(([name, part]) => [name, encodePart(part, name)] as const);
-  return Object.hasOwn(value, TYPE_TAG_KEY) ? taggedValue('Object', entries) : Object.fromEntries(entries);
+  const fields: Record<string, unknown> = {};
+  for (const name of Object.keys(value)) {
+    const part = (value as typeof fields)[name];
+    if (part !== undefined) setField(fields, name, encodePart(part, name));
+  }
+  return Object.hasOwn(value, TYPE_TAG_KEY) ? taggedValue('Object', Object.entries(fields)) : fields;
 }
 
 /** Detects objects that their enumerable fields do not describe. */
@@ -145,5 +155,14 @@ function isPlainObject(value: object): boolean {
 }
 
 function mapFields(value: object, map: (part: unknown) => unknown): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, map(part)]));
+  const fields: Record<string, unknown> = {};
+  for (const name of Object.keys(value)) setField(fields, name, map((value as typeof fields)[name]));
+  return fields;
+}
+
+/** Assignment is much faster than `Object.fromEntries`, but is wrong for inherited names such as `__proto__`. */
+function setField(fields: Record<string, unknown>, name: string, value: unknown): void {
+  if (name in fields)
+    Object.defineProperty(fields, name, { value, enumerable: true, writable: true, configurable: true });
+  else fields[name] = value;
 }

@@ -3,7 +3,7 @@ import { postgresWorkflowStore, type PostgresPool } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import { memoryWorkflowStore, type WorkflowKey, type WorkflowStore, type WorkflowWrite } from 'pulsework/workflow';
 import { expect } from 'vitest';
-import { beginWithLocksSql } from '../../../src/stores/postgres/workflow-call-batcher.js';
+import { beginWithLocksSql } from '../../../src/stores/postgres/locked-statement.js';
 import { toWorkflowIndexKey } from '../../../src/stores/postgres/workflow-rows.js';
 import { pgbouncerMissing, startPgBouncer } from '../../support/servers/postgres/pgbouncer.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';

@@ -1,0 +1,61 @@
+// Runs a statement under advisory locks. READ COMMITTED lets it see the commits that were made while it waited for them.
+import { createHash } from 'node:crypto';
+import { canPipeline } from './pipeline.js';
+import type { PostgresResult } from './postgres-client.js';
+import {
+  BEGIN_SHORT_TRANSACTION_SQL,
+  LOCK_TIMEOUT_MS,
+  SET_SHORT_TRANSACTION_LIMITS_SQL,
+  type PostgresConnection,
+} from './postgres-connection.js';
+import type { PreparedStatements } from './prepared-statements.js';
+
+const SET_LIMITS_SQL = `SELECT set_config('lock_timeout', $1, true), ${SET_SHORT_TRANSACTION_LIMITS_SQL}`;
+/** The subquery hides the length of the array, so that the server keeps one plan. */
+const LOCK_SQL = 'SELECT count(pg_advisory_xact_lock(n)) FROM unnest((SELECT $1::bigint[])) n';
+
+export interface LockedStatement {
+  /** Must return only text columns. */
+  readonly text: string;
+  readonly values: unknown[];
+  readonly lockNames: readonly string[];
+  readonly lockTimeoutMs?: number | undefined;
+  /** For a frequent statement whose best plan does not depend on its values. */
+  readonly isPrepared: boolean;
+}
+
+/** Takes one round trip where the driver and the pooler allow that, and three otherwise. */
+export function runLocked(
+  connection: PostgresConnection,
+  prepared: PreparedStatements,
+  schema: string,
+  statement: LockedStatement,
+): Promise<PostgresResult> {
+  const { text, values, lockNames, lockTimeoutMs = LOCK_TIMEOUT_MS, isPrepared } = statement;
+  if (prepared.isEnabled && canPipeline(connection.client, values)) {
+    const setUp = [
+      { text: SET_LIMITS_SQL, values: [lockTimeoutMs] },
+      { text: LOCK_SQL, values: [lockKeysOf(schema, lockNames)] },
+    ];
+    return prepared.transaction(connection, setUp, statement);
+  }
+  const settings = lockTimeoutMs === LOCK_TIMEOUT_MS ? '' : `SET LOCAL lock_timeout = ${lockTimeoutMs};`;
+  return connection.transaction(
+    () => (isPrepared ? prepared.query(connection, text, values) : connection.query(text, values)),
+    beginWithLocksSql(schema, lockNames, settings),
+  );
+}
+
+/** Begins a transaction with advisory locks. */
+export function beginWithLocksSql(schema: string, names: readonly string[], settings: string = ''): string {
+  return `${BEGIN_SHORT_TRANSACTION_SQL} ${settings}
+    SELECT count(pg_advisory_xact_lock(n)) FROM unnest('${lockKeysOf(schema, names)}'::bigint[]) n`;
+}
+
+/** An SQL array, sorted to prevent deadlocks. */
+function lockKeysOf(schema: string, names: readonly string[]): string {
+  const keys = names
+    .toSorted()
+    .map((name) => createHash('sha256').update(`pulsework workflow of ${schema} ${name}`).digest().readBigInt64BE());
+  return `{${keys.join()}}`;
+}

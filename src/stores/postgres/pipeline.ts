@@ -1,0 +1,89 @@
+// Sends the statements of a transaction in one round trip. Unlike the parts of one statement, each of them sees the
+// commits that were made while an earlier one waited for a lock.
+import { deferred } from '../../core/base/waits.js';
+import type { PgClient } from './pg-driver.js';
+import type { PostgresResult, PostgresRow } from './postgres-client.js';
+import type { PostgresConnection } from './postgres-connection.js';
+
+/** The socket must accept a pipeline in one write. Otherwise a worker could freeze halfway, and keep its locks. */
+const MAX_PIPELINED_LENGTH = 32 * 1024;
+
+export interface PipelinedStatement {
+  /** Empty for a statement that is planned for each call. */
+  readonly name: string;
+  readonly text: string;
+  /** Strings, numbers and arrays of them. */
+  readonly values: readonly unknown[];
+}
+
+/** The protocol writer of `pg`. */
+type Protocol = Record<'close' | 'parse' | 'bind' | 'describe' | 'execute' | 'sync', (message?: object) => void> & {
+  readonly stream: { cork?(): void; uncork?(): void };
+};
+
+const PARSED_NAMES_BY_CLIENT: WeakMap<PgClient, Set<string>> = new WeakMap();
+
+/** The native client of `pg` has no protocol writer, and its own pipeline mode rejects custom queries. */
+export function canPipeline(client: PgClient, values: readonly unknown[]): boolean {
+  const hasWriter = client.connection !== undefined && 'parse' in client.connection;
+  return hasWriter && Reflect.get(client, 'pipeline') !== true && values.join().length <= MAX_PIPELINED_LENGTH;
+}
+
+/** @returns the rows of `main`, one of the statements, with every value as text */
+export async function runPipeline(
+  connection: PostgresConnection,
+  statements: readonly PipelinedStatement[],
+  main: PipelinedStatement,
+): Promise<PostgresResult> {
+  const parsedNames = PARSED_NAMES_BY_CLIENT.get(connection.client) ?? new Set();
+  // After an error, it is unknown which statements exist.
+  PARSED_NAMES_BY_CLIENT.delete(connection.client);
+  const answer = deferred<PostgresResult>();
+  const rows: PostgresRow[] = [];
+  let columns: readonly { readonly name: string }[] = [];
+  // `pg` returns a custom query as it is, and code that wraps `client.query` expects a promise.
+  const query = Object.assign(answer.promise, {
+    text: main.text,
+    // Timeouts and tracing replace this member.
+    callback: (error?: Error): void => (error ? answer.reject(error) : answer.resolve({ rows, rowCount: rows.length })),
+    submit: (protocol: Protocol): void => writeStatements(protocol, statements, main, parsedNames),
+    handleRowDescription: ({ fields }: { fields: typeof columns }): void => void (columns = fields),
+    handleDataRow({ fields }: { fields: readonly unknown[] }): void {
+      if (columns.length > 0) rows.push(Object.fromEntries(columns.map(({ name }, at) => [name, fields[at]])));
+    },
+    handleCommandComplete: (): void => void (columns = []),
+    handleError: (error: Error): void => query.callback(error),
+    handleReadyForQuery: (): void => query.callback(),
+  });
+  const result = await connection.query(query);
+  PARSED_NAMES_BY_CLIENT.set(connection.client, parsedNames);
+  return result;
+}
+
+function writeStatements(
+  protocol: Protocol,
+  statements: readonly PipelinedStatement[],
+  main: PipelinedStatement,
+  parsedNames: Set<string>,
+): void {
+  protocol.stream.cork?.();
+  for (const statement of statements) {
+    const { name, text, values } = statement;
+    if (!parsedNames.has(name)) {
+      // Closing a missing statement is allowed.
+      protocol.close({ type: 'S', name });
+      protocol.parse({ name, text });
+      if (name !== '') parsedNames.add(name);
+    }
+    protocol.bind({ statement: name, values: values.map(toParameterText) });
+    if (statement === main) protocol.describe({ type: 'P' });
+    protocol.execute();
+  }
+  protocol.sync();
+  protocol.stream.uncork?.();
+}
+
+function toParameterText(value: unknown): string {
+  if (!Array.isArray(value)) return String(value);
+  return `{${value.map((each) => `"${String(each).replace(/["\\]/g, '\\$&')}"`).join()}}`;
+}

@@ -1,0 +1,103 @@
+// The workflow store sends a transaction at once, and does no work twice.
+import type pg from 'pg';
+import { postgresWorkflowStore } from 'pulsework/postgres';
+import { FakeClock } from 'pulsework/testing';
+import { expect, onTestFinished, vi } from 'vitest';
+import { beginWithLocksSql } from '../../../src/stores/postgres/locked-statement.js';
+import { toWorkflowIndexKey } from '../../../src/stores/postgres/workflow-rows.js';
+import {
+  WORKFLOW_KEY as KEY,
+  createWorkflowWrite,
+  startAndAcquireLease,
+} from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
+import { test, type PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
+
+const NEW = { version: 1, input: null, seed: 's', attributes: {} };
+
+async function openStore(postgres: PostgresPlace, options: pg.PoolConfig = {}) {
+  const pool = postgres.newPool({ max: 1, idleTimeoutMillis: 0, ...options });
+  const clock = new FakeClock();
+  const store = postgresWorkflowStore({ pool, schema: postgres.schema, clock });
+  await store.open();
+  onTestFinished(() => store.close());
+  const client = await pool.connect();
+  client.release();
+  return { store, clock, client, query: vi.spyOn(client, 'query') };
+}
+
+test.for([
+  [1, {}],
+  [1, { query_timeout: 60_000 }],
+  [3, { pipeline: true }],
+] as const)('a start takes %i round trips with the pool options %j', async ([count, options], { postgres }) => {
+  const { store, query } = await openStore(postgres, options);
+
+  expect([await store.start(KEY, NEW, 0), await store.start(KEY, NEW, 0)]).toEqual([true, false]);
+  expect(query).toHaveBeenCalledTimes(2 * count);
+});
+
+test('a start works if the application wraps the promise of each query', async ({ postgres }) => {
+  const { store, client, query } = await openStore(postgres);
+  query.mockRestore();
+  const original = client.query.bind(client);
+  const answered = vi.fn<() => void>();
+  Object.assign(client, { query: (text: string, values: unknown[]) => original(text, values).finally(answered) });
+
+  expect(await store.start(KEY, NEW, 0)).toBe(true);
+  expect(answered).toHaveBeenCalledTimes(1);
+});
+
+test('a rejected start leaves its connection usable', async ({ postgres }) => {
+  const { store } = await openStore(postgres);
+  await postgres.pool.query(`ALTER TABLE ${postgres.schema}.workflow ADD CHECK (id <> 'forbidden')`);
+
+  await expect(store.start({ ...KEY, id: 'forbidden' }, NEW, 0)).rejects.toMatchObject({ code: 'STORE_FAILED' });
+  expect(await store.start(KEY, NEW, 0)).toBe(true);
+});
+
+test('a start receives an early signal that was committed while it waited for its lock', async ({ postgres }) => {
+  const { store } = await openStore(postgres);
+  const signal = { eventId: 'early', kind: 'signal', name: 'paid' } as const;
+  await store.append({ ...KEY, id: 'other' }, signal, { nowMs: 0, keepMs: 1_000 });
+  const holder = await postgres.pool.connect();
+  await holder.query(beginWithLocksSql(postgres.schema, [toWorkflowIndexKey(KEY)]));
+  await holder.query(`UPDATE ${postgres.schema}.workflow_signal SET key = $1`, [toWorkflowIndexKey(KEY)]);
+  const starting = store.start(KEY, NEW, 0);
+  await postgres.waiting(1);
+  await holder.query('COMMIT');
+  holder.release();
+  await starting;
+
+  expect(await store.inbox(KEY, 0)).toMatchObject([signal]);
+});
+
+test('a quiet connection keeps its plans for a minute', async ({ postgres }) => {
+  const { store, clock, query } = await openStore(postgres);
+  for (let second = 0; second < 70; second += 2) await store.get(KEY).then(() => clock.advanceBy(2_000));
+
+  expect(query.mock.calls.filter(([text]) => text === 'DISCARD PLANS')).toHaveLength(1);
+});
+
+test('identical reads share a statement, but not their objects', async ({ postgres }) => {
+  const { store, query } = await openStore(postgres);
+  await store.start(KEY, { ...NEW, input: [1] }, 0);
+  query.mockClear();
+  const [first, second] = await Promise.all([store.get(KEY), store.get(KEY)]);
+
+  expect(query).toHaveBeenCalledTimes(1);
+  expect([first?.input, second?.input]).toEqual([[1], [1]]);
+  expect(first?.input).not.toBe(second?.input);
+});
+
+test('a large journal entry is read back unchanged, and leaves the settings of its connection alone', async ({
+  postgres,
+}) => {
+  const { store, client } = await openStore(postgres);
+  const settings = async () => (await client.query<object>('SELECT name, setting FROM pg_settings')).rows;
+  const before = await settings();
+  const entries = [{ kind: 'command', at: 0, command: 'step', name: `'"\\\0\ud800é`.repeat(10_000), atMs: 0 }] as const;
+  await store.write(KEY, createWorkflowWrite(await startAndAcquireLease(store), { entries }));
+
+  expect((await store.read(KEY))?.journal).toEqual(entries);
+  expect(await settings()).toEqual(before);
+});
