@@ -2,6 +2,7 @@
 import { PulseworkError, toError } from '../core/base/errors.js';
 import { OperationStalls } from '../ports/operation-stalls.js';
 import { pollTimersByStore } from '../ports/poll-timers.js';
+import { wakeUpChannelByStore } from '../ports/wake-up-channel.js';
 import type { MessageProperties } from '../core/message/properties.js';
 import type {
   WorkflowKey,
@@ -170,7 +171,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.changes = options.store.changes;
     this.endNotifier = new WorkflowEndNotifier(this.changes);
     this.directEventWriter = new DirectEventWriter(this, context.publishers);
-    this.#barrierPublisher = new BarrierPublisher(context, this.owner);
+    this.#barrierPublisher = new BarrierPublisher(context, this.owner, wakeUpChannelByStore.get(options.store));
     this.#options = options;
     this.#context = context;
     this.configSchedules = new ConfigSchedules(this);
@@ -258,6 +259,9 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       scanIntervalMs,
       scanTimers: pollTimersByStore.get(this.#options.store),
       onScanForDueWorkflows,
+      wakeUpChannel: wakeUpChannelByStore.get(this.#options.store),
+      workflowNames: this.ownNames,
+      passOn: (key) => void this.#barrierPublisher.publishWakeUp(key, {}),
       createControllerTask: (key) => createInternalTask(key, this),
     });
   }
@@ -340,6 +344,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.configSchedules.close();
     await this.#activationScheduler.drain();
     if (!this.#isClientOnly) await this.#outboxRelay.drain();
+    if (wakeUpChannelByStore.has(this.#options.store)) await this.#barrierPublisher.drain();
   }
 
   interrupt(reason: Error): void {
@@ -470,8 +475,9 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   }
 
   dispatch(key: WorkflowKey, terminates: boolean, traceContext?: MessageProperties): void {
-    if (!this.ownNames.includes(key.name) || !this.#activationScheduler.wakeUnlessBusy(key, terminates))
-      void this.#barrierPublisher.wake(key, traceContext);
+    if (!this.ownNames.includes(key.name)) this.#barrierPublisher.wake(key, traceContext);
+    else if (!this.#activationScheduler.wakeUnlessBusy(key, terminates))
+      void this.#barrierPublisher.publishWakeUp(key, traceContext);
   }
 
   requestBarrier(key: WorkflowKey, due: TimerTimes): void {

@@ -5,6 +5,7 @@ import { toError } from '../../core/base/errors.js';
 import { RefCountedResource } from '../../core/records/ref-counted-resource.js';
 import { toStorableText } from '../../core/records/stored-text.js';
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
+import { wakeUpChannelByStore } from '../../ports/wake-up-channel.js';
 import { PolledWorkflowChanges } from '../../ports/workflow-changes.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type {
@@ -39,9 +40,11 @@ import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-databa
 import { createCommandAppender, type QueuedCommand } from './command-appender.js';
 import { readServerTimeMs } from './database-inspection.js';
 import { beginWithLocksSql } from './locked-statement.js';
+import { NotificationListener } from './notification-listener.js';
 import type { PostgresQuerier, PostgresRow } from './postgres-client.js';
 import { BEGIN_SHORT_TRANSACTION_SQL } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
+import { WorkerWakeUps } from './worker-wake-ups.js';
 import { deleteStatement, restoreStatement, takeEarlySignalsStatement } from './workflow-admin-statements.js';
 import {
   buildAcquireLeaseCall,
@@ -100,6 +103,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   readonly #statements: WorkflowStatements;
   readonly #callBatcher: WorkflowCallBatcher;
   readonly #streamTable: WorkflowStreamTable;
+  readonly #wakeUps: WorkerWakeUps;
   readonly #notifications: WorkflowNotifications;
   readonly #appendCommand: WorkflowStore['append'] = createCommandAppender(
     (key, event, times) => this.#appendEvent(key, event, times),
@@ -112,7 +116,12 @@ export class PostgresWorkflowStore implements WorkflowStore {
 
   /** @param turn resolves in the next turn of the real event loop */
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
-    this.#notifications = new WorkflowNotifications(database, schema, (key, ended) => this.changes.report(key, ended));
+    const listener = new NotificationListener(database);
+    this.#wakeUps = new WorkerWakeUps(database, schema, listener, turn);
+    wakeUpChannelByStore.set(this, this.#wakeUps);
+    this.#notifications = new WorkflowNotifications(database, schema, listener, (key, ended) =>
+      this.changes.report(key, ended),
+    );
     this.changes = new PolledWorkflowChanges(database.clock, (keys) => this.#readNews(keys), this.#notifications);
     this.name = database.name;
     this[STORE_DATABASE_KEY] = database;
@@ -137,6 +146,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
         await this.#database.enablePreparedStatements();
         await this.#database.enableExtraConnections();
         this.#notifications.open();
+        this.#wakeUps.open();
       },
       () => undefined,
     );
@@ -157,6 +167,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   close(): Promise<void> {
     return this.#openRefCount.close(async () => {
       this.#notifications.close();
+      this.#wakeUps.close();
       this.#database.closeExtraConnections();
     });
   }

@@ -7,21 +7,14 @@ import { seconds } from '../../core/base/options.js';
 import { PollingLoop } from '../../core/base/timers.js';
 import type { ChangeChannel } from '../../ports/workflow-changes.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import type { PgPool } from './pg-driver.js';
-import {
-  HEARTBEAT_INTERVAL_MS,
-  HEARTBEAT_TIMEOUT_MS,
-  sessionIdleTimeoutSql,
-  type PostgresConnection,
-} from './postgres-connection.js';
+import { MAX_PAYLOAD_BYTES, type ChannelSubscription, type NotificationListener } from './notification-listener.js';
+import { HEARTBEAT_INTERVAL_MS } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
 
-/** PostgreSQL accepts 7,999 bytes. */
-const MAX_PAYLOAD_BYTES = 7_900;
 const MAX_UNSENT_PAYLOADS = 100;
 /** A sender that finds no listener sends nothing for this long. */
 const SILENCE_MS = seconds(1);
-/** The connection closes after this long without a waiting caller. */
+/** The subscription ends after this long without a waiting caller. */
 const LISTEN_IDLE_MS = seconds(30);
 const NOTIFY_SQL = `SELECT pg_notify($1, payload) FROM unnest($2::text[]) payload
   WHERE (SELECT NOT pg_try_advisory_xact_lock($3::bigint))`;
@@ -33,27 +26,33 @@ type OnReport = (key: WorkflowKey, ended: boolean) => boolean;
 export class WorkflowNotifications implements ChangeChannel {
   readonly #database: PostgresDatabase;
   readonly #onReport: OnReport;
-  readonly #channel: string;
+  readonly #listener: NotificationListener;
+  readonly #subscription: ChannelSubscription;
   readonly #lock: string;
   readonly #upkeep: PollingLoop;
   readonly #unsent: { readonly reports: string[]; bytes: number }[] = [];
-  #connection: PostgresConnection | undefined;
   #isSending = false;
   #silentUntilMs = -Infinity;
   #neededMs = -Infinity;
   #isOpen = false;
 
-  constructor(database: PostgresDatabase, schema: string, onReport: OnReport) {
+  constructor(database: PostgresDatabase, schema: string, listener: NotificationListener, onReport: OnReport) {
     const hash = createHash('sha256').update(`pulsework workflow changes of ${schema}`).digest();
     this.#database = database;
     this.#onReport = onReport;
-    this.#channel = `pulsework_${hash.toString('hex', 0, 16)}`;
+    this.#listener = listener;
     this.#lock = String(hash.readBigInt64BE());
-    this.#upkeep = new PollingLoop(database.clock, HEARTBEAT_INTERVAL_MS, () => this.#checkConnection());
+    this.#subscription = {
+      channel: `pulsework_${hash.toString('hex', 0, 16)}`,
+      lockSql: `SELECT pg_advisory_lock_shared('${this.#lock}'::bigint)`,
+      unlockSql: `SELECT pg_advisory_unlock_shared('${this.#lock}'::bigint)`,
+      onPayload: (reports) => this.#receive(reports as Report[]),
+    };
+    this.#upkeep = new PollingLoop(database.clock, HEARTBEAT_INTERVAL_MS, () => this.#stopIfIdle());
   }
 
   get isListening(): boolean {
-    return this.#connection?.isOpen === true;
+    return this.#listener.isListening(this.#subscription);
   }
 
   open(): void {
@@ -70,7 +69,7 @@ export class WorkflowNotifications implements ChangeChannel {
     if (!this.#database.mayListen) return this.#stopListening();
     if (this.#upkeep.isRunning || !this.#isOpen) return;
     this.#upkeep.start();
-    this.#listen().catch(() => this.#connection?.close());
+    this.#listener.add(this.#subscription);
   }
 
   send({ name, id }: WorkflowKey, ended: boolean): void {
@@ -91,7 +90,11 @@ export class WorkflowNotifications implements ChangeChannel {
     // The other writes of the same group end in this turn.
     await Promise.resolve();
     while (this.#unsent.length > 0 && this.#isOpen) {
-      const values = [this.#channel, this.#unsent.splice(0).map(({ reports }) => `[${reports.join()}]`), this.#lock];
+      const values = [
+        this.#subscription.channel,
+        this.#unsent.splice(0).map(({ reports }) => `[${reports.join()}]`),
+        this.#lock,
+      ];
       const sent = await this.#database.preparedQuery('notifying callers', NOTIFY_SQL, values).catch(() => undefined);
       if (sent === undefined || sent.rows.length === 0)
         this.#silentUntilMs = this.#database.clock.elapsedMs() + SILENCE_MS;
@@ -99,37 +102,18 @@ export class WorkflowNotifications implements ChangeChannel {
     this.#isSending = false;
   }
 
-  async #listen(): Promise<void> {
-    const connection = await this.#database.connections.connectEvenIfPoolFull();
-    if (!this.#upkeep.isRunning || this.isListening) {
-      connection.close();
-      return;
-    }
-    this.#connection = connection;
-    connection.client.on('notification', (message?: { readonly payload?: string }) => this.#receive(message?.payload));
-    await connection.query(`LISTEN ${this.#channel};
-      SELECT pg_advisory_lock_shared('${this.#lock}'::bigint), ${sessionIdleTimeoutSql(HEARTBEAT_TIMEOUT_MS)}`);
+  #receive(reports: readonly Report[]): void {
+    for (const [name, id, ended] of reports)
+      if (this.#onReport({ name, id }, ended)) this.#neededMs = this.#database.clock.elapsedMs();
   }
 
-  #receive(payload: string = ''): void {
-    try {
-      for (const [name, id, ended] of JSON.parse(payload) as Report[])
-        if (this.#onReport({ name, id }, ended)) this.#neededMs = this.#database.clock.elapsedMs();
-    } catch {
-      // Any database user can notify the channel, and an error in a listener of `pg` would crash the process.
-    }
-  }
-
-  /** After a failure, the next waiting caller connects again. */
-  async #checkConnection(): Promise<void> {
-    const { ending }: PgPool = this.#database.pool;
-    const isIdle = this.#database.clock.elapsedMs() - this.#neededMs > LISTEN_IDLE_MS;
-    if (!this.isListening || isIdle || ending === true || !this.#database.mayListen) this.#stopListening();
-    else await this.#connection?.query('-- pulsework heartbeat').catch(() => this.#stopListening());
+  /** After a failure, the next waiting caller subscribes again. */
+  #stopIfIdle(): void {
+    if (!this.isListening || this.#database.clock.elapsedMs() - this.#neededMs > LISTEN_IDLE_MS) this.#stopListening();
   }
 
   #stopListening(): void {
     this.#upkeep.stop();
-    this.#connection?.close();
+    this.#listener.remove(this.#subscription);
   }
 }

@@ -4,10 +4,12 @@ import { jsonCodec } from '../../core/message/codec.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { OperationStalls } from '../../ports/operation-stalls.js';
+import type { WakeUpChannel } from '../../ports/wake-up-channel.js';
 import type { ExtensionContext } from '../../runtime/extension.js';
 import type { PendingPublish } from '../../runtime/state/pending-settlement.js';
 import { eventTopicName, type EventMessage } from '../events/event-message.js';
 import { WAKE_UP_TIME, createBarrierEvent, createReceiptBarrier } from '../records/barrier-event.js';
+import { queryOfWakeUp } from '../records/queries.js';
 
 /** Bounds memory while the broker is unreachable. Further barriers are dropped. */
 const MAX_PENDING_PUBLISHES = 10_000;
@@ -15,14 +17,18 @@ const MAX_PENDING_PUBLISHES = 10_000;
 export class BarrierPublisher {
   readonly #context: ExtensionContext;
   readonly #senderId: string;
+  readonly #wakeUpChannel: WakeUpChannel | undefined;
   readonly #stalls: OperationStalls;
+  readonly #pendingWakeUps: Set<Promise<void>> = new Set();
+  #isClosed = false;
   #sentCount = 0;
   #pendingCount = 0;
 
-  constructor(context: ExtensionContext, senderId: string) {
+  constructor(context: ExtensionContext, senderId: string, wakeUpChannel?: WakeUpChannel) {
     const { options, stalls } = context;
     this.#context = context;
     this.#senderId = senderId;
+    this.#wakeUpChannel = wakeUpChannel;
     this.#stalls = new OperationStalls({
       clock: options.clock,
       stalls,
@@ -40,8 +46,31 @@ export class BarrierPublisher {
     return this.#publish(key, {}, createReceiptBarrier(key.id, callId));
   }
 
+  /** Wakes a worker through the store if it can, and otherwise through the broker. */
+  wake(key: WorkflowKey, traceContext: MessageProperties | undefined): void {
+    const sending: Promise<void> = this.#sendWakeUp(key, traceContext).finally(() =>
+      this.#pendingWakeUps.delete(sending),
+    );
+    this.#pendingWakeUps.add(sending);
+  }
+
+  /** Waits for the calls of `wake`. Without its wake-up, a workflow would wait for the next scan. */
+  async drain(): Promise<void> {
+    await Promise.allSettled(this.#pendingWakeUps);
+  }
+
+  #sendWakeUp(key: WorkflowKey, traceContext: MessageProperties | undefined): Promise<void> {
+    // The key of a query names no stored record, so the channel could not check that it was taken.
+    if (this.#wakeUpChannel === undefined || queryOfWakeUp(key) !== undefined)
+      return this.publishWakeUp(key, traceContext);
+    return this.#wakeUpChannel.send(key, this.#context.options.clock.now(), async (isLate) => {
+      // Later, the active context is that of another call.
+      if (!this.#isClosed) await this.publishWakeUp(key, isLate ? (traceContext ?? {}) : traceContext);
+    });
+  }
+
   /** A wake-up belongs to the trace of the call that caused it. @param traceContext @default the active context */
-  async wake(key: WorkflowKey, traceContext: MessageProperties | undefined): Promise<void> {
+  async publishWakeUp(key: WorkflowKey, traceContext: MessageProperties | undefined): Promise<void> {
     await this.#publish(key, traceContext, createBarrierEvent(key.id, WAKE_UP_TIME, this.#nextId()));
   }
 
@@ -76,6 +105,7 @@ export class BarrierPublisher {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#stalls.close();
   }
 }

@@ -1,5 +1,6 @@
 // The services behind `WorkflowClient`. A worker has them too; `StandaloneClientHost` provides them without a worker.
 import type { MessageProperties } from '../../core/message/properties.js';
+import { wakeUpChannelByStore } from '../../ports/wake-up-channel.js';
 import type { WorkflowKey, WorkflowStore, WorkflowChanges } from '../../ports/workflow-store.js';
 import { TimedCalls } from '../../runtime/base/timed-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../../runtime/extension.js';
@@ -69,7 +70,6 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   readonly #declaredWorkflows: readonly DeclaredWorkflow[];
   readonly #timedStoreCalls: TimedCalls;
   readonly #barrierPublisher: BarrierPublisher;
-  readonly #pendingSends: Set<Promise<unknown>> = new Set();
 
   constructor(store: WorkflowStore, declaredWorkflows: readonly DeclaredWorkflow[], context: ExtensionContext) {
     const { clock, logger, environment, callTimeoutMs, transport } = context.options;
@@ -98,15 +98,14 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
     });
     this.#declaredWorkflows = declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);
     this.#timedStoreCalls = new TimedCalls(clock, callTimeoutMs, context.stalls);
-    this.#barrierPublisher = new BarrierPublisher(context, `client-${this.newSeed()}`);
+    this.#barrierPublisher = new BarrierPublisher(context, `client-${this.newSeed()}`, wakeUpChannelByStore.get(store));
   }
 
   readonly start = (): void => undefined;
   readonly interrupt = (): void => undefined;
 
-  /** Without its wake-up, a workflow would wait for the next scan. */
-  async drain(): Promise<void> {
-    await Promise.allSettled(this.#pendingSends);
+  drain(): Promise<void> {
+    return this.#barrierPublisher.drain();
   }
 
   async close(): Promise<void> {
@@ -133,9 +132,6 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   }
 
   dispatch(key: WorkflowKey, _terminates: boolean, traceContext?: MessageProperties): void {
-    const sending: Promise<unknown> = this.#barrierPublisher
-      .wake(key, traceContext)
-      .finally(() => this.#pendingSends.delete(sending));
-    this.#pendingSends.add(sending);
+    this.#barrierPublisher.wake(key, traceContext);
   }
 }

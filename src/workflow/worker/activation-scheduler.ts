@@ -7,6 +7,7 @@ import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { Alarm, type Timers } from '../../core/base/timers.js';
 import type { Timer } from '../../ports/clock.js';
+import type { WakeUpChannel } from '../../ports/wake-up-channel.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { Activation, type ActivationDependencies } from './activation.js';
 import { ActivationQueue, type ActivationSlot } from './activation-queue.js';
@@ -36,6 +37,10 @@ export interface ActivationSchedulerOptions {
   /** @default the clock */
   readonly scanTimers?: Timers | undefined;
   readonly onScanForDueWorkflows: () => void;
+  readonly wakeUpChannel: WakeUpChannel | undefined;
+  readonly workflowNames: readonly string[];
+  /** Publishes a wake-up from the channel that this worker cannot serve. */
+  readonly passOn: (key: WorkflowKey) => void;
   /** Returns undefined if the key is that of a workflow. */
   readonly createControllerTask?: (key: WorkflowKey) => ActivationTask | undefined;
 }
@@ -46,6 +51,9 @@ export class ActivationScheduler {
   readonly #queue: ActivationQueue;
   /** Active workflows that received a terminate event, which their activation may miss. */
   readonly #terminatingKeys: Set<string> = new Set();
+  /** Queued workflows whose wake-up came from the channel, and so has reached no other worker. */
+  readonly #directlyWokenKeys: Set<string> = new Set();
+  #stopReceivingWakeUps: (() => void) | undefined;
   #requestDispatch!: () => void;
   readonly #wakeTimers = new Map<string, { readonly wakeMs: number; readonly timer: Timer }>();
   readonly #nextScan: Alarm;
@@ -72,6 +80,9 @@ export class ActivationScheduler {
   }
 
   start(): void {
+    const { wakeUpChannel, workflowNames } = this.#options;
+    if (this.#isOpen)
+      this.#stopReceivingWakeUps = wakeUpChannel?.receive(workflowNames, (key) => this.#onDirectWakeUp(key));
     void this.#scanForDueWorkflows();
   }
 
@@ -114,7 +125,14 @@ export class ActivationScheduler {
     for (const activation of this.#activeTasks.values()) activation.abandon();
   }
 
+  #onDirectWakeUp(key: WorkflowKey): void {
+    const text = workflowKeyString(key);
+    if (!this.wakeUnlessBusy(key, false)) this.#options.passOn(key);
+    else if (!this.#activeTasks.has(text)) this.#directlyWokenKeys.add(text);
+  }
+
   #close(): void {
+    this.#stopReceivingWakeUps?.();
     this.#isOpen = false;
     this.#nextScan.close();
     this.#nextPage.close();
@@ -157,6 +175,12 @@ export class ActivationScheduler {
     }
     this.#activeTasks.delete(keyString);
     slot.release(activation.wasAcquired ? clock.elapsedMs() - startedMs : undefined);
+    // Another worker holds the lease, or this worker lacks the run's version or release.
+    if (
+      this.#directlyWokenKeys.delete(keyString) &&
+      (!activation.wasAcquired || this.#options.deps.skippedRecords.has(key))
+    )
+      this.#options.passOn(key);
     const terminates = this.#terminatingKeys.delete(keyString);
     if (this.#isOpen) {
       // The activation may have missed a wake-up just before it ended.

@@ -1,0 +1,15 @@
+// Lets the processes that share a store wake each other's workflows without waiting for the broker.
+import type { WorkflowKey } from './workflow-store.js';
+
+export interface WakeUpChannel {
+  /**
+   * Tells one worker that a workflow is due. Never rejects.
+   * @param fallBack called if no worker could be told, and later if the workflow has not been taken
+   */
+  send(key: WorkflowKey, nowMs: number, fallBack: (isLate: boolean) => Promise<void>): Promise<void>;
+  /** Receives a share of the wake-ups for these workflow types. @returns the function that stops receiving */
+  receive(names: readonly string[], listener: (key: WorkflowKey) => void): () => void;
+}
+
+/** A wrapper around a store has no channel, because it may change the keys. */
+export const wakeUpChannelByStore: WeakMap<object, WakeUpChannel> = new WeakMap();
