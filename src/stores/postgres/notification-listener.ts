@@ -71,10 +71,14 @@ export class NotificationListener {
 
   async #update(): Promise<void> {
     const { ending }: PgPool = this.#database.pool;
-    if (ending === true) return this.#close();
-    if (!this.#needsConnection()) return this.#connection?.close();
-    const connection = this.#connection?.isOpen === true ? this.#connection : await this.#connect();
-    if (!this.#needsConnection()) return connection.close();
+    if (ending === true) this.#close();
+    if (this.#needsConnection() && this.#connection?.isOpen !== true) await this.#connect();
+    if (this.#needsConnection()) await this.#sendChanges();
+    else this.#connection?.close();
+  }
+
+  /** Without changes, this is only a heartbeat. */
+  async #sendChanges(): Promise<void> {
     const added = [...this.#wanted].filter((each) => !this.#active.has(each));
     const removed = [...this.#active].filter((each) => !this.#wanted.has(each));
     // LISTEN takes effect at its commit and a lock at once, so a sender must not see the lock before that commit.
@@ -83,7 +87,7 @@ export class NotificationListener {
       ...removed.map(({ channel, unlockSql }) => `${unlockSql}; UNLISTEN ${channel};`),
     ];
     for (const each of added) this.#active.add(each);
-    await connection.query(`${statements.join(' ')}-- pulsework heartbeat`);
+    await this.#connection?.query(`${statements.join(' ')}-- pulsework heartbeat`);
     for (const each of removed) this.#active.delete(each);
   }
 
@@ -91,12 +95,11 @@ export class NotificationListener {
     return this.#wanted.size > 0 && this.#database.mayListen;
   }
 
-  async #connect(): Promise<PostgresConnection> {
+  async #connect(): Promise<void> {
     this.#active.clear();
     const connection = (this.#connection = await this.#database.connections.connectEvenIfPoolFull());
     connection.client.on('notification', (notification?: Notification) => this.#receive(notification));
     await connection.query(`SELECT ${sessionIdleTimeoutSql(HEARTBEAT_TIMEOUT_MS)}`);
-    return connection;
   }
 
   #receive({ channel, payload = '' }: Notification = {}): void {

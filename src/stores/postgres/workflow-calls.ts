@@ -71,16 +71,14 @@ export function buildAcquireLeaseCall(key: WorkflowKey, request: AcquireRequest)
 
 /** @param beginning the current value of that column, if the write replaces the attributes in it */
 export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning: string = '{}'): WorkflowCall {
-  const { change, consumed, entries, outgoing, release, attributes, keepsInbox, unlessNewEvent, streamBatches } = write;
+  const { change, consumed, outgoing, release, attributes, keepsInbox, unlessNewEvent, streamBatches } = write;
   const continued = change.status === 'continued';
   const ends = !continued && hasEnded(change.status);
-  // Readers join the rows of a journal with commas, so one row can hold all entries of a write.
-  const row = continued || entries.length === 0 ? undefined : JSON.stringify(entries).slice(1, -1);
-  const largeEntries = row !== undefined && row.length > MAX_GROUPED_CALL_JSON_LENGTH ? row : undefined;
+  const { smallEntries, largeEntries } = serializeEntries(write);
   const call = buildWorkflowCall(key, {
     epoch: write.epoch,
     write_version: write.expectedVersion,
-    entries: largeEntries === undefined ? row : undefined,
+    entries: smallEntries,
     consumed,
     last_consumed: continued ? consumed.reduce((last, seq) => Math.max(last, seq), 0) : undefined,
     seen: release?.seen,
@@ -107,6 +105,13 @@ export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning
     stream: streamBatches !== undefined,
   };
   return { key: call.key, argumentsJson: call.argumentsJson, neededWriteClauses: parts, largeEntries };
+}
+
+/** Readers join the rows of a journal with commas, so one row can hold all entries of a write. */
+function serializeEntries({ change, entries }: WorkflowWrite): { smallEntries?: string; largeEntries?: string } {
+  if (change.status === 'continued' || entries.length === 0) return {};
+  const row = JSON.stringify(entries).slice(1, -1);
+  return row.length > MAX_GROUPED_CALL_JSON_LENGTH ? { largeEntries: row } : { smallEntries: row };
 }
 
 function toAttributeIndexKeys(attributes: WorkflowState['attributes']): readonly string[] {

@@ -32,7 +32,7 @@ export class Lockstep {
       }
     }
     return this.#postgres.newPool({ max: 1, idleTimeoutMillis: 0, Client }).on('connect', (client) => {
-      listeners.delete(client as unknown as pg.Client);
+      listeners.delete(client);
       const query = client.query.bind(client);
       Object.assign(client, { query: (text: string, values: unknown[]) => this.#inTurn(() => query(text, values)) });
       client.on('notice', ({ message = '' }) => void this.flushedTransactions.add(message));
