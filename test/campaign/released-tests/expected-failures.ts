@@ -14,6 +14,8 @@ const REPEATED_BATCH =
   'A batch that was too large for its timeout used every attempt at the same size before it was split.';
 const GROUP_ACKNOWLEDGEMENT =
   'One command acknowledged several entries of a transaction. After a crash, Pulsar dropped the whole record, and results were duplicated.';
+const OVERTAKEN_CALLS =
+  'After a store outage, a call and a run went ahead at once, and overtook the calls that other processes had queued on the topic.';
 const UNDECLARED_CONNECTIONS =
   "A workflow store held no lock that declares its size, so its extra connections took the places of other workers' pools.";
 
@@ -42,8 +44,12 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   {
     file: 'test/postgres/workflow-event-ids.test.ts',
     test: 'takes effect once if the client stores it before a deletion',
-    wrongResult:
-      'After a store outage, a call and a run went ahead at once, and overtook the calls that other processes had queued on the topic.',
+    wrongResult: OVERTAKEN_CALLS,
+  },
+  {
+    file: 'test/scenario/runtime/stalls.test.ts',
+    test: "while the store's due() fails",
+    wrongResult: OVERTAKEN_CALLS,
   },
   {
     file: 'test/postgres/silent-failures.test.ts',
