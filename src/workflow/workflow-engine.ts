@@ -17,6 +17,7 @@ import { BrokerProbe } from '../runtime/publish/broker-probe.js';
 import { internalsOf } from '../runtime/runtime.js';
 import { DeadLetterPublisher } from '../runtime/settle/dead-letter-publisher.js';
 import type { ActivationDependencies } from './worker/activation.js';
+import { AncestorCancellations } from './worker/running/ancestor-cancellations.js';
 import { ExecutionCache } from './worker/running/execution-cache.js';
 import type { OutboxRowBuilderOptions } from './worker/publish/outbox-row-builder.js';
 import { warnOfUnsuitableStore } from './base/store-warnings.js';
@@ -103,6 +104,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   readonly endNotifier: WorkflowEndNotifier;
   readonly directEventWriter: DirectEventWriter;
   readonly plainDataWarning: PlainDataWarning | undefined;
+  readonly ancestorCancellations: AncestorCancellations;
   readonly configSchedules: ConfigSchedules;
   readonly queuedCalls: QueuedCalls = new QueuedCalls(this, (key, callId) =>
     this.#barrierPublisher.sendWithReceipt(key, callId),
@@ -188,6 +190,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       plainDataWarning: this.plainDataWarning,
       maxJournalBytes: this.historyLimits.maxLoadedBytes,
     }).through((operation, attempt) => this.#reportStalls(operation, attempt()));
+    this.ancestorCancellations = new AncestorCancellations(this);
     this.#upkeep = new StoreUpkeep(this);
     this.pausedTypes = new PausedTypes(this.records.quiet, () =>
       this.ownNames.forEach((name) => this.trouble.onTypePauseRead(name, this.pausedTypes.has(name))),

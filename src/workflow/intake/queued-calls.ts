@@ -81,6 +81,11 @@ export class QueuedCalls {
     if (this.#outageEndMs === Infinity) this.#outageEndMs = this.#deps.clock.now();
   };
 
+  /** The latest time at which this process knew the store to be down, or -Infinity. */
+  get lastOutageMs(): number {
+    return Math.min(this.#outageEndMs ?? -Infinity, this.#deps.clock.now());
+  }
+
   onOutage(): void {
     this.#outageEndMs = Infinity;
     this.#barrierByWorkflow.clear();

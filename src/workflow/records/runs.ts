@@ -17,6 +17,7 @@ import type {
   WorkflowStore,
 } from '../../ports/workflow-store.js';
 import { matchesOfCallback } from './callback-entries.js';
+import { CANCELLATION_MATCHES, toCancellationExcerpt, type CancellationExcerpt } from './cancellation-excerpt.js';
 import { hasStartOptions, withStartOptions } from './start-options.js';
 import type { StoreCalls } from './store-calls.js';
 import { pagesOf, removeRecord } from './stored-records.js';
@@ -79,6 +80,12 @@ export class Runs {
     return this.#calls.read('reading a workflow', ({ store }) =>
       store.read(key, { matching: matchesOfCallback(token) }),
     );
+  }
+
+  async readCancellation(key: WorkflowKey): Promise<CancellationExcerpt | undefined> {
+    const limits = { matching: CANCELLATION_MATCHES };
+    const snapshot = await this.#calls.read('reading a workflow', ({ plain }) => plain.read(key, limits));
+    return snapshot && toCancellationExcerpt(snapshot);
   }
 
   readOutline(key: WorkflowKey, limits?: { readonly maxJournalBytes: number }): Promise<WorkflowSnapshot | undefined> {

@@ -259,6 +259,8 @@ export class RunLoop {
     const child = execution.runnable.filter(isChild).find((each) => childStartResendAtMs(each, execution) <= nowMs);
     if (child !== undefined) return this.#starter.startChild(child).then(() => true);
     inbox.scheduleBatches(execution);
+    const checking = this.#timers.checkAncestors(nowMs);
+    if (checking !== undefined) await checking;
     const due = newTokenEntry(execution, nowMs) ?? this.#timers.nextEndedWait({ nowMs, random: this.#deps.random });
     if (due instanceof CollectCommand) due.isBatchDue = true;
     else if (due !== undefined) await this.recorder.record(due);

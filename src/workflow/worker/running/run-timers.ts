@@ -11,9 +11,11 @@ import { nextWakeMs } from '../commands/due-times.js';
 import type { PublishOutages } from '../commands/remote-steps.js';
 import type { AdmittedRun } from '../leased/admitted-run.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
+import type { AncestorCancellations } from './ancestor-cancellations.js';
 import { TimeoutBarrier } from './timeout-barrier.js';
 
 export interface TimerDependencies extends PublishOutages {
+  readonly ancestorCancellations: AncestorCancellations;
   /** Sends a barrier once no trigger lag delays one of the timers that expired at these times. */
   requestBarrier(key: WorkflowKey, due: TimerTimes): void;
 }
@@ -23,6 +25,7 @@ export class RunTimers {
   readonly #leased: LeasedWorkflow;
   readonly #execution: Execution;
   readonly #deps: TimerDependencies;
+  #awaitsAncestorUntilMs = -Infinity;
 
   constructor({ leased, execution }: AdmittedRun, deps: TimerDependencies) {
     this.#leased = leased;
@@ -33,7 +36,19 @@ export class RunTimers {
 
   /** @param which selects the steps whose next attempt counts; all by default */
   nextWakeMs(which?: (command: StepCommand) => boolean): number | undefined {
-    return nextWakeMs(this.#execution, this.barrier.timersDelayedUntilMs, which);
+    const delayedUntilMs = Math.max(this.barrier.timersDelayedUntilMs, this.#awaitsAncestorUntilMs);
+    return nextWakeMs(this.#execution, delayedUntilMs, which);
+  }
+
+  /** Call before `nextEndedWait`. Returns a promise if the cancellation of an ancestor may have to go first. */
+  checkAncestors(nowMs: number): Promise<void> | undefined {
+    const { record, cancellationSignal } = this.#execution;
+    const { ancestorCancellations } = this.#deps;
+    this.#awaitsAncestorUntilMs = -Infinity;
+    if (record.parent === undefined || cancellationSignal.aborted) return undefined;
+    const dueMs = this.#execution.runnable.reduce((ms, each) => Math.min(ms, each.dueMs ?? Infinity), Infinity);
+    if (dueMs > nowMs || !ancestorCancellations.needsCheck(record.parent, dueMs)) return undefined;
+    return ancestorCancellations.delayedUntilMs(record, dueMs).then((ms) => void (this.#awaitsAncestorUntilMs = ms));
   }
 
   /**
@@ -44,9 +59,10 @@ export class RunTimers {
     const execution = this.#execution;
     const { handlers } = execution.signalHandlers;
     const finished = handlersFinishedEntry(execution, environment.nowMs);
-    const expired = finished
-      ? undefined
-      : this.barrier.nextExpired(execution.runnable, handlers.size > 0, environment.nowMs);
+    const expired =
+      finished || environment.nowMs < this.#awaitsAncestorUntilMs
+        ? undefined
+        : this.barrier.nextExpired(execution.runnable, handlers.size > 0, environment.nowMs);
     if (expired instanceof CollectCommand) return expired;
     const due = finished ?? (expired && expiredWaitEntry(expired, environment, this.#deps));
     if (due === undefined) return undefined;

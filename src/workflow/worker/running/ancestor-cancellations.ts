@@ -1,0 +1,113 @@
+// Delays the overdue timers of a child while the cancellation of an ancestor may be on its way. Only the ancestor's code
+// knows whether it cancels the child, so the child waits for that event, for a limited time.
+import { evictOldest } from '../../../core/base/bounded.js';
+import { toError } from '../../../core/base/errors.js';
+import { minutes, seconds } from '../../../core/base/options.js';
+import { sleep } from '../../../core/base/waits.js';
+import type { Clock } from '../../../ports/clock.js';
+import type { Logger } from '../../../ports/logger.js';
+import type { WorkflowKey, WorkflowRecord } from '../../../ports/workflow-store.js';
+import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
+import { workflowKeyString } from '../../events/workflow-ids.js';
+import { MAX_CHECK_DELAY_MS, type QueuedCalls } from '../../intake/queued-calls.js';
+import type { CancellationExcerpt } from '../../records/cancellation-excerpt.js';
+import type { WorkflowRecords } from '../../records/workflow-records.js';
+
+const OVERDUE_MS = seconds(1);
+/** Outlasts the default lease of a crashed worker on the ancestor or its messages. */
+const MAX_WAIT_MS = minutes(1);
+const MAX_DEPTH = 20;
+const MAX_CACHED_READS = 1_000;
+const MAX_READ_ATTEMPTS = 3;
+
+interface Dependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly records: WorkflowRecords;
+  readonly queuedCalls: QueuedCalls;
+  newest(name: string): RunnableWorkflow | undefined;
+}
+
+interface Read {
+  readonly startedMs: number;
+  readonly excerpt: Promise<CancellationExcerpt | undefined>;
+}
+
+export class AncestorCancellations {
+  readonly #deps: Dependencies;
+  readonly #startedMs: number;
+  readonly #readByWorkflow: Map<string, Read> = new Map();
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.#startedMs = deps.clock.now();
+  }
+
+  /** False for a punctual timer, unless calls from a store outage may still be queued. Needs no store call. */
+  needsCheck(parent: WorkflowKey, dueMs: number): boolean {
+    const lateMs = this.#deps.clock.now() - dueMs;
+    return lateMs >= OVERDUE_MS || (lateMs >= 0 && this.#mayHaveQueuedCalls(parent));
+  }
+
+  /** Returns the time before which the child's timers must not fire. It may have passed. */
+  async delayedUntilMs(record: WorkflowRecord, dueMs: number): Promise<number> {
+    const { clock, queuedCalls } = this.#deps;
+    let child: Pick<WorkflowRecord, 'name' | 'id' | 'parent' | 'createdMs'> = record;
+    for (let depth = 0; depth < MAX_DEPTH && child.parent !== undefined; depth++) {
+      const { name, id, run, at } = child.parent;
+      const key: WorkflowKey = { name, id };
+      if (await this.#awaitsQueuedCalls(key)) return clock.now() + MAX_CHECK_DELAY_MS;
+      const parent = await this.#readSince(key, dueMs);
+      if (parent === undefined) break;
+      const isAttached = parent.run === run && !parent.detachedCommands.has(at);
+      const cancelledMs = isAttached ? parent.cancelledMs : parent.leftMsByChild.get(workflowKeyString(child));
+      // A child that was started after the cancellation is part of the cleanup.
+      if (cancelledMs !== undefined && cancelledMs > child.createdMs) {
+        const untilMs = Math.max(cancelledMs, this.#startedMs, queuedCalls.lastOutageMs) + MAX_WAIT_MS;
+        if (untilMs > clock.now()) return untilMs;
+      }
+      if (!isAttached) break;
+      child = { ...parent, ...key };
+    }
+    return -Infinity;
+  }
+
+  /** Another service may use another store, where this worker would never find the receipt of its barrier. */
+  #mayHaveQueuedCalls(key: WorkflowKey): boolean {
+    return this.#deps.queuedCalls.mayExistFor(key) && this.#deps.newest(key.name) !== undefined;
+  }
+
+  async #awaitsQueuedCalls(key: WorkflowKey): Promise<boolean> {
+    if (!this.#mayHaveQueuedCalls(key)) return false;
+    // The child's next write reports a store failure.
+    return (await this.#deps.queuedCalls.check(key).catch(() => MAX_CHECK_DELAY_MS)) !== undefined;
+  }
+
+  /** One read serves every timer that was due before it, so a fan-out shares it. */
+  #readSince(key: WorkflowKey, dueMs: number): Read['excerpt'] {
+    const text = workflowKeyString(key);
+    const known = this.#readByWorkflow.get(text);
+    if (known !== undefined && known.startedMs >= dueMs) return known.excerpt;
+    const read = { startedMs: this.#deps.clock.now(), excerpt: this.#read(key) };
+    this.#readByWorkflow.set(text, read);
+    evictOldest(this.#readByWorkflow, MAX_CACHED_READS);
+    return read.excerpt;
+  }
+
+  /** An unreadable parent must not stop its children. */
+  async #read(key: WorkflowKey, attempt = 1): Read['excerpt'] {
+    const { clock, logger, records } = this.#deps;
+    try {
+      return await records.quiet.runs.readCancellation(key);
+    } catch (error) {
+      if (attempt < MAX_READ_ATTEMPTS) return sleep(clock, MAX_CHECK_DELAY_MS).then(() => this.#read(key, attempt + 1));
+      this.#readByWorkflow.delete(workflowKeyString(key));
+      logger.warn('workflow could not be read; overdue timers of its children fire even if it was cancelled', {
+        workflow: key.name,
+        id: key.id,
+        error: toError(error),
+      });
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,95 @@
+// What the overdue timer of a child does when an ancestor was cancelled during an outage.
+import { minutes, seconds } from 'pulsework';
+import { defineWorkflow, type FullFlow } from 'pulsework/workflow';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { z } from 'zod';
+import { Runs } from '../../../src/workflow/records/runs.js';
+import { running, startFleet } from '../../stories/story.js';
+
+type Code = (flow: FullFlow) => Promise<unknown>;
+
+const child: Code = (flow) => flow.child('trial', null);
+const fanOut: Code = (flow) => Promise.all(Array.from({ length: 20 }, () => child(flow)));
+const define = (name: string, run: Code) =>
+  defineWorkflow({ name, version: 1, input: z.null(), idReuse: 'after-end', run });
+
+async function deploy(run: Code) {
+  const charged: string[] = [];
+  const account = define('account', run);
+  const trial = define('trial', async (flow) => {
+    await flow.sleep('trial', minutes(2));
+    await flow.step('charge', () => charged.push(flow.id));
+  });
+  const fleet = await startFleet({ ...running(account, define('plan', child), trial), status: false }, { workers: 1 });
+  const api = await fleet.connectClient([account]);
+  await api.start('account', { id: 'a', input: null });
+  await fleet.advanceBy(seconds(10));
+  async function outage(of: string, call: () => unknown = () => api.cancel('account', 'a')) {
+    if (of === 'workers') await fleet.scale(0);
+    const reconnect = of === 'store' ? fleet.isolateDatabase() : undefined;
+    await fleet.advanceBy(seconds(30));
+    await call();
+    await fleet.advanceBy(minutes(2));
+    if (reconnect === undefined) await fleet.scale(1);
+    else reconnect();
+    await fleet.advanceBy(seconds(15));
+  }
+  return { fleet, api, charged, outage };
+}
+
+describe.each(['workers', 'store'])('after an outage of the %s', (of) => {
+  it.each<[string, Code]>([
+    ['children', fanOut],
+    ['a grandchild', (flow) => flow.child('plan', null)],
+  ])('a cancellation goes before the timers of %s', async (_, run) => {
+    const { fleet, charged, outage } = await deploy(run);
+    await outage(of);
+    expect(charged).toEqual([]);
+    await fleet.advanceBy(minutes(1));
+    expect(charged).toEqual([]);
+  });
+
+  it('a replacement goes before the timer of a grandchild', async () => {
+    const { api, charged, outage } = await deploy((flow) => flow.child('plan', null));
+    await outage(of, () => api.start('account', { id: 'a', input: null, ifRunning: 'replace' }));
+    expect(charged).toEqual([]);
+  });
+
+  it('a detached child does not wait', async () => {
+    const { charged, outage } = await deploy(async (flow) => {
+      await flow.startChild('trial', null);
+      await flow.signal('closed');
+    });
+    await outage(of);
+    expect(charged).toHaveLength(1);
+  });
+
+  it('a child in a cleanup scope continues within a minute', async () => {
+    const { fleet, charged, outage } = await deploy((flow) =>
+      flow.scope('last bill', () => child(flow), { onCancel: 'finish' }),
+    );
+    await outage(of);
+    await fleet.advanceBy(minutes(1));
+    expect(charged).toHaveLength(1);
+  });
+
+  it('the child of a paused parent continues within a minute', async () => {
+    const { fleet, charged, outage } = await deploy(child);
+    await fleet.workflows.pauseType('account');
+    await outage(of);
+    await fleet.advanceBy(minutes(1));
+    expect(charged).toHaveLength(1);
+  });
+});
+
+it.each([
+  ['punctual', 0],
+  ['overdue', 1],
+])('20 children with %s timers read their parent %i times', async (timers, count) => {
+  const reads = vi.spyOn(Runs.prototype, 'readCancellation');
+  onTestFinished(() => reads.mockRestore());
+  const { fleet, charged, outage } = await deploy(fanOut);
+  await (timers === 'punctual' ? fleet.advanceBy(minutes(2)) : outage('workers', () => undefined));
+  expect(charged).toHaveLength(20);
+  expect(reads).toHaveBeenCalledTimes(count);
+});
