@@ -66,15 +66,8 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
       subject,
       detail,
     });
-    const marker = decodeMarker(entry);
-    if (marker?.kind === 'note') return describeJournalNote(marker.note, record).map(line);
-    if (marker?.kind === 'patch') return [line([`patch ${JSON.stringify(marker.name)}`, 'taken'])];
-    if (marker?.kind === 'rejected-step')
-      return [line([`step ${JSON.stringify(marker.name)}`, 'rejected by the cancellation'])];
-    if (marker?.kind === 'rejected-operation') return [line([marker.operation, 'rejected by the cancellation'])];
-    if (marker?.kind === 'streamed') return [line(describeStreamWriter(marker, commands))];
-    if (marker?.kind === 'extended-timeout')
-      return [line(['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`])];
+    const markerLines = describeMarker(entry, record, commands);
+    if (markerLines !== undefined) return markerLines.map(line);
     if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
       return [line(['timed out', describeTimeout(entry.timeoutMs, entry.graceMs)])];
     const entryAwaits = 'at' in entry ? awaits.get(entry.at) : undefined;
@@ -96,6 +89,24 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
       return event.kind === 'asked' ? [] : line([formatSubject(event), 'kept from the earlier run']);
     });
   });
+}
+
+/** @returns the subject and detail of each line, or undefined for any other entry */
+function describeMarker(
+  entry: WorkflowHistory['journal'][number],
+  record: WorkflowRecord,
+  commands: readonly CommandEntry[],
+): readonly (readonly [string, string])[] | undefined {
+  const marker = decodeMarker(entry);
+  if (marker === undefined) return undefined;
+  if (marker.kind === 'note') return describeJournalNote(marker.note, record);
+  if (marker.kind === 'patch') return [[`patch ${JSON.stringify(marker.name)}`, 'taken']];
+  if (marker.kind === 'rejected-step') return [[`step ${JSON.stringify(marker.name)}`, 'rejected by the cancellation']];
+  if (marker.kind === 'rejected-operation') return [[marker.operation, 'rejected by the cancellation']];
+  if (marker.kind === 'streamed') return [describeStreamWriter(marker, commands)];
+  if (marker.kind === 'extended-timeout')
+    return [['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`]];
+  return undefined;
 }
 
 function describeStreamWriter(

@@ -43,7 +43,8 @@ export type InboxItem =
   | StartItem
   /** The event was meant for a run that was replaced just before it was stored. */
   | { readonly kind: 'misaddressed'; readonly eventId: string }
-  | { readonly kind: 'cancel' | 'terminate' | 'resume' | OperatorCommand };
+  | { readonly kind: 'terminate' }
+  | { readonly kind: 'cancel' | 'resume' | OperatorCommand };
 
 export function decodeEvent(event: WorkflowEvent): InboxItem {
   const { kind, eventId, payload } = event;

@@ -99,7 +99,7 @@ function defineSagas(provider: Provider, sleep: Sleep, failedOrders: Set<string>
       };
       const pack = async () => {
         await flow.sleep('packing', seconds(3));
-        await flow.step(
+        return flow.step(
           'label',
           () => !failsOnce || failedOrders.has(flow.id) || (failedOrders.add(flow.id), poison('no courier')),
         );

@@ -148,9 +148,10 @@ export const stoppedSagasCampaign: Campaign = {
     const provider = new Provider();
     const { store, readAll } = observeRuns();
     const fleet = await testFleet(sagaRelease(provider), { workflowStore: store, workers: 2 });
-    const runs = await play(fleet, scripts, seed, below)
-      .then(readAll)
-      .finally(() => fleet.close());
+    const playing = play(fleet, scripts, seed, below).then(readAll);
+    await Promise.allSettled([playing]);
+    await fleet.close();
+    const runs = await playing;
     return scripts.flatMap((script) => {
       const problems = runs
         .filter(({ record }) => (record.parent ?? record).id === script.id && !hasEnded(record.status))

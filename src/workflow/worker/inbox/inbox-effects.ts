@@ -52,6 +52,7 @@ export function effectOf(
   execution: Execution,
   environment: TimeAndRandom,
 ): InboxEffect | undefined | Promise<InboxEffect | undefined> {
+  if (staysInInbox(item)) return undefined;
   const { nowMs: atMs } = environment;
   switch (item.kind) {
     case 'signal':
@@ -77,11 +78,13 @@ export function effectOf(
     case 'left-children':
     case 'misaddressed':
       return {};
-    case 'permit':
-    case 'timeout-extension':
-    case 'terminate':
-      return undefined;
   }
+}
+
+function staysInInbox(
+  item: InboxItem,
+): item is Extract<InboxItem, { kind: 'permit' | 'timeout-extension' | 'terminate' }> {
+  return item.kind === 'permit' || item.kind === 'timeout-extension' || item.kind === 'terminate';
 }
 
 /** The events for a callback wait until a retry has received its kept results. */
