@@ -149,14 +149,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
     this.executions = new ExecutionCache(options.minJournalEntriesToCache, this.historyLimits.cacheBytes);
     this.telemetry = new WorkflowTelemetry(context.telemetry);
     this.feed = new ProgressFeed(this.telemetry);
-    const { audience } = context.publishers;
-    this.outgoing = {
-      clock,
-      audience,
-      fullName: context.fullName,
-      maxMessageBytes: () => transport.maxMessageBytes,
-      pluginsChangePayloads: context.plugins.changesPayloads,
-    };
+    this.outgoing = outgoingOptionsOf(context);
     this.random = options.random ?? environment.random;
     this.idRandom = options.random ?? environment.randomForIds;
     // The heartbeat also detects events that other workers append to an active workflow's inbox.
@@ -512,4 +505,14 @@ function withDeterminismGuard(
 
 function versionOf({ name, options }: DeclaredWorkflow): WorkflowVersion {
   return { name, version: options.version };
+}
+
+function outgoingOptionsOf({ options, publishers, fullName, plugins }: ExtensionContext): OutboxRowBuilderOptions {
+  return {
+    clock: options.clock,
+    audience: publishers.audience,
+    fullName,
+    maxMessageBytes: () => options.transport.maxMessageBytes,
+    pluginsChangePayloads: plugins.changesPayloads,
+  };
 }

@@ -1,6 +1,6 @@
 // What the overdue timer of a child does when an ancestor was cancelled during an outage.
 import { minutes, seconds } from 'pulsework';
-import { defineWorkflow, type FullFlow } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore, type FullFlow } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { Runs } from '../../../src/workflow/records/runs.js';
@@ -15,12 +15,16 @@ const define = (name: string, run: Code) =>
 
 async function deploy(run: Code) {
   const charged: string[] = [];
+  const store = memoryWorkflowStore();
   const account = define('account', run);
   const trial = define('trial', async (flow) => {
     await flow.sleep('trial', minutes(2));
     await flow.step('charge', () => charged.push(flow.id));
   });
-  const fleet = await startFleet({ ...running(account, define('plan', child), trial), status: false }, { workers: 1 });
+  const fleet = await startFleet(
+    { ...running(account, define('plan', child), trial), status: false },
+    { workers: 1, workflowStore: store },
+  );
   const api = await fleet.connectClient([account]);
   await api.start('account', { id: 'a', input: null });
   await fleet.advanceBy(seconds(10));
@@ -34,7 +38,7 @@ async function deploy(run: Code) {
     else reconnect();
     await fleet.advanceBy(seconds(15));
   }
-  return { fleet, api, charged, outage };
+  return { fleet, api, store, charged, outage };
 }
 
 describe.each(['workers', 'store'])('after an outage of the %s', (of) => {
@@ -80,6 +84,18 @@ describe.each(['workers', 'store'])('after an outage of the %s', (of) => {
     await fleet.advanceBy(minutes(1));
     expect(charged).toHaveLength(1);
   });
+});
+
+it("a child's timer waits for a cancellation that is still on the topic of its parent", async () => {
+  const { fleet, store, charged, outage } = await deploy(child);
+  const append = store.append.bind(store);
+  vi.spyOn(store, 'append').mockImplementation(async (key, event, times) => {
+    if (event.kind === 'cancel') await new Promise<void>((resolve) => fleet.clock.setTimer(seconds(8), resolve));
+    return append(key, event, times);
+  });
+  await outage('store');
+  await fleet.advanceBy(minutes(1));
+  expect(charged).toEqual([]);
 });
 
 it.each([
