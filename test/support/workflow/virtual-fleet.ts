@@ -24,7 +24,7 @@ export class VirtualFleet {
 
   newStore(): WorkflowStore {
     const inner = this.#createStore();
-    const methods = [...WORKFLOW_STORE_METHODS, 'open', 'close', 'restore', 'delete'] as const;
+    const methods = [...WORKFLOW_STORE_METHODS, 'open', 'close', 'restore', 'delete', 'takeExpiredSignals'] as const;
     const tracked =
       (name: (typeof methods)[number]) =>
       (...args: unknown[]): unknown => {
