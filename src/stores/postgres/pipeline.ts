@@ -41,20 +41,29 @@ export async function runPipeline(
   const answer = deferred<PostgresResult>();
   const rows: PostgresRow[] = [];
   let columns: readonly { readonly name: string }[] = [];
-  // `pg` returns a custom query as it is, and code that wraps `client.query` expects a promise.
-  const query = Object.assign(answer.promise, {
+  // `pg` returns a custom query as it is, and code that wraps `client.query` expects the methods of a promise. Tracing
+  // may send a copy of this object, and would end its span twice for a real promise that also has a callback.
+  const query = {
+    then: answer.promise.then.bind(answer.promise),
+    catch: answer.promise.catch.bind(answer.promise),
+    finally: answer.promise.finally.bind(answer.promise),
     text: main.text,
     // Timeouts and tracing replace this member.
-    callback: (error?: Error): void => (error ? answer.reject(error) : answer.resolve({ rows, rowCount: rows.length })),
+    callback: (error?: Error, result?: PostgresResult): void =>
+      result ? answer.resolve(result) : answer.reject(error),
     submit: (protocol: Protocol): void => writeStatements(protocol, statements, main, parsedNames),
     handleRowDescription: ({ fields }: { fields: typeof columns }): void => void (columns = fields),
     handleDataRow({ fields }: { fields: readonly unknown[] }): void {
       if (columns.length > 0) rows.push(Object.fromEntries(columns.map(({ name }, at) => [name, fields[at]])));
     },
     handleCommandComplete: (): void => void (columns = []),
-    handleError: (error: Error): void => query.callback(error),
-    handleReadyForQuery: (): void => query.callback(),
-  });
+    handleError(error: Error): void {
+      this.callback(error);
+    },
+    handleReadyForQuery(): void {
+      this.callback(undefined, { rows, rowCount: rows.length });
+    },
+  };
   const result = await connection.query(query);
   PARSED_NAMES_BY_CLIENT.set(connection.client, parsedNames);
   return result;

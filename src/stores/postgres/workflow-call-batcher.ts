@@ -1,4 +1,5 @@
 // Runs the frequent workflow operations, grouped with those of other workflows.
+import { PulseworkError } from '../../core/base/errors.js';
 import { CallBatcher } from './call-batcher.js';
 import type { PostgresRow } from './postgres-client.js';
 import type { PostgresDatabase } from './postgres-database.js';
@@ -80,8 +81,18 @@ export class WorkflowCallBatcher {
 
   async #writeLarge(call: WorkflowCall): Promise<Rows> {
     const { doing } = SETTINGS_BY_OPERATION.write;
-    this.#hasLz4 ??= (await this.#database.query(doing, FIND_LZ4_SQL)).rows.length > 0;
+    this.#hasLz4 ??= await this.#findLz4(doing);
     const text = this.#statements.sqlFor('write', [call], 'wait', this.#hasLz4 ? 'lz4Parameter' : 'parameter');
     return (await this.#database.preparedQuery(doing, text, [`[${call.argumentsJson}]`, call.largeEntries])).rows;
+  }
+
+  async #findLz4(doing: string): Promise<boolean> {
+    try {
+      return (await this.#database.query(doing, FIND_LZ4_SQL)).rows.length > 0;
+    } catch (error) {
+      // The role may lack the right to read the server's settings.
+      if (error instanceof PulseworkError && error.code === 'STORE_NOT_WRITABLE') return false;
+      throw error;
+    }
   }
 }

@@ -3,6 +3,7 @@ import type pg from 'pg';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import { expect, onTestFinished, vi } from 'vitest';
+import { databaseOf } from '../../../src/ports/store-database.js';
 import { beginWithLocksSql } from '../../../src/stores/postgres/locked-statement.js';
 import { toWorkflowIndexKey } from '../../../src/stores/postgres/workflow-rows.js';
 import {
@@ -11,6 +12,7 @@ import {
   startAndAcquireLease,
 } from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { test, type PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
+import { test as testOnOwnServer } from '../../support/servers/postgres/private-postgres.js';
 
 const NEW = { version: 1, input: null, seed: 's', attributes: {} };
 
@@ -45,6 +47,28 @@ test('a start works if the application wraps the promise of each query', async (
 
   expect(await store.start(KEY, NEW, 0)).toBe(true);
   expect(answered).toHaveBeenCalledTimes(1);
+});
+
+test.for(['the query', 'a copy'])('tracing that sends %s sees a start end once', async (sent, { postgres }) => {
+  const { store, client, query } = await openStore(postgres);
+  query.mockRestore();
+  const original = client.query.bind(client);
+  const endSpan = vi.fn<(result: unknown) => void>();
+  // OpenTelemetry's instrumentation of `pg` does this. It makes the copy to add a comment to the SQL.
+  function traced(given: { text: string; callback: (error: unknown, result: unknown) => void }): unknown {
+    const { callback } = given;
+    const config = sent === 'a copy' ? { ...given } : given;
+    config.callback = (error, result) => {
+      endSpan(result);
+      callback(error, result);
+    };
+    const answer: unknown = original(config);
+    return answer instanceof Promise ? answer.then((result: unknown) => (endSpan(result), result)) : answer;
+  }
+  Object.assign(client, { query: traced });
+
+  expect(await store.start(KEY, NEW, 0)).toBe(true);
+  expect(endSpan.mock.calls).toMatchObject([[{ rowCount: 1 }]]);
 });
 
 test('a rejected start leaves its connection usable', async ({ postgres }) => {
@@ -100,4 +124,15 @@ test('a large journal entry is read back unchanged, and leaves the settings of i
 
   expect((await store.read(KEY))?.journal).toEqual(entries);
   expect(await settings()).toEqual(before);
+});
+
+testOnOwnServer("a role that may not read the server's settings writes a large journal entry", async ({ postgres }) => {
+  const { role, url } = await postgres.newRole();
+  await databaseOf(postgresWorkflowStore({ pool: postgres.pool, schema: postgres.schema }))?.migrate(role);
+  await postgres.pool.query('REVOKE SELECT ON pg_settings FROM public');
+  const { store } = await openStore(postgres, { connectionString: url });
+  const entries = [{ kind: 'command', at: 0, command: 'step', name: 'x'.repeat(100_000), atMs: 0 }] as const;
+  await store.write(KEY, createWorkflowWrite(await startAndAcquireLease(store), { entries }));
+
+  expect((await store.read(KEY))?.journal).toEqual(entries);
 });
