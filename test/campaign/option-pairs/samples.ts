@@ -226,6 +226,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'step.heartbeatTimeoutMs': [minutes(5)],
   'step.compensate': BUILT,
   'step.onCancel': ['rerun'],
+  'step.onExhausted': ['hold'],
   'step.remote': [OBJECT],
   'step.remote.result': set(() => z.string()),
   'step.remote.message': [{ key: 'depot' }],
