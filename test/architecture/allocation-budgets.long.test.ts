@@ -1,0 +1,22 @@
+// Speed is lost to many small additions, and most of them allocate. To find the cause of a failure, sample the job with
+// the inspector's `HeapProfiler.startSampling`, and include the collected objects.
+import { describe, expect, it } from 'vitest';
+import { measureInChild } from '../support/process/allocated-bytes.js';
+import type { AllocationJob } from './allocation-jobs.js';
+
+/** About 10% above the highest figure of Node 20, 22 and 24. The embedded broker's allocations are included. */
+const MAX_BYTES: Readonly<Record<AllocationJob, number>> = {
+  'an acknowledged message': 7_700,
+  'a message that publishes another': 17_200,
+  'a traced message': 18_400,
+  'a workflow of three steps': 294_000,
+};
+
+describe('allocated bytes', () => {
+  it.for(Object.entries(MAX_BYTES))('%s stays within its budget', async ([job, maxBytes]) => {
+    const bytes = await measureInChild('test/architecture/allocation-jobs.ts', [job]);
+
+    expect(bytes).toBeLessThanOrEqual(maxBytes);
+    expect(bytes, 'lower the budget, or check that the job still does its work').toBeGreaterThan(maxBytes / 2);
+  });
+});
