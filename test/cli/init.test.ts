@@ -39,9 +39,7 @@ it('the minimal template writes no deployment files', async () => {
   const result = await runCli(['init', '--template', 'minimal', '--json'], { cwd: project() });
 
   const sources = ['pulsework.config.ts', 'src/billing.ts', 'src/billing.test.ts', 'orders.ndjson'];
-  expect(result.json()).toMatchObject([
-    { files: [...sources, '.gitignore', 'tsconfig.json', 'AGENTS.md', 'package.json'] },
-  ]);
+  expect(result.json()).toMatchObject([{ files: [...sources, '.gitignore', 'tsconfig.json', 'package.json'] }]);
 });
 
 it.each(['../pulsework.tgz', 'pulsework.tgz'])(

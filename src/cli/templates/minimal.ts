@@ -1,5 +1,4 @@
 // The project of `pulsework init --template minimal`: one function handler and its test.
-import { AGENT_INSTRUCTIONS } from './agent-instructions.js';
 import { SAMPLE_ORDERS, TSCONFIG, type Template } from './template.js';
 
 const SOURCE_TEXT_BY_PATH = {
@@ -62,6 +61,5 @@ export const MINIMAL_TEMPLATE: Template = {
   settingsFiles: {
     '.gitignore': 'node_modules\n.env\n.pulsework\n',
     'tsconfig.json': TSCONFIG,
-    'AGENTS.md': AGENT_INSTRUCTIONS,
   },
 };
