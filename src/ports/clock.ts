@@ -12,6 +12,11 @@ export interface Clock {
   setTimer(delayMs: number, run: () => void): Timer;
   /** Calls `run` after pending I/O and timers, so that busy work yields to the event loop. */
   nextTurn(run: () => void): void;
+  /**
+   * For a virtual clock: settles like `work`, but resolves early once nobody advances the clock.
+   * @internal
+   */
+  waitUnlessStopped?(work: Promise<void>): Promise<void>;
 }
 
 /** The methods required of a user-supplied clock. */

@@ -33,6 +33,11 @@ export class CrashableClock implements Clock {
     this.#clock.nextTurn(() => this.#runUnlessCrashed(run));
   }
 
+  waitUnlessStopped(work: Promise<void>): Promise<void> {
+    // A crashed process must not continue.
+    return this.#clock.waitUnlessStopped?.(work).then(() => (this.#hasCrashed ? work : undefined)) ?? work;
+  }
+
   #runUnlessCrashed(run: () => void): void {
     if (!this.#hasCrashed) run();
   }

@@ -5,6 +5,9 @@ import { OptionChecker, minutes } from '../../core/base/options.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { sleepOneRealMs, waitForRealEventLoopTurn } from '../../system/real-event-loop.js';
 
+/** Longer than the pauses of a test that advances the clock between real I/O. */
+const STOPPED_AFTER_REAL_MS = 200;
+
 interface FakeTimer {
   readonly dueMs: number;
   readonly callback: () => void;
@@ -34,6 +37,8 @@ const ADVANCE_UNTIL_OPTIONS = {
 export class FakeClock implements Clock {
   /** Grows while a test advances the clock. @internal */
   activityCount: number = 0;
+  /** The value of `activityCount` when the clock was last found stopped. Further waits then end at once. */
+  #stoppedAtCount: number | undefined;
   #nowMs: number;
   /** Sorted by due time; equal times in the order they were set. */
   readonly #timers: FakeTimer[] = [];
@@ -66,6 +71,18 @@ export class FakeClock implements Clock {
   /** Schedules `run` for the next call to `advanceBy`, including `advanceBy(0)`. */
   nextTurn(run: () => void): void {
     this.setTimer(0, run);
+  }
+
+  /** @internal */
+  async waitUnlessStopped(work: Promise<void>): Promise<void> {
+    const ended = work.then(() => true);
+    let idleMs = 0;
+    do {
+      const before = this.activityCount;
+      if (await Promise.race([ended, sleepOneRealMs().then(() => false)])) return;
+      idleMs = this.activityCount === before ? idleMs + 1 : 0;
+      if (idleMs >= STOPPED_AFTER_REAL_MS) this.#stoppedAtCount = before;
+    } while (this.#stoppedAtCount !== this.activityCount);
   }
 
   /** Due times of the timers that are set, in milliseconds from now. */

@@ -124,6 +124,13 @@ export class QueuedCalls {
 
   /** Waits for a limited time, because no worker may be running. @throws store errors */
   async letPassBeforeCall(key: WorkflowKey): Promise<void> {
+    if (!this.mayExistFor(key)) return;
+    const passing = this.#awaitBarrier(key);
+    // A test that awaits the call cannot advance its clock, so neither the barrier nor the timeout would come.
+    await (this.#deps.clock.waitUnlessStopped?.(passing) ?? passing);
+  }
+
+  async #awaitBarrier(key: WorkflowKey): Promise<void> {
     const { clock } = this.#deps;
     const sentMs = this.#barrierOf(key)?.sentMs ?? clock.now();
     for (;;) {

@@ -47,11 +47,6 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     wrongResult: OVERTAKEN_CALLS,
   },
   {
-    file: 'test/scenario/runtime/stalls.test.ts',
-    test: "while the store's due() fails",
-    wrongResult: OVERTAKEN_CALLS,
-  },
-  {
     file: 'test/postgres/silent-failures.test.ts',
     test: 'no matter at which statement of workflow calls',
     wrongResult: UNDECLARED_CONNECTIONS,

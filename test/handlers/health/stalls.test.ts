@@ -197,8 +197,7 @@ describe('a failing store', () => {
       const free = fillDisk(store, method);
       const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), run: async () => 1 });
       const workflows = await Workflows.start({ runtime: worker.runtime, store, definitions: [job] });
-      // After a failed scan, the call waits for a round trip through the broker.
-      await Promise.all([workflows.start(job, { id: 'a', input: null }), world.clock.advanceBy(100)]);
+      await workflows.start(job, { id: 'a', input: null });
       await worker.expectStall('storage', 'no space left');
       free();
       await worker.expectRecovery();
