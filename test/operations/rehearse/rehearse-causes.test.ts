@@ -188,3 +188,20 @@ test('a renamed handler causes a warning only if it has published, even before a
   await fleet.deploy(grading('grade'));
   expect(await verdictOf(fleet, grading('mark'))).toMatchObject(passes(/^warning: renaming "grade" to "mark"/));
 });
+
+test.each<[string, unknown, (fee: { cents?: number; plan?: string }) => boolean]>([
+  ['cents', 30, ({ cents = 0 }) => cents > 10],
+  ['cents', { amount: 30 }, ({ cents = 0 }) => cents > 10],
+  ['plan', { tier: 'paid' }, ({ plan }) => plan === 'paid'],
+])('a step that is skipped because "%s" is missing from %j causes a warning', async (field, stored, isDue) => {
+  const billing = (shouldCharge: typeof isDue) =>
+    course(async (flow) => {
+      const fee = await flow.step('fee', () => stored as { cents?: number });
+      await flow.signal('passed');
+      if (shouldCharge(fee)) await flow.step('charge', () => null);
+    });
+  const [always, never] = [billing(() => true), billing(() => false)];
+  const fleet = await busySchool(always);
+  expect(await verdictOf(fleet, billing(isDue))).toMatchObject(passes(new RegExp(`the code reads "${field}"`)));
+  expect(await verdictOf(fleet, never)).toMatchObject(passes());
+});

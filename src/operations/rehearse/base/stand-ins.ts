@@ -17,15 +17,15 @@ export interface ValueWatcher {
   onMissing(path: string): boolean;
 }
 
-/** Returns a value that has every field, can be called, and converts to 1. */
-export function createWildcard(onRead: () => void = () => undefined): unknown {
+/** Returns a value that has every field, can be called, and converts to `number`. */
+export function createWildcard(onRead: () => void = () => undefined, number = 1): unknown {
   const read = (): unknown => (onRead(), wildcard);
   const wildcard: object = new Proxy(() => undefined, {
     apply: read,
     has: () => (onRead(), true),
     ownKeys: (target) => (onRead(), Reflect.ownKeys(target)),
     get(_, name) {
-      if (name === Symbol.toPrimitive) return () => (onRead(), 1);
+      if (name === Symbol.toPrimitive) return () => (onRead(), number);
       if (name === Symbol.iterator) return () => [read()].values();
       if (name === 'toJSON') onRead();
       return typeof name === 'symbol' || PROBED_NAMES.includes(name) ? undefined : read();
@@ -52,6 +52,8 @@ export function watchValue(value: unknown, watcher: ValueWatcher, path = ''): un
       if (typeof part === 'function') return isPrimitive ? (part.bind(value) as unknown) : part;
       if (typeof name === 'symbol') return part;
       if (part !== undefined && (isPrimitive || name === 'length')) return part;
+      // A number that became an object probably lives on in the field, and then passes the same comparisons.
+      if (typeof value === 'number') return watcher.onMissing(pathTo(name)) ? createWildcard(undefined, value) : part;
       return watchValue(part, watcher, pathTo(/^\d+$/.test(name) ? '[]' : name));
     },
   });

@@ -73,7 +73,9 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
       fix: 'if the unfinished runs must keep the old behaviour, put the change in a new version',
     });
   const differing = plain.filter(({ harm, changes, divergence }) => (harm ?? divergence ?? changes[0]) !== undefined);
-  const symptoms = { findings, completed: findings.length === 0 ? [] : differing.map(({ run }) => run) };
+  // A skipped step looks like a removed one, so it may have caused no finding.
+  const suspicious = differing.filter(({ divergence }) => findings.length > 0 || divergence?.skipsRecorded === true);
+  const symptoms = { findings, completed: suspicious.map(({ run }) => run) };
   findings.push(...(await suspectFindings(usage, waiting, symptoms, context)));
   for (const { text, ids, fix } of await findWaitingRisks(waiting, plain, context))
     findings.push({
