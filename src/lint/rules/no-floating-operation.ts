@@ -29,7 +29,15 @@ function isDiscarded(call: Call, code: WorkflowCode): boolean {
   const parent = parentOf(call);
   // `void` marks deliberate background work, but a sleep that nothing follows does no work.
   if (parent?.type === 'UnaryExpression' && code.flow.operationOf(call)?.name === 'sleep') return true;
-  return useOf(call).kind === 'dropped' && !isPartOfCombinator(call, code);
+  const use = useOf(call);
+  const isDropped = use.kind === 'stored' ? isNeverConsumed(use.name, code) : use.kind === 'dropped';
+  return isDropped && !isPartOfCombinator(call, code);
+}
+
+/** Whether every use of a variable drops its promise, as `if (!approval)` does. */
+function isNeverConsumed(name: Node, { file }: WorkflowCode): boolean {
+  const uses = file.bindingOf(name)?.references ?? [];
+  return uses.length > 0 && uses.every((use) => useOf(use).kind === 'dropped');
 }
 
 /** `flow.all([a, b])` is reported once, and not for each of its parts. */

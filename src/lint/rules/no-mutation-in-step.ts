@@ -38,13 +38,38 @@ export const noMutationInStep: Rule = {
     const steps = binding?.references.includes(node) === true ? code.placesOf(node).filter(isStep) : [];
     if (binding === undefined || steps.length === 0) return undefined;
     const write = accessAt(node, code);
-    if (!write.isWrite || isLocalTo(steps, binding, code)) return undefined;
-    const reads = binding.references.map((use) => accessAt(use, code)).filter(({ isWrite }) => !isWrite);
-    if (!reads.some((read) => overlaps(read, write) && observes(read, write, binding, code))) return undefined;
+    if (!write.isWrite || !(isLost(write, binding, code) || isLostInList(write, binding, code))) return undefined;
     const target = code.file.textOf(write.target);
     return `This step changes \`${target}\`, but a replay skips finished steps, so the change is lost after a restart. Return the value from the step, and change \`${target}\` after \`await\`.`;
   },
 };
+
+/** Whether code outside the step depends on a write to `binding`. */
+function isLost(write: Access, binding: Binding, code: WorkflowCode): boolean {
+  if (isLocalTo(code.placesOf(write.root).filter(isStep), binding, code)) return false;
+  const reads = binding.references.map((use) => accessAt(use, code)).filter(({ isWrite }) => !isWrite);
+  return reads.some((read) => overlaps(read, write) && observes(read, write, binding, code));
+}
+
+/** A write to the item of a `for...of` loop or of `flow.map` also changes the list. */
+function isLostInList(write: Access, item: Binding, code: WorkflowCode): boolean {
+  const list = item.references.some(isWriteTarget) ? undefined : listOf(item, code);
+  let root = list && unwrap(list);
+  while (root?.type === 'MemberExpression' && code.file.bindingOf(root) === undefined) root = unwrap(root.object);
+  const binding = root && code.file.bindingOf(root);
+  if (root === undefined || binding === undefined) return false;
+  const keys = [...accessAt(root, code).keys, '0', ...write.keys];
+  return isLost({ ...write, keys }, { ...binding, references: binding.references.filter((use) => use !== root) }, code);
+}
+
+function listOf({ declarations: [name] }: Binding, { flow }: WorkflowCode): Node | undefined {
+  const [owner, outer, loop] = name === undefined ? [] : ancestorsOf(name);
+  if (loop?.type === 'ForOfStatement' && loop.left === outer) return loop.right;
+  const isItem = owner !== undefined && isFunction(owner) && owner.params[0] === name;
+  return isItem && outer?.type === 'CallExpression' && flow.operationOf(outer)?.name === 'map'
+    ? outer.arguments[1]
+    : undefined;
+}
 
 function accessAt(root: Node, code: WorkflowCode): Access {
   const keys: (string | undefined)[] = [];
