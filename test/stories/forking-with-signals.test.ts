@@ -108,3 +108,43 @@ test('a second bulk fork keeps the correction of the first, and a repeat forks n
 
   expect(charged).toEqual([999, 100, 100]);
 });
+
+test('a second bulk fork skips a workflow until its first fork has ended', async () => {
+  const { fleet, handle } = await start(async (flow) => {
+    await flow.step('fee', () => 1);
+    await flow.sleep('rest', minutes(1));
+    await flow.step('charge', () => 1);
+  });
+  await handle.result();
+  const first = await handle.fork({ id: 'a-fork', from: 'fee' });
+  const operations = new WorkflowOperations(fleet.worker(1).runtime);
+  const select = () =>
+    selectOriginals(operations, { name: 'job' }, { from: 'charge', suffix: '-2', withSignals: true });
+
+  expect(await select()).toMatchObject({
+    workflows: [],
+    skipped: [{ id: 'a', reason: expect.stringContaining('fork "a-fork" is running') }],
+  });
+  await first.result();
+  expect(await select()).toMatchObject({ workflows: [{ id: 'a-fork' }], skipped: [] });
+});
+
+test('the preview of a fork warns of a child whose chosen id is taken', async () => {
+  const { fleet, handle } = await start(async (flow) => {
+    if (!['a', 'b'].includes(flow.id)) return;
+    await flow.step('fee', () => 1);
+    await flow.child('job', null, { id: 'invoice' });
+    await flow.step('mail', () => 1);
+    await flow.child('job', null);
+    await flow.step('file', () => 1);
+  });
+  await handle.result();
+  await (await handle.fork({ id: 'b', from: 'file' })).result();
+
+  for (const id of ['a', 'b']) {
+    const preview = (from: string) =>
+      describeRepeats(fleet.workflows, { name: 'job', id, status: 'completed' }, { kind: 'fork', from });
+    expect(await preview('fee')).toContain('chooses the id of child "job"');
+    expect(await preview('mail')).not.toContain('chooses the id');
+  }
+});

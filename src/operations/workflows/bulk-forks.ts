@@ -1,8 +1,14 @@
 // Forks many ended workflows from one step. The id of each fork derives from its original, so a repeated request
 // continues with the others and forks nothing twice.
 import { ConfigurationError } from '../../core/base/errors.js';
-import { isCommandEntry, readRunOrigin, type WorkflowEndStatus } from '../../core/records/workflow-journal.js';
+import {
+  hasEnded,
+  isCommandEntry,
+  readRunOrigin,
+  type WorkflowEndStatus,
+} from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { describeFork } from '../../workflow/client/rerun-preview.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { isStartOfFork } from '../../workflow/events/run-identity.js';
@@ -59,7 +65,9 @@ export async function selectOriginals(
     try {
       const forks = await descendantForksOf(client, record);
       const reason = await findReasonToLeaveOut(client, record, forks, fork);
+      const unfinished = forks.find(({ status }) => !hasEnded(status));
       if (reason !== undefined) leftOut[reason] += 1;
+      else if (unfinished !== undefined) skipped.push({ name, id, reason: describeUnfinishedFork(record, unfinished) });
       else if (workflows.length >= limit) return { workflows, hasMore: true, leftOut, skipped };
       else {
         // The original still has the results that an earlier repair has corrected.
@@ -81,6 +89,11 @@ export async function selectOriginals(
     }
   }
   return { workflows, hasMore: false, leftOut, skipped };
+}
+
+/** A second fork would lack the correction of the first, and both would run the remaining steps. */
+function describeUnfinishedFork(original: WorkflowRecord, fork: WorkflowRecord): string {
+  return `${describeKey(original)}: its ${describeFork(fork)}; wait for its end or cancel it, and repeat the command`;
 }
 
 /** The existing forks of a workflow and of those forks, oldest first. */

@@ -63,6 +63,7 @@ function describeForks(forks: readonly KnownFork[], { kind }: RerunRequest): str
 
 function describeWork({
   repeats,
+  namedChildren,
   interrupted,
   cleanup,
   skippedCleanup,
@@ -71,6 +72,8 @@ function describeWork({
   return [
     skippedCleanup.length > 0 &&
       `The new run repeats ${saferStarts[0]?.step}, but skips the cleanup that followed it: ${listSome(skippedCleanup)}. Set "from" to ${JSON.stringify(saferStarts[0]?.from)} to run both.`,
+    namedChildren.length > 0 &&
+      `The code chooses the id of ${listSome(namedChildren)}. If the fork chooses the same id, it fails there, unless you delete that child first or it has "idReuse".`,
     repeats.length > 0 && `Finished work that may run again (${repeats.length}): ${[...new Set(repeats)].join(', ')}.`,
     cleanup.length > 0 &&
       `If ${cleanup.slice(0, MAX_NAMED_CLEANUP_STEPS).join(' or ')} has undone an earlier step, set "from" to that step, or its result is reused.`,

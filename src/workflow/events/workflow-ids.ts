@@ -35,6 +35,11 @@ export function idempotencyKeyOf({ record: { name, id, run }, idSeed, commands }
   return commands?.[at]?.keptKey?.key ?? `${name}/${id}/${run}/${at}${seedSuffix(idSeed)}`;
 }
 
+/** A derived id is `name/id/run/at`. In a fork, its `id` may be that of the original. */
+export function isChosenChildId(childId: string | undefined, parentName: string): boolean {
+  return childId !== undefined && !(childId.startsWith(`${parentName}/`) && /\/\d+\/\d+$/.test(childId));
+}
+
 function seedSuffix(idSeed: string | undefined): string {
   return idSeed === undefined ? '' : `@${idSeed}`;
 }

@@ -1,6 +1,7 @@
 // Tells an operator what a retry or fork would do with the work of a run.
 import { isCommandEntry, type CommandEntry, type KeptTurn } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { isChosenChildId } from '../events/workflow-ids.js';
 import { describeCommand } from '../replay/command.js';
 import { describeTurn, hasEffect, isRerun } from '../replay/kept-turns.js';
 import { findDroppedInputs } from './dropped-inputs.js';
@@ -32,6 +33,8 @@ export interface SaferStart {
 export interface RerunRisks {
   /** The finished steps, children and publishes whose results are dropped, although no compensation has undone them. */
   readonly repeats: readonly string[];
+  /** The children that a fork starts again, and whose ids the code chooses. */
+  readonly namedChildren: readonly string[];
   /** The steps that a termination left without a result, and that get new keys. */
   readonly interrupted: readonly string[];
   /** The finished work that followed from the failure. A history does not show whether it has undone a kept step. */
@@ -67,8 +70,10 @@ export function findRerunRisks(run: Run, request: RerunRequest): RerunRisks {
       ? keptWork.filter(({ turn, command }) => turn.command !== 'publish' && !command?.isCleanup)
       : []),
   ];
+  const namedChildren = repeats.filter(({ command }) => isChosenChildId(command?.child, run.record.name));
   return {
     repeats: repeats.map(({ turn }) => describeTurn(turn)),
+    namedChildren: kind === 'fork' ? describeOnce(namedChildren) : [],
     interrupted: kind === 'retry' && from === undefined ? [] : describeInterruptedSteps(run, runTurns),
     cleanup: describeOnce(cleanup),
     skippedCleanup: describeOnce(skipped),
