@@ -112,3 +112,12 @@ it('a dry run names differing fields, cancelled runs, named children and deleted
   await fleet.workflows.handle('pay', 'right').delete();
   expect((await replay({ ...STARTS, dryRun: true })).text).toMatch(/Would start 1 run.*deleted/);
 });
+
+it('a replay does not report its own cancellations as earlier ones', async () => {
+  const { replay } = await badHour(Bill, (flow) => flow.signal('shipped'));
+
+  const { text } = await replay(STARTS);
+
+  expect(text).toMatch(/Cancelled 1 unfinished run.*Replaced 1 run/s);
+  expect(text).not.toContain('had been cancelled');
+});

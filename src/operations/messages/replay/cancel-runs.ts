@@ -11,29 +11,29 @@ const POLL_INTERVAL_MS = 500;
 /** A paused, blocked or stuck run does not end. The replay then reports it as unfinished. */
 const MAX_WAIT_WITHOUT_PROGRESS_MS = seconds(30);
 
-/** @returns the number of cancellations */
+/** @returns the ids of the cancelled runs */
 export async function cancelRuns(
   runs: AsyncIterable<WorkflowRecord>,
   trigger: Trigger,
   client: WorkflowClient,
   { clock, signal }: HandlerOperation,
-): Promise<number> {
+): Promise<ReadonlySet<string>> {
   const unfinishedIds = new Set<string>();
   for await (const record of runs) {
     await client.handleOfRecord(record).cancel();
     unfinishedIds.add(record.id);
   }
-  const count = unfinishedIds.size;
+  const cancelledIds = new Set(unfinishedIds);
   let progressMs = clock.elapsedMs();
   while (unfinishedIds.size > 0 && clock.elapsedMs() - progressMs < MAX_WAIT_WITHOUT_PROGRESS_MS) {
     await sleep(clock, POLL_INTERVAL_MS);
     for (const id of unfinishedIds) {
-      if (signal.aborted) return count;
+      if (signal.aborted) return cancelledIds;
       const record = await trigger.recordOf(id);
       if (record !== undefined && !hasEnded(record.status)) continue;
       unfinishedIds.delete(id);
       progressMs = clock.elapsedMs();
     }
   }
-  return count;
+  return cancelledIds;
 }

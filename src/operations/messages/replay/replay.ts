@@ -196,7 +196,7 @@ export class Replay implements HandlerOperation {
     if (replace !== true || dryRun === true || this.signal.aborted) return;
     const { trigger } = replay;
     const client = registrationOf(trigger.workflow, this.#running)?.client ?? (await this.#handlers.workflowClient());
-    replay.cancelledCount = await cancelRuns(this.#unfinishedRuns(partitions, selector), trigger, client, this);
+    replay.noteCancelled(await cancelRuns(this.#unfinishedRuns(partitions, selector), trigger, client, this));
   }
 
   async *#unfinishedRuns(partitions: readonly string[], selector: MessageSelector): AsyncGenerator<WorkflowRecord> {

@@ -54,6 +54,7 @@ export class TriggerReplay {
   readonly #suffix: string;
   readonly #newest: NewestStarts = new NewestStarts();
   readonly #startedIds: Set<string> = new Set();
+  #cancelledIds: ReadonlySet<string> = new Set();
 
   /** @param suffix ends the ids of this replay's events */
   constructor(trigger: Trigger, options: ReplayOptions, suffix: string) {
@@ -104,6 +105,11 @@ export class TriggerReplay {
     return { kind: 'skip', reason: 'would replace a run that this replay id began. Use a new replay id' };
   }
 
+  noteCancelled(ids: ReadonlySet<string>): void {
+    this.#cancelledIds = ids;
+    this.cancelledCount = ids.size;
+  }
+
   countOmission(why: Omission): void {
     this.omitted[why] += 1;
     if (why !== 'signal-of-other-run') this.tally.add('ignored');
@@ -151,7 +157,7 @@ export class TriggerReplay {
       ? changes.length > 0
       : !isStartedBy(record, start) && this.#newest.haveInputsDiffered(start);
     const signals = messagesIn(history).map(({ name }) => name);
-    return { id, record, signals, risks: describeRisks(history, changes), isOutdated, isAlone };
+    return { id, record, signals, risks: describeRisks(history, this.#cancelledIds, changes), isOutdated, isAlone };
   }
 
   /** Only a run that this replay began lacks signals, and only those from before its start. */
