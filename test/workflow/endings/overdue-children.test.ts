@@ -1,5 +1,5 @@
-// What the overdue timer of a child does when an ancestor was cancelled during an outage.
-import { minutes, seconds } from 'pulsework';
+// What the overdue timer, retry or signal of a child does when an ancestor was cancelled during an outage.
+import { fixedBackoff, minutes, seconds } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore, type FullFlow } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
@@ -13,19 +13,19 @@ const fanOut: Code = (flow) => Promise.all(Array.from({ length: 20 }, () => chil
 const define = (name: string, run: Code) =>
   defineWorkflow({ name, version: 1, input: z.null(), idReuse: 'after-end', run });
 
-async function deploy(run: Code) {
+async function deploy(run: Code, wait: Code = (flow) => flow.sleep('trial', minutes(2))) {
   const charged: string[] = [];
   const store = memoryWorkflowStore();
   const account = define('account', run);
   const trial = define('trial', async (flow) => {
-    await flow.sleep('trial', minutes(2));
+    await wait(flow);
     await flow.step('charge', () => charged.push(flow.id));
   });
   const fleet = await startFleet(
     { ...running(account, define('plan', child), trial), status: false },
     { workers: 1, workflowStore: store },
   );
-  const api = await fleet.connectClient([account]);
+  const api = await fleet.connectClient([account, trial]);
   await api.start('account', { id: 'a', input: null });
   await fleet.advanceBy(seconds(10));
   async function outage(of: string, call: () => unknown = () => api.cancel('account', 'a')) {
@@ -51,6 +51,34 @@ describe.each(['workers', 'store'])('after an outage of the %s', (of) => {
     expect(charged).toEqual([]);
     await fleet.advanceBy(minutes(1));
     expect(charged).toEqual([]);
+  });
+
+  describe.each<[string, Code]>([
+    ['signal', (flow) => flow.signal('approved')],
+    [
+      'retry',
+      (flow) =>
+        flow.step('check', ({ attempt }) => attempt > 1 || Promise.reject(new Error('down')), {
+          redelivery: { backoff: fixedBackoff(minutes(2)) },
+        }),
+    ],
+  ])('the %s of a child', (work, wait) => {
+    it.each([
+      ['waits for a cancellation', 'stop', []],
+      ['continues within a minute in a cleanup scope', 'finish', ['t']],
+    ] as const)('%s', async (_, onCancel, expected) => {
+      const { fleet, api, charged, outage } = await deploy(
+        (flow) => flow.scope('bill', () => flow.child('trial', null, { id: 't' }), { onCancel }),
+        wait,
+      );
+      await outage(of, async () => {
+        await api.cancel('account', 'a');
+        if (work === 'signal') await api.signal('trial', 't', 'approved');
+      });
+      if (onCancel === 'finish') await fleet.advanceBy(minutes(1));
+      expect(charged).toEqual(expected);
+      expect((await api.describe('account', 'a'))?.status).toBe('cancelled');
+    });
   });
 
   it('a replacement goes before the timer of a grandchild', async () => {

@@ -1,4 +1,4 @@
-// Delays the overdue timers of a child while the cancellation of an ancestor may be on its way. Only the ancestor's code
+// Delays the overdue work of a child while the cancellation of an ancestor may be on its way. Only the ancestor's code
 // knows whether it cancels the child, so the child waits for that event, for a limited time.
 import { evictOldest } from '../../../core/base/bounded.js';
 import { toError } from '../../../core/base/errors.js';

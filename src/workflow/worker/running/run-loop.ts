@@ -24,6 +24,7 @@ import { newTokenEntry } from './callbacks.js';
 import { CommandStarter } from './command-starter.js';
 import type { ExecutionCache } from './execution-cache.js';
 import { HaltedChildren } from './halted-children.js';
+import { checkOverdueWork } from './overdue-work.js';
 import { RunInputs, type InputDependencies } from './run-inputs.js';
 import { RunRecorder, type RecorderDependencies } from './run-recorder.js';
 import { RunTimers, type TimerDependencies } from './run-timers.js';
@@ -169,8 +170,18 @@ export class RunLoop {
     // A deadline brings the events that were confirmed before it.
     const wanted = nextDeadlineMs(execution) <= this.#nowMs ? 'any' : 'stop';
     if (crashed !== undefined) return (await this.#inputs.applyNext(wanted)) ? 'recovering' : this.#backOff(crashed);
+    const checking = checkOverdueWork(execution, this.#leased.inbox, this.#deps.ancestorCancellations, this.#nowMs);
+    const delayedUntilMs = checking === undefined ? -Infinity : await checking;
+    if (delayedUntilMs > this.#nowMs) return this.#awaitAncestor(delayedUntilMs);
     await this.#starter.startSteps(({ inDoubt }) => inDoubt);
     return 'running';
+  }
+
+  /** An event that arrives during the release may be the awaited cancellation. */
+  async #awaitAncestor(untilMs: number): Promise<Phase | Exit> {
+    this.recorder.recordChunks();
+    const change = { status: 'running', waits: this.#steps.describeWaits(this.#execution.open) } as const;
+    return (await this.#leased.tryRelease(change, untilMs)) ?? 'recovering';
   }
 
   /** The step may have crashed earlier workers. Its delay protects other workflows. */
