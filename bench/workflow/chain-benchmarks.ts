@@ -7,14 +7,8 @@ import { otherBuildProblem } from '../harness/builds.js';
 import { quantile } from '../harness/statistics.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
-import {
-  startDbos,
-  startDbosClient,
-  startPulsework,
-  startPulseworkClient,
-  type Chain,
-  type Engine,
-} from './chain-engines.js';
+import { SHAPES, type Chain, type Engine } from './chain.js';
+import { startDbos, startDbosClient, startPulsework, startPulseworkClient } from './chain-engines.js';
 import { runLoad, type Load, type LoadResult } from './chain-load.js';
 import { fillStore } from './full-store.js';
 import { restateProblem, startRestateClient } from './restate-engine.js';
@@ -22,6 +16,8 @@ import { preparePostgres } from './workflow-places.js';
 
 const BUSY = { inFlight: 64, durationMs: 1_500 };
 const SINGLE = { inFlight: 1, durationMs: 1_000 };
+const QUIET = { inFlight: 1, durationMs: 3_000, idleMs: 1_100 };
+const DATABASE_DELAY_MS = 1;
 /** Workers that share the load take longer to reach optimized code. */
 const SHARED_WARM_UP_ROUNDS = 8;
 const SHORT: Chain = { steps: 3, stepMs: 0 };
@@ -39,6 +35,7 @@ const otherBuild: StartFleet = (schema) => startPulsework(schema, 'other build')
 
 const dbosClient = twoProcesses('DBOS', startDbosClient, 0);
 const pulseworkClient = twoProcesses('Pulsework', startPulseworkClient, 0);
+const otherBuildClient = twoProcesses('other build', (schema) => startPulseworkClient(schema, 'other build'), 0);
 
 export const chainBenchmarks: readonly Benchmark[] = [
   benchmark(
@@ -51,8 +48,16 @@ export const chainBenchmarks: readonly Benchmark[] = [
   ),
   benchmark(
     'workflow/restate',
-    [SINGLE, BUSY].flatMap((callers) => againstRestate({ chain: SHORT, ...callers })),
+    [SINGLE, BUSY].flatMap((callers) => againstRestate(`${callers.inFlight} in flight`, { chain: SHORT, ...callers })),
   ),
+  ...SHAPES.map((shape) =>
+    benchmark(`workflow/shapes/${shape}`, againstRestate(shape, { chain: { ...SHORT, shape }, ...SINGLE })),
+  ),
+  benchmark(
+    'workflow/shapes/quiet',
+    againstRestate('quiet', { chain: SHORT, ...QUIET }).map((each) => ({ ...each, warmUpRounds: 1 })),
+  ),
+  benchmark('workflow/shapes/distant', againstRestate('distant', { chain: SHORT, ...SINGLE }, withDistantDatabase)),
   benchmark(
     'workflow/latency',
     [SHORT, LONG].flatMap((chain) => compared({ chain, ...SINGLE })),
@@ -91,11 +96,16 @@ function againstDbos(load: Load, startRival: StartFleet, start: StartFleet): rea
 }
 
 /** The CPU time and the commits do not cover Restate's server. */
-function againstRestate(load: Load): readonly Variant[] {
-  const baseline = `${load.inFlight} in flight, Restate`;
+function againstRestate(
+  title: string,
+  load: Load,
+  wrap = (start: StartFleet): StartFleet => start,
+): readonly Variant[] {
+  const [baseline, own] = [`${title}, Restate`, `${title}, Pulsework`];
   return [
     { ...variant(baseline, restateClient, load), unavailable: restateProblem },
-    variant(`${load.inFlight} in flight, Pulsework`, pulseworkClient, load, baseline),
+    variant(own, wrap(pulseworkClient), load, baseline),
+    { ...variant(`${title}, other build`, wrap(otherBuildClient), load, own), unavailable: otherBuildProblem },
   ].map((each) => ({ ...each, warmUpRounds: SHARED_WARM_UP_ROUNDS }));
 }
 
@@ -124,7 +134,7 @@ async function setUp(start: StartFleet, load: Load): Promise<Variant['measure']>
 
 async function measureRound(fleet: Fleet, load: Load, admin: pg.Pool): Promise<Measurement> {
   // Reopen the connections that the pools closed while other variants ran.
-  await fleet({ ...load, chain: SHORT, durationMs: 200 });
+  await fleet({ chain: SHORT, inFlight: load.inFlight, durationMs: 200 });
   const commitsBefore = await writeTransactions(admin);
   const startMs = performance.now();
   const results = await fleet(load);
@@ -154,7 +164,7 @@ function oneWorker(engine: Engine): Fleet {
  * @param moved how many of the callers run in the second process
  */
 function twoProcesses(
-  worker: 'Pulsework' | 'DBOS',
+  worker: 'Pulsework' | 'DBOS' | 'other build',
   start: (schema: string) => Promise<Engine>,
   moved: number,
 ): StartFleet {
@@ -168,6 +178,17 @@ function twoProcesses(
       const answer = once(second, 'message').then(([result]) => result as LoadResult);
       return Promise.all([runLoad(engine, { ...load, inFlight: load.inFlight - moved }), answer]);
     };
+  };
+}
+
+function withDistantDatabase(start: StartFleet): StartFleet {
+  return async (schema, admin) => {
+    const link = fork(new URL('distant-database.js', import.meta.url), [
+      requiredVariable('POSTGRES_URL'),
+      `${DATABASE_DELAY_MS}`,
+    ]);
+    [process.env['POSTGRES_URL']] = (await once(link, 'message')) as [string];
+    return start(schema, admin);
   };
 }
 

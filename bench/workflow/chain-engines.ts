@@ -1,33 +1,20 @@
 // The same chain of steps on Pulsework and on DBOS. Both use default options and a pool of ten connections.
 import { randomUUID } from 'node:crypto';
-import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
 import { z } from 'zod';
 import type { Runtime } from '../../src/index.js';
 import type { WorkflowStore } from '../../src/workflow.js';
 import { loadEntryPoint, type Build } from '../harness/builds.js';
 import { requiredVariable } from '../wire/wire-broker.js';
+import { SHAPES, countOf, step, type Chain, type Engine } from './chain.js';
 
 const POOL_SIZE = 10;
-const ChainInput = z.object({ steps: z.number(), stepMs: z.number() });
+const ChainInput = z.object({ steps: z.number(), stepMs: z.number(), shape: z.enum(SHAPES).optional() });
 const DBOS_QUEUE = 'chains';
 /** DBOS's default is 1 s. */
 const DBOS_QUEUE_POLL_MS = 20;
 /** The interval at which a `WorkflowClient` polls for results that it was not told about. DBOS's default is 1 s. */
 const DBOS_RESULT_POLL_MS = 40;
-
-export interface Chain {
-  readonly steps: number;
-  /** How long each step waits, as it would for I/O. With 0, it returns at once. */
-  readonly stepMs: number;
-}
-
-/** Starts a workflow and resolves with its result: the number of steps that ran. */
-export type Engine = (chain: Chain) => Promise<unknown>;
-
-async function step(stepMs: number): Promise<number> {
-  return stepMs === 0 ? 1 : setTimeout(stepMs, 1);
-}
 
 async function connect(schema: string, build: Build): Promise<{ runtime: Runtime; store: WorkflowStore }> {
   const core = await loadEntryPoint('index', build);
@@ -46,9 +33,12 @@ export async function startPulsework(name: string, build: Build = 'this build'):
     name,
     version: 1,
     input: ChainInput,
-    async run(flow, { steps, stepMs }) {
+    async run(flow, input): Promise<unknown> {
+      const { steps, stepMs, shape } = input;
+      if (shape === 'child') return flow.child(name, { steps, stepMs });
+      if (shape === 'signal') await flow.signal('go');
       let sum = 0;
-      for (let n = 0; n < steps; n++) sum += await flow.step('one', () => step(stepMs));
+      for (let n = 0; n < steps; n++) sum += countOf(await flow.step('one', () => step(input)));
       return sum;
     },
   });
@@ -57,19 +47,23 @@ export async function startPulsework(name: string, build: Build = 'this build'):
 }
 
 /** Starts workflows that a worker in another process runs. */
-export async function startPulseworkClient(name: string): Promise<Engine> {
-  const { WorkflowClient, workflowContract } = await loadEntryPoint('workflow', 'this build');
+export async function startPulseworkClient(name: string, build: Build = 'this build'): Promise<Engine> {
+  const { WorkflowClient, workflowContract } = await loadEntryPoint('workflow', build);
   const chain = workflowContract({ name, version: 1, input: ChainInput });
-  const client = await WorkflowClient.connect({ ...(await connect(name, 'this build')), contracts: [chain] });
-  return async (input) => (await client.start(chain, { id: randomUUID(), input })).result();
+  const client = await WorkflowClient.connect({ ...(await connect(name, build)), contracts: [chain] });
+  return async (input) => {
+    const handle = await client.start(chain, { id: randomUUID(), input });
+    if (input.shape === 'signal') await handle.signal('go');
+    return handle.result();
+  };
 }
 
 /** Starts workflows directly, which is faster in DBOS than starting them through a queue. */
 export async function startDbos(schema: string): Promise<Engine> {
   const { DBOS } = await import('@dbos-inc/dbos-sdk');
-  const run = async ({ steps, stepMs }: Chain): Promise<number> => {
+  const run = async (input: Chain): Promise<number> => {
     let sum = 0;
-    for (let n = 0; n < steps; n++) sum += await DBOS.runStep(() => step(stepMs), { name: 'one' });
+    for (let n = 0; n < input.steps; n++) sum += countOf(await DBOS.runStep(() => step(input), { name: 'one' }));
     return sum;
   };
   const chain = DBOS.registerWorkflow(run, { name: 'chain' });

@@ -1,11 +1,13 @@
 // Keeps a number of workflows in flight, and checks each result.
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Chain, Engine } from './chain-engines.js';
+import type { Chain, Engine } from './chain.js';
 
 export interface Load {
   readonly chain: Chain;
   readonly inFlight: number;
   readonly durationMs: number;
+  /** How long a caller is idle before each workflow. */
+  readonly idleMs?: number;
 }
 
 export interface LoadResult {
@@ -14,11 +16,13 @@ export interface LoadResult {
   readonly cpuUs: number;
 }
 
-export async function runLoad(engine: Engine, { chain, inFlight, durationMs }: Load): Promise<LoadResult> {
+export async function runLoad(engine: Engine, { chain, inFlight, durationMs, idleMs }: Load): Promise<LoadResult> {
   const latenciesMs: number[] = [];
   const [endMs, cpu] = [performance.now() + durationMs, process.cpuUsage()];
   const caller = async (): Promise<void> => {
-    for (let startMs = performance.now(); startMs < endMs; startMs = performance.now()) {
+    while (performance.now() < endMs) {
+      if (idleMs !== undefined) await sleep(idleMs);
+      const startMs = performance.now();
       const result = await engine(chain);
       if (result !== chain.steps) throw new Error(`expected ${chain.steps} steps, but ${String(result)} ran`);
       latenciesMs.push(performance.now() - startMs);

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { requiredVariable } from '../wire/wire-broker.js';
-import type { Engine } from './chain-engines.js';
+import type { Engine } from './chain.js';
 
 const FOLDER_VARIABLE = 'PULSEWORK_BENCH_RESTATE';
 const HOST = '127.0.0.1';
@@ -53,10 +53,16 @@ export async function startRestateClient(): Promise<Engine> {
   const service = fork(new URL('restate-service.js', import.meta.url), [folder], { env });
   for (const child of [server, service]) child.on('exit', () => process.exit(1));
   const [port] = (await once(service, 'message')) as [number];
-  const engine: Engine = ({ steps }) => post(ingress, `/chain/${randomUUID()}/run`, steps);
+  const engine: Engine = async (chain) => {
+    const path = `/chain/${randomUUID()}`;
+    if (chain.shape !== 'signal') return call(ingress, `${path}/run`, chain);
+    await call(ingress, `${path}/run/send`, chain);
+    await call(ingress, `${path}/signal`, true);
+    return call(ingress, `/restate/workflow${path}/attach`);
+  };
   for (const endMs = performance.now() + START_TIMEOUT_MS; performance.now() < endMs;) {
     await sleep(500);
-    const result = await post(admin, '/deployments', { uri: `http://${HOST}:${port}` })
+    const result = await call(admin, '/deployments', { uri: `http://${HOST}:${port}` })
       .then(() => engine({ steps: 1, stepMs: 0 }))
       .catch(() => undefined);
     if (result === 1) return engine;
@@ -65,9 +71,15 @@ export async function startRestateClient(): Promise<Engine> {
 }
 
 /** `fetch` would cost the client more CPU time. */
-function post(port: number, path: string, body: unknown): Promise<unknown> {
+function call(port: number, path: string, body?: unknown): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    const options = { host: HOST, port, path, method: 'POST', headers: { 'content-type': 'application/json' } };
+    const options = {
+      host: HOST,
+      port,
+      path,
+      method: body === undefined ? 'GET' : 'POST',
+      headers: { 'content-type': 'application/json' },
+    };
     request(options, (response) => resolve(json(response)))
       .on('error', reject)
       .end(JSON.stringify(body));
