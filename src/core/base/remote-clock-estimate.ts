@@ -20,8 +20,8 @@ export class RemoteClockEstimate {
   }
 
   /** Epoch milliseconds. May decrease after `sync`. */
-  now(): number {
-    return this.#clock.elapsedMs() + this.#remoteMinusMonotonicMs;
+  now(elapsedMs: number = this.#clock.elapsedMs()): number {
+    return elapsedMs + this.#remoteMinusMonotonicMs;
   }
 
   /** How far the local clock is ahead, or behind if negative. Zero within the tolerance. */

@@ -26,6 +26,8 @@ export class StoreClock implements Clock {
   readonly #logger: Logger;
   readonly #storeTime: RemoteClockEstimate;
   readonly #now: () => number;
+  /** The local clock at the latest call of `now`, which reads it only once. */
+  #elapsedMs: number;
   #nextSyncMs = Infinity;
   #isSkewed = false;
 
@@ -35,16 +37,18 @@ export class StoreClock implements Clock {
     this.#localClock = localClock;
     this.#logger = logger;
     this.#storeTime = new RemoteClockEstimate(localClock);
+    this.#elapsedMs = localClock.elapsedMs();
     this.#now = monotonicWallClock(
-      () => this.#storeTime.now(),
-      () => localClock.elapsedMs(),
+      () => this.#storeTime.now(this.#elapsedMs),
+      () => this.#elapsedMs,
     );
   }
 
   /** Refreshes the estimate in the background, so the clock has no timer to close. */
   now(): number {
+    this.#elapsedMs = this.#localClock.elapsedMs();
     // The store's other calls report an outage, and the estimate stays good meanwhile.
-    if (this.#localClock.elapsedMs() >= this.#nextSyncMs) this.sync().catch(() => undefined);
+    if (this.#elapsedMs >= this.#nextSyncMs) this.sync().catch(() => undefined);
     return this.#now();
   }
 
