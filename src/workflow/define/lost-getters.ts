@@ -15,6 +15,7 @@ const watchByObject = new WeakMap<object, { readonly names: readonly string[]; r
 export function findLostGetters(value: unknown): LostGetters | undefined {
   let lost: Record<string, readonly string[]> | undefined;
   visitObjects(value, (object) => {
+    if (isPlainData(object)) return;
     const names = [...hiddenNamesOf(object), ...getterNamesOf(Reflect.getPrototypeOf(object))];
     if (names.length === 0 || Object.keys((lost ??= {})).length >= MAX_RECORDED_SHAPES) return;
     const shape = shapeOf(object);
@@ -62,6 +63,14 @@ function visitObjects(value: unknown, visit: (object: object) => void): void {
     visit(value);
     for (const field of Object.values(value)) visitObjects(field, visit);
   }
+}
+
+/** A quick check for the usual object, because a large result has thousands. */
+function isPlainData(object: object): boolean {
+  return (
+    Reflect.getPrototypeOf(object) === Object.prototype &&
+    Object.getOwnPropertyNames(object).length === Object.keys(object).length
+  );
 }
 
 function hiddenNamesOf(object: object): readonly string[] {

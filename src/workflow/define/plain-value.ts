@@ -37,7 +37,12 @@ export function toStoredValue(value: unknown, what: string): unknown {
 export function fromStoredValue(stored: unknown): unknown {
   if (typeof stored !== 'object' || stored === null) return stored;
   if (Array.isArray(stored)) return stored.map(fromStoredValue);
-  const fields = mapFields(stored, fromStoredValue);
+  // A spread copies the layout too, which is several times faster than adding each field.
+  const fields: Record<string, unknown> = { ...stored };
+  for (const name in fields) {
+    const part = fields[name];
+    if (typeof part === 'object' && Object.hasOwn(fields, name)) fields[name] = fromStoredValue(part);
+  }
   const revive = REVIVER_BY_TYPE_TAG.get(fields[TYPE_TAG_KEY]);
   try {
     return revive === undefined ? fields : revive(fields['value'] as never);
