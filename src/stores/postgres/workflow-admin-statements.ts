@@ -18,7 +18,7 @@ export function restoreStatement(schema: string, workflow: RestoredWorkflow, dro
   const row = newWorkflowColumns(record, record.runStartedMs);
   const columns = Object.keys(row).join(', ');
   const given = Object.values(row)
-    .map(({ value, type }) => put(value, type))
+    .map((value) => put(value, typeof value === 'number' ? 'double precision' : 'text'))
     .join(', ');
   const texts = Object.entries(record.attributes).map(([name, value]) => toAttributeIndexKey(name, value));
   const attributes = put(texts, 'text[]');

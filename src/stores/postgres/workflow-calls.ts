@@ -29,16 +29,17 @@ export interface WorkflowCall extends GroupedCall {
   readonly neededWriteClauses?: Readonly<Record<OptionalWriteClause, boolean>>;
 }
 
-export function buildWorkflowCall(workflow: WorkflowKey, fields?: object): WorkflowCall {
+/** @param fields a new object, which receives the key */
+export function buildWorkflowCall(workflow: WorkflowKey, fields: Record<string, unknown> = {}): WorkflowCall {
   const key = toWorkflowIndexKey(workflow);
-  return { key, argumentsJson: JSON.stringify({ key, ...fields }) };
+  fields['key'] = key;
+  return { key, argumentsJson: JSON.stringify(fields) };
 }
 
 export function buildStartCall(state: WorkflowState, nowMs: number): WorkflowCall {
-  const columns = Object.entries(newWorkflowColumns(state, nowMs)).map(([name, { value }]) => [name, value] as const);
   return buildWorkflowCall(state, {
-    ...Object.fromEntries(columns),
     attributes: toAttributeIndexKeys(state.attributes),
+    ...newWorkflowColumns(state, nowMs),
   });
 }
 

@@ -25,8 +25,8 @@ type StaticWorkflowFields = Omit<
 >;
 
 /** Returns an indexable key for a name and id of any length. */
-export function toWorkflowIndexKey({ name, id }: WorkflowKey): string {
-  return toIndexableKey(JSON.stringify([name, id]));
+export function toWorkflowIndexKey(key: WorkflowKey): string {
+  return toIndexableKey(serializeWorkflowKey(key));
 }
 
 export function toAttributeIndexKey(key: string, value: string): string {
@@ -42,42 +42,42 @@ export function toJsonOrNull(value: unknown): string | null {
 export function newWorkflowColumns(
   state: WorkflowState,
   wakeMs: number,
-): Readonly<Record<string, { value: unknown; type: string }>> {
+): Readonly<Record<string, string | number | null>> {
   const { version, run, runStartedMs, seed, input, status, waits, ...beginning } = state;
   const { name, id, createdMs }: StaticWorkflowFields = beginning;
-  const text = (value: string | null): { value: unknown; type: string } => ({ value, type: 'text' });
-  const number = (value: number): { value: unknown; type: string } => ({ value, type: 'double precision' });
   return {
-    name: text(toStorableText(name)),
-    id: text(toStorableText(id)),
-    beginning: text(JSON.stringify(beginning)),
-    created_ms: number(createdMs),
-    version: number(version),
-    run: number(run),
-    run_started_ms: number(runStartedMs),
-    seed: text(JSON.stringify(seed)),
-    input: text(toJsonOrNull(input)),
-    status: text(status),
-    waits: text(JSON.stringify(waits)),
-    wake_ms: number(wakeMs),
+    name: toStorableText(name),
+    id: toStorableText(id),
+    beginning: JSON.stringify(beginning),
+    created_ms: createdMs,
+    version,
+    run,
+    run_started_ms: runStartedMs,
+    seed: JSON.stringify(seed),
+    input: toJsonOrNull(input),
+    status,
+    waits: JSON.stringify(waits),
+    wake_ms: wakeMs,
   };
 }
 
 export function toWorkflowRecord(row: PostgresRow): WorkflowRecord {
-  // A literal that starts with a spread is several times slower.
-  return Object.assign(JSON.parse(String(row['beginning'])) as StaticWorkflowFields, {
-    version: Number(row['version']),
-    run: Number(row['run']),
-    runStartedMs: Number(row['run_started_ms']),
-    seed: JSON.parse(String(row['seed'])) as string,
-    status: String(row['status']) as WorkflowStatus,
-    waits: JSON.parse(String(row['waits'])) as readonly WorkflowWait[],
-    ...parseOptionalColumn('input', row['input'], JSON.parse),
-    ...parseOptionalColumn('result', row['result'], JSON.parse),
-    ...parseOptionalColumn('error', row['error'], (text) => JSON.parse(text) as JournalError),
-    ...parseOptionalColumn('endedMs', row['ended_ms'], Number),
-    ...parseOptionalColumn('wakeMs', row['wake_ms'], Number),
-  });
+  const { input, result, error, ended_ms: endedMs, wake_ms: wakeMs } = row;
+  const record = JSON.parse(String(row['beginning'])) as {
+    -readonly [Name in keyof WorkflowRecord]: WorkflowRecord[Name];
+  };
+  record.version = Number(row['version']);
+  record.run = Number(row['run']);
+  record.runStartedMs = Number(row['run_started_ms']);
+  record.seed = JSON.parse(String(row['seed'])) as string;
+  record.status = String(row['status']) as WorkflowStatus;
+  record.waits = JSON.parse(String(row['waits'])) as readonly WorkflowWait[];
+  if (typeof input === 'string') record.input = JSON.parse(input);
+  if (typeof result === 'string') record.result = JSON.parse(result);
+  if (typeof error === 'string') record.error = JSON.parse(error) as JournalError;
+  if (isNumeric(endedMs)) record.endedMs = Number(endedMs);
+  if (isNumeric(wakeMs)) record.wakeMs = Number(wakeMs);
+  return record;
 }
 
 /** @param row has the columns from `selectInboxSql` and, optionally, `selectJournalSql` */
@@ -86,7 +86,7 @@ export function toWorkflowSnapshot(record: WorkflowRecord, row: PostgresRow): Wo
     record,
     journal: parseCommaSeparatedJson(row['journal']) as JournalEntry[],
     inbox: parseInboxEvents(row['inbox']),
-    ...parseOptionalColumn('omittedJournalBytes', row['omitted_bytes'], Number),
+    ...(isNumeric(row['omitted_bytes']) && { omittedJournalBytes: Number(row['omitted_bytes']) }),
   };
 }
 
@@ -120,7 +120,7 @@ export function selectInboxSql(events: string, number: string): string {
 }
 
 export function parseInboxEvents(text: unknown): readonly InboxEvent[] {
-  return (parseCommaSeparatedJson(text) as [number, InboxEvent][]).map(([seq, event]) => ({ ...event, seq }));
+  return (parseCommaSeparatedJson(text) as [number, InboxEvent][]).map(([seq, event]) => Object.assign(event, { seq }));
 }
 
 function parseCommaSeparatedJson(text: unknown): unknown[] {
@@ -144,11 +144,6 @@ export function toExpiredSignal(row: PostgresRow): ExpiredSignal {
 }
 
 /** Numeric columns arrive as numbers or strings, depending on the driver's configuration. */
-function parseOptionalColumn<Name extends string, T>(
-  name: Name,
-  value: unknown,
-  read: (text: string) => T,
-): { [N in Name]?: T } {
-  if (typeof value !== 'string' && typeof value !== 'number') return {};
-  return { [name]: read(String(value)) } as { [N in Name]?: T };
+function isNumeric(column: unknown): boolean {
+  return typeof column === 'string' || typeof column === 'number';
 }

@@ -83,13 +83,14 @@ export async function buildStartEvent(host: ClientHost, key: WorkflowKey, option
   const hasHandle = mayReuseId(host, key) || undefined;
   const attributes = options.attributes && { ...options.attributes };
   const { eventId = hasHandle && newEventId(host) } = options;
-  const format = eventFormatFor(options);
+  const { v, options: startOptions } = eventFormatFor(options);
   const what = `the input of workflow ${describeKey(key)}`;
   const checked = await toValidatedStoredValue(newest?.options.input, options.input, what);
   if ('problem' in checked) throw invalidValueError(key, `its input does not match the schema: ${checked.problem}`);
   const input = checked.value;
   return {
-    ...format,
+    v,
+    ...(startOptions && { options: startOptions }),
     id: key.id,
     kind: 'start',
     version: newest?.options.version,

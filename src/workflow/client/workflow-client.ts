@@ -222,7 +222,8 @@ export class WorkflowClient {
       this.#sendSignal(sender, key, name, payload, options);
     const query: WorkflowHandle['query'] = (...args) => this.query(key.name, id, ...args);
     return {
-      ...key,
+      name: key.name,
+      id,
       result: (options: ResultOptions = {}) =>
         awaitWorkflowResult(this.#host, key, options) as Promise<WorkflowResult<W>>,
       signal,

@@ -22,7 +22,7 @@ export async function createWorkflow(
   const { version } = workflow;
   const atMs = deps.clock.now();
   const startRank = nextStartOrderTiebreaker(key.name, atMs, deps);
-  const ranked = startRank > 0 ? { ...workflow, startRank } : workflow;
+  const ranked = startRank > 0 ? { startRank, ...workflow } : workflow;
   const isNew = await deps.records.runs.create(key, ranked, atMs, inbox);
   if (!isNew || !deps.feed.hasListeners) return isNew;
   const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;

@@ -129,7 +129,7 @@ async function createOrJoin(given: Omit<Start, 'workflow'>, deps: IntakeDependen
     ...(context !== undefined && { context }),
     ...(parentSeed !== undefined && { parentSeed }),
   };
-  const start = { ...given, workflow };
+  const start = { key, event, context, mayReuseId, workflow };
   const result = await (request === undefined
     ? startWithoutIdReuse(start, deps)
     : storeStartRequest(start, { ...request, ...(context !== undefined && { context }) }, deps));

@@ -107,7 +107,7 @@ export class ReceivedValues {
     }
     const checked = orAccepted(await parseKept(schema, stored, recorded?.parsed), inputAcceptanceOf(this.#host.record));
     if ('problem' in checked) return checked;
-    this.#unrecordedInput = { ...checked, isImplied: checked.parsed === undefined && recorded === undefined };
+    this.#unrecordedInput = { isImplied: checked.parsed === undefined && recorded === undefined, ...checked };
     this.#warnOfStrippedFields(schema, stored, checked.parsed);
     this.#warnOfSecrets(schema, stored, checked.parsed);
     return readParsed(schema, stored, checked.parsed);

@@ -61,11 +61,8 @@ export class ActivationQueue {
 
   /** Takes the oldest workflow of the type that has the fewest active ones. Returns undefined if none may run. */
   take(): ActivationSlot | undefined {
-    const [next] = [...this.#queueByWorkflowType]
-      .filter(([, queue]) => queue.waitingKeys.size > 0 && this.#countFreeSlots(queue) > 0)
-      .toSorted(([, a], [, b]) => a.activeCount - b.activeCount);
-    if (next === undefined) return undefined;
-    const [name, queue] = next;
+    const queue = this.#leastActiveQueue();
+    if (queue === undefined) return undefined;
     const [text, key] = queue.waitingKeys.entries().next().value as [string, WorkflowKey];
     queue.waitingKeys.delete(text);
     queue.activeCount += 1;
@@ -77,11 +74,20 @@ export class ActivationQueue {
       queue.activeCount -= 1;
       this.#activeCount -= 1;
     };
-    return { keyString: text, key, isTermination: name === TERMINATION_QUEUE_NAME, release };
+    return { keyString: text, key, isTermination: queue === this.#queueOf(TERMINATION_QUEUE_NAME), release };
   }
 
   clear(): void {
     for (const { waitingKeys } of this.#queueByWorkflowType.values()) waitingKeys.clear();
+  }
+
+  #leastActiveQueue(): WorkflowTypeQueue | undefined {
+    let least: WorkflowTypeQueue | undefined;
+    for (const queue of this.#queueByWorkflowType.values()) {
+      const mayRun = queue.waitingKeys.size > 0 && this.#countFreeSlots(queue) > 0;
+      if (mayRun && queue.activeCount < (least?.activeCount ?? Infinity)) least = queue;
+    }
+    return least;
   }
 
   #countFreeSlots({ activeCount }: WorkflowTypeQueue): number {
