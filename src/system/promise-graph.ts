@@ -85,8 +85,9 @@ export class PromiseGraph {
   }
 
   /** Whether an executor or a combinator may be creating the next subscription. */
-  get mayEncloseSubscription(): boolean {
-    return trimToLastPendingNode(this.#nodesCreatedInMicrotask) !== undefined;
+  mayEncloseSubscriptionTo(source: PromiseNode | undefined): boolean {
+    const enclosing = trimToLastPendingNode(this.#nodesCreatedInMicrotask, source);
+    return enclosing !== undefined && enclosing.createdBy !== 'other';
   }
 
   onChainedPromiseCreated(node: PromiseNode, to: readonly PromiseNode[]): void {
@@ -141,11 +142,16 @@ function detachAwaitWrapper(node: PromiseNode): PromiseNode | undefined {
   return parent;
 }
 
-/** Discards promises whose creation is over, and returns the last remaining one. */
-function trimToLastPendingNode(nodes: PromiseNode[]): PromiseNode | undefined {
-  let last = nodes.at(-1);
-  for (; last !== undefined && (last.isSettled || last.dependentPromises.length > 0); last = nodes.at(-1)) nodes.pop();
-  return last;
+/**
+ * Discards promises whose creation is over, and returns the last remaining one.
+ * @param subscribed a promise that is about to get a subscription
+ */
+function trimToLastPendingNode(nodes: PromiseNode[], subscribed?: PromiseNode): PromiseNode | undefined {
+  for (let last = nodes.at(-1); last !== undefined; last = nodes.at(-1)) {
+    if (last !== subscribed && !last.isSettled && last.dependentPromises.length === 0) return last;
+    nodes.pop();
+  }
+  return undefined;
 }
 
 /**

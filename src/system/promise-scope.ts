@@ -53,6 +53,7 @@ class TrackedPromise extends ExistingObject {
 /** The scope whose code is running. */
 let currentScope: SystemPromiseScope | undefined;
 let arePromiseHooksInstalled = false;
+let isAsyncFunctionStarting = false;
 
 export class SystemPromiseScope implements PromiseScope {
   readonly graph = new PromiseGraph();
@@ -168,6 +169,23 @@ export class SystemPromiseScope implements PromiseScope {
   }
 }
 
+/**
+ * Calls `code`. If it is an async function, the next promise is its own, so no stack is captured to find that out. A
+ * capture costs about as much as replaying a step.
+ */
+export function callWithKnownOrigin<Args extends unknown[], Result>(
+  code: (...args: Args) => Result,
+  receiver: unknown,
+  ...args: Args
+): Result {
+  isAsyncFunctionStarting = types.isAsyncFunction(code);
+  try {
+    return code.apply(receiver, args);
+  } finally {
+    isAsyncFunctionStarting = false;
+  }
+}
+
 function runInScope<T>(scope: SystemPromiseScope | undefined, code: () => T): T {
   const outer = currentScope;
   currentScope = scope;
@@ -199,9 +217,10 @@ function onPromiseInit(promise: Promise<unknown>, parent: Promise<unknown> | und
   const { graph, guessOrigin } = currentScope;
   const node = currentScope.track(promise);
   const isChained = parent !== undefined;
-  if (!isChained || graph.mayEncloseSubscription)
-    node.createdBy = guessOrigin ?? captureOrigin(isChained, onPromiseInit);
   node.parentPromise = TrackedPromise.nodeOf(parent);
+  if (isChained ? graph.mayEncloseSubscriptionTo(node.parentPromise) : !isAsyncFunctionStarting)
+    node.createdBy = guessOrigin ?? captureOrigin(isChained, onPromiseInit);
+  isAsyncFunctionStarting = false;
   if (isChained) graph.onChainedPromiseCreated(node, node.parentPromise ? [node.parentPromise] : []);
   else graph.onRootPromiseCreated(node);
 }

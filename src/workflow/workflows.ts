@@ -2,6 +2,7 @@
 import { MISTAKE_WARNINGS } from '../core/handler/mistake-warnings.js';
 import type { ExtensionContext } from '../runtime/extension.js';
 import { internalsOf } from '../runtime/runtime.js';
+import { callWithKnownOrigin } from '../system/promise-scope.js';
 import { openStore } from './base/open-store.js';
 import { runQueryOnWorker } from './client/remote-query.js';
 import { WorkflowClient } from './client/workflow-client.js';
@@ -97,7 +98,10 @@ function withWrappedFlows(bound: InstantiatedWorkflows, { wrapFlow }: ResolvedWo
   if (wrapFlow === undefined) return bound;
   const workflows = bound.workflows.map((workflow): typeof workflow => ({
     ...workflow,
-    method: () => workflow.method().then((run) => (flow, input) => run(wrapFlow(flow, workflow.name), input)),
+    method: () =>
+      workflow
+        .method()
+        .then((run) => (flow, input) => callWithKnownOrigin(run, undefined, wrapFlow(flow, workflow.name), input)),
   }));
   return { ...bound, workflows };
 }

@@ -6,6 +6,7 @@ import { ConfigurationError, PulseworkError, describeValue } from '../../core/ba
 import { checkOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { isSchema, isTopic } from '../../core/message/topic.js';
+import { callWithKnownOrigin } from '../../system/promise-scope.js';
 import {
   isContract,
   optionsOf,
@@ -246,7 +247,7 @@ function resolveRunMethod(
 ): WorkflowMethod<never, unknown> {
   return (flow, input) => {
     registerMethods(flow as FullFlow, instance, methods);
-    return instance.run(flow, input);
+    return callWithKnownOrigin(instance.run, instance, flow, input);
   };
 }
 

@@ -2,6 +2,7 @@
 // the run goes on, closes or is blocked.
 import type { EntryOfKind } from '../../core/records/decoded-entry.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
+import { callWithKnownOrigin } from '../../system/promise-scope.js';
 import { deepCopyData } from '../define/plain-value.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import {
@@ -73,10 +74,10 @@ export class CodeRunner {
 
   /** Runs the first turn. */
   start(callMethod: () => Promise<unknown>): Promise<void> {
-    return this.runUntilWaiting(() => void this.#runMethod(callMethod));
+    return this.runUntilWaiting(() => void callWithKnownOrigin(this.#runMethod, this, callMethod));
   }
 
-  async #runMethod(callMethod: () => Promise<unknown>): Promise<void> {
+  readonly #runMethod = async (callMethod: () => Promise<unknown>): Promise<void> => {
     try {
       const value = await this.#runWithDeterminismGuard(callMethod);
       if (this.#commandList.isCodeCutOff) return;
@@ -89,7 +90,7 @@ export class CodeRunner {
     } catch (error) {
       this.onThrown(error);
     }
-  }
+  };
 
   /** Runs the turn that starts a signal or update handler. */
   runHandler(run: () => Promise<void>): Promise<void> {

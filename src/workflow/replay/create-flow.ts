@@ -2,6 +2,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
+import { sharedGetter } from '../../core/base/shared-getter.js';
 import { isTopic, topic as topicNamed } from '../../core/message/topic.js';
 import { SCHEDULED_MS, type CallbackOptions, type CollectOptions } from '../define/flow-of.js';
 import { openCallback } from './callbacks.js';
@@ -68,6 +69,8 @@ interface FlowExecution extends RaceHost {
   blockOnMisuse(reason: string): void;
 }
 
+const withCancelled = sharedGetter('cancelled');
+
 export function createFlow(execution: FlowExecution): Flow {
   const { record } = execution;
   const values = (): RandomValues => {
@@ -81,10 +84,6 @@ export function createFlow(execution: FlowExecution): Flow {
   const flow = {
     id: record.id,
     run: execution.runNumber,
-    [SCHEDULED_MS]: record.scheduledMs,
-    get cancelled() {
-      return execution.cancellationSignal;
-    },
     step: (name: string, work: StepArgument, options?: StepOptions<never, StepCancelMode>) =>
       issueCommand(execution, name, () => ({ command: 'step', step: createStepSpec(name, work, options) })),
     sleep: (name: string, until: number | Date) =>
@@ -158,8 +157,10 @@ export function createFlow(execution: FlowExecution): Flow {
     failure: (message: string, options: { readonly cause?: unknown } = {}) =>
       new WorkflowError('WORKFLOW_FAILED', message, { workflow: { name: record.name, id: record.id }, ...options }),
     continueAsNew: (input: unknown) => continueAsNew(execution, input),
+    // V8 adds the properties after a computed name one by one.
+    [SCHEDULED_MS]: record.scheduledMs,
   };
-  return flow as unknown as Flow;
+  return withCancelled(flow, () => execution.cancellationSignal) as unknown as Flow;
 }
 
 function isNonEmptyString(name: unknown): name is string {

@@ -20,6 +20,7 @@ import {
 import type { Logger } from '../../ports/logger.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import type { WorkflowRecord, WorkflowStoreCapabilities } from '../../ports/workflow-store.js';
+import { callWithKnownOrigin } from '../../system/promise-scope.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { replayDivergedError, workflowMethodError } from '../define/workflow-errors.js';
 import type { ParseResult } from '../values/parsed-values.js';
@@ -213,6 +214,11 @@ export class Execution {
     return this.#applier.nowMs;
   }
 
+  get isCancelled(): boolean {
+    return this.#cancellation.isRequested;
+  }
+
+  /** For the workflow's code. Creating the signal is slow. */
   get cancellationSignal(): AbortSignal {
     return this.#cancellation.signal;
   }
@@ -338,7 +344,7 @@ export class Execution {
     if (cancellation !== undefined) this.#code.cancel(cancellation);
     const start = cancellation === undefined ? Number(this.origin !== undefined) : 2;
     this.#applier.entriesLeftToReplay -= start;
-    await this.#code.start(() => method(createFlow(this), input.value as never));
+    await this.#code.start(() => callWithKnownOrigin(method, undefined, createFlow(this), input.value as never));
     for (const entry of journal.slice(start)) {
       if (this.problem !== undefined) return;
       // A blocked turn sends no cancellation, although the results of running steps may follow it.

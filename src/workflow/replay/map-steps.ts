@@ -20,7 +20,7 @@ const STOP_CODES = new Set(['WORKFLOW_CANCELLED', 'WORKFLOW_SCOPE_CANCELLED', 'W
 
 interface MapHost {
   readonly promises: PromiseScope;
-  readonly cancellationSignal: AbortSignal;
+  readonly isCancelled: boolean;
   /** False once the run is ending. */
   readonly acceptsUpdates: boolean;
   readonly settlingRule: SettlingRule;
@@ -82,7 +82,7 @@ export class Maps {
       }));
     let recorded = 1;
     try {
-      const isStopping = host.cancellationSignal.aborted || !host.acceptsUpdates;
+      const isStopping = host.isCancelled || !host.acceptsUpdates;
       if (items.length > 1) recorded = Number(await record(isStopping && finishes()));
     } catch (error) {
       if (!putsOff(error)) throw error;

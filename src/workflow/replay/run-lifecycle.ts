@@ -1,5 +1,7 @@
 // Takes a run through the phases of `run-state.ts`.
 import type { KeptTurn } from '../../core/records/workflow-journal.js';
+import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
+import { callWithKnownOrigin } from '../../system/promise-scope.js';
 import type { Command } from './command.js';
 import type { CommandSettler } from './command-settler.js';
 import type { JournalFormat } from './journal-format.js';
@@ -11,6 +13,7 @@ import type { Updates } from './updates.js';
 
 interface LifecycleHost extends Pick<JournalFormat, 'has'> {
   readonly open: readonly Command[];
+  readonly promises: PromiseScope;
   readonly settler: CommandSettler;
   readonly scopes: CancellationScopes;
   readonly updates: Updates;
@@ -46,13 +49,17 @@ export class RunLifecycle {
   }
 
   /** The only way out of the `running` phase. The first ending wins. */
-  async close(ending: RunEnding): Promise<void> {
+  close(ending: RunEnding): Promise<void> {
+    return callWithKnownOrigin(this.#close, this, ending);
+  }
+
+  readonly #close = async (ending: RunEnding): Promise<void> => {
     const host = this.#host;
     if (this.state.phase !== 'running') return;
     this.state = { phase: 'closing', ending };
     if (ending.kind !== 'completed' && host.has('exitFailsUpdates')) host.updates.close();
     if (!isFailure(ending)) host.signalHandlers.close();
-    await this.#awaitOpenCommands(ending);
+    await callWithKnownOrigin(this.#awaitOpenCommands, this, ending);
     if (ending.kind === 'completed' && host.has('bugBlocksOnReturn') && host.blockOnProgrammingError(false)) return;
     if (!isFailure(ending) && this.#blockOnLostUpdate()) return;
     if (isFailure(ending)) {
@@ -60,7 +67,7 @@ export class RunLifecycle {
       for (let issue; (issue = host.settler.nextCompensation());) await issue().promise;
     }
     this.state = { phase: 'ended', ending };
-  }
+  };
 
   /** Ends the run without its code. Call it in the turn that cancels the open commands. */
   endGracePeriod(error: Error): void {
@@ -83,15 +90,18 @@ export class RunLifecycle {
   }
 
   /** Resolves once no command is open, so that no step result is lost. */
-  async #awaitOpenCommands({ kind }: RunEnding): Promise<void> {
+  readonly #awaitOpenCommands = async ({ kind }: RunEnding): Promise<void> => {
     const host = this.#host;
     // After `continueAsNew`, the rest of the turn may still use its waits.
     if (kind !== 'continued') this.#release();
     if (kind === 'continued' || host.has('closesAtEndOfTurn') || host.scopes.wasUsed)
-      await new Promise<void>((resolve) => (this.#onAllCommandsSettled = resolve));
+      await host.promises.leaf(
+        () => new Promise<void>((resolve) => (this.#onAllCommandsSettled = resolve)),
+        (promise) => promise,
+      );
     while (host.open.some(({ isAbandoned }) => !isAbandoned))
       await Promise.allSettled(host.open.map(({ promise }) => promise));
-  }
+  };
 
   #release(): void {
     const { settler, scopes } = this.#host;

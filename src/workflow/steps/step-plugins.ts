@@ -1,4 +1,5 @@
 // Describes a step attempt to the plugins that wrap it.
+import { sharedGetter } from '../../core/base/shared-getter.js';
 import type { StepCall } from '../../ports/plugin.js';
 import type { RunningStep } from '../define/definition.js';
 import { fromStoredValue } from '../define/plain-value.js';
@@ -10,6 +11,9 @@ export type StepFunction = (context: RunningStep) => unknown;
 export type StepStub = StepFunction & { readonly replacesFunction?: boolean };
 export type AroundStep = (step: StepCall, run: () => unknown) => unknown;
 
+const withSignal = sharedGetter('signal');
+const withWorkflowInput = sharedGetter('workflowInput');
+
 export function withPlugins(
   around: AroundStep | undefined,
   { record, attributes }: Execution,
@@ -18,20 +22,18 @@ export function withPlugins(
 ): StepFunction {
   if (around === undefined) return run;
   return (context) => {
-    const step: StepCall = {
+    const fields = {
       workflow: { name: record.name, id: record.id },
       name,
       isCompensation: kind === 'compensate',
       attempt: context.attempt,
       idempotencyKey: context.idempotencyKey,
-      get signal() {
-        return context.signal;
-      },
       attributes: attributes.current,
-      get workflowInput() {
-        return fromStoredValue(record.input);
-      },
     };
+    const step = withWorkflowInput(
+      withSignal(fields, () => context.signal),
+      () => fromStoredValue(record.input),
+    );
     return around(step, () => run(context));
   };
 }

@@ -1,6 +1,7 @@
 // Runs one step attempt with an abort signal, timeouts and heartbeats, and reports its end once.
 import { toError } from '../../../core/base/errors.js';
 import { formatDuration } from '../../../core/base/format-duration.js';
+import { sharedGetter } from '../../../core/base/shared-getter.js';
 import { UntimedWaits, linkUntimedWaits, setRunTimeout } from '../../../core/handler/untimed-wait.js';
 import { resultAfterStop, type StopReason } from '../../../core/outcome/stop-reason.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
@@ -16,6 +17,9 @@ import type { StepHeartbeats } from './step-heartbeats.js';
 const HEARTBEAT_WRITE_INTERVAL_MS = 1_000;
 /** Progress is part of every write while the step is open. */
 const MAX_PROGRESS_JSON_LENGTH = 64 * 1024;
+
+/** Node creates a signal on first use, which costs more than an empty step. */
+const withSignal = sharedGetter('signal');
 
 export class StepRun {
   readonly command: StepCommand;
@@ -69,13 +73,9 @@ export class StepRun {
         () => (this.untimedWaits ??= new UntimedWaits(this.#clock)),
       );
     };
-    const context: RunningStep = {
+    const context: Omit<RunningStep, 'signal'> = {
       idempotencyKey,
       attempt: this.command.attempts,
-      // Node creates the signal on first use, which costs more than an empty step.
-      get signal() {
-        return readSignal();
-      },
       progress: fromStoredValue(heartbeats.get(this.command)?.progress ?? this.command.keptProgress),
       heartbeat: (progress) => this.#recordHeartbeat(progress, heartbeats, onHeartbeat),
     };
@@ -87,7 +87,7 @@ export class StepRun {
       );
     // The cancelled attempt was lost in a crash. Run the step again, so that it can still report a result.
     if (this.command.isCancelled) this.stop('cancellation', this.command.stopReason ?? workflowCancelledError());
-    void this.#runAttempt(run, context);
+    void this.#runAttempt(run, withSignal(context, readSignal));
   }
 
   /** The first reason decides, except that a cancellation keeps the result that a shutdown would discard. */

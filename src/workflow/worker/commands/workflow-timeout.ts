@@ -52,7 +52,7 @@ export function timeoutEntry(run: TimedRun, atMs: number): Cancelled | undefined
  */
 export function catchUpEndMs(execution: Execution): number | undefined {
   const deadlineMs = workflowDeadlineMs(execution) ?? Infinity;
-  if (execution.nowMs <= deadlineMs || execution.cancellationSignal.aborted) return undefined;
+  if (execution.nowMs <= deadlineMs || execution.isCancelled) return undefined;
   const issuedMs = (command: Command | undefined): number => command?.recorded?.atMs ?? execution.nowMs;
   const isLate = (command: Command): boolean => issuedMs(command) > deadlineMs;
   if (!execution.open.some((each) => !each.isWait && isLate(each))) return undefined;
@@ -125,12 +125,7 @@ function firstOverdue(execution: Execution): { readonly subject: string; readonl
   );
   const timeoutMs = workflowTimeoutMs(execution);
   const { graceMs } = execution.workflow.options;
-  if (
-    timeoutMs !== undefined &&
-    graceMs === undefined &&
-    execution.cancellationSignal.aborted &&
-    execution.open.some(isCodeWork)
-  )
+  if (timeoutMs !== undefined && graceMs === undefined && execution.isCancelled && execution.open.some(isCodeWork))
     found.push({ subject: 'workflow', warnMs: warningAtMs(workflowDeadlineMs(execution) ?? 0, timeoutMs) });
   return found.toSorted((one, other) => one.warnMs - other.warnMs)[0];
 }

@@ -60,7 +60,7 @@ export class RunEndWriter {
     this.#inbox = inbox;
     this.#log = log;
     this.#idReuse = idReuseOf(lease, deps.versions(lease.key.name));
-    const commands = returned?.cancellationSignal.aborted === false ? returned.commands : [];
+    const commands = returned?.isCancelled === false ? returned.commands : [];
     this.#collected = new Set(commands.filter(isCollect).map(({ name }) => name));
     this.#mayCollectAgain = this.#collected.size > 0 && mayCollectAgain(commands);
     this.#collectsAgain = this.#mayCollectAgain && this.#idReuse !== 'after-end' && !inbox.has('cancel');

@@ -44,7 +44,7 @@ export function extensionForHold(execution: Execution, inbox: Inbox, nowMs: numb
   if (workflowTimeoutMs(execution) === undefined || execution.problem !== undefined) return undefined;
   const isHeld =
     execution.open.some((each) => isStep(each) && each.kind === 'step' && each.attempt.kind === 'stuck') &&
-    !execution.cancellationSignal.aborted;
+    !execution.isCancelled;
   if (isHeld === (execution.timeoutExtensionMs === Infinity)) return undefined;
   const { totalMs, countedUntilMs } = storedExtension(execution.record, inbox);
   if (!isHeld) return { totalMs: totalMs + Math.max(0, nowMs - countedUntilMs), countedUntilMs: nowMs, isHeld };

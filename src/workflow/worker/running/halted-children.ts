@@ -30,7 +30,7 @@ export class HaltedChildren {
   isCheckDue(nowMs: number): boolean {
     const { execution } = this.#run;
     const deadlineMs = workflowDeadlineMs(execution);
-    if (deadlineMs === undefined || execution.isOver || execution.cancellationSignal.aborted) return false;
+    if (deadlineMs === undefined || execution.isOver || execution.isCancelled) return false;
     if (deadlineMs <= nowMs) return deadlineMs !== this.#checkedDeadlineMs;
     return !this.#hasChecked && execution.timeoutExtensionMs > 0 && this.#stored.hasHaltedChild === true;
   }

@@ -42,10 +42,10 @@ export class RunTimers {
 
   /** Call before `nextEndedWait`. Returns a promise if the cancellation of an ancestor may have to go first. */
   checkAncestors(nowMs: number): Promise<void> | undefined {
-    const { record, cancellationSignal } = this.#execution;
+    const { record, isCancelled } = this.#execution;
     const { ancestorCancellations } = this.#deps;
     this.#awaitsAncestorUntilMs = -Infinity;
-    if (record.parent === undefined || cancellationSignal.aborted) return undefined;
+    if (record.parent === undefined || isCancelled) return undefined;
     const dueMs = this.#execution.runnable.reduce((ms, each) => Math.min(ms, each.dueMs ?? Infinity), Infinity);
     if (dueMs > nowMs || !ancestorCancellations.needsCheck(record.parent, dueMs)) return undefined;
     return ancestorCancellations.delayedUntilMs(record, dueMs).then((ms) => void (this.#awaitsAncestorUntilMs = ms));

@@ -1,0 +1,22 @@
+// Adds a getter to short-lived objects. V8 allocates the getter of an object literal in the old generation, where it
+// keeps everything that it refers to alive until the next full garbage collection.
+
+type AddGetter<Name extends string> = <Target extends object, Value>(
+  target: Target,
+  read: () => Value,
+) => Target & Readonly<Record<Name, Value>>;
+
+/** Call once for each name. The property is enumerable, so spreading the object copies its value. */
+export function sharedGetter<Name extends string>(name: Name): AddGetter<Name> {
+  const reader = Symbol(name);
+  function get(this: { readonly [reader]: () => unknown }): unknown {
+    return this[reader]();
+  }
+  const descriptor = { get, enumerable: true, configurable: true };
+  return (target, read) =>
+    Object.defineProperty(
+      Object.defineProperty(target, reader, { value: read, configurable: true }),
+      name,
+      descriptor,
+    ) as never;
+}

@@ -1,0 +1,44 @@
+// A workflow does not pay for the slow parts of features that it does not use.
+import { testWorkflow } from 'pulsework/testing';
+import { Workflow, defineWorkflow, type Flow } from 'pulsework/workflow';
+import { expect, it, vi } from 'vitest';
+import { z } from 'zod';
+
+const options = { version: 1, input: z.null() };
+const job = defineWorkflow({ name: 'job', ...options, run: async (flow) => (await flow.step('one', () => 1)) + 1 });
+
+@Workflow('job', options)
+class Job {
+  async run(flow: Flow) {
+    return (await flow.step('one', () => 1)) + 1;
+  }
+}
+
+it.each([
+  ['function', job],
+  ['class', Job],
+] as const)('a %s that only awaits steps captures no stack trace', async (_, definition) => {
+  await using test = await testWorkflow(definition, { determinismGuard: 'off' });
+  using capture = vi.spyOn(Error, 'captureStackTrace');
+  await test.start(job, { id: 'a', input: null });
+
+  expect(await test.result(job, 'a')).toBe(2);
+  expect(capture).not.toHaveBeenCalled();
+});
+
+const wrappersOf = <T extends object>(value: T): T[] => [{ ...value }, new Proxy(value, {}), Object.create(value)];
+
+it('the abort signals that are created on first use can be read from a copy, a proxy and a derived object', async () => {
+  const reader = defineWorkflow({
+    name: 'job',
+    ...options,
+    run: async (flow) => [
+      ...wrappersOf(flow).map(({ cancelled }) => cancelled.aborted),
+      ...(await flow.step('read', (step) => wrappersOf(step).map(({ signal }) => signal.aborted))),
+    ],
+  });
+  await using test = await testWorkflow(reader);
+  await test.start(reader, { id: 'a', input: null });
+
+  expect(await test.result(reader, 'a')).toEqual([false, false, false, false, false, false]);
+});
