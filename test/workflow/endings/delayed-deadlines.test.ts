@@ -52,6 +52,11 @@ describe.each<[string, Code, Options]>([
     },
     { ...TIMEOUT, graceMs: hours(1) },
   ],
+  [
+    'a workflow with a short sleep after the signal',
+    (flow) => flow.signal('paid').then(() => flow.sleep('settle', seconds(5))),
+    TIMEOUT,
+  ],
   ['a scope', (flow) => flow.scope('pay', () => flow.signal('paid'), BOUNDED), {}],
   [
     'a workflow that handles the signal and publishes',
@@ -107,6 +112,13 @@ it.each<[string, Code, Options, number]>([
     (flow) => flow.race({ bill: flow.child('bill', null), late: flow.signal('late') }),
     TIMEOUT,
     18,
+  ],
+  ['sleeps for longer than that', (flow) => flow.sleep('settle', minutes(5)), TIMEOUT, 14],
+  [
+    'races a short sleep with a late signal',
+    (flow) => flow.race({ over: flow.sleep('cool off', seconds(5)), late: flow.signal('late') }),
+    TIMEOUT,
+    14,
   ],
   ['needs time to clean up', (flow) => flow.child('bill', null), { ...TIMEOUT, graceMs: minutes(6) }, 15],
 ])('a run that is reached four minutes late still times out if it %s', async (_, next, options, expected) => {

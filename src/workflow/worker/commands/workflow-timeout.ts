@@ -55,12 +55,23 @@ export function catchUpEndMs(execution: Execution): number | undefined {
   if (execution.nowMs <= deadlineMs || execution.isCancelled) return undefined;
   const issuedMs = (command: Command | undefined): number => command?.recorded?.atMs ?? execution.nowMs;
   const isLate = (command: Command): boolean => issuedMs(command) > deadlineMs;
-  if (!execution.open.some((each) => !each.isWait && isLate(each))) return undefined;
+  const late = execution.open.filter(isLate);
+  if (late.length === 0) return undefined;
   const startMs = issuedMs(execution.commands.find(isLate));
   // The other half is for the cleanup.
   const halfOfGraceMs = Math.floor((graceEndMs(execution) - startMs) / 2);
   const allowedMs = Math.min(startMs - deadlineMs, workflowTimeoutMs(execution) ?? 0, halfOfGraceMs);
-  return allowedMs > 0 ? startMs + allowedMs : undefined;
+  const endMs = startMs + allowedMs;
+  const isShortSleep = ({ kind, isDeadline, dueMs = Infinity }: Command): boolean =>
+    kind === 'sleep' && !isDeadline && dueMs < endMs;
+  const hasWork = late.some(({ isWait }) => !isWait) || (late.some(isShortSleep) && !listensForMessages(execution));
+  return allowedMs > 0 && hasWork ? endMs : undefined;
+}
+
+/** Messages from after the deadline are withheld, so a sleep must not win against them. */
+function listensForMessages({ open, signalHandlers, workflow }: Execution): boolean {
+  const hasHandlers = signalHandlers.handlers.size > 0 || Object.keys(workflow.options.updates ?? {}).length > 0;
+  return hasHandlers || open.some(({ kind }) => kind === 'signal');
 }
 
 /** Returns when `deadlineEntry` has an entry, or Infinity. */

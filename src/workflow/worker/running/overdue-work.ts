@@ -16,7 +16,7 @@ export function checkOverdueWork(
 ): Promise<number> | undefined {
   const { record } = execution;
   if (record.parent === undefined || record.status !== 'running') return undefined;
-  if (execution.cancellationSignal.aborted || inbox.has('cancel')) return undefined;
+  if (execution.isCancelled || inbox.has('cancel')) return undefined;
   const retriesMs = execution.runnable
     .filter(isStep)
     .flatMap(({ attempt }) => (attempt.kind === 'backing-off' ? attempt.nextMs : []));
