@@ -142,7 +142,7 @@ describe('an order whose payment service is down', () => {
     await start('a');
     await fleet.advanceBy(seconds(1));
     const next = await fleet.workflows.start('order', { id: 'a', input: null, ifRunning: 'replace' });
-    await fleet.advanceBy(minutes(20));
+    await fleet.advanceBy(minutes(7));
     if (state === 'ended') await next.terminate();
     await service.restart();
     await fleet.advanceBy(seconds(10));

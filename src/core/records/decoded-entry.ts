@@ -15,7 +15,7 @@ type MarkerContent =
   | { readonly kind: 'input'; readonly parsed: ParsedValue | undefined }
   | { readonly kind: 'rejected-step'; readonly name: string }
   | { readonly kind: 'rejected-operation'; readonly operation: string }
-  | { readonly kind: 'extended-timeout'; readonly at: number; readonly dueMs: number; readonly isSkipped?: true }
+  | { readonly kind: 'extended-timeout'; readonly at: number; readonly dueMs: number }
   | ({ readonly kind: 'streamed' } & StreamWriter)
   | { readonly kind: 'format' };
 
@@ -41,14 +41,7 @@ export function decodeMarker(entry: JournalEntry): Marker | undefined {
   if (entry.rejectedOperation !== undefined)
     return { kind: 'rejected-operation', operation: entry.rejectedOperation, format, atMs };
   if (entry.extendedStep !== undefined)
-    return {
-      kind: 'extended-timeout',
-      at: entry.extendedStep,
-      dueMs: entry.dueMs ?? atMs,
-      ...(entry.isSkipped && { isSkipped: true }),
-      format,
-      atMs,
-    };
+    return { kind: 'extended-timeout', at: entry.extendedStep, dueMs: entry.dueMs ?? atMs, format, atMs };
   if (entry.streamed !== undefined) return { kind: 'streamed', ...entry.streamed, format, atMs };
   return { kind: 'format', format, atMs };
 }

@@ -95,8 +95,6 @@ export type JournalEntry =
       readonly settlesFromTurn?: number | undefined;
       /** Set only on a format marker: the `at` of a remote step whose timeout an outage has moved to `dueMs`. */
       readonly extendedStep?: number | undefined;
-      /** With `extendedStep`: the timeout has moved to an earlier time, because the service skipped the request. */
-      readonly isSkipped?: true | undefined;
       /** Set only on a format marker, which is stored with the first chunks of a step or turn. */
       readonly streamed?: StreamWriter | undefined;
     }

@@ -104,7 +104,6 @@ function describeMarker(
   if (marker.kind === 'rejected-step') return [[`step ${JSON.stringify(marker.name)}`, 'rejected by the cancellation']];
   if (marker.kind === 'rejected-operation') return [[marker.operation, 'rejected by the cancellation']];
   if (marker.kind === 'streamed') return [describeStreamWriter(marker, commands)];
-  if (marker.kind === 'extended-timeout' && marker.isSkipped) return [['expired request', 'skipped by its service']];
   if (marker.kind === 'extended-timeout')
     return [['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`]];
   return undefined;

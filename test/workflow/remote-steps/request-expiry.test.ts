@@ -8,7 +8,7 @@ import { define } from '../../support/workflow/fleet-tools.js';
 const charges = topic<string>('charges');
 
 /** The step makes five attempts of a minute, 30 seconds apart. */
-async function startShop(onCancel: 'stop' | 'finish' = 'stop', chargeMs = 0) {
+async function startShop(onCancel: 'stop' | 'finish' = 'stop') {
   const [charged, refunded] = [new Set<unknown>(), new Set<unknown>()];
   const options = {
     timeoutMs: minutes(1),
@@ -30,7 +30,6 @@ async function startShop(onCancel: 'stop' | 'finish' = 'stop', chargeMs = 0) {
         async handle(delivery) {
           const key = remoteStep(delivery)?.idempotencyKey;
           if (key === undefined) return process.sleep(seconds(10)).then(() => success());
-          if (chargeMs > 0) await process.sleep(chargeMs);
           charged.add(key);
           return stepResult(delivery, key);
         },
@@ -43,7 +42,7 @@ async function startShop(onCancel: 'stop' | 'finish' = 'stop', chargeMs = 0) {
 }
 
 it.each([
-  ['cancel', 'stop', 'running', ['cancelled', 0, 0]],
+  ['cancel', 'stop', 'cancelled', ['cancelled', 0, 0]],
   ['terminate', 'stop', 'terminated', ['terminated', 0, 0]],
   ['terminate', 'finish', 'terminated', ['terminated', 1, 0]],
 ] as const)(
@@ -80,25 +79,4 @@ it.each([
   }
 
   expect(await outcome()).toEqual(expected);
-});
-
-it('a cancelled run refunds a charge that takes several timeouts', async () => {
-  const { fleet, start, outcome } = await startShop('stop', minutes(4));
-  const order = await start();
-  await fleet.advanceBy(seconds(1));
-  await order.cancel();
-  await fleet.advanceBy(minutes(5));
-
-  expect(await outcome()).toEqual(['cancelled', 1, 1]);
-});
-
-it('a cancelled run waits for a silent service only as long as all attempts would take', async () => {
-  const { fleet, service, start, outcome } = await startShop();
-  await service.stop();
-  const order = await start();
-  await fleet.advanceBy(seconds(1));
-  await order.cancel();
-  await fleet.advanceBy(minutes(8));
-
-  expect(await outcome()).toEqual(['cancelled', 0, 0]);
 });

@@ -1,5 +1,5 @@
-// When the requests of one remote step expire. A request is valid only for its own attempt, so that a late service skips
-// it after a stop. If a handler reports an expired request, its service is behind, and would find every such
+// When the requests of one remote step expire. A request is valid only for its own attempt, so that a stopped run does
+// not wait long for it. If a handler reports an expired request, its service is behind, and would find every such
 // request expired. The step then sends a *renewal*, which is valid for as long as all attempts take.
 import { redeliveryDelayMs } from '../../../core/outcome/redelivery-policy.js';
 import type { EntryOfKind } from '../../../core/records/decoded-entry.js';
@@ -61,16 +61,12 @@ export class RemoteRequests {
     return Math.max(sentMs + step.timeoutMs, renewal?.expiresMs ?? 0);
   }
 
-  /** Until when a result may arrive. A slow handler has as long as it would have had without a cancellation. */
+  /** Until when a result may arrive. A handler that begins just before the timeout has another `timeoutMs`. */
   lastReplyMs(timedOutMs: number): number {
     const { timeoutMs = 0 } = this.#command.step;
-    const totalMs = this.#remainingAttemptsMs(this.#failuresBeforeLatest) ?? 2 * timeoutMs;
+    const hasExpiry = this.#latest?.expiresMs !== undefined;
+    const totalMs = (hasExpiry ? undefined : this.#remainingAttemptsMs(this.#failuresBeforeLatest)) ?? 2 * timeoutMs;
     return Math.max(timedOutMs - timeoutMs + totalMs, this.#expiresMs);
-  }
-
-  /** The same once the latest request was skipped. A handler may have begun another copy just before its expiry. */
-  get lastReplyAfterSkipMs(): number {
-    return this.#expiresMs + (this.#command.step.timeoutMs ?? 0);
   }
 
   /** How long the step goes on after this many failures, if no attempt is answered. */

@@ -90,10 +90,7 @@ export async function effectOfReply(
   const done = readdressToKeptKey(reply, execution);
   const command = execution.commands[done.at];
   if (!isStep(command) || command.step.remote === undefined) return {};
-  if (done.isExpired === true)
-    return needsRenewal(done, command, execution)
-      ? { expiredStep: command }
-      : { entry: shortenedWaitEntry(done, command, execution, environment.nowMs) };
+  if (done.isExpired === true) return needsRenewal(done, command, execution) ? { expiredStep: command } : {};
   if (!acceptsReply(done, execution)) return isRepeatedByRetry(done, command, execution) ? { lateStep: command } : {};
   if (command.state === 'open') return { entry: await replyEntry(done, command, execution, environment) };
   return done.error === undefined && !command.hasResult ? { lateStep: command } : {};
@@ -142,22 +139,6 @@ function lateResultOf(
 function needsRenewal(done: StepDonePayload, command: StepCommand, execution: Execution): boolean {
   if (command.state !== 'open' || command.isCancelled || command.requests.isRenewed(done.attempt)) return false;
   return (command.attempt.kind === 'sent' || command.isUnanswered) && isAnswerFor(execution.record, done);
-}
-
-/** A stopped step need not wait for a slow reply to a request that the service has skipped. */
-function shortenedWaitEntry(
-  done: StepDonePayload,
-  command: StepCommand,
-  { record }: Execution,
-  nowMs: number,
-): JournalEntry | undefined {
-  const { at, attempt, attempts, requests, state } = command;
-  if (state !== 'open' || attempt.kind !== 'overdue') return undefined;
-  if (done.attempt !== attempts || !isAnswerFor(record, done)) return undefined;
-  const dueMs = Math.max(nowMs, requests.lastReplyAfterSkipMs);
-  return dueMs < attempt.dueMs
-    ? { ...createFormatVersionEntry(4, nowMs), extendedStep: at, dueMs, isSkipped: true }
-    : undefined;
 }
 
 /** If a retry sends its request with a new idempotency key, the success of an earlier run is a second effect. */
