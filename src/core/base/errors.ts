@@ -156,12 +156,13 @@ export function toError(thrown: unknown): Error {
 }
 
 /** Prevents an unhandled rejection if `value` is a promise. */
-export function catchIfPromise(value: unknown, report: (error: Error) => void = () => undefined): void {
+export function catchIfPromise(value: unknown, report?: (error: Error) => void): void {
   if (!isPromiseSafely(value)) return;
-  value.catch((error: unknown) => report(toError(error)));
+  value.catch((error: unknown) => report?.(toError(error)));
 }
 
-function isPromiseSafely(value: unknown): value is Promise<unknown> {
+/** Like `isPromise`, but never throws, even for a proxy. */
+export function isPromiseSafely(value: unknown): value is Promise<unknown> {
   try {
     return isPromise(value);
   } catch {

@@ -27,10 +27,16 @@ export interface EntryPosition {
   readonly partition: number;
 }
 
+/** Spans and outgoing messages need the id of every message, and a producer batch shares most of the text. */
+let lastBatch: (EntryPosition & { readonly prefix: string }) | undefined;
+
 /** Formats an id like the Java client: `ledger:entry:partition`, plus `:batchIndex` for a batched message. */
 export function formatMessageId(id: MessageId): string {
-  const entry = `${id.ledgerId}:${id.entryId}:${id.partition}`;
-  return id.batchIndex < 0 ? entry : `${entry}:${id.batchIndex}`;
+  const { ledgerId, entryId, partition, batchIndex } = id;
+  if (batchIndex < 0) return `${ledgerId}:${entryId}:${partition}`;
+  if (lastBatch === undefined || !sameEntry(lastBatch, id))
+    lastBatch = { ledgerId, entryId, partition, prefix: `${ledgerId}:${entryId}:${partition}:` };
+  return `${lastBatch.prefix}${batchIndex}`;
 }
 
 /**

@@ -82,7 +82,7 @@ const EMPTY_SUCCESS: Success = { [OUTCOME_BRAND]: true, kind: 'success', message
  * return success(invoices.message({ orderId: payload.id }));
  */
 export function success(...messages: OutgoingMessage[]): Success {
-  return messages.length === 0 ? EMPTY_SUCCESS : { [OUTCOME_BRAND]: true, kind: 'success', messages };
+  return messages.length === 0 ? EMPTY_SUCCESS : { kind: 'success', messages, [OUTCOME_BRAND]: true };
 }
 
 /**

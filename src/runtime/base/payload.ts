@@ -76,9 +76,13 @@ function copyForCodec(message: EncodedPayload, codec: Codec): EncodedPayload {
 
 function validate(value: unknown, schema: StandardSchemaV1 | undefined): unknown {
   if (schema === undefined) return value;
-  return andThen(schema['~standard'].validate(value), (result) =>
-    result.issues === undefined ? result.value : new SchemaMismatch(schema, value, result.issues),
-  );
+  const result = schema['~standard'].validate(value);
+  if (isPromiseLike(result)) return Promise.resolve(result).then((late) => valueOrMismatch(late, schema, value));
+  return valueOrMismatch(result, schema, value);
+}
+
+function valueOrMismatch(result: StandardSchemaV1.Result<unknown>, schema: StandardSchemaV1, value: unknown): unknown {
+  return result.issues === undefined ? result.value : new SchemaMismatch(schema, value, result.issues);
 }
 
 function valueIfSyncAndValid(result: unknown): unknown {

@@ -1,6 +1,6 @@
 // Calls telemetry hooks and logs their errors. Without telemetry, every hook is a no-op.
 import { redactedError } from '../../core/outcome/redacted-error.js';
-import { catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
+import { describeValue, isPromiseSafely, toError } from '../../core/base/errors.js';
 import type { EventType } from '../../core/handler/routing.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { copyKey } from '../../core/message/copy-bytes.js';
@@ -192,12 +192,17 @@ export class TelemetryHost {
   contain<T>(hook: string, call: () => T): T | undefined {
     try {
       const result = call();
-      catchIfPromise(result, (error) => this.#logHookError(hook, error));
+      if (isPromiseSafely(result)) this.#logRejection(hook, result);
       return result;
     } catch (error) {
       this.#logHookError(hook, error);
       return undefined;
     }
+  }
+
+  /** A closure inside `contain` would be allocated for every hook of every message. */
+  #logRejection(hook: string, result: Promise<unknown>): void {
+    result.catch((error: unknown) => this.#logHookError(hook, error));
   }
 
   #logHookError(hook: string, error: unknown): void {

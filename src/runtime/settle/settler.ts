@@ -298,7 +298,7 @@ export class Settler {
       slots?.onPublishFinished(messages.length, bytes, failure === undefined);
     }
     if (failure !== undefined) return this.onPublishFailed(record, pending, failure);
-    return this.startAcknowledgement(record, pending);
+    return this.startAcknowledgement(record, pending, bytes);
   }
 
   #recordDestinations({ publishes = [] }: PendingSettlement): void {
@@ -341,8 +341,13 @@ export class Settler {
     return publishing.finally(() => slots.onDeadOrRetryLetterFinished(payloadBytes));
   }
 
-  startAcknowledgement(record: DeliveryRecord, pending: PendingSettlement): SettleResult {
-    return this.#leaveForReplay(record, pending) ?? this.#sendAcknowledgement(record, pending);
+  /** @param bytes pass it if it is known, because counting again reads messages that have left the processor's cache. */
+  startAcknowledgement(
+    record: DeliveryRecord,
+    pending: PendingSettlement,
+    bytes: number = inputAndOutputBytes(record, pending),
+  ): SettleResult {
+    return this.#leaveForReplay(record, pending) ?? this.#sendAcknowledgement(record, pending, bytes);
   }
 
   #acknowledge(record: DeliveryRecord, pending: PendingSettlement): Promise<Disposition> {
@@ -362,9 +367,9 @@ export class Settler {
     return SETTLED;
   }
 
-  #sendAcknowledgement(record: DeliveryRecord, pending: PendingSettlement): SentAcknowledgement {
+  #sendAcknowledgement(record: DeliveryRecord, pending: PendingSettlement, bytes: number): SentAcknowledgement {
     const { reporter, telemetry, orderedNegativeAcks, slots } = this.#options;
-    const windowBytes = record.hasSlot ? inputAndOutputBytes(record, pending) : undefined;
+    const windowBytes = record.hasSlot ? bytes : undefined;
     const { id } = record.message;
     reporter.recordInBreakerAndMeter(record, pending);
     orderedNegativeAcks?.acknowledging(id);
