@@ -4,11 +4,11 @@ import { describe, expect, it } from 'vitest';
 import { measureInChild } from '../support/process/allocated-bytes.js';
 import type { AllocationJob } from './allocation-jobs.js';
 
-/** About 10% above the highest figure of Node 20, 22 and 24. The embedded broker's allocations are included. */
+/** Up to about 10% above the highest figure of Node 20, 22 and 24. The embedded broker's allocations are included. */
 const MAX_BYTES: Readonly<Record<AllocationJob, number>> = {
-  'an acknowledged message': 7_700,
-  'a message that publishes another': 17_200,
-  'a traced message': 18_400,
+  'an acknowledged message': 7_500,
+  'a message that publishes another': 16_600,
+  'a traced message': 17_400,
   'a workflow of three steps': 294_000,
 };
 

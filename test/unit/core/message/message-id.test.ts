@@ -127,3 +127,9 @@ describe('message id order', () => {
     );
   });
 });
+
+it('formatMessageId tells consecutive batches apart by ledger, entry and partition', () => {
+  const texts = ['1:2:3:0', '1:2:3:1', '9:2:3:1', '9:8:3:1', '9:8:7:1', '9:8:7', '1:2:3:0'];
+
+  expect(texts.map((text) => formatMessageId(parseMessageId(text)))).toEqual(texts);
+});
