@@ -266,7 +266,8 @@ export class Connection {
     if (this.#closeReason !== undefined) return Promise.reject(asTransient(this.#closeReason));
     const requestId = this.#requests.nextId();
     const answer = this.#requests.awaitResponse(requestId, `ACK on ${about}`, this.#options.requestTimeoutMs);
-    this.send('ACK', { ...body, requestId });
+    // A transaction sends one for each entry, and Node 20 takes microseconds to add a field after a spread.
+    this.send('ACK', Object.assign({}, body, { requestId }));
     return answer;
   }
 
