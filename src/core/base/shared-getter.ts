@@ -8,14 +8,15 @@ type AddGetter<Name extends string> = <Target extends object, Value>(
 
 /** Call once for each name. The property is enumerable, so spreading the object copies its value. */
 export function sharedGetter<Name extends string>(name: Name): AddGetter<Name> {
-  const reader = Symbol(name);
-  function get(this: { readonly [reader]: () => unknown }): unknown {
-    return this[reader]();
+  // A user's proxy sees this property. It may format the key as text, and may wrap a value that is a function.
+  const source = `_${name}`;
+  function get(this: Readonly<Record<string, { read(): unknown }>>): unknown {
+    return this[source]?.read();
   }
   const descriptor = { get, enumerable: true, configurable: true };
   return (target, read) =>
     Object.defineProperty(
-      Object.defineProperty(target, reader, { value: read, configurable: true }),
+      Object.defineProperty(target, source, { value: { read }, configurable: true }),
       name,
       descriptor,
     ) as never;

@@ -42,3 +42,29 @@ it('the abort signals that are created on first use can be read from a copy, a p
 
   expect(await test.result(reader, 'a')).toEqual([false, false, false, false, false, false]);
 });
+
+it('a proxy that logs names and wraps methods leaves the abort signals intact', async () => {
+  const lines: string[] = [];
+  const traced = <T extends object>(value: T): T =>
+    new Proxy(value, {
+      get(target, name: string, receiver): unknown {
+        lines.push(`read ${name}`);
+        const member: unknown = Reflect.get(target, name, receiver);
+        if (typeof member !== 'function') return member;
+        return async (...args: unknown[]): Promise<unknown> => Reflect.apply(member, target, args);
+      },
+    });
+  const reader = defineWorkflow({
+    name: 'job',
+    ...options,
+    run: async (flow) => [
+      traced(flow).cancelled.aborted,
+      await flow.step('read', (step) => traced(step).signal.aborted),
+    ],
+  });
+  await using test = await testWorkflow(reader);
+  await test.start(reader, { id: 'a', input: null });
+
+  expect(await test.result(reader, 'a')).toEqual([false, false]);
+  expect(lines).toContain('read cancelled');
+});
