@@ -54,6 +54,7 @@ import {
   type StoredWorkflow,
   type WakeIndexEntry,
 } from './stored-workflow.js';
+import { cloneData } from './clone-data.js';
 import { OutgoingQueue } from './outgoing-queue.js';
 import { SortedList } from './sorted-list.js';
 import { workflowLeaseLostError } from '../../core/records/lease-lost.js';
@@ -103,7 +104,7 @@ class MemoryWorkflowStore implements WorkflowStore {
     this.#requireOpen();
     const text = workflowKeyToString(key);
     if (this.#workflows.has(text)) return false;
-    const stored = newWorkflow(key, structuredClone(workflow), nowMs);
+    const stored = newWorkflow(key, cloneData(workflow), nowMs);
     for (const event of this.#takeBufferedSignals(key, ({ untilMs }) => untilMs > nowMs))
       if (!stored.seenEventIds.has(event.eventId)) this.#addToInbox(stored, event);
     this.#workflows.set(text, stored);
@@ -118,7 +119,7 @@ class MemoryWorkflowStore implements WorkflowStore {
   ): Promise<'added' | 'known' | 'ended' | 'unknown'> {
     this.#requireOpen();
     const stored = this.#workflows.get(workflowKeyToString(key));
-    const arrived = { ...structuredClone(event), seq: ++this.#lastInboxSeq, atMs: nowMs };
+    const arrived = { ...cloneData(event), seq: ++this.#lastInboxSeq, atMs: nowMs };
     if (stored === undefined)
       return event.kind === 'signal' ? this.#bufferSignal(key, arrived, nowMs + keepMs) : 'unknown';
     if (stored.seenEventIds.has(event.eventId)) return 'known';
@@ -162,7 +163,7 @@ class MemoryWorkflowStore implements WorkflowStore {
   async inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]> {
     this.#requireOpen();
     const inbox = this.#workflows.get(workflowKeyToString(key))?.inbox ?? [];
-    return inbox.filter(({ seq }) => seq > afterSeq).map((event) => structuredClone(event));
+    return inbox.filter(({ seq }) => seq > afterSeq).map((event) => cloneData(event));
   }
 
   async write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
@@ -176,7 +177,7 @@ class MemoryWorkflowStore implements WorkflowStore {
       throw workflowLeaseLostError(key);
     if (isRejectedByNewEvent(write, () => newestInboxSeq(stored)))
       return { writeVersion: stored.writeVersion, released: false };
-    const copy = structuredClone(write);
+    const copy = cloneData(write);
     applyWorkflowWrite(stored, copy);
     this.#outgoing.add(key, copy.outgoing);
     const answer = {
@@ -204,7 +205,7 @@ class MemoryWorkflowStore implements WorkflowStore {
 
   async takeOutgoing(request: OutgoingRequest): Promise<readonly TakenOutgoing[]> {
     this.#requireOpen();
-    return structuredClone(this.#outgoing.leaseMessages(request));
+    return cloneData(this.#outgoing.leaseMessages(request));
   }
 
   async sent(messageIds: readonly string[]): Promise<void> {
@@ -215,7 +216,7 @@ class MemoryWorkflowStore implements WorkflowStore {
   async get(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
     this.#requireOpen();
     const stored = this.#workflows.get(workflowKeyToString(key));
-    return stored && structuredClone(toWorkflowRecord(stored));
+    return stored && cloneData(toWorkflowRecord(stored));
   }
 
   async read(key: WorkflowKey, { matching, since }: ReadLimits = {}): Promise<WorkflowSnapshot | undefined> {
@@ -233,7 +234,7 @@ class MemoryWorkflowStore implements WorkflowStore {
     const found = [...this.#workflows.values()].map(toWorkflowRecord).filter((record) => matchesFilter(record, filter));
     found.sort(compareByCreation);
     if (filter.order === 'newest') found.reverse();
-    return structuredClone(found.slice(0, filter.limit));
+    return cloneData(found.slice(0, filter.limit));
   }
 
   async count(names: readonly string[]): Promise<readonly WorkflowCount[]> {
@@ -269,14 +270,7 @@ class MemoryWorkflowStore implements WorkflowStore {
 
   async restore(workflow: RestoredWorkflow): Promise<boolean> {
     this.#requireOpen();
-    const {
-      record,
-      journal,
-      inbox = [],
-      replacesSeed,
-      keepsEventIds,
-      forgetsEventIds = [],
-    } = structuredClone(workflow);
+    const { record, journal, inbox = [], replacesSeed, keepsEventIds, forgetsEventIds = [] } = cloneData(workflow);
     const existing = this.#workflows.get(workflowKeyToString(record));
     if (!mayRestore(existing?.state, replacesSeed)) return false;
     const stored = existing ?? newWorkflow(record, record, record.createdMs);
@@ -402,7 +396,7 @@ function snapshotOf(
   journal: readonly JournalEntry[],
   inbox: readonly InboxEvent[],
 ): WorkflowSnapshot {
-  return structuredClone({ record: toWorkflowRecord(stored), journal, inbox });
+  return cloneData({ record: toWorkflowRecord(stored), journal, inbox });
 }
 
 /** The position of an entry is its index plus one. */
@@ -425,7 +419,7 @@ function excerptOf(stored: StoredWorkflow, matching: readonly TextMatch[]): Work
   };
   const { input: _input, result: _result, ...record } = toWorkflowRecord(stored);
   const [journal, inbox] = [stored.journal.filter(matches), stored.inbox.filter(matches)];
-  return structuredClone({ record: { ...record, waits: [] }, journal, inbox });
+  return cloneData({ record: { ...record, waits: [] }, journal, inbox });
 }
 
 function compareByCreation(a: WorkflowRecord, b: WorkflowRecord): number {
