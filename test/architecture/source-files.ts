@@ -8,6 +8,9 @@ import { ROOT } from '../support/repository-root.js';
 
 export { ROOT };
 
+// These run for every node, and each read of `ts` goes through a proxy of the test runner.
+const { isCallExpression, isExportDeclaration, isImportDeclaration, isImportTypeNode } = ts;
+
 /** A source archive has no `.git`, so git gets an empty repository to apply the ignore rules with. */
 function listFiles(): string {
   const git = (...args: string[]): string => execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' });
@@ -48,13 +51,25 @@ export function parse(text: string, path = 'example.ts'): ts.SourceFile {
   return ts.createSourceFile(path, text, ts.ScriptTarget.ES2022, true);
 }
 
+const importsByPath = new Map<string, readonly string[]>();
+
 /** What a file imports or re-exports, `import()` and types included: paths from the root, or package names as written. */
-export function importsOf(path: string, source: ts.SourceFile = syntaxOf(path)): readonly string[] {
+export function importsOf(path: string, source?: ts.SourceFile): readonly string[] {
+  if (source !== undefined) return findImports(path, source);
+  if (!importsByPath.has(path)) {
+    // Without parent links and doc comments, which take time to build.
+    const options = { languageVersion: ts.ScriptTarget.ES2022, jsDocParsingMode: ts.JSDocParsingMode.ParseNone };
+    importsByPath.set(path, findImports(path, ts.createSourceFile(path, textOf(path), options)));
+  }
+  return importsByPath.get(path)!;
+}
+
+function findImports(path: string, source: ts.SourceFile): readonly string[] {
   const imported: string[] = [];
   const visit = (node: ts.Node): void => {
     const name = importedName(node);
     if (name !== undefined && ts.isStringLiteralLike(name)) imported.push(name.text);
-    ts.forEachChild(node, visit);
+    node.forEachChild(visit);
   };
   visit(source);
   return imported.map((name) =>
@@ -63,8 +78,8 @@ export function importsOf(path: string, source: ts.SourceFile = syntaxOf(path)):
 }
 
 function importedName(node: ts.Node): ts.Node | undefined {
-  if (ts.isImportDeclaration(node) || ts.isExportDeclaration(node)) return node.moduleSpecifier;
-  if (ts.isImportTypeNode(node) && ts.isLiteralTypeNode(node.argument)) return node.argument.literal;
-  if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) return node.arguments[0];
+  if (isImportDeclaration(node) || isExportDeclaration(node)) return node.moduleSpecifier;
+  if (isImportTypeNode(node) && ts.isLiteralTypeNode(node.argument)) return node.argument.literal;
+  if (isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) return node.arguments[0];
   return undefined;
 }
