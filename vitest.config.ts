@@ -2,7 +2,9 @@ import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { LongestFirst } from './scripts/longest-first.js';
+import { plainExports } from './scripts/plain-exports.js';
 import { WITHOUT_SUFFIX, filesWithSuffixOf } from './scripts/test-names.js';
+import { BUSY_WORKER_FLAGS } from './scripts/worker-flags.js';
 import { packagePlugin } from './test/support/package/package-plugin.js';
 import { PACKAGE_VARIABLE, packageFolderOfRun } from './test/support/package/packed-package.js';
 
@@ -26,6 +28,8 @@ const ON_PULSAR: Options = {
   maxConcurrency: 12,
   sequence: { groupOrder: 1 },
   hookTimeout: 240_000,
+  // In real time, short collection pauses matter more than processor time.
+  execArgv: [],
 };
 
 function onSource(
@@ -36,6 +40,7 @@ function onSource(
 ): TestProjectInlineConfiguration {
   return {
     extends: true,
+    plugins: [plainExports(at('./src/'))],
     resolve: {
       alias: [
         { find: /^pulsework$/, replacement: at('./src/index.ts') },
@@ -46,6 +51,7 @@ function onSource(
       ],
     },
     test: {
+      execArgv: [...BUSY_WORKER_FLAGS],
       ...options,
       name,
       include,
@@ -62,6 +68,7 @@ function onPackage(name: string, include: string[], options: Options): TestProje
     extends: true,
     plugins: [packagePlugin(folder)],
     test: {
+      execArgv: [...BUSY_WORKER_FLAGS],
       ...options,
       name,
       include,
@@ -105,7 +112,7 @@ export default defineConfig({
     coverage: { include: ['src/**/*.ts', 'decorators/*.ts'], reporter: ['text-summary', 'html'] },
     passWithNoTests: false,
     sequence: { sequencer: LongestFirst },
-    // All of them: vitest leaves one processor free, which is half of a small machine.
+    // All of them: vitest leaves one processor free, which is half of a small machine. VITEST_MAX_WORKERS overrides this.
     maxWorkers: availableParallelism(),
     // Only guards against hangs: tests on virtual time can be several times slower on a busy machine.
     testTimeout: 180_000,
