@@ -4,6 +4,7 @@ import process from 'node:process';
 import { parseCLI, startVitest } from 'vitest/node';
 import { ROOT, TYPE_CHECK, runStep } from './step.mjs';
 import { SummaryReporter } from './summary-reporter.mjs';
+import { keepTempFilesInMemory } from './temp-in-memory.mjs';
 
 /** The projects are defined in vitest.config.ts. The type check is what runs the tests in test/types. */
 const SUITES = {
@@ -15,17 +16,24 @@ const SUITES = {
   },
 };
 
+/** Parallel checkers repeat each other's work. One checker and fewer collections leave more time to the tests. */
+function checkTypesInBackground() {
+  return runStep('types', [...TYPE_CHECK, '--checkers', '1'], { env: { GOGC: '400' }, inBackground: true });
+}
+
 process.chdir(ROOT);
 const [suite, ...args] = process.argv.slice(2);
 const { projects, checksTypes } = SUITES[suite];
 const { filter, options } = parseCLI(['vitest', 'run', ...args]);
 
-const typesPass = !checksTypes || (await runStep('types', TYPE_CHECK));
+// The servers and package installs of the integration tests need too much space.
+if (suite !== 'integration') keepTempFilesInMemory();
+const typeCheck = checksTypes ? checkTypesInBackground() : Promise.resolve(true);
 const summary = new SummaryReporter();
 await startVitest('test', filter, { project: projects, ...options, watch: false, reporters: ['default', summary] });
 
 const problems = summary.problems({ wholeSuite: args.length === 0 });
-if (!typesPass) problems.push('the type check failed: see the top of this output');
+if (!(await typeCheck)) problems.push('the type check failed: see "FAILED  types" above');
 const skips = summary.skipLines();
 const failures = [...summary.failureLines(), ...problems.map((problem) => `failed: ${problem}`)];
 for (const line of [...skips, ...failures]) console.log(line);

@@ -1,6 +1,7 @@
 // One step of the gate: a command whose output is shown only when it fails, and a line with its duration.
 import { Buffer } from 'node:buffer';
 import { spawn } from 'node:child_process';
+import { getPriority, setPriority } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import process from 'node:process';
@@ -24,25 +25,35 @@ export const TYPE_CHECK = [
 export const UI_TYPE_CHECK = [...COMPILER, '-p', 'dashboard-ui'];
 export const EMIT = [...COMPILER, '-p', 'tsconfig.build.json', '--noCheck'];
 
+/** A background step gets about a quarter of the processor time of another busy process, and all idle time. */
+const BACKGROUND_NICENESS = 6;
+const MAX_NICENESS = 19;
+
 /** Runs a tool that this package has installed, or `node`. Gives whether it ended with exit code 0. */
-export async function runStep(title, command) {
+export async function runStep(title, command, { env = {}, inBackground = false } = {}) {
   const startedMs = performance.now();
-  const { ok, output } = await run(command);
+  const { ok, output } = await run(command, env, inBackground);
   const took = `${((performance.now() - startedMs) / 1000).toFixed(1)} s`;
   console.log(`${ok ? 'ok    ' : 'FAILED'}  ${title.padEnd(10)} ${took}`);
   if (!ok) console.log(`\n${output.trimEnd()}\n\nThe command was: ${command.join(' ')}\n`);
   return ok;
 }
 
-function run([tool, ...args]) {
+function run([tool, ...args], env, inBackground) {
   return new Promise((resolve) => {
     const chunks = [];
     const child = spawn(tool, args, {
       cwd: ROOT,
-      env: { ...process.env, PATH: `${join(ROOT, 'node_modules', '.bin')}${delimiter}${process.env.PATH ?? ''}` },
+      env: {
+        ...process.env,
+        ...env,
+        PATH: `${join(ROOT, 'node_modules', '.bin')}${delimiter}${process.env.PATH ?? ''}`,
+      },
       stdio: ['ignore', 'pipe', 'pipe'],
       shell: process.platform === 'win32',
     });
+    if (inBackground && child.pid !== undefined)
+      setPriority(child.pid, Math.min(MAX_NICENESS, getPriority() + BACKGROUND_NICENESS));
     child.stdout.on('data', (chunk) => chunks.push(chunk));
     child.stderr.on('data', (chunk) => chunks.push(chunk));
     child.on('error', (error) => resolve({ ok: false, output: String(error) }));
