@@ -56,7 +56,9 @@ async function bundle(path: string, outfile: string, tsconfig: string): Promise<
     plugins: PACKAGE_UNDER_TEST === undefined ? [] : [importFrom(PACKAGE_UNDER_TEST)],
     // Names of error classes are printed, and two classes may have one name.
     keepNames: true,
-    sourcemap: 'inline',
+    // Node reads the map at every start, so it stays small and outside the code.
+    sourcemap: 'linked',
+    sourcesContent: false,
     // Files beside the program are found as if it ran where it stands.
     define: { 'import.meta.url': JSON.stringify(pathToFileURL(path).href) },
     logLevel: 'silent',
