@@ -14,10 +14,10 @@ const REPEATED_BATCH =
   'A batch that was too large for its timeout used every attempt at the same size before it was split.';
 const GROUP_ACKNOWLEDGEMENT =
   'One command acknowledged several entries of a transaction. After a crash, Pulsar dropped the whole record, and results were duplicated.';
-const OVERTAKEN_CALLS =
-  'After a store outage, a call and a run went ahead at once, and overtook the calls that other processes had queued on the topic.';
-const UNDECLARED_CONNECTIONS =
-  "A workflow store held no lock that declares its size, so its extra connections took the places of other workers' pools.";
+const LATE_CHARGE =
+  'A remote request stayed valid after its attempt had timed out, so a cancelled or failed order was charged and then refunded.';
+const UNREPORTED_LOOKUP =
+  'A string that a schema had looked up was recorded without a warning, unless it looked like a secret.';
 
 export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   {
@@ -44,17 +44,20 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   {
     file: 'test/postgres/workflow-event-ids.test.ts',
     test: 'takes effect once if the client stores it before a deletion',
-    wrongResult: OVERTAKEN_CALLS,
+    wrongResult:
+      'After a store outage, a run went ahead although its event topic was paused and still had queued calls.',
   },
   {
     file: 'test/postgres/silent-failures.test.ts',
     test: 'no matter at which statement of workflow calls',
-    wrongResult: UNDECLARED_CONNECTIONS,
+    wrongResult:
+      "A workflow store held no lock that declares its size, so its extra connections took the places of other workers' pools.",
   },
   {
     file: 'test/postgres/silent-failures.test.ts',
     test: 'of the workflow it has locked fail with STORE_LOCKED',
-    wrongResult: UNDECLARED_CONNECTIONS,
+    wrongResult:
+      'A start and its commit were sent separately, so a connection that went silent between them locked other workers out.',
   },
   {
     file: 'test/scenario/runtime/batch-timeouts.test.ts',
@@ -80,5 +83,55 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     file: 'test/stories/nestjs-bootstrap.test.ts',
     test: 'a process that outlives a failed bootstrap hook is told to exit',
     wrongResult: 'The handlers of an application whose bootstrap had failed began to consume after ten seconds.',
+  },
+  {
+    file: 'test/stories/stopped-requests.test.ts',
+    test: 'keeps no charge if the service returns at minute 5',
+    wrongResult: LATE_CHARGE,
+  },
+  {
+    file: 'test/stories/stopped-requests.test.ts',
+    test: 'keeps no charge if the service returns at minute 17',
+    wrongResult: LATE_CHARGE,
+  },
+  {
+    file: 'test/stories/stopped-requests.test.ts',
+    test: 'and refunded after a deploy has shortened its timeout',
+    wrongResult: LATE_CHARGE,
+  },
+  {
+    file: 'test/stories/stopped-requests.test.ts',
+    test: 'says why its cancellation waits',
+    wrongResult: 'After ten minutes, a cancellation still waited for a request with a timeout of three minutes.',
+  },
+  {
+    file: 'test/stories/stopped-requests.test.ts',
+    test: 'is terminated, ends completed',
+    wrongResult: 'The retry of a terminated order sent its unanswered request with a new key, and charged twice.',
+  },
+  {
+    file: 'test/stories/workflow-outages.test.ts',
+    test: 'whose service is down for 2 hours',
+    wrongResult: 'A service that returned executed all four requests of one step, although three had timed out.',
+  },
+  {
+    file: 'test/stories/retrying-forked-workflows.test.ts',
+    test: 'leaves out a cancelled fork',
+    wrongResult: 'A retry did not warn of a cancelled fork, and repeated the steps that the fork had not compensated.',
+  },
+  {
+    file: 'test/postgres/workflow-compensated-results.test.ts',
+    test: 'two forks and a retry of a terminated workflow',
+    wrongResult: 'A retry logged no warning although two forks were running the same work.',
+  },
+  {
+    file: 'test/scenario/workflow/changed-definitions.test.ts',
+    test: 'the history records settings with a key',
+    wrongResult: UNREPORTED_LOOKUP,
+  },
+  {
+    file: 'test/scenario/workflow/changed-definitions.test.ts',
+    test: 'does not take a constant for a secret',
+    wrongResult: UNREPORTED_LOOKUP,
   },
 ];
