@@ -12,7 +12,6 @@ export function checkOverdueWork(
   execution: Execution,
   inbox: Inbox,
   ancestors: AncestorCancellations,
-  nowMs: number,
 ): Promise<number> | undefined {
   const { record } = execution;
   if (record.parent === undefined || record.status !== 'running') return undefined;

@@ -170,7 +170,7 @@ export class RunLoop {
     // A deadline brings the events that were confirmed before it.
     const wanted = nextDeadlineMs(execution) <= this.#nowMs ? 'any' : 'stop';
     if (crashed !== undefined) return (await this.#inputs.applyNext(wanted)) ? 'recovering' : this.#backOff(crashed);
-    const checking = checkOverdueWork(execution, this.#leased.inbox, this.#deps.ancestorCancellations, this.#nowMs);
+    const checking = checkOverdueWork(execution, this.#leased.inbox, this.#deps.ancestorCancellations);
     const delayedUntilMs = checking === undefined ? -Infinity : await checking;
     if (delayedUntilMs > this.#nowMs) return this.#awaitAncestor(delayedUntilMs);
     await this.#starter.startSteps(({ inDoubt }) => inDoubt);
