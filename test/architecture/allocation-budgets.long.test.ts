@@ -9,7 +9,7 @@ const MAX_BYTES: Readonly<Record<AllocationJob, number>> = {
   'an acknowledged message': 7_500,
   'a message that publishes another': 16_600,
   'a traced message': 17_400,
-  'a workflow of three steps': 294_000,
+  'a workflow of three steps': 272_000,
 };
 
 describe('allocated bytes', () => {

@@ -26,7 +26,7 @@ it.each([
   expect(capture).not.toHaveBeenCalled();
 });
 
-const wrappersOf = <T extends object>(value: T): T[] => [{ ...value }, new Proxy(value, {}), Object.create(value)];
+const wrappersOf = <T extends object>(value: T): T[] => [{ ...value }, new Proxy(value, {}), Object.create(value) as T];
 
 it('the abort signals that are created on first use can be read from a copy, a proxy and a derived object', async () => {
   const reader = defineWorkflow({
