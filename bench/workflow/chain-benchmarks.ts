@@ -23,6 +23,8 @@ const SHARED_WARM_UP_ROUNDS = 8;
 const SHORT: Chain = { steps: 3, stepMs: 0 };
 const LONG: Chain = { steps: 20, stepMs: 0 };
 const SHORT_BUSY: Load = { chain: SHORT, ...BUSY };
+/** A single caller would need a minute to reach optimized code, and meanwhile shares the cores with the compiler. */
+const COMPILER_WARM_UP: Load = { chain: SHORT, inFlight: 4, durationMs: 10_000 };
 
 /** Returns one result for each worker process. */
 type Fleet = (load: Load) => Promise<readonly LoadResult[]>;
@@ -49,6 +51,7 @@ export const chainBenchmarks: readonly Benchmark[] = [
   benchmark(
     'workflow/restate',
     [SINGLE, BUSY].flatMap((callers) => againstRestate(`${callers.inFlight} in flight`, { chain: SHORT, ...callers })),
+    15,
   ),
   ...SHAPES.map((shape) =>
     benchmark(`workflow/shapes/${shape}`, againstRestate(shape, { chain: { ...SHORT, shape }, ...SINGLE })),
@@ -81,9 +84,9 @@ export const chainBenchmarks: readonly Benchmark[] = [
   ]),
 ];
 
-function benchmark(name: string, variants: readonly Variant[]): Benchmark {
+function benchmark(name: string, variants: readonly Variant[], rounds: number = 5): Benchmark {
   const prepare = async (): Promise<string | undefined> => (await preparePostgres()) ?? prepareBroker();
-  return { name, prepare, processes: 1, rounds: 5, variants };
+  return { name, prepare, processes: 1, rounds, variants };
 }
 
 function label({ steps, stepMs }: Chain): string {
@@ -129,6 +132,7 @@ async function setUp(start: StartFleet, load: Load): Promise<Variant['measure']>
     () => void admin.query(`DROP SCHEMA IF EXISTS ${schema} CASCADE`).finally(() => process.exit()),
   );
   const fleet = await start(schema, admin);
+  if (load.inFlight === 1) await fleet(COMPILER_WARM_UP);
   return () => measureRound(fleet, load, admin);
 }
 
