@@ -182,7 +182,10 @@ class Caller {
         message && !earlier.includes(message.label) && this.#ledger.readers.get(message.label)?.has(tokenOf(record)),
     )?.message;
     const fork = await this.#world.settled(workflows.fork(NAME, id, { id: `fork${this.#ledger.nextOrder()}` }));
-    if (copied !== undefined) await this.#world.settled(fork.signal(copied.name, copied, { eventId: copied.eventId }));
+    // A start that was queued in an outage goes first, so the fork may be of a later run, which never had the signal.
+    const isOfThatRun = tokenOf((await this.#record(fork.id))!) === tokenOf(record);
+    if (copied !== undefined && isOfThatRun)
+      await this.#world.settled(fork.signal(copied.name, copied, { eventId: copied.eventId }));
   }
 
   /** Another process cannot know of a write in doubt, so it deletes only once that is settled. */

@@ -38,7 +38,7 @@ export async function referenceOf(program: Program): Promise<Observed | undefine
       if (run.next === undefined) break;
       run = new Run(world, program, run.number + 1, run.next);
     }
-    world.observed.states.push({ atMs: world.nowMs, trace: run.trace() });
+    world.observed.states.push({ atMs: world.nowMs, trace: await queryTrace(world, program, run) });
     if (world.observed.end !== undefined) return world.observed;
     const starts = run.pending.flatMap(({ step, dueMs }) => (step === undefined ? [] : dueMs - step.runMs));
     const times = [...events.map(({ atMs }) => atMs), ...run.pending.map(({ dueMs }) => dueMs)];
@@ -49,6 +49,15 @@ export async function referenceOf(program: Program): Promise<Observed | undefine
     else if (event.name === 'cancel') await run.cancel();
     else world.signals.push(event);
   }
+}
+
+/** While `continueAsNew` waits for a step, a query already shows the signals that the next run will read. */
+async function queryTrace({ signals, cancelsNextRun }: World, program: Program, run: Run): Promise<unknown> {
+  if (run.next === undefined) return run.trace();
+  const preview = Object.assign(new World(), { signals, cancelsNextRun });
+  const next = new Run(preview, program, run.number + 1, structuredClone(run.next));
+  await next.settle();
+  return preview.signals.length < signals.length ? queryTrace(preview, program, next) : run.trace();
 }
 
 class World {

@@ -11,6 +11,10 @@ it(
   },
 );
 
+it('a query matches the reference while continueAsNew waits for a step', async () => {
+  expect(await workflowProgramsCampaign.run(947, 0, { check: 'reference' })).toEqual([]);
+});
+
 it('random sagas violate no invariant when they complete, fail or are cancelled', { timeout: 300_000 }, async () => {
   for (let seed = 1; seed <= 25; seed++)
     expect(await workflowProgramsCampaign.run(seed, 0, { check: 'invariants' }), `seed ${seed}`).toEqual([]);

@@ -6,3 +6,11 @@ it('events and answers reach the right run in random programs that reuse ids', {
   for (let seed = 1; seed <= 20; seed++)
     expect((await runIdentityProgram(seed)).violations, `seed ${seed}`).toEqual([]);
 });
+
+it('a fork comes after a start that was queued in a store outage', async () => {
+  const { violations, ledger } = await runIdentityProgram(143);
+  const [started, forked] = ledger.beginnings.slice(-2);
+
+  expect(violations).toEqual([]);
+  expect([forked?.id.startsWith('fork'), forked?.token]).toEqual([true, started?.token]);
+});
