@@ -1,7 +1,8 @@
 // A loopback TCP relay that adds network delay. It rewrites lookup responses, so that clients keep using the relay.
 import { once } from 'node:events';
-import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { connect, createServer, type AddressInfo } from 'node:net';
 import { WireClient } from '../../src/wire.js';
+import { relay } from '../harness/delayed-relay.js';
 
 /**
  * Starts a relay that lasts as long as this process, and returns its service URL.
@@ -33,10 +34,4 @@ export async function startDelayedLink(brokerUrl: string, eachWayMs: number, top
   await probe.close();
   if (rewritten === 0) throw new Error(`the broker does not advertise ${brokerUrl}; unset PULSAR_URL`);
   return serviceUrl;
-}
-
-function relay(from: Socket, to: Socket, delayMs: number): void {
-  from.on('data', (chunk: Buffer) => setTimeout(() => to.write(chunk), delayMs));
-  from.on('close', () => setTimeout(() => to.destroy(), delayMs));
-  from.on('error', () => undefined);
 }

@@ -1,14 +1,14 @@
 // A process that delays the answers of PostgreSQL. Its arguments are the server's URL and the delay in milliseconds.
 import { connect, createServer, type AddressInfo } from 'node:net';
+import { relay } from '../harness/delayed-relay.js';
 
 process.on('disconnect', () => process.exit());
 const [url, delayMs] = [new URL(process.argv[2] ?? ''), Number(process.argv[3])];
 const target = { host: url.hostname, port: Number(url.port || 5432), noDelay: true };
 const server = createServer({ noDelay: true }, (client) => {
   const database = client.pipe(connect(target));
-  database.on('data', (chunk: Buffer) => setTimeout(() => client.write(chunk), delayMs));
-  database.on('close', () => setTimeout(() => client.destroy(), delayMs));
-  for (const socket of [client, database]) socket.on('error', () => database.destroy());
+  relay(database, client, delayMs);
+  client.on('error', () => database.destroy());
 });
 server.listen(0, '127.0.0.1', () => {
   url.host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
