@@ -21,7 +21,7 @@ export interface StepAddress {
   readonly step: string;
   readonly attempt: number;
   readonly idempotencyKey: string;
-  /** How long after the request's publish time the whole step ends, if no attempt is answered. @default never */
+  /** How long the request is valid, counted from its publish time. @default never */
   readonly expiresAfterMs?: number | undefined;
 }
 
