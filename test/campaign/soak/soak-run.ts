@@ -174,6 +174,9 @@ class SoakRun {
   }
 
   #violated(violations: readonly string[]): void {
-    for (const violation of violations) this.#violations.add(violation);
+    for (const violation of violations) {
+      if (!this.#violations.has(violation)) this.#tell(violation);
+      this.#violations.add(violation);
+    }
   }
 }
