@@ -1,11 +1,14 @@
 // Replaces the source of an extracted release with modules that forward to this checkout, so that none of its code runs.
-import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { basename, join, sep } from 'node:path';
 import { build } from 'esbuild';
 import { ROOT } from '../../support/repository-root.js';
 
 /** The start of the error of a test that calls an internal function which no longer exists. */
 export const REMOVED_INTERNAL = 'this checkout no longer has the internal';
+
+/** Packs the package. A build of the forwarding modules would write JavaScript beside this checkout's source. */
+const PACKING_MODULE = 'test/consumer/consumer-lab.ts';
 
 /** The names of the values that each module exports, by its path in the checkout. */
 type ExportsByModule = ReadonlyMap<string, readonly string[]>;
@@ -29,6 +32,8 @@ export async function forwardToThisCheckout(release: string): Promise<ReadonlySe
       : `export { ${kept?.join(', ')} } from ${specifierOf(path)};`;
     writeFileSync(join(release, path), [kept ? forward : 'export {};', ...lines].join('\n'));
   }
+  if (existsSync(join(release, PACKING_MODULE)))
+    writeFileSync(join(release, PACKING_MODULE), `export * from ${specifierOf(PACKING_MODULE)};`);
   return new Set(entries.flatMap((path) => released.get(path) ?? []));
 }
 
