@@ -7,6 +7,7 @@
 import { readFileSync } from 'node:fs';
 import { Session, type Profiler } from 'node:inspector';
 import { fileURLToPath } from 'node:url';
+import { setFlagsFromString } from 'node:v8';
 
 /** Bundles say where each part of them comes from. */
 const SOURCE_LINE = /^\/\/ (\S+\.ts)$/gm;
@@ -20,6 +21,8 @@ export class StepCounter {
   /** @param counted whether the code of a source counts, by its path from the root */
   constructor(counted: (path: string) => boolean) {
     this.#counted = counted;
+    // Optimized code leaves calls uncounted, and the machine's load decides when a function is optimized.
+    for (const flag of ['--no-opt', '--no-maglev']) setFlagsFromString(flag);
     this.#session.connect();
     this.#session.post('Profiler.enable');
     this.#session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
