@@ -20,7 +20,7 @@ export function createProgram(cli: Cli, commands: readonly AddCommand[]): Comman
     })
     .addHelpText('after', `\nExamples:\n  pulsework init my-worker\n  pulsework publish --help\n\n${EXIT_CODES_HELP}`);
   for (const add of commands) add(program, cli);
-  return program;
+  return program.helpCommand(true);
 }
 
 export async function main(

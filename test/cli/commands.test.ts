@@ -37,6 +37,17 @@ it.each(['init', 'dev', 'run', 'dashboard', 'publish', 'tail', 'explain', 'docto
 );
 
 it.each([
+  ['', /Develop:.*init.*Deploy:.*rehearse.*Inspect:.*status.*Repair:.*workflows.*More:.*erase-outcomes.*help/s],
+  ['workflows', /Commands:.*retry-all.*pause.*whole type.*More:.*fork-all.*purge/s],
+  ['dead-letters', /Commands:.*purge.*all letters.*More:.*export.*import/s],
+])('the help of `pulsework %s` groups the commands by job, with the rare ones last', async (group, order) => {
+  const { stdout } = await runCli([group, '--help'].filter(Boolean));
+
+  expect(stdout).toMatch(order);
+  expect(stdout.match(/^More:/gm)).toHaveLength(1);
+});
+
+it.each([
   ['publsh', 'Did you mean publish?'],
   ['run', 'found no pulsework.config.ts'],
   ['run missing.ts', 'missing.ts does not exist'],

@@ -83,25 +83,27 @@ export function addChangeCommands(group: Command, cli: Cli): void {
         flags,
       );
     });
-  command('purge', 'Delete letters permanently.', ['--until 30d', '12:7:-1 --yes', '--all']).action(
-    async (ids: string[], flags: ChangeFlags) => {
-      const letters = await openDeadLetters(cli);
-      const run: DeadLetterOperation['run'] = (options) => letters.purge(options);
-      const selectsNothing = Object.keys(filtersFromFlags(flags, ids)).length === 0 && flags.topic === undefined;
-      if (selectsNothing && flags.yes === true && flags.all !== true && flags.dryRun !== true)
-        cli.out.printToStderr(
-          'warning: nothing is selected, so this purges the letters of all handlers; pass --all to say so',
-        );
-      const showProgress = (text: string): void => cli.out.showProgress(text);
-      const letterIds = await letters.resolveIds(ids, queryFromFlags(cli, flags));
-      await runOperation(
-        cli,
-        { verb: 'permanently delete', pastTenseVerb: 'Purged', run, showProgress },
-        letterIds,
-        flags,
+  command('purge', 'Delete letters permanently. Without a filter, this deletes all letters.', [
+    '--until 30d',
+    '12:7:-1 --yes',
+    '--all',
+  ]).action(async (ids: string[], flags: ChangeFlags) => {
+    const letters = await openDeadLetters(cli);
+    const run: DeadLetterOperation['run'] = (options) => letters.purge(options);
+    const selectsNothing = Object.keys(filtersFromFlags(flags, ids)).length === 0 && flags.topic === undefined;
+    if (selectsNothing && flags.yes === true && flags.all !== true && flags.dryRun !== true)
+      cli.out.printToStderr(
+        'warning: nothing is selected, so this purges the letters of all handlers; pass --all to say so',
       );
-    },
-  );
+    const showProgress = (text: string): void => cli.out.showProgress(text);
+    const letterIds = await letters.resolveIds(ids, queryFromFlags(cli, flags));
+    await runOperation(
+      cli,
+      { verb: 'permanently delete', pastTenseVerb: 'Purged', run, showProgress },
+      letterIds,
+      flags,
+    );
+  });
 }
 
 async function runOperation(cli: Cli, steps: DeadLetterOperation, ids: string[], flags: ChangeFlags): Promise<void> {
