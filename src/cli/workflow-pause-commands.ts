@@ -10,7 +10,7 @@ export function addPauseCommands(group: Command, cli: Cli): void {
   for (const kind of ['pause', 'resume'] as const)
     cli
       .addCommand(group, `${kind} <name> [id]`, {
-        description: `${kind} one workflow, or the whole type`,
+        description: `${kind} one workflow; without an id, ${kind} the whole type without asking`,
         examples: [`pulsework workflows ${kind} checkout order-1`],
       })
       .option('--dry-run', 'check the target and change nothing')
@@ -30,21 +30,22 @@ export function addPauseCommands(group: Command, cli: Cli): void {
           ),
         );
         if (kind === 'pause') return;
-        await (id === undefined ? noteStuckWorkflows(cli, operations, name) : notePausedType(cli, operations, name));
+        const notes = await (id === undefined ? stuckWorkflowNotes : pausedTypeNotes)(operations, name);
+        for (const note of notes) cli.out.printToStderr(note);
       });
 }
 
 /** A request is stored during a pause, but has no effect yet. */
-export async function notePausedType(cli: Cli, operations: WorkflowOperations, name: string): Promise<void> {
-  if (await operations.isTypePaused(name))
-    cli.out.printToStderr(`The type ${name} is paused, so nothing runs until "pulsework workflows resume ${name}".`);
+export async function pausedTypeNotes(operations: WorkflowOperations, name: string): Promise<string[]> {
+  if (!(await operations.isTypePaused(name))) return [];
+  return [`The type ${name} is paused, so nothing runs until "pulsework workflows resume ${name}".`];
 }
 
-async function noteStuckWorkflows(cli: Cli, operations: WorkflowOperations, name: string): Promise<void> {
+async function stuckWorkflowNotes(operations: WorkflowOperations, name: string): Promise<string[]> {
   const stuck = (await operations.countUnfinished([name])).filter(({ status }) => status === 'stuck');
   const total = stuck.reduce((sum, { count }) => sum + count, 0);
-  if (total > 0)
-    cli.out.printToStderr(
-      `${pluralizeCount(total, 'workflow stays', 'workflows stay')} stuck. Use "pulsework workflows retry-all ${name} --status stuck".`,
-    );
+  if (total === 0) return [];
+  return [
+    `${pluralizeCount(total, 'workflow stays', 'workflows stay')} stuck. Use "pulsework workflows retry-all ${name} --status stuck".`,
+  ];
 }

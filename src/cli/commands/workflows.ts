@@ -1,33 +1,27 @@
 // `pulsework workflows`: inspects and controls workflows through a client. It runs no workflow code.
 import { Option, type Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
-import { WORKFLOW_STATUSES, type WorkflowStatus } from '../../core/records/workflow-journal.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
 import {
   canRetry,
+  checkActionApplies,
+  requireRecordOrOutline,
   requireWorkflowRecord,
   parseWorkflowValue,
   performAction,
   type ActionResult,
   type WorkflowAction,
 } from '../../operations/workflows/actions.js';
-import { describeErrorOrWait } from '../../operations/workflows/descriptions.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { workflowNameOf } from '../../workflow/define/definition.js';
-import { describeKey, notRegisteredError } from '../../workflow/define/workflow-errors.js';
-import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
-import {
-  parseDurationMs,
-  nameValueCollector,
-  parseFutureTime,
-  parsePointInTime,
-  parsePositiveInteger,
-} from '../arguments.js';
+import { describeKey, wrongStateError } from '../../workflow/define/workflow-errors.js';
+import { parseDurationMs, nameValueCollector, parseFutureTime } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
 import { readAllText } from '../../operations/json-input.js';
 import { toJson } from '../../operations/json-text.js';
 import { addBulkCommands } from '../workflow-bulk-commands.js';
 import { addDeleteAllCommand } from '../workflow-delete-all-command.js';
+import { addListCommand } from '../workflow-list-command.js';
 import { addPurgeCommand } from '../workflow-purge-command.js';
 import { addStreamCommand } from '../workflow-stream-command.js';
 import { openWorkflowClient, openStoreOnlyWorkflowClient } from '../workflow-client.js';
@@ -35,15 +29,9 @@ import { addPauseCommands } from '../workflow-pause-commands.js';
 import { addForkAllCommand } from '../workflow-fork-command.js';
 import { readRerunWarning, reviewRerun } from '../workflow-retry-review.js';
 import { addShowCommand } from '../workflow-show-command.js';
-import { describeFailingStep } from '../../operations/workflows/failing-steps.js';
 
 interface Flags {
-  readonly status?: WorkflowStatus;
   readonly attribute?: Readonly<Record<string, string>>;
-  readonly since?: Date;
-  readonly until?: Date;
-  readonly limit?: number;
-  readonly oldest?: boolean;
   readonly wait?: boolean;
   readonly timeout?: number;
   readonly startAt?: Date;
@@ -56,8 +44,6 @@ interface Flags {
   readonly withSignals?: boolean;
   readonly dryRun?: boolean;
 }
-
-const DEFAULT_LIST_LIMIT = 50;
 
 export function addWorkflowsCommand(program: Command, cli: Cli): void {
   const group = program.command('workflows').description('inspect and control workflows');
@@ -73,19 +59,7 @@ export function addWorkflowsCommand(program: Command, cli: Cli): void {
 }
 
 function addReadCommands(group: Command, cli: Cli): void {
-  cli
-    .addCommand(group, 'list [name]', {
-      description: 'list workflows, newest first',
-      examples: ['pulsework workflows list checkout --status failed --since 2h'],
-      connectsToBroker: false,
-    })
-    .addOption(new Option('--status <status>', 'only this status').choices(WORKFLOW_STATUSES))
-    .option('--attribute <name=value>', 'only with this search attribute (repeatable)', nameValueCollector(cli.out))
-    .option('--since <time>', 'only started since this time or age', parsePointInTime)
-    .option('--until <time>', 'only started before this time or age', parsePointInTime)
-    .option('--limit <count>', 'the maximum number of workflows', parsePositiveInteger, DEFAULT_LIST_LIMIT)
-    .option('--oldest', 'list the oldest first')
-    .action((name: string | undefined, flags: Flags) => list(cli, name, flags));
+  addListCommand(group, cli);
   addShowCommand(group, cli);
   cli
     .addCommand(group, 'export <name> <id>', {
@@ -153,12 +127,8 @@ function addRepairCommands(group: Command, cli: Cli): void {
       destructive: true,
     })
     .option('--terminate', 'end it at once, without compensations')
-    .action(async (name: string, id: string, { terminate }: Flags) => {
-      const confirm = (): Promise<void> =>
-        cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${describeKey({ name, id })}?`);
-      const action = { kind: terminate ? 'terminate' : 'cancel' } as const;
-      await reportAction(cli, await performAction(await openWorkflowClient(cli), { name, id }, action, confirm));
-    });
+    .option('--dry-run', 'check the workflow and change nothing')
+    .action((name: string, id: string, flags: Flags) => cancel(cli, { name, id }, flags));
   const retryCommand = cli
     .addCommand(group, 'retry <name> <id>', {
       description: 'retry a failed workflow, resume a stuck one, or fork any',
@@ -180,57 +150,41 @@ function addRepairCommands(group: Command, cli: Cli): void {
       destructive: true,
       connectsToBroker: false,
     })
-    .action(async (name: string, id: string) => {
-      const confirm = (record: WorkflowRecord): Promise<void> =>
-        cli.confirm(`Delete the ${record.status} workflow ${describeKey(record)}?`);
-      await reportAction(
-        cli,
-        await performAction(await openStoreOnlyWorkflowClient(cli), { name, id }, { kind: 'delete' }, confirm),
-      );
-    });
+    .option('--dry-run', 'check the workflow and change nothing')
+    .action((name: string, id: string, flags: Flags) => deleteOne(cli, { name, id }, flags));
+}
+
+async function cancel(cli: Cli, key: WorkflowKey, { terminate, dryRun }: Flags): Promise<void> {
+  const action = { kind: terminate ? 'terminate' : 'cancel' } as const;
+  const client = await openWorkflowClient(cli);
+  const confirm = (): Promise<void> =>
+    cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${describeKey(key)}?`);
+  if (dryRun === true) previewAction(cli, await requireWorkflowRecord(client.handle(key.name, key.id)), action);
+  else await reportAction(cli, await performAction(client, key, action, confirm));
+}
+
+async function deleteOne(cli: Cli, key: WorkflowKey, { dryRun }: Flags): Promise<void> {
+  const action = { kind: 'delete' } as const;
+  const client = await openStoreOnlyWorkflowClient(cli);
+  const confirm = ({ status }: WorkflowRecord): Promise<void> =>
+    cli.confirm(`Delete the ${status} workflow ${describeKey(key)}?`);
+  if (dryRun === true) previewAction(cli, await requireRecordOrOutline(client, key), action);
+  else await reportAction(cli, await performAction(client, key, action, confirm));
+}
+
+function previewAction(cli: Cli, record: WorkflowRecord, action: WorkflowAction): void {
+  const { name, id, status } = record;
+  checkActionApplies(record, record, action);
+  if (action.kind === 'delete' && !hasEnded(status))
+    throw wrongStateError({ name, id }, `is ${status}; only an ended workflow can be deleted`);
+  cli.printResult({ name, id, status, action: action.kind, dryRun: true }, () =>
+    cli.out.printLine(`Would ${action.kind} the ${status} workflow ${describeKey(record)}.`),
+  );
 }
 
 function addWaitOptions(command: Command): Command {
   const timeout = new Option('--timeout <duration>', 'wait for at most this time').argParser(parseDurationMs);
   return command.option('--wait', 'wait for the result and print it').addOption(timeout.implies({ wait: true }));
-}
-
-async function list(cli: Cli, name: string | undefined, flags: Flags): Promise<void> {
-  const { status, attribute: attributes, since, until, limit = DEFAULT_LIST_LIMIT } = flags;
-  const canReverse = (await cli.loadWorkflowsConfig()).store.capabilities?.listsNewestFirst === true;
-  if (!canReverse && !flags.oldest) cli.out.printToStderr('This store lists the oldest workflows first.');
-  const order = canReverse && !flags.oldest ? 'newest' : 'oldest';
-  const times = { createdFromMs: since?.getTime(), createdBeforeMs: until?.getTime() };
-  const client = await openStoreOnlyWorkflowClient(cli);
-  const found = await client.list({ name, status, attributes, order, limit: limit + 1, ...times });
-  if (name !== undefined && found.length === 0) await checkWorkflowNameIsKnown(cli, client, name);
-  const records = found.slice(0, limit);
-  if (cli.isJsonOutput) for (const record of records) cli.out.printJson(record);
-  else if (records.length === 0) cli.out.printToStderr('No workflows found.');
-  else cli.out.printTable(['NAME', 'ID', 'STATUS', 'STARTED', 'DETAIL'], await toTableRows(client, records));
-  if (found.length > limit) cli.out.printToStderr(`Showing the first ${limit}; raise --limit to see more.`);
-}
-
-/** A name without a definition is still known if the store has workflows with it. */
-async function checkWorkflowNameIsKnown(cli: Cli, client: WorkflowClient, name: string): Promise<void> {
-  const names = new Set(
-    (await cli.loadWorkflowsConfig()).definitions.flatMap((definition) => workflowNameOf(definition) ?? []),
-  );
-  if (!names.has(name) && (await client.list({ name, limit: 1 })).length === 0)
-    throw notRegisteredError(name, [...names]);
-}
-
-async function toTableRows(
-  client: WorkflowClient,
-  records: readonly WorkflowRecord[],
-): Promise<(string | undefined)[][]> {
-  const rows: (string | undefined)[][] = [];
-  for (const record of records) {
-    const { name, id, status, createdMs } = record;
-    const detail = describeErrorOrWait(record, await describeFailingStep(client, record));
-    rows.push([name, id, status, new Date(createdMs).toISOString(), detail?.slice(0, 100)]);
-  }
-  return rows;
 }
 
 async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<void> {

@@ -118,7 +118,7 @@ function lastInLine(found: ReadonlyMap<string, Candidate>, limit: number): Candi
 export async function* searchAll(
   operations: WorkflowOperations,
   filter: BulkFilter,
-  statuses: readonly WorkflowStatus[],
+  statuses: readonly (WorkflowStatus | undefined)[],
 ): AsyncGenerator<WorkflowRecord> {
   for (const status of statuses)
     for (let after: WorkflowRecord | undefined, hasMore = true; hasMore;) {

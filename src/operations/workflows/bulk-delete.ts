@@ -1,16 +1,14 @@
-// Deletes the workflows that have given search attributes, and their children, which do not inherit attributes.
+// Deletes the workflows that match a filter, and their children, which do not inherit attributes.
 import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
+import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
 import { performAction } from './actions.js';
-import { MAX_SELECTED_WORKFLOWS, skipReasonOf, type BulkResult } from './bulk-actions.js';
+import { MAX_SELECTED_WORKFLOWS, searchAll, skipReasonOf, type BulkFilter, type BulkResult } from './bulk-actions.js';
 import { descendantForksOf } from './bulk-forks.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
-
-const PAGE_SIZE = 100;
 
 type Target = Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs' | 'parent'>;
 
@@ -23,16 +21,16 @@ export interface DeletionSelection {
 
 export async function selectForDeletion(
   operations: WorkflowOperations,
-  filter: Pick<WorkflowSearch, 'name' | 'attributes'>,
+  filter: BulkFilter,
 ): Promise<DeletionSelection> {
   const selected = new Map<string, Target>();
   const add = ({ name, id, status, createdMs, parent }: WorkflowRecord): void =>
     void selected.set(workflowKeyString({ name, id }), { name, id, status, createdMs, parent });
-  let hasMore = true;
-  for (let after: WorkflowRecord | undefined; hasMore && selected.size < MAX_SELECTED_WORKFLOWS;) {
-    const page = await operations.search({ ...filter, after, limit: PAGE_SIZE });
-    page.records.forEach(add);
-    [after, hasMore] = [page.records.at(-1), page.hasMore];
+  let hasMore = false;
+  for await (const record of searchAll(operations, filter, statusesToDelete(filter))) {
+    hasMore = selected.size === MAX_SELECTED_WORKFLOWS;
+    if (hasMore) break;
+    add(record);
   }
   const warnings: string[] = [];
   // The loop also visits the children that it adds.
@@ -40,6 +38,11 @@ export async function selectForDeletion(
     for (const child of await childrenOf(operations, parent, warnings))
       if (!hasOtherValue(child, filter.attributes)) add(child);
   return { workflows: [...selected.values()], hasMore, warnings };
+}
+
+/** An erasure by attribute must report the unfinished workflows that it leaves. A cleanup by age ignores them. */
+function statusesToDelete({ status, attributes }: BulkFilter): readonly BulkFilter['status'][] {
+  return status === undefined && attributes === undefined ? WORKFLOW_STATUSES.filter(hasEnded) : [status];
 }
 
 /** For example, a referral starts a child for another customer. */

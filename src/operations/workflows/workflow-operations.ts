@@ -2,7 +2,7 @@
 import type { Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
-import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import {
   registeredClientsOf,
@@ -96,8 +96,8 @@ export class WorkflowOperations {
       ? 'newest'
       : 'oldest';
     if (id !== undefined) {
-      const records = (await Promise.all(names.map((name) => this.#findById(name, id, filter)))).flat();
-      return { records: sortByCreationTime(records, order), hasMore: false, order };
+      const found = await Promise.all(names.map((name) => findById(this.clientFor(name), { name, id }, filter)));
+      return { records: sortByCreationTime(found.flat(), order), hasMore: false, order };
     }
     const request = { ...filter, order, limit: limit + 1 } as const;
     const found = (await this.#listInSingleQuery(names, request)) ?? (await this.#listByName(names, request));
@@ -206,15 +206,6 @@ export class WorkflowOperations {
     return found;
   }
 
-  async #findById(name: string, id: string, filter: Partial<WorkflowSearch>): Promise<readonly WorkflowRecord[]> {
-    const record = await this.clientFor(name).describeOrOutline(name, id);
-    if (record === undefined) return [];
-    const { status = record.status, attributes = {}, createdFromMs = 0, createdBeforeMs = Infinity } = filter;
-    const isInRange = record.createdMs >= createdFromMs && record.createdMs < createdBeforeMs;
-    const hasAttributes = Object.entries(attributes).every(([key, value]) => record.attributes[key] === value);
-    return status === record.status && hasAttributes && isInRange ? [record] : [];
-  }
-
   /** If a worker and a client both have the name, prefers the one with redaction rules. */
   #registrationOf(name: string): RuntimeClientRegistration {
     const candidates = registeredClientsOf(this.#runtime).filter(({ host }) => host.names.includes(name));
@@ -222,6 +213,20 @@ export class WorkflowOperations {
     if (attached === undefined) throw notRegisteredError(name, this.workflowNames);
     return attached;
   }
+}
+
+/** Returns the workflow if it exists and matches the filter. */
+export async function findById(
+  client: WorkflowClient,
+  { name, id }: WorkflowKey,
+  filter: Partial<WorkflowSearch>,
+): Promise<readonly WorkflowRecord[]> {
+  const record = await client.describeOrOutline(name, id);
+  if (record === undefined) return [];
+  const { status = record.status, attributes = {}, createdFromMs = 0, createdBeforeMs = Infinity } = filter;
+  const isInRange = record.createdMs >= createdFromMs && record.createdMs < createdBeforeMs;
+  const hasAttributes = Object.entries(attributes).every(([key, value]) => record.attributes[key] === value);
+  return status === record.status && hasAttributes && isInRange ? [record] : [];
 }
 
 function sortByCreationTime(records: readonly WorkflowRecord[], order: WorkflowFilter['order']): WorkflowRecord[] {
