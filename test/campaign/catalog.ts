@@ -34,6 +34,7 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     'rolling-upgrade': async () =>
       (await import('./rolling-upgrade/rolling-upgrade-campaign.js')).rollingUpgradeCampaign,
     'released-tests': async () => (await import('./released-tests/released-tests-campaign.js')).releasedTestsCampaign,
+    mutations: async () => (await import('./mutations/mutations-campaign.js')).mutationsCampaign,
     manifest: async () => (await import('./manifest/manifest-campaign.js')).manifestCampaign,
     'transaction-order': async () =>
       (await import('./transaction-order/transaction-order-campaign.js')).transactionOrderCampaign,

@@ -1,0 +1,53 @@
+// The tests that a mutant must pass, in order: those of its subject, all of `npm test`, and those on its server.
+
+export interface Suite {
+  readonly projects: readonly string[];
+  /** A test file belongs to the suite if its path contains one of these. */
+  readonly paths: readonly string[];
+  readonly needsServer?: boolean;
+}
+
+const NODE_PROJECTS = ['unit', 'framework'];
+
+export const NPM_TEST: Suite = { projects: NODE_PROJECTS, paths: [] };
+
+function onNode(...folders: string[]): Suite {
+  return { projects: NODE_PROJECTS, paths: folders.map((folder) => `test/${folder}/`) };
+}
+
+function onServer(project: string, ...paths: string[]): Suite {
+  return { projects: [project], paths, needsServer: true };
+}
+
+/** By the start of a source file's path. The first match counts. */
+const NEAREST: Readonly<Record<string, Suite>> = {
+  'src/operations/rehearse/': onNode('operations/rehearse'),
+  'src/operations/': onNode('operations', 'cli'),
+  'src/cli/': onNode('cli'),
+  'src/dashboard/': onNode('dashboard'),
+  'src/lint/': onNode('unit/lint'),
+  'src/workflow/': onNode('workflow', 'unit/workflow'),
+  'src/runtime/': onNode('handlers', 'unit/runtime'),
+  'src/stores/': onNode('stores', 'unit/stores', 'workflow/store'),
+  'src/transports/': onNode('transports', 'unit/transports'),
+  'src/testing/': onNode('testing', 'unit/testing', 'workflow/test-kit'),
+  '': onNode('unit'),
+};
+
+const ON_SERVERS: Readonly<Record<string, Suite>> = {
+  'src/stores/postgres/': onServer('postgres', 'test/'),
+  'src/transports/wire/': onServer('integration', 'test/transports/wire/', 'test/conformance/wire.'),
+  'src/transports/pulsar/': onServer('integration', 'test/transports/pulsar-client/', 'test/conformance/pulsar.'),
+};
+
+function firstMatch(suites: Readonly<Record<string, Suite>>, path: string): Suite | undefined {
+  return Object.entries(suites).find(([start]) => path.startsWith(start))?.[1];
+}
+
+/** Each stage names the suite for a source file, if it has one. */
+export type Stage = (path: string) => Suite | undefined;
+
+export const STAGES: Readonly<Record<string, readonly Stage[]>> = {
+  all: [(path) => firstMatch(NEAREST, path), () => NPM_TEST, (path) => firstMatch(ON_SERVERS, path)],
+  nearest: [(path) => firstMatch(NEAREST, path)],
+};
