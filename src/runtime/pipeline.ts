@@ -338,6 +338,7 @@ function createInvoker(
   const limit = (): number => outage.maxInFlight / (plan.batch?.maxMessages ?? 1);
   return new HandlerInvoker({
     plan,
+    publishers,
     plugins,
     telemetry,
     clock,

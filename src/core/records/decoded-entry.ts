@@ -1,6 +1,13 @@
 // Gives notes, patches and inputs their own types. The store holds them as format markers, which look like commands
 // so that every release can read them.
-import type { JournalEntry, JournalNote, ParsedValue, CommandEntry, StreamWriter } from './workflow-journal.js';
+import type {
+  JournalEntry,
+  JournalNote,
+  ParsedValue,
+  CommandEntry,
+  StepReceipt,
+  StreamWriter,
+} from './workflow-journal.js';
 
 type MarkerContent =
   | { readonly kind: 'note'; readonly note: JournalNote }
@@ -16,6 +23,8 @@ type MarkerContent =
   | { readonly kind: 'rejected-step'; readonly name: string }
   | { readonly kind: 'rejected-operation'; readonly operation: string }
   | { readonly kind: 'extended-timeout'; readonly at: number; readonly dueMs: number }
+  | ({ readonly kind: 'receipt' } & StepReceipt)
+  | { readonly kind: 'asks-again'; readonly at: number }
   | ({ readonly kind: 'streamed' } & StreamWriter)
   | { readonly kind: 'format' };
 
@@ -42,6 +51,8 @@ export function decodeMarker(entry: JournalEntry): Marker | undefined {
     return { kind: 'rejected-operation', operation: entry.rejectedOperation, format, atMs };
   if (entry.extendedStep !== undefined)
     return { kind: 'extended-timeout', at: entry.extendedStep, dueMs: entry.dueMs ?? atMs, format, atMs };
+  if (entry.receipt !== undefined) return { kind: 'receipt', ...entry.receipt, format, atMs };
+  if (entry.askingStep !== undefined) return { kind: 'asks-again', at: entry.askingStep, format, atMs };
   if (entry.streamed !== undefined) return { kind: 'streamed', ...entry.streamed, format, atMs };
   return { kind: 'format', format, atMs };
 }

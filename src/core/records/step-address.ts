@@ -23,6 +23,8 @@ export interface StepAddress {
   readonly idempotencyKey: string;
   /** How long the request is valid, counted from its publish time. @default never */
   readonly expiresAfterMs?: number | undefined;
+  /** The handler should send a receipt before it begins. */
+  readonly wantsReceipt?: true | undefined;
 }
 
 /** The payload of a `step-done` event. The step succeeded unless `error` is set. */
@@ -41,6 +43,8 @@ export interface StepDonePayload {
   readonly onlyFor?: string | undefined;
   /** The handler did not run, because the request had expired. A step that still waits sends it again. */
   readonly isExpired?: boolean | undefined;
+  /** Marks a receipt: the handler is about to run, and its reply follows. */
+  readonly hasBegun?: boolean | undefined;
 }
 
 export function isStepDonePayload(value: unknown): value is StepDonePayload {

@@ -27,6 +27,8 @@ export interface StepRequest {
   /** Counts from the publish time. Infinity if the request never expires. */
   readonly expiresAfterMs: number;
   readonly createExpiryReply: () => OutgoingMessage;
+  /** Returns undefined unless the workflow has asked for a receipt. */
+  readonly createReceipt: (codec: WorkflowCodec | undefined) => EncodedMessage | undefined;
   /** Creates the reply that fails the step without a retry. */
   readonly createFailureReply: (reason: string, options: FailureReplyOptions) => EncodedMessage;
 }
@@ -43,6 +45,7 @@ export function readStepRequest(properties: MessageProperties): StepRequest | un
     replyTopic,
     expiresAfterMs: typeof address.expiresAfterMs === 'number' ? address.expiresAfterMs : Infinity,
     createExpiryReply: () => createExpiryReply(address),
+    createReceipt: (codec) => (address.wantsReceipt === true ? createReceipt(address, codec) : undefined),
     isReplyTopic: (name) => [declaredName, localName(replyTopic)].includes(localName(name)),
     createFailureReply: (reason, options) => createFailureReply(address, reason, options),
   };
@@ -68,6 +71,14 @@ function createExpiryReply({ replyTo, name, id, run, at, attempt, idempotencyKey
   const payload: StepDonePayload = { run, at, attempt, error, onlyFor: idempotencyKey, isExpired: true };
   const event = { v: 1, id, kind: 'step-done', eventId: `expired/${idempotencyKey}/${attempt}`, payload } as const;
   return { ...topic(EVENT_TOPIC_PREFIX + name).message(event, { key: id }), replyTo };
+}
+
+/** Older workers ignore a failure whose `onlyFor` is not the step's idempotency key. */
+function createReceipt({ id, run, at, attempt }: StepAddress, codec: WorkflowCodec | undefined): EncodedMessage {
+  const error = { name: 'Receipt', message: 'the handler has begun' };
+  const payload: StepDonePayload = { run, at, attempt, hasBegun: true, error, onlyFor: 'receipt' };
+  const event = { v: 1, id, kind: 'step-done', eventId: `begun/${run}/${at}/${attempt}`, payload } as const;
+  return { payload: encodeEventPayload(event, codec), properties: {}, key: id };
 }
 
 function parseStepAddressIfValid(text: string | undefined): StepAddress | undefined {

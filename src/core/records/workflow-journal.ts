@@ -95,6 +95,10 @@ export type JournalEntry =
       readonly settlesFromTurn?: number | undefined;
       /** Set only on a format marker: the `at` of a remote step whose timeout an outage has moved to `dueMs`. */
       readonly extendedStep?: number | undefined;
+      /** Set only on a format marker, which older workers may ignore. */
+      readonly receipt?: StepReceipt | undefined;
+      /** Set only on a format marker: the `at` of a stopped remote step that goes on, because it has a receipt. */
+      readonly askingStep?: number | undefined;
       /** Set only on a format marker, which is stored with the first chunks of a step or turn. */
       readonly streamed?: StreamWriter | undefined;
     }
@@ -206,11 +210,12 @@ export type JournalEntry =
     };
 
 /** The newest format that this release reads. */
-export const JOURNAL_FORMAT_VERSION = 6;
+export const JOURNAL_FORMAT_VERSION = 7;
 
 /**
- * The format of new runs. A run moves to format 5 only with an entry that release 1.1 would misread, and to format 6
- * only with one that release 1.2 would. Their workers can take over all other runs in a rolling upgrade or a rollback.
+ * The format of new runs. A run moves to format 5 only with an entry that release 1.1 would misread, to format 6
+ * only with one that release 1.2 would, and to format 7 only with one that release 1.3 would. Their workers can take
+ * over all other runs in a rolling upgrade or a rollback.
  */
 export const INITIAL_JOURNAL_FORMAT = 4;
 
@@ -221,6 +226,14 @@ export type CommandAwaits = CommandEntry['awaits'] | 'token' | 'callback' | 'bat
 
 export function awaitsOf(entry: CommandEntry): CommandAwaits {
   return entry.awaits;
+}
+
+/** A handler has begun this attempt of a remote step. */
+export interface StepReceipt {
+  readonly at: number;
+  readonly attempt: number;
+  /** Takes the receipt back, because the handler has reported a failure after the attempt's timeout. */
+  readonly isAnswered?: true | undefined;
 }
 
 /** The step whose `at` is `step`, or else the workflow code in `turn`, has written to `stream`. */
@@ -479,6 +492,8 @@ export interface WorkflowWait {
   readonly isCondition?: true | undefined;
   /** Set on a `signal` command that belongs to `flow.callback`, and reads no signal. */
   readonly isCallback?: true | undefined;
+  /** Set on a remote step whose handler has begun, if the run needs its result only to compensate it. */
+  readonly isAwaitedForCompensation?: true | undefined;
   /** When the wait expires. Absent if it has no deadline. */
   readonly untilMs?: number | undefined;
   /** The latest heartbeat of a step. */

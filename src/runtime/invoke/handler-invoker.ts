@@ -17,6 +17,7 @@ import type { Idempotency, IdempotencyContext } from '../effects/idempotent.js';
 import type { PluginHost } from '../hooks/plugin-host.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { Publishers } from '../publish/publishers.js';
 import type { CompactedCursor } from '../state/compacted-cursor.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { RunResult } from '../state/disposition.js';
@@ -42,6 +43,7 @@ export interface HandlerInvokerOptions {
   readonly plan: HandlerPlan;
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
+  readonly publishers: Publishers;
   /** Undefined without `timeoutMs`. */
   readonly timeouts: RunTimeouts | undefined;
   /** Undefined without `ackTimeoutMs`. */
@@ -87,7 +89,7 @@ export class HandlerInvoker {
     if (guard !== undefined) handle = this.#withIdempotency(handle, guard);
     if (plan.effects !== undefined)
       handle = plugins.wrapHandler(handle as HandlerFunction<unknown>, plan.plugins, 'aroundEffects');
-    handle = withStepRequestChecks(handle, plan, options.clock, options.logger);
+    handle = withStepRequestChecks(handle, options);
     let call: HandlerCall = withDecoding(handle, decoder, undecodableFallbacks.get(plan.handle));
     if (telemetry.observesRuns && plan.batch === undefined) call = withTracing(call, options);
     let step: InvocationStage = this.#withOutcomeRules(call);

@@ -104,6 +104,8 @@ function describeMarker(
   if (marker.kind === 'rejected-step') return [[`step ${JSON.stringify(marker.name)}`, 'rejected by the cancellation']];
   if (marker.kind === 'rejected-operation') return [[marker.operation, 'rejected by the cancellation']];
   if (marker.kind === 'streamed') return [describeStreamWriter(marker, commands)];
+  if (marker.kind === 'asks-again')
+    return [[`step ${JSON.stringify(commands[marker.at]?.name)}`, 'goes on, because its handler has begun']];
   if (marker.kind === 'extended-timeout')
     return [['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`]];
   return undefined;

@@ -16,7 +16,7 @@ export class CancellationScope {
   undelivered: Error | undefined;
   thrown: unknown;
   /** The sleep command that times the scope out, and after it the one that ends the grace period. */
-  deadline: { state: 'open' | 'settled' | 'withdrawn' } | undefined;
+  deadline: { state: 'open' | 'settled' | 'withdrawn'; readonly graceEndMs?: number } | undefined;
   /** Whether the scope has `graceMs`. Its timers then outlive a cancellation or failure. */
   isBounded = false;
   isGracePeriodOver = false;
@@ -56,6 +56,12 @@ export class CancellationScope {
   /** Whether this scope or an enclosing one has a grace period. */
   get isWithinBound(): boolean {
     return this.isBounded || this.parent?.isWithinBound === true;
+  }
+
+  /** When the first grace period of this scope or an enclosing one ends, or Infinity. */
+  get graceEndMs(): number {
+    const ownMs = this.phase === 'completed' ? undefined : this.deadline?.graceEndMs;
+    return Math.min(ownMs ?? Infinity, this.parent?.graceEndMs ?? Infinity);
   }
 
   get hasUndeliveredCancellation(): boolean {

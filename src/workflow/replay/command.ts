@@ -182,7 +182,9 @@ export function waitsForSignal({ command, isCondition, isCallback }: WorkflowWai
 }
 
 /** Formats a wait for messages, for example `condition "paid"`. */
-export function describeWait({ command, name, isCondition, isCallback, limiter, isStartDelay }: WorkflowWait): string {
+export function describeWait(wait: WorkflowWait): string {
+  const { command, name, isCondition, isCallback, limiter, isStartDelay } = wait;
+  if (wait.isAwaitedForCompensation === true) return `the reply to step ${JSON.stringify(name)}, to compensate it`;
   if (limiter !== undefined || isStartDelay === true) return name;
   if (isCallback === true) return `callback ${JSON.stringify(name)}`;
   return isCondition === true ? `condition ${JSON.stringify(name)}` : describeCommand({ kind: command, name });

@@ -137,10 +137,10 @@ export class EntryApplier {
     if (marker.kind === 'rejected-step') this.#cancellation.rejections.recordedSteps += 1;
     if (marker.kind === 'rejected-operation') this.#cancellation.rejections.recordedOthers += 1;
     if (marker.kind === 'streamed') this.#host.streams.onRecorded(marker);
-    if (marker.kind === 'extended-timeout') {
-      const step = this.#host.commands[marker.at];
-      if (isStep(step)) step.onTimeoutExtended(marker.dueMs);
-    }
+    const step = 'at' in marker ? this.#host.commands[marker.at] : undefined;
+    if (marker.kind === 'extended-timeout' && isStep(step)) step.onTimeoutExtended(marker.dueMs);
+    if (marker.kind === 'receipt' && isStep(step)) step.requests.onReceipt(marker);
+    if (marker.kind === 'asks-again' && isStep(step)) step.onAskingAgain();
     return marker.kind === 'note' ? this.#applyJournalNote(marker.note, marker.atMs) : undefined;
   }
 

@@ -1,8 +1,8 @@
 // Tracks which replay rules apply to a journal. A journal has format 1 up to its first format marker.
 //
 // A new run starts in format 4. It gets a format 5 marker only when it does something that release 1.1 would replay
-// differently, and a format 6 marker only when release 1.2 would. The folder `released` contains the patch, random
-// value and retry rules of formats 1 to 3.
+// differently, a format 6 marker only when release 1.2 would, and a format 7 marker only when release 1.3 would. The
+// folder `released` contains the patch, random value and retry rules of formats 1 to 3.
 import {
   INITIAL_JOURNAL_FORMAT,
   createFormatVersionEntry,

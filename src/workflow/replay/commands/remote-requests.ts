@@ -1,8 +1,11 @@
 // When the requests of one remote step expire. A request is valid only for its own attempt, so that a stopped run does
 // not wait long for it. If a handler reports an expired request, its service is behind, and would find every such
 // request expired. The step then sends a *renewal*, which is valid for as long as all attempts take.
+//
+// A handler sends a *receipt* before it begins. A stopped step goes on while a request with a receipt has no answer.
 import { redeliveryDelayMs } from '../../../core/outcome/redelivery-policy.js';
 import type { EntryOfKind } from '../../../core/records/decoded-entry.js';
+import type { StepReceipt } from '../../../core/records/workflow-journal.js';
 import type { StepSpec } from '../command-specs.js';
 
 /** The renewals of a step with more attempts do not expire. */
@@ -17,6 +20,8 @@ interface RequestingStep {
 }
 
 export class RemoteRequests {
+  /** The attempts that have a receipt, but no answer. */
+  readonly begunAttempts: Set<number> = new Set();
   readonly #command: RequestingStep;
   #latest: EntryOfKind<'attempt'> | undefined;
   #renewal: EntryOfKind<'attempt'> | undefined;
@@ -51,6 +56,11 @@ export class RemoteRequests {
     this.#expiresMs = Math.max(entry.expiresMs ?? 0, followsUnanswered ? this.#expiresMs : 0);
     if (entry.isRenewal === true) this.#renewal = entry;
     else if (!followsUnanswered) this.#renewal = undefined;
+  }
+
+  onReceipt({ attempt, isAnswered }: StepReceipt): void {
+    if (isAnswered === true) this.begunAttempts.delete(attempt);
+    else this.begunAttempts.add(attempt);
   }
 
   /** A renewal joins the end of the service's backlog, so the last attempt does not time out before it expires. */

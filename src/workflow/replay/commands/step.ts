@@ -22,8 +22,11 @@ export type StepAttempt =
   /** If this attempt is interrupted too, the next one starts at `nextMs`. */
   | { readonly kind: 'running'; readonly interruptions: number; readonly nextMs: number }
   | { readonly kind: 'sent'; readonly interruptions: number; readonly dueMs: number | undefined }
-  /** A remote attempt has timed out, and no other follows. A result that arrives before `dueMs` is compensated. */
-  | { readonly kind: 'overdue'; readonly dueMs: number }
+  /**
+   * A remote attempt has timed out, and was the last or its step is stopped. A result that arrives before `dueMs` is
+   * compensated. `retryMs` is the end of the backoff, if an attempt is left.
+   */
+  | { readonly kind: 'overdue'; readonly dueMs: number; readonly retryMs: number | undefined }
   /** `isUnanswered` means that a handler may still be running the failed attempt. */
   | { readonly kind: 'backing-off'; readonly nextMs: number; readonly isUnanswered: boolean }
   /** A compensation failed permanently and needs manual intervention. */
@@ -47,6 +50,8 @@ export class StepCommand extends Command {
   isCancelled = false;
   /** The same for a step with `onCancel: 'rerun'`, which goes on until it knows its result. */
   isRerunning = false;
+  /** A stopped remote step has waited in vain for a handler that has begun, and goes on with its remaining attempts. */
+  isAskingAgain = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
   late: { readonly value?: unknown } | undefined;
   /** An outage has moved the timeout of the current attempt, which happens only once. */
@@ -142,6 +147,11 @@ export class StepCommand extends Command {
     return (this.#requests ??= new RemoteRequests(this));
   }
 
+  /** Whether a handler has begun a request and has not answered it. */
+  get hasBegun(): boolean {
+    return (this.#requests?.begunAttempts.size ?? 0) > 0;
+  }
+
   /** Whether the step waits for a retry, although a handler may still execute its request. */
   get isUnanswered(): boolean {
     return this.attempt.kind === 'backing-off' && this.attempt.isUnanswered;
@@ -169,15 +179,22 @@ export class StepCommand extends Command {
       nextMs,
       isUnanswered: this.isSent && error.code === 'WORKFLOW_STEP_TIMED_OUT',
     };
+    if (!this.isUnanswered) this.#requests?.begunAttempts.delete(this.#attempts);
     this.late = late ?? this.late;
     this.#lastFailureMs = atMs;
     if (spent) this.failures += 1;
     this.uncountedFailures = spent ? 0 : this.uncountedFailures + 1;
   }
 
-  onOverdue(timedOutMs: number): void {
-    this.attempt = { kind: 'overdue', dueMs: this.requests.lastReplyMs(timedOutMs) };
+  onOverdue(timedOutMs: number, retryMs?: number): void {
+    this.attempt = { kind: 'overdue', dueMs: this.requests.lastReplyMs(timedOutMs), retryMs };
     this.isTimeoutExtended = false;
+  }
+
+  onAskingAgain(): void {
+    if (this.attempt.kind !== 'overdue') return;
+    this.attempt = { kind: 'backing-off', nextMs: this.attempt.retryMs ?? 0, isUnanswered: true };
+    this.isAskingAgain = true;
   }
 
   onTimeoutExtended(dueMs: number): void {
@@ -185,10 +202,10 @@ export class StepCommand extends Command {
     this.isTimeoutExtended = true;
   }
 
-  /** Call when no further attempt may start. @returns whether the step now waits for the reply to its last attempt */
+  /** Call when the step is stopped between attempts. @returns whether it stays open for the reply to its request */
   expectLateReply(): boolean {
     if (!this.isUnanswered || !this.compensatesLateReply) return false;
-    this.onOverdue(this.#lastFailureMs);
+    if (!this.isAskingAgain || !this.hasBegun) this.onOverdue(this.#lastFailureMs, this.nextMs);
     return true;
   }
 

@@ -9,6 +9,7 @@ import { SignalCommand, SleepCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
 import { permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
 import { extendedTimeoutEntry, replyTimeoutEntry, type PublishOutages } from './remote-steps.js';
+import { stepGraceEndMs } from './workflow-timeout.js';
 
 function isMetCondition(command: Command, drainsInbox?: true): boolean | undefined {
   return command instanceof SignalCommand && command.work.drainsInbox === drainsInbox && command.work.condition?.();
@@ -62,9 +63,18 @@ export function handlersFinishedEntry(execution: Execution, atMs: number): Journ
   return met && { kind: 'completed', at: met.at, atMs };
 }
 
-export function expiredWaitEntry(expired: Command, environment: TimeAndRandom, deps: PublishOutages): JournalEntry {
+export function expiredWaitEntry(
+  expired: Command,
+  execution: Execution,
+  environment: TimeAndRandom,
+  deps: PublishOutages,
+): JournalEntry {
   const { nowMs } = environment;
-  if (isStep(expired)) return extendedTimeoutEntry(expired, nowMs, deps) ?? replyTimeoutEntry(expired, environment);
+  if (isStep(expired))
+    return (
+      extendedTimeoutEntry(expired, nowMs, deps) ??
+      replyTimeoutEntry(expired, environment, stepGraceEndMs(execution, expired))
+    );
   if (expired instanceof SleepCommand) return expired.firedEntry(nowMs);
   return { kind: 'completed', at: expired.at, atMs: nowMs, timedOut: true };
 }

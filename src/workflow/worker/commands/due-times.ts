@@ -66,9 +66,14 @@ export function describeWaits(
       command: kind,
       name,
       ...waitFlagsOf(awaits),
+      ...(isStep(command) && isAwaitedForCompensation(command) && { isAwaitedForCompensation: true }),
       ...(untilMs !== undefined && Number.isFinite(untilMs) && { untilMs }),
     };
   });
+}
+
+function isAwaitedForCompensation({ hasBegun, isCancelled, isAskingAgain, attempt }: StepCommand): boolean {
+  return hasBegun && (isCancelled || isAskingAgain || attempt.kind === 'overdue');
 }
 
 function attemptDeadlineMs({ nextMs, startedMs = 0, step }: StepCommand, runs: boolean): number | undefined {

@@ -8,6 +8,7 @@ import {
   createNoteEntry,
   type JournalEntry,
   type ParsedValue,
+  type StepReceipt,
 } from '../../../core/records/workflow-journal.js';
 import type { OutgoingRow } from '../../../ports/workflow-store.js';
 import { fromJournalError } from '../../define/recorded-error.js';
@@ -65,9 +66,12 @@ export async function buildRemoteStepAttempt(
     ...(expiresAfterMs !== undefined && { expiresMs: atMs + expiresAfterMs }),
     ...(isRenewal && { isRenewal }),
   };
+  // A step that reruns goes on without a receipt, and one without a timeout waits for its reply anyway.
+  const { timeoutMs, rerunsOnCancel } = command.step;
+  const wantsReceipt = (command.compensatesLateReply && timeoutMs !== undefined && !rerunsOnCancel) || undefined;
   try {
     const payload = input();
-    const address: StepAddress = { v: 1, replyTo: rows.replyTopicOf(name), ...about, expiresAfterMs };
+    const address: StepAddress = { v: 1, replyTo: rows.replyTopicOf(name), ...about, expiresAfterMs, wantsReceipt };
     const properties = { ...message?.properties, [STEP_ADDRESS_PROPERTY]: JSON.stringify(address) };
     const options = { key: id, ...message, properties };
     const row = await rows.buildMessageRow({ topic, payload, options }, messageIdOf(execution, `${at}/${attempt}`));
@@ -90,10 +94,23 @@ export async function effectOfReply(
   const done = readdressToKeptKey(reply, execution);
   const command = execution.commands[done.at];
   if (!isStep(command) || command.step.remote === undefined) return {};
+  if (done.hasBegun === true)
+    return isNewReceipt(done, command, execution)
+      ? { entry: receiptEntry({ at: done.at, attempt: done.attempt }, environment) }
+      : {};
   if (done.isExpired === true) return needsRenewal(done, command, execution) ? { expiredStep: command } : {};
   if (!acceptsReply(done, execution)) return isRepeatedByRetry(done, command, execution) ? { lateStep: command } : {};
   if (command.state === 'open') return { entry: await replyEntry(done, command, execution, environment) };
   return done.error === undefined && !command.hasResult ? { lateStep: command } : {};
+}
+
+function isNewReceipt(receipt: StepDonePayload, command: StepCommand, { record }: Execution): boolean {
+  const isAwaited = command.state === 'open' && (command.isSent || command.isUnanswered);
+  return isAwaited && command.compensatesLateReply && isAnswerFor(record, receipt);
+}
+
+function receiptEntry(receipt: StepReceipt, { nowMs }: TimeAndRandom): JournalEntry {
+  return { ...createFormatVersionEntry(4, nowMs), receipt };
 }
 
 /** A service that deduplicates by key repeats its final reply, which has the address of the terminated run. */
@@ -114,13 +131,16 @@ async function replyEntry(
   environment: TimeAndRandom,
 ): Promise<JournalEntry | undefined> {
   const { at, attempt, value } = done;
-  const isOverdue = command.attempt.kind === 'overdue';
+  const isOverdue = command.attempt.kind === 'overdue' || (command.isAskingAgain && command.isUnanswered);
   const checked = done.error === undefined ? await execution.parse(command.resultSchema, value) : undefined;
   if (checked !== undefined && !('problem' in checked)) {
     if (isOverdue) return { ...overdueEndEntry(command, environment), ...lateResultOf(value, checked.parsed) };
     return { kind: 'completed', at, atMs: environment.nowMs, ...(value !== undefined && { value }), ...checked };
   }
-  if (!command.isSent || attempt !== command.attempts) return undefined;
+  if (!(command.isSent || isOverdue) || attempt !== command.attempts)
+    return command.requests.begunAttempts.has(attempt)
+      ? receiptEntry({ at, attempt, isAnswered: true }, environment)
+      : undefined;
   if (isOverdue) return overdueEndEntry(command, environment);
   return checked === undefined
     ? failureEntry(command, done, environment)
@@ -137,7 +157,8 @@ function lateResultOf(
 }
 
 function needsRenewal(done: StepDonePayload, command: StepCommand, execution: Execution): boolean {
-  if (command.state !== 'open' || command.isCancelled || command.requests.isRenewed(done.attempt)) return false;
+  const isStopped = command.isCancelled && !command.isAskingAgain;
+  if (command.state !== 'open' || isStopped || command.requests.isRenewed(done.attempt)) return false;
   return (command.attempt.kind === 'sent' || command.isUnanswered) && isAnswerFor(execution.record, done);
 }
 
@@ -186,15 +207,22 @@ export function extendedTimeoutEntry(
     : undefined;
 }
 
-/** Builds the entry for an attempt that timed out. */
-export function replyTimeoutEntry(command: StepCommand, environment: TimeAndRandom): JournalEntry {
-  if (command.attempt.kind === 'overdue') return overdueEndEntry(command, environment);
+/**
+ * Builds the entry for an attempt that timed out. A receipt takes effect only when the wait for a late reply is over, so
+ * that older workers can take over every run that gets its reply by then.
+ */
+export function replyTimeoutEntry(command: StepCommand, environment: TimeAndRandom, graceEndMs: number): JournalEntry {
+  const { at, attempt, hasBegun } = command;
+  if (attempt.kind === 'overdue')
+    return hasBegun && attempt.retryMs !== undefined && environment.nowMs < graceEndMs
+      ? { ...createFormatVersionEntry(7, environment.nowMs), askingStep: at }
+      : overdueEndEntry(command, environment);
   const entry = attemptFailedEntry(command, noReplyError(command), environment, undefined);
   if (entry.kind !== 'failed' || !command.compensatesLateReply) return entry;
-  return createNoteEntry({ kind: 'overdue', subject: describeCommand(command), at: command.at }, environment.nowMs);
+  return createNoteEntry({ kind: 'overdue', subject: describeCommand(command), at }, environment.nowMs);
 }
 
-function overdueEndEntry(command: StepCommand, { nowMs }: TimeAndRandom): JournalEntry {
+export function overdueEndEntry(command: StepCommand, { nowMs }: Pick<TimeAndRandom, 'nowMs'>): JournalEntry {
   const error = command.isCancelled ? (command.stopReason ?? workflowCancelledError()) : noReplyError(command);
   return permanentFailureEntry(command, error, nowMs);
 }

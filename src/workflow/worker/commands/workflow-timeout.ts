@@ -5,8 +5,10 @@ import { createNoteEntry, type JournalEntry } from '../../../core/records/workfl
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { DeclaredWorkflow } from '../../define/runnable-workflow.js';
 import type { Command } from '../../replay/command.js';
+import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import { SleepCommand } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
+import { overdueEndEntry } from './remote-steps.js';
 
 /** Without `graceMs`, code may run as long again as its timeout, within these limits, before the worker warns. */
 const MIN_OVERDUE_WARNING_DELAY_MS = minutes(1);
@@ -37,6 +39,16 @@ export function workflowDeadlineMs(run: TimedRun): number | undefined {
 
 export function graceEndMs(run: TimedRun): number {
   return (workflowDeadlineMs(run) ?? Infinity) + (run.workflow.options.graceMs ?? Infinity);
+}
+
+/** When the first of the grace periods around a step ends, or Infinity. */
+export function stepGraceEndMs(run: TimedRun, { scope }: Command): number {
+  return Math.min(graceEndMs(run), scope?.graceEndMs ?? Infinity);
+}
+
+/** A grace period awaits a step with `compensate`, but not the further attempts that a receipt has caused. */
+function askingSteps({ open }: Execution): readonly StepCommand[] {
+  return open.filter(isStep).filter(({ isAskingAgain }) => isAskingAgain);
 }
 
 /** Returns the entry that cancels the workflow, if its deadline has passed. */
@@ -80,7 +92,8 @@ export function nextDeadlineMs(execution: Execution): number {
   const timeoutAtMs = execution.acceptsTimeout ? (catchUpEndMs(execution) ?? workflowDeadlineMs(execution)) : undefined;
   const graceAtMs = isBounded(execution) ? graceEndMs(execution) : Infinity;
   const scopeAtMs = firstBoundedTimer(execution)?.graceEndMs ?? Infinity;
-  return Math.min(timeoutAtMs ?? Infinity, graceAtMs, scopeAtMs, firstOverdue(execution)?.warnMs ?? Infinity);
+  const stepAtMs = askingSteps(execution).reduce((ms, step) => Math.min(ms, stepGraceEndMs(execution, step)), Infinity);
+  return Math.min(timeoutAtMs ?? Infinity, graceAtMs, scopeAtMs, stepAtMs, firstOverdue(execution)?.warnMs ?? Infinity);
 }
 
 /** Returns the entry for the timeout, for the end of a grace period, or for the warning that one is missing. */
@@ -91,6 +104,8 @@ export function deadlineEntry(execution: Execution, atMs: number): JournalEntry 
     return { kind: 'cancelled', atMs, timeoutMs: timeout.timeoutMs };
   const timer = firstBoundedTimer(execution);
   if (timer !== undefined && timer.graceEndMs <= atMs) return timer.firedEntry(atMs);
+  const step = askingSteps(execution).find((each) => stepGraceEndMs(execution, each) <= atMs);
+  if (step !== undefined) return overdueEndEntry(step, { nowMs: atMs });
   const overdue = firstOverdue(execution);
   if (overdue === undefined || overdue.warnMs > atMs) return undefined;
   return createNoteEntry({ kind: 'overdue', subject: overdue.subject }, atMs);
@@ -98,7 +113,8 @@ export function deadlineEntry(execution: Execution, atMs: number): JournalEntry 
 
 /** Returns when the deadline behind an entry of `deadlineEntry` passed, or undefined for a warning. */
 export function dueMsOfDeadline(execution: Execution, entry: JournalEntry): number | undefined {
-  if (entry.kind === 'completed') return execution.commands[entry.at]?.dueMs;
+  const command = 'at' in entry ? execution.commands[entry.at] : undefined;
+  if (command !== undefined) return isStep(command) ? stepGraceEndMs(execution, command) : command.dueMs;
   if (entry.kind !== 'cancelled') return undefined;
   return execution.acceptsTimeout ? workflowDeadlineMs(execution) : graceEndMs(execution);
 }

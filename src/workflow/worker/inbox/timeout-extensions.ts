@@ -23,7 +23,6 @@ const KINDS_THAT_BRING_WORK: ReadonlySet<InboxItem['kind']> = new Set([
   'update',
   'cancel',
   'child-ended',
-  'step-done',
   'permit',
   'retry-now',
 ] as const);
@@ -99,6 +98,7 @@ function workDueMs({ waits, runStartedMs }: WorkflowRecord, journal: readonly Jo
 }
 
 function bringsWork(item: InboxItem): boolean {
+  if (item.kind === 'step-done') return item.reply.hasBegun !== true;
   return item.kind === 'barrier' ? item.callbackKey !== undefined : KINDS_THAT_BRING_WORK.has(item.kind);
 }
 

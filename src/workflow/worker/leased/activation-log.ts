@@ -23,6 +23,7 @@ import { describeTurn } from '../../replay/kept-turns.js';
 import { IGNORED_PATCH_WARNING } from '../../replay/patches.js';
 import { describeOperation } from '../../replay/rejections.js';
 import type { RunEnding } from '../../replay/run-state.js';
+import { stepGraceEndMs } from '../commands/workflow-timeout.js';
 
 const MAX_LOGGED_SIGNALS = 20;
 /** Per definition. */
@@ -263,7 +264,9 @@ export class ActivationLog {
     if (entry?.kind !== 'failed' || entry.late !== undefined) return;
     const { at, atMs } = entry;
     const command = execution.commands[at];
-    if (!isStep(command) || command.attempt.kind !== 'overdue' || atMs < command.attempt.dueMs) return;
+    if (!isStep(command)) return;
+    const hasWaitedInVain = command.attempt.kind === 'overdue' && atMs >= command.attempt.dueMs;
+    if (!hasWaitedInVain && !(command.isAskingAgain && stepGraceEndMs(execution, command) <= atMs)) return;
     const what =
       'workflow cannot compensate a remote step that received no reply; check whether its service has executed the request';
     this.#write('warn', what, { step: describeCommand(command), at, idempotencyKey: idempotencyKeyOf(execution, at) });

@@ -64,7 +64,7 @@ export class RunTimers {
         ? undefined
         : this.barrier.nextExpired(execution.runnable, handlers.size > 0, environment.nowMs);
     if (expired instanceof CollectCommand) return expired;
-    const due = finished ?? (expired && expiredWaitEntry(expired, environment, this.#deps));
+    const due = finished ?? (expired && expiredWaitEntry(expired, execution, environment, this.#deps));
     if (due === undefined) return undefined;
     const awaited = new Set(execution.open.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
     const receivable = [...awaited].filter((name) => execution.signalWait(name) !== undefined);

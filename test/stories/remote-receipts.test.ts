@@ -1,0 +1,227 @@
+// A stopped run refunds a remote charge that has begun, as in docs/guides/stopping-workflows.md.
+import { defineHandler, fixedBackoff, minutes, poison, seconds, success, topic, type Delivery } from 'pulsework';
+import {
+  defineWorkflow,
+  remoteStep,
+  stepFailure,
+  stepResult,
+  workflowEvents,
+  workflowTimeline,
+  type FullFlow,
+} from 'pulsework/workflow';
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { readFormatVersion } from '../../src/core/records/workflow-journal.js';
+import { running, startFleet } from './story.js';
+
+const [charges, refunds] = [topic<string>('charges'), topic('refunds')];
+const publishes = [workflowEvents('order')];
+const compensate = { topic: refunds, input: (key: unknown) => key };
+
+function charge(flow: FullFlow, options: object = {}) {
+  const redelivery = { maxDeliveries: 4, backoff: fixedBackoff(seconds(10)) };
+  const request = { topic: charges, input: flow.id };
+  return flow.step('charge', request, { timeoutMs: minutes(1), redelivery, compensate, ...options });
+}
+
+interface Shop {
+  readonly run?: (flow: FullFlow) => Promise<unknown>;
+  readonly limits?: { readonly timeoutMs: number; readonly graceMs: number };
+  readonly kind?: 'plain' | 'batch' | 'transactional';
+  /** The service crashes after its first charge, unless this is set. */
+  readonly firstReplyAfterMs?: number;
+  readonly declines?: (attempt: number) => boolean;
+}
+
+/** Starts an order, and lets the service begin its charge. */
+async function shop({ run = charge, limits, kind = 'plain', firstReplyAfterMs, declines }: Shop = {}) {
+  const [attempts, charged, refunded] = [[] as number[], new Set<string>(), [] as unknown[]];
+  const definition = defineWorkflow({ name: 'order', version: 1, input: z.null(), ...limits, run });
+  const fleet = await startFleet(running(definition), { workers: 1 });
+  const service = await fleet.startService((process) => {
+    async function handle(delivery: Delivery<string>) {
+      const { idempotencyKey, attempt } = remoteStep(delivery)!;
+      charged.add(idempotencyKey);
+      if (attempts.push(attempt) === 1) {
+        if (firstReplyAfterMs === undefined) await process.crash();
+        else await process.sleep(firstReplyAfterMs);
+      }
+      return declines?.(attempt) ? stepFailure(delivery, 'declined') : stepResult(delivery, idempotencyKey);
+    }
+    const options = { name: 'payments', subscription: 'payments', source: charges, publishes };
+    const payments =
+      kind === 'batch'
+        ? defineHandler({
+            ...options,
+            batch: { maxMessages: 10 },
+            handle: (deliveries) => Promise.all(deliveries.map(handle)),
+          })
+        : defineHandler({ ...options, ...(kind === 'transactional' && { transactional: true }), handle });
+    const refund = (delivery: Delivery) => (refunded.push(delivery.payload), stepResult(delivery, null));
+    return { handlers: [payments, defineHandler({ ...options, name: 'refunds', source: refunds, handle: refund })] };
+  });
+  const order = await fleet.workflows.start('order', { id: 'a', input: null });
+  await fleet.advanceBy(seconds(5));
+  const history = () => fleet.workflows.history('order', 'a');
+  return {
+    fleet,
+    service,
+    order,
+    attempts,
+    history,
+    outcome: async () => [(await fleet.workflows.describe('order', 'a'))?.status, charged.size, refunded.length],
+    format: async () => Math.max(...(await history()).journal.map((entry) => readFormatVersion(entry) ?? 0)),
+    abandonedKeys: () =>
+      fleet.logs
+        .filter(({ message }) => message.includes('cannot compensate'))
+        .map((log) => log.fields['idempotencyKey']),
+    charged,
+  };
+}
+
+describe('a stopped run whose remote charge has begun', () => {
+  it.each(['plain', 'batch', 'transactional'] as const)('refunds it after a %s handler has crashed', async (kind) => {
+    const { fleet, service, order, outcome } = await shop({ kind });
+    await order.cancel();
+    await fleet.advanceBy(minutes(4));
+    await service.restart();
+    await fleet.advanceBy(minutes(1));
+
+    expect(await outcome()).toEqual(['cancelled', 1, 1]);
+  });
+
+  it('refunds it after a late reply, a restart of the workers and a second cancellation', async () => {
+    const { fleet, order, outcome } = await shop({ firstReplyAfterMs: minutes(5) });
+    await order.cancel();
+    await fleet.advanceBy(seconds(180));
+    await fleet.workers[0]!.restart();
+    await fleet.workflows.cancel('order', 'a');
+    await fleet.advanceBy(minutes(3));
+
+    expect(await outcome()).toEqual(['cancelled', 1, 1]);
+  });
+
+  it.each<[string, string, NonNullable<Shop['run']>]>([
+    ['its scope times out', 'failed', (flow) => flow.scope('pay', () => charge(flow), { timeoutMs: seconds(30) })],
+    ['another branch fails', 'failed', (flow) => Promise.all([charge(flow), flow.step('label', () => poison('no'))])],
+  ])('refunds it if %s', async (_, status, run) => {
+    const { fleet, service, outcome } = await shop({ run });
+    await fleet.advanceBy(minutes(4));
+    await service.restart();
+    await fleet.advanceBy(minutes(1));
+
+    expect(await outcome()).toEqual([status, 1, 1]);
+  });
+
+  it('keeps to the backoff of the step, and says what it waits for', async () => {
+    const redelivery = { maxDeliveries: 2, backoff: fixedBackoff(minutes(30)) };
+    const { fleet, service, order, outcome, history } = await shop({ run: (flow) => charge(flow, { redelivery }) });
+    await fleet.advanceBy(minutes(1));
+    await order.cancel();
+    await fleet.advanceBy(minutes(20));
+
+    expect(workflowTimeline(await history())).toMatch(
+      /waits for the reply to step "charge", to compensate it +until 31/,
+    );
+    await service.restart();
+    await fleet.advanceBy(minutes(11));
+    expect(await outcome()).toEqual(['cancelled', 1, 1]);
+  });
+
+  it.each(['fail', 'hold'])('ends after the last attempt, and names the key (onExhausted: %s)', async (onExhausted) => {
+    const { fleet, order, outcome, abandonedKeys, charged } = await shop({ run: (f) => charge(f, { onExhausted }) });
+    await order.cancel();
+    await fleet.advanceBy(minutes(6));
+    expect(await outcome()).toEqual(['running', 1, 0]);
+    await fleet.advanceBy(minutes(1));
+
+    expect([await outcome(), abandonedKeys()]).toEqual([['cancelled', 1, 0], [...charged]]);
+  });
+
+  it('stops asking at a failure reply', async () => {
+    const { fleet, service, order, outcome, abandonedKeys } = await shop({ declines: () => true });
+    await order.cancel();
+    await fleet.advanceBy(seconds(130));
+    await service.restart();
+    await fleet.advanceBy(seconds(5));
+
+    expect([await outcome(), abandonedKeys()]).toEqual([['cancelled', 1, 0], []]);
+  });
+
+  it('ends at terminate()', async () => {
+    const { fleet, order, outcome } = await shop();
+    await order.cancel();
+    await fleet.advanceBy(minutes(3));
+    await order.terminate();
+    await fleet.advanceBy(seconds(1));
+
+    expect(await outcome()).toEqual(['terminated', 1, 0]);
+  });
+
+  describe.each<[string, string, (graceMs: number) => Shop]>([
+    ['workflow', 'cancelled', (graceMs) => ({ limits: { timeoutMs: seconds(30), graceMs } })],
+    ['scope', 'failed', (graceMs) => ({ run: (flow) => boundedCharge(flow, graceMs) })],
+    [
+      'scope in a failed run',
+      'failed',
+      (graceMs) => ({ run: (flow) => Promise.all([boundedCharge(flow, graceMs), flow.step('x', () => poison('no'))]) }),
+    ],
+  ])('under the grace period of a %s', (_, status, bounded) => {
+    it.each([
+      [10, 120],
+      [155, 185],
+      [180, 210],
+    ])('of %i s ends at second %i, and names the key', async (grace, end) => {
+      const { fleet, outcome, abandonedKeys, charged } = await shop(bounded(seconds(grace)));
+      await fleet.advanceBy(seconds(end - 7));
+      expect(await outcome()).toEqual(['running', 1, 0]);
+      await fleet.advanceBy(seconds(4));
+
+      expect([await outcome(), abandonedKeys()]).toEqual([[status, 1, 0], [...charged]]);
+    });
+  });
+});
+
+function boundedCharge(flow: FullFlow, graceMs: number) {
+  return flow.scope('pay', () => charge(flow), { timeoutMs: seconds(30), graceMs });
+}
+
+describe('a stopped run that needs no further request', () => {
+  it.each<[string, Shop, number]>([
+    ['a result within two timeouts', { firstReplyAfterMs: seconds(110) }, 1],
+    ['a result after the grace period', { firstReplyAfterMs: seconds(110), limits: { timeoutMs: 9e3, graceMs: 1 } }, 1],
+    ['a late failure', { firstReplyAfterMs: seconds(110), declines: () => true }, 0],
+    ['a failure in time', { firstReplyAfterMs: seconds(20), declines: () => true }, 0],
+  ])('ends at %s, in a format that older workers read', async (_, options, refundCount) => {
+    const { fleet, order, outcome, attempts, format } = await shop(options);
+    await order.cancel();
+    await fleet.advanceBy(seconds(106));
+
+    expect([await outcome(), attempts, await format()]).toEqual([['cancelled', 1, refundCount], [1], 4]);
+  });
+
+  it.each([20, 65])('ends after two timeouts if only a request that failed at second %i had begun', async (second) => {
+    const { fleet, service, order, outcome } = await shop({ firstReplyAfterMs: seconds(second), declines: () => true });
+    await fleet.advanceBy(seconds(second - 3));
+    await service.stop();
+    await fleet.advanceBy(seconds(10));
+    await order.cancel();
+    await fleet.advanceBy(minutes(2));
+
+    expect(await outcome()).toEqual(['cancelled', 1, 0]);
+  });
+
+  it('ends after two timeouts if only an observer has seen the request', async () => {
+    const definition = defineWorkflow({ name: 'order', version: 1, input: z.null(), run: (f: FullFlow) => charge(f) });
+    const observers = [{ name: 'audit' }, { name: 'metrics', publishes: [] }].map((options) =>
+      defineHandler({ ...options, subscription: options.name, source: charges, handle: () => success() }),
+    );
+    const fleet = await startFleet({ ...running(definition), handlers: observers }, { workers: 1 });
+    const order = await fleet.workflows.start('order', { id: 'a', input: null });
+    await fleet.advanceBy(seconds(5));
+    await order.cancel();
+    await fleet.advanceBy(minutes(2));
+
+    expect((await order.describe())?.status).toBe('cancelled');
+  });
+});
