@@ -155,3 +155,40 @@ test('doctor only warns of the deleted topic of a trigger that the newest versio
   ]);
   expect(await findingsOfFaxes([onFax], [onFax])).toContainEqual(expect.objectContaining({ status: 'error' }));
 });
+
+test('doctor notes that find and replay need retention, and still passes with --strict', async ({ pulsar }) => {
+  const handler = defineHandler(base);
+  const without = await namespaceWith(pulsar, { retention: { retentionTimeInMinutes: 0, retentionSizeInMB: 0 } });
+  const retained = await namespaceWith(pulsar, { retention: { retentionTimeInMinutes: 60, retentionSizeInMB: -1 } });
+
+  expect(await without.run(['doctor', '--strict'], handler)).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(
+      /ok +retention: no policy deletes.*\nok +retention: .*"find" and "replay".*set-retention/,
+    ),
+  });
+  expect((await retained.run(['doctor'], handler)).stdout).not.toContain('replay');
+});
+
+test('doctor warns of a missing source only if its name could be wrong', async ({ pulsar }) => {
+  const { namespace, env } = await namespaceWith(pulsar);
+  const empty = `${namespace}-empty`;
+  await pulsar.admin.createNamespace(empty);
+  const ship = defineWorkflow({ name: 'ship', version: 1, input: z.null(), run: async () => undefined });
+  const doctor = (inNamespace: string, source: string) => {
+    const handlers = [
+      defineHandler({ ...base, name: 'mail', source: 'receipts' }),
+      defineHandler({ ...base, source, publishes: [topic('receipts')] }),
+    ];
+    const workflows = { store: memoryWorkflowStore(), definitions: [ship] };
+    return runCli(['doctor', '--strict'], { env, config: { namespace: inNamespace, connection, handlers, workflows } });
+  };
+
+  const misspelled = await doctor(namespace, 'ordres');
+  expect([misspelled.code, misspelled.stdout.match(/^warning.*/gm)]).toEqual([1, [expect.stringContaining('/ordres')]]);
+  expect(await doctor(namespace, 'orders')).toMatchObject({ code: 0 });
+  expect(await doctor(empty, 'orders')).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/ok +topics: the source topic \S+orders does not exist yet/),
+  });
+});

@@ -8,7 +8,14 @@ import { planApplication } from '../application-plan.js';
 import { resolveFullTopicName, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { describeSelection, resolveSelection } from '../selection.js';
 import { databaseFindings } from './database-findings.js';
-import { adminFailureFinding, createFinding, optionalIfSkipped, type Finding } from './finding.js';
+import {
+  adminFailureFinding,
+  createFinding,
+  createNote,
+  optionalIfSkipped,
+  withPassedChecks,
+  type Finding,
+} from './finding.js';
 import { producerLimitFindings } from './producer-limit-findings.js';
 import { inactiveDeletionFinding, retentionFindings } from './retention-checks.js';
 import { routingFindings } from './routing-findings.js';
@@ -76,12 +83,14 @@ export async function diagnose(
     if (plan.transactional !== undefined)
       await doctor.checkTransactions(plan.name, plan.spec.topics.some(isScalableTopic));
   }
-  for (const use of [
+  const allUses = [
     ...uses,
     ...listTableUses(tables),
     ...listWorkflowOutputUses(config),
     ...listStatusTopicUses(config),
-  ]) {
+  ];
+  for (const use of allUses) if (!isInput(use)) doctor.outputTopics.add(use.topic);
+  for (const use of allUses) {
     onTopic?.(use.topic);
     await doctor.checkTopic(use);
   }
@@ -97,17 +106,13 @@ export async function diagnose(
     ...(await databaseFindings(config, plans)),
     ...(selection === undefined
       ? []
-      : [
-          {
-            check: 'topics',
-            status: 'ok',
-            message: `the whole application was checked, but with "only" ${describeSelection(selection)}`,
-          } as const,
-        ]),
+      : [createNote('topics', `the whole application was checked, but with "only" ${describeSelection(selection)}`)]),
   ];
 }
 
 class Doctor {
+  /** The topics that the application publishes to, so their names are right. */
+  readonly outputTopics: Set<string> = new Set();
   readonly #transport: WireTransport;
   readonly #inspector: ClusterInspector;
   readonly #policies: PolicyReader;
@@ -121,10 +126,7 @@ class Doctor {
   }
 
   report(): Finding[] {
-    return (Object.keys(PASSED_CHECK_MESSAGES) as (keyof typeof PASSED_CHECK_MESSAGES)[]).flatMap((check) => {
-      const found = [...this.#findings.values()].filter((each) => each.check === check);
-      return found.length > 0 ? found : [{ check, status: 'ok', message: PASSED_CHECK_MESSAGES[check] }];
-    });
+    return withPassedChecks([...this.#findings.values()], PASSED_CHECK_MESSAGES);
   }
 
   async resolveSourceTopics(plan: HandlerPlan): Promise<readonly string[]> {
@@ -307,13 +309,7 @@ class Doctor {
       return;
     }
     await this.#inspector.connectToTopicOwner(topic);
-    if (!exists && role === 'source')
-      this.#addFinding(
-        'topics',
-        'warning',
-        `the source topic ${topic} does not exist yet`,
-        'check its name; the worker creates it at startup, or run "pulsework provision" to create it now',
-      );
+    if (!exists && role === 'source' && !this.outputTopics.has(topic)) await this.#reportMissingSource(topic);
     if (policies.createsSubscriptions !== false || subscription === undefined || role === 'table') return;
     const create = `pulsar-admin topics create-subscription --subscription ${subscription} ${topic}`;
     if (policies.subscriptions?.includes(subscription) !== true)
@@ -323,6 +319,15 @@ class Doctor {
         `${topic} has no subscription "${subscription}", and it is not created automatically`,
         create,
       );
+  }
+
+  /** In a namespace that is in use, the name may be misspelled. */
+  async #reportMissingSource(topic: string): Promise<void> {
+    const others = await this.#transport.listTopics(namespaceOf(topic)).catch(() => undefined);
+    const message = `the source topic ${topic} does not exist yet`;
+    const creation = 'the worker creates it at startup, or run "pulsework provision" to create it now';
+    if (others?.length === 0) this.#add(createNote('topics', `${message}; ${creation}`));
+    else this.#addFinding('topics', 'warning', message, `check its name; ${creation}`);
   }
 
   /** A lookup succeeds with either permission. Only opening a producer or a reader tells them apart. */

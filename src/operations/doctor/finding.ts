@@ -31,6 +31,22 @@ export function createFinding(
   return { check, status, message, fix };
 }
 
+/** A fact that is worth knowing, and fails nothing. */
+export function createNote(check: Finding['check'], message: string): Finding {
+  return { check, status: 'ok', message };
+}
+
+/** Orders the findings by check, and says of each check without a problem that it has passed. */
+export function withPassedChecks(
+  findings: readonly Finding[],
+  passedMessages: Readonly<Partial<Record<Finding['check'], string>>>,
+): Finding[] {
+  return (Object.entries(passedMessages) as [Finding['check'], string][]).flatMap(([check, message]) => {
+    const own = findings.filter((each) => each.check === check);
+    return own.some(({ status }) => status !== 'ok') ? own : [createNote(check, message), ...own];
+  });
+}
+
 /** For the checks that Pulsework 1.0 did not require, so that skipping them fails no pipeline that passed. */
 export function optionalIfSkipped(finding: Finding): Finding {
   return finding.status === 'skipped' ? { ...finding, isOptional: true } : finding;

@@ -2,7 +2,7 @@
 import { formatDuration } from '../../core/base/format-duration.js';
 import { minutes, seconds } from '../../core/base/options.js';
 import { disableTopicDeletionCommand } from './admin-commands.js';
-import { createFinding, optionalIfSkipped, type Finding } from './finding.js';
+import { createFinding, createNote, optionalIfSkipped, type Finding } from './finding.js';
 import type { TopicPolicies } from './topic-policies.js';
 import { namespaceOf, type TopicUse } from './topic-uses.js';
 
@@ -30,17 +30,28 @@ export function* retentionFindings(use: TopicUse, policies: TopicPolicies): Gene
       ),
     );
   yield* ttlFindings(use, seconds(policies.ttlSeconds ?? 0));
-  const quotas = Object.values(policies.quotas ?? {}).filter(
-    ({ limitSize, limitTime }) => limitSize > 0 || limitTime > 0,
-  );
-  if (quotas.some(({ policy }) => policy === 'consumer_backlog_eviction'))
+  yield* quotaFindings(topic, policies);
+  if (role === 'dead letter' || role === 'control') yield* deadLetterFindings(use, policies);
+  if (role === 'source' && !hasRetention(policies))
+    yield createNote(
+      'retention',
+      `"find" and "replay" need retention, without which Pulsar deletes acknowledged messages; to keep them for a week, run: pulsar-admin namespaces set-retention --time 7d --size -1 ${namespaceOf(topic)}`,
+    );
+}
+
+function hasRetention({ retention }: TopicPolicies): boolean {
+  return (retention?.retentionTimeInMinutes ?? 0) !== 0;
+}
+
+function* quotaFindings(topic: string, { quotas = {} }: TopicPolicies): Generator<Finding> {
+  const limited = Object.values(quotas).filter(({ limitSize, limitTime }) => limitSize > 0 || limitTime > 0);
+  if (limited.some(({ policy }) => policy === 'consumer_backlog_eviction'))
     yield createFinding(
       'retention',
       'warning',
       `the backlog quota of ${topic} discards its oldest messages`,
       'change the policy of the quota to producer_request_hold',
     );
-  if (role === 'dead letter' || role === 'control') yield* deadLetterFindings(use, policies);
 }
 
 /** For an existing topic that the broker would not create again. */
@@ -59,8 +70,8 @@ export function inactiveDeletionFinding(topic: string, policies: TopicPolicies):
 }
 
 /** No subscription keeps the messages for a worker that is disconnected. */
-function* broadcastFindings({ topic, handler }: TopicUse, { retention }: TopicPolicies): Generator<Finding> {
-  if ((retention?.retentionTimeInMinutes ?? 0) !== 0) return;
+function* broadcastFindings({ topic, handler }: TopicUse, policies: TopicPolicies): Generator<Finding> {
+  if (hasRetention(policies)) return;
   const message = `${topic} has no retention, so the broadcast "${handler}" can miss messages while it reconnects`;
   const fix = `pulsar-admin topicPolicies set-retention --time 1h --size -1 ${topic}`;
   yield createFinding('retention', 'warning', message, fix);
