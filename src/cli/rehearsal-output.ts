@@ -44,6 +44,8 @@ export function printRehearsal(out: Output, { ok, findings, checked, notChecked 
         : 'These checks found no harm.',
     );
   else if (findings.some(({ status }) => status === 'error')) out.printLine('This release is not safe to deploy.');
-  else out.printLine('Some checks could not be made, so this release is not known to be safe.');
+  else if (findings.some(({ status }) => status === 'unchecked'))
+    out.printLine('Some checks could not be made, so this release is not known to be safe.');
+  else out.printLine('This release has warnings. Remove their causes, or accept each one with --accept.');
   for (const subject of notChecked) out.printLine(`Not checked: ${subject}.`);
 }

@@ -19,6 +19,7 @@ interface RehearseFlags {
   readonly sample?: number;
   readonly since?: Date;
   readonly accept?: readonly string[];
+  readonly strict?: boolean;
   readonly supervised?: boolean;
 }
 
@@ -35,7 +36,10 @@ export function addRehearseCommand(program: Command, cli: Cli): void {
   cli
     .addCommand(program, 'rehearse', {
       description: 'Report what would happen if this code took over now, without changing anything.',
-      examples: ['PULSAR_ADMIN_URL=http://broker:8080 pulsework rehearse', 'pulsework rehearse --since 15m --json'],
+      examples: [
+        'PULSAR_ADMIN_URL=http://broker:8080 pulsework rehearse',
+        'pulsework rehearse --strict --since 15m --json',
+      ],
     })
     .option(
       '--sample <count>',
@@ -43,9 +47,10 @@ export function addRehearseCommand(program: Command, cli: Cli): void {
       parsePositiveInteger,
     )
     .option('--since <time>', 'where the recent messages begin, as an age or a time (default: 24h)', parsePointInTime)
+    .option('--strict', 'also fail on warnings that are not accepted')
     .option(
       '--accept <name>',
-      'turn the findings that offer this name into warnings; can be repeated',
+      'accept the findings that offer this name; can be repeated',
       (name: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), name],
     )
     .addOption(new Option('--supervised').hideHelp())
@@ -60,11 +65,11 @@ export function addRehearseCommand(program: Command, cli: Cli): void {
 }
 
 async function rehearseInChildren({ host, out, interruptSignal }: Cli, flags: RehearseFlags): Promise<Rehearsal> {
-  const { config, namespace, url, sample, since, accept = [] } = flags;
+  const { config, namespace, url, sample, since, strict, accept = [] } = flags;
   const args = Object.entries({ config, namespace, url, sample, since: since?.toISOString() }).flatMap(
     ([name, value]) => (value === undefined ? [] : `--${name}=${value}`),
   );
-  args.push(...accept.map((name) => `--accept=${name}`));
+  args.push(...accept.map((name) => `--accept=${name}`), ...(strict === true ? ['--strict'] : []));
   for (let resumeFrom: ScanState | undefined; ;) {
     // What the application prints must not mix with the report.
     const child = host.fork(['rehearse', '--supervised', ...args], {}, 'stderr');
@@ -89,14 +94,15 @@ async function rehearseInChildren({ host, out, interruptSignal }: Cli, flags: Re
 async function rehearseForParent(
   cli: Cli,
   parent: ParentProcess,
-  { sample, since, accept }: RehearseFlags,
+  { sample, since, accept, strict }: RehearseFlags,
 ): Promise<void> {
   const send = (message: ChildMessage): Promise<void> => parent.send(message);
   limitHeapGrowth(HEAP_GROWTH_PERCENT);
   try {
     const { resumeFrom } = (await parent.receive()) as { readonly resumeFrom?: ScanState };
     const { rehearseSupervised } = await import('../../operations/rehearse/rehearse.js');
-    const options = { sample, since, accept, onProgress: (progress: RehearsalProgress) => void send({ progress }) };
+    const onProgress = (progress: RehearsalProgress): void => void send({ progress });
+    const options = { sample, since, accept, strict, onProgress };
     const [config, transport] = [await cli.loadApplication(), await cli.transport()];
     await send({
       rehearsal: await rehearseSupervised(config, transport, options, reportReplaysTo(parent, resumeFrom)),

@@ -12,7 +12,7 @@ import { dateOption } from '../dead-letters/query.js';
 import { Inspection } from '../messages/inspection.js';
 import { resolveSelection } from '../selection.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
-import { withAcceptance } from './base/acceptance.js';
+import { isUnacceptedWarning, withAcceptance } from './base/acceptance.js';
 import { checkBindings } from './workflows/binding-findings.js';
 import { handlerFindings, ownerOfWorkflowType } from './topics/handler-findings.js';
 import { readLiveSubscriptions, type LiveSubscriptions } from './base/live-subscriptions.js';
@@ -46,6 +46,7 @@ const REHEARSE_OPTIONS = {
     'an array of strings',
     (value) => Array.isArray(value) && value.every((each) => typeof each === 'string'),
   ),
+  strict: option.boolean(),
   signal: option.checkedSeparately(),
   onProgress: option.function(),
 } satisfies OptionTable<RehearseOptions>;
@@ -73,7 +74,7 @@ export async function rehearseSupervised(
   supervision: ReplaySupervision | undefined,
 ): Promise<Rehearsal> {
   assertValidOptions('rehearse', REHEARSE_OPTIONS, options);
-  const { sample = DEFAULT_SAMPLE, since, accept = [], signal, onProgress } = options;
+  const { sample = DEFAULT_SAMPLE, since, accept = [], strict = false, signal, onProgress } = options;
   const application = runtimeOptionsOf(defineConfig(config), transport);
   const { declaredWorkflows: declared, allHandlers } = new WorkflowHandlers(config.workflows, config.workflowCodec);
   const start = planStart({ ...application, handlers: [...application.handlers, ...allHandlers] });
@@ -119,7 +120,8 @@ export async function rehearseSupervised(
   signal?.throwIfAborted();
   const reported = sortFindings(reports.flatMap((each) => each.findings).map((each) => withAcceptance(each, accept)));
   const notChecked = [...new Set(reports.flatMap((each) => each.notChecked))];
-  return { ok: !reported.some(failsRehearsal), findings: reported, checked, notChecked };
+  const ok = !reported.some((each) => failsRehearsal(each) || (strict && isUnacceptedWarning(each)));
+  return { ok, findings: reported, checked, notChecked };
 }
 
 export function failsRehearsal({ status }: RehearsalFinding): boolean {

@@ -7,10 +7,13 @@ export interface RehearseOptions {
   /** Acknowledged messages count as recent from this time on. @default 24 hours ago */
   readonly since?: Date | undefined;
   /**
-   * Turns the findings with these `acceptName`s into warnings. A subscription's name stands for all its topics.
+   * Accepts the findings with these `acceptName`s, which then are warnings that fail no rehearsal. A subscription's name
+   * stands for the errors on all its topics.
    * @default none
    */
   readonly accept?: readonly string[] | undefined;
+  /** Also fails the rehearsal for a warning that is not accepted. @default false */
+  readonly strict?: boolean | undefined;
   /** Stops the rehearsal, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
   /** Called after each group of runs or messages. */
@@ -37,13 +40,22 @@ export interface RehearsalFinding {
   /** The ids of up to five of them. */
   readonly examples?: readonly string[] | undefined;
   readonly fix?: string | undefined;
-  /** The name to list in the `accept` option if the outcome is intended. */
+  /** The name to list in the `accept` option if the outcome is intended. Each warning has one until it is accepted. */
   readonly acceptName?: string | undefined;
+  /**
+   * Replaces the message as the source of a warning's name. Set it if the message has counts or examples, which change
+   * between two rehearsals of one release.
+   * @internal
+   */
+  readonly identity?: readonly unknown[] | undefined;
 }
 
 /** The result of `rehearse`. */
 export interface Rehearsal {
-  /** Whether no finding is an `error` or `unchecked`. It says nothing about the parts in `notChecked`. */
+  /**
+   * Whether no finding is an `error`, `unchecked` or, with `strict`, a warning that is not accepted. It says nothing
+   * about the parts in `notChecked`.
+   */
   readonly ok: boolean;
   /** The most serious come first. */
   readonly findings: readonly RehearsalFinding[];

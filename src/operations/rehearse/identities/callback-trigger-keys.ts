@@ -40,6 +40,7 @@ export function createCallbackKeyCheck(
           check: 'workflows',
           status: 'warning',
           message: `the trigger of callback ${JSON.stringify(newest.callback)} of "${workflow}" would give ${counted(latest.length, 'recent message')} on ${topic} keys that no callback has had, such as ${displayText(JSON.stringify(newest.key), redact)}, so waiting runs may miss their answers`,
+          identity: ['callback keys', workflow, topic, triggers.map(({ callback }) => callback)],
           count: latest.length,
           fix: 'keep the "key" function for this version, and change it in a new one',
         },

@@ -65,6 +65,7 @@ export function createIdempotencyCheck(
         check: 'handlers',
         status: 'warning',
         message: `"${plan.name}" would find no record under its idempotency key, such as ${example}, for ${missing.length} of ${counted(finished.length, 'finished message')} on ${topic}, so their duplicates would run again`,
+        identity: ['idempotency keys', plan.name, topic],
         count: missing.length,
         examples: missing.slice(0, MAX_EXAMPLES).map(({ id }) => id),
         fix: 'keep the "key" function, the scope and the store, unless no duplicate of an earlier message can arrive',
@@ -110,6 +111,7 @@ function keylessFinding({ name, redact }: HandlerPlan, topic: string, causes: re
     check: 'messages',
     status: 'warning',
     message: `"${name}" would skip ${counted(causes.length, 'recent message')} on ${topic}: ${displayText(causes[0] ?? '', redact)}`,
+    identity: ['no idempotency key', name, topic],
     count: causes.length,
     fix: 'correct the "key" function, unless the running release skips these messages too',
   };
@@ -125,6 +127,7 @@ function shortPeriodFinding(
     check: 'handlers',
     status: 'warning',
     message: `"${name}" would keep its idempotency records for a "ttlMs" of ${formatDuration(ttlMs)}, but ${counted(repeats.length, 'recent duplicate')} on ${topic} came later than that, and would run again`,
+    identity: ['ttlMs', name, topic, ttlMs],
     count: repeats.length,
     examples: repeats.slice(0, MAX_EXAMPLES).map(({ id }) => id),
     fix: 'check "ttlMs", which is in milliseconds',

@@ -111,6 +111,7 @@ async function startFindings(messages: readonly MappedMessage[], context: Trigge
     {
       ...{ check, count: orphans.length, examples: shownIds(orphans, context), fix: FIX },
       ...(losesSignals ? { status: 'error', acceptName: context.acceptName } : { status: 'warning' }),
+      identity: ['start ids', name, context.topic],
       message: `the start trigger of "${name}" would give ${missing.length} of ${counted(latest.length, 'recent message')} on ${context.topic} a workflow id such as ${shown(newest.id, context)}, but their runs have ids such as ${shown(example.id, context)}, so ${harm}`,
     },
   ];
@@ -121,6 +122,7 @@ async function inputFindings(inputs: TriggerInputs, context: TriggerContext): Pr
   return (await inputs.findChanges(workflow, stored, fields)).map(({ text, ids }) => ({
     ...{ check, status: 'warning', count: ids.length },
     examples: ids.slice(0, MAX_EXAMPLES).map((id) => displayText(id, redact)),
+    identity: ['start input', workflow, topic, text],
     message: `the start trigger of "${workflow}" would change the input for ${counted(ids.length, 'recent message')} on ${topic} ${displayText(text, redact)}`,
     fix: 'keep the default or the "input" function, unless new runs should receive this value',
   }));
@@ -159,6 +161,7 @@ async function signalFindings(
       {
         ...{ check, count: moved.length, examples: shownIds(moved, context), fix: FIX },
         ...(isCertain ? { status: 'error', acceptName: context.acceptName } : { status: 'warning' }),
+        identity: ['signal ids', subject, topic],
         message: `${subject} would not send ${moved.length} of ${counted(known.length, 'recent message')} on ${topic} to the workflow ids that received them, so waiting runs would miss their signals: the message for ${shown(newest.id, context)} ${fate}`,
       },
     ];
@@ -170,6 +173,7 @@ async function signalFindings(
   return [
     {
       ...{ check, status: 'warning', count: repeated.length, examples: shownIds(repeated, context) },
+      identity: ['event ids', subject, topic],
       message: `${subject} would give ${counted(repeated.length, 'recent message')} on ${topic} event ids that their runs do not know, so a duplicate would signal a run again`,
       fix: 'keep the "eventId" function for this version, and change it in a new one',
     },

@@ -22,6 +22,8 @@ export interface ReplayedHistory {
 export interface DefinitionRisk {
   /** Follows the name of the workflow. */
   readonly text: string;
+  /** Identifies the risk, if the text depends on the sampled runs. */
+  readonly kind?: string;
   /** The runs that show it. */
   readonly ids: readonly string[];
   readonly fix: string;
@@ -46,6 +48,7 @@ export function findChangedTimers(histories: readonly ReplayedHistory[]): Defini
     if (beforeMs === afterMs || (late.length === 0 && !differsGreatly(beforeMs, afterMs))) return [];
     const evidence = late.length === 0 ? '' : `, although it came later than that for ${counted(late.length, 'run')}`;
     return {
+      kind: label,
       text: `would wait ${formatDuration(afterMs)} instead of ${formatDuration(beforeMs)} for ${label}${evidence}`,
       ids: late.length === 0 ? [id] : late.map((each) => each.id),
       fix: 'check the duration, which is in milliseconds',
@@ -85,6 +88,7 @@ export function findShortTimeout(completed: readonly WorkflowSnapshot[], timeout
   const slow = comparable.filter(isSlow);
   return [
     {
+      kind: `timeoutMs ${timeoutMs}`,
       text: `would time out after ${formatDuration(timeoutMs)}, but ${slow.length} of ${counted(comparable.length, 'completed run')} took longer than this "timeoutMs", up to ${formatDuration(Math.max(...slow.map(workingTimeOf)))}`,
       ids: slow.map(({ record }) => record.id),
       fix: 'check "timeoutMs", which is in milliseconds',

@@ -13,9 +13,7 @@ const MAX_DIVERGENCES_EXAMINED = 5;
 /** Below this probability, it is no coincidence that the latest runs agree with the new code. */
 const COINCIDENCE = 0.01;
 
-export interface FutureChange {
-  /** Such as `change the result from 150 to 160`. */
-  readonly text: string;
+export interface FutureChange extends Pick<Change, 'kind' | 'text'> {
   /** The completed runs that show it. */
   readonly ids: readonly string[];
 }
@@ -52,7 +50,7 @@ export async function findFutureChanges(
   return [...groupBy(ahead, ({ kind }) => kind).values()].flatMap((group) => {
     const changed = new Set(group.map(({ replay }) => replay));
     if (isFromEarlierDeploy(changed, replays)) return [];
-    return { text: group[0].text, ids: [...changed].map(({ run }) => run.record.id) };
+    return { kind: group[0].kind, text: group[0].text, ids: [...changed].map(({ run }) => run.record.id) };
   });
 }
 

@@ -128,7 +128,8 @@ function coverageFindings({
   }
   if (unreadTopicCount > 0) {
     const message = `did not look for removed handlers on ${counted(unreadTopicCount, 'other topic')}`;
-    findings.push({ check, status: 'warning', message, fix: 'set "status", so that the workers name their topics' });
+    const fix = 'set "status", so that the workers name their topics';
+    findings.push({ check, status: 'warning', message, fix, identity: ['unread topics'] });
   }
   return findings;
 }
@@ -239,6 +240,7 @@ async function newSubscriptionFinding(
   return {
     check,
     status: isFirst ? 'warning' : 'error',
+    identity: ['new subscription', subscription, topic],
     message: `subscription "${subscription}" is new and would process ${amount} of ${topic}`,
     count,
     fix: `keep the old name, or set initialPosition: 'latest'; to process them, first create the subscription with "pulsework provision"`,

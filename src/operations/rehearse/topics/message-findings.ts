@@ -186,7 +186,9 @@ function findingOf(
     return { ...base, status: 'unchecked', message: `could not decode ${share} for "${handler}": ${cause}`, fix };
   }
   const harm = `"${handler}" would ${deadLetter === 'publish' ? 'dead-letter' : 'reject'} ${share}`;
-  if (isAlsoRejected) return { ...base, status: 'warning', message: `${harm}, like the running release: ${cause}` };
+  const identity = ['rejected messages', handler, topic, normalizeReason(cause)];
+  if (isAlsoRejected)
+    return { ...base, status: 'warning', identity, message: `${harm}, like the running release: ${cause}` };
   return {
     ...base,
     status: 'error',

@@ -29,6 +29,7 @@ export async function retryLimitFindings(
       check: 'handlers',
       status: 'warning',
       message: `"${name}" would give up after ${counted(maxDeliveries, 'attempt')}, but ${counted(beyondLimit.size, 'recent message')} on ${retryTopic} needed more, up to ${mostAttempts}`,
+      identity: ['maxDeliveries', name, retryTopic, maxDeliveries],
       count: beyondLimit.size,
       fix: 'keep "maxDeliveries", unless such messages should be dead-lettered',
     },

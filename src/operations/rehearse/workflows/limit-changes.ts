@@ -34,11 +34,12 @@ export async function checkLimitChanges(
     const subject = `workflow ${JSON.stringify(workflow.name)}`;
     try {
       for (const scope of ['type', 'perKey'] as const)
-        for (const text of await findExceededLimits(workflow, scope, stored, nowMs))
+        for (const [setting, evidence] of await findExceededLimits(workflow, scope, stored, nowMs))
           findings.push({
             check: 'workflows',
             status: 'warning',
-            message: `new runs of ${subject} would queue, because ${text}`,
+            message: `new runs of ${subject} would queue, because ${setting}, and ${evidence}`,
+            identity: [subject, setting],
             fix: 'raise the limit, unless runs should wait; "concurrency" also counts the runs that sleep or wait',
           });
     } catch (error) {
@@ -48,12 +49,14 @@ export async function checkLimitChanges(
   return { findings, notChecked };
 }
 
+type ExceededLimit = readonly [setting: string, evidence: string];
+
 async function findExceededLimits(
   workflow: DeclaredWorkflow,
   scope: LimitScope,
   stored: StoredWorkflows,
   nowMs: number,
-): Promise<string[]> {
+): Promise<ExceededLimit[]> {
   const limit = await readTightenedLimit(workflow, scope, stored);
   if (!isLimited(limit)) return [];
   const groups = (await readRunsByKey(workflow, scope, stored)).map((runs) =>
@@ -61,19 +64,21 @@ async function findExceededLimits(
   );
   const [option, ofKey] = scope === 'type' ? ['limits', ''] : ['limits.perKey', ' of one key'];
   const { concurrency = Infinity, rate } = limit;
-  const texts: string[] = [];
+  const texts: ExceededLimit[] = [];
   const unfinished = Math.max(...groups.map(mostAtOnce));
   if (unfinished > concurrency)
-    texts.push(
-      `"${option}.concurrency" is ${concurrency}, and ${counted(unfinished, 'run')}${ofKey} were unfinished at once`,
-    );
+    texts.push([
+      `"${option}.concurrency" is ${concurrency}`,
+      `${counted(unfinished, 'run')}${ofKey} were unfinished at once`,
+    ]);
   if (rate === undefined) return texts;
   const periodOf = ({ fromMs }: Span): Span => ({ fromMs, untilMs: fromMs + rate.perMs });
   const started = Math.max(...groups.map((spans) => mostAtOnce(spans.map(periodOf))));
   if (started > rate.limit)
-    texts.push(
-      `"${option}.rate" is ${rate.limit} per ${formatDuration(rate.perMs)}, and ${counted(started, 'run')}${ofKey} started within that time`,
-    );
+    texts.push([
+      `"${option}.rate" is ${rate.limit} per ${formatDuration(rate.perMs)}`,
+      `${counted(started, 'run')}${ofKey} started within that time`,
+    ]);
   return texts;
 }
 

@@ -62,13 +62,15 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
     findings.push({
       ...{ check, count: group.length, examples: shown(group.map(({ id }) => id)) },
       status: isCertain ? 'error' : 'warning',
+      identity: ['harm', workflow, normalizeReason(text)],
       message: `${runs(group.length)} ${isCertain ? 'would' : 'may'} later ${displayText(text, redact)}`,
       fix: 'make the code accept the values that these runs have stored, or put the change in a new version',
     });
   }
-  for (const { text, ids } of (await findFutureChanges(withDefaults, waiting, replayer)).slice(0, MAX_CHANGES))
+  for (const { kind, text, ids } of (await findFutureChanges(withDefaults, waiting, replayer)).slice(0, MAX_CHANGES))
     findings.push({
       ...{ check, status: 'warning', count: ids.length, examples: shown(ids) },
+      identity: ['change', workflow, kind],
       message: `${workflow} has ${counted(usage.runs, 'unfinished run')}, and in ${ids.length} of ${counted(plain.length, 'completed run')} the new code would ${displayText(text, redact)}`,
       fix: 'if the unfinished runs must keep the old behaviour, put the change in a new version',
     });
@@ -80,11 +82,13 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
   for (const { text, ids, fix } of await findWaitingRisks(waiting, plain, context))
     findings.push({
       ...{ check, status: 'warning', count: ids.length, examples: shown(ids), fix },
+      identity: ['waiting runs', workflow, text],
       message: `${runs(ids.length)} ${displayText(text, redact)}`,
     });
-  for (const { text, ids, fix } of await findDefinitionRisks(waiting, plain, context))
+  for (const { text, kind = text, ids, fix } of await findDefinitionRisks(waiting, plain, context))
     findings.push({
       ...{ check, status: 'warning', count: ids.length, examples: shown(ids), fix },
+      identity: ['definition', workflow, kind],
       message: `${workflow} ${displayText(text, redact)}`,
     });
   const remoteSteps = plain.flatMap(({ outputs }) =>

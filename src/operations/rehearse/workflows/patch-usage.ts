@@ -107,6 +107,7 @@ export function patchFindings(usage: PatchUsage, workflow: string): RehearsalFin
     {
       check,
       status: isCertain ? 'error' : (usage.isInBranch ?? usage.wasRetired) ? 'warning' : 'unchecked',
+      identity: ['retired patch', patch],
       message: `${patch} is retired, but ${counted(count, 'run')} ${isCertain ? 'passed' : 'may have passed'} it unpatched and would switch to the patched code`,
       count,
       examples: past.flatMap(({ examples }) => examples).slice(0, MAX_EXAMPLES),

@@ -28,13 +28,14 @@ export function scheduleChangeFindings(
     other.workflow === workflow && other.key.id === id;
   const added = configured.filter((each) => !running.some((before) => isSame(before, each)));
   return running.flatMap((before) => {
+    const after = configured.find((each) => isSame(before, each));
     const warning = (text: string, fix: string): RehearsalFinding => ({
       check: 'versions',
       status: 'warning',
       message: `schedule ${shown(before.id)} of workflow ${JSON.stringify(before.workflow)} ${text}`,
       fix,
+      identity: [before.workflow, before.id, fix, after?.options.cron, after?.options.everyMs],
     });
-    const after = configured.find((each) => isSame(before, each));
     if (after !== undefined) {
       const [beforeMs, afterMs] = [averageGapOf(before, nowMs), averageGapOf(after.options, nowMs)];
       if (beforeMs === undefined || afterMs === undefined || !differsGreatly(beforeMs, afterMs)) {

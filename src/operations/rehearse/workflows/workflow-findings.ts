@@ -1,5 +1,6 @@
 // Words the result of a workflow scan.
 import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
+import { normalizeReason } from '../../dead-letters/fingerprint.js';
 import { patchFindings } from './patch-usage.js';
 import { counted, type Group } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
@@ -171,7 +172,7 @@ function findingOf(
     ...words,
     workflow: describeWorkflow(subject),
   });
-  const finding = { check, status, message, count, examples, fix };
+  const finding = { check, status, message, count, examples, fix, identity: [subject, normalizeReason(cause)] };
   if (subject.kind !== 'unknown-type' && subject.kind !== 'schedule-of-unknown-type') return finding;
   // Applications can share a store.
   const owner = ownerOf(subject.name);
