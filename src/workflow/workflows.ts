@@ -99,9 +99,10 @@ function withWrappedFlows(bound: InstantiatedWorkflows, { wrapFlow }: ResolvedWo
   const workflows = bound.workflows.map((workflow): typeof workflow => ({
     ...workflow,
     method: () =>
-      workflow
-        .method()
-        .then((run) => (flow, input) => callWithKnownOrigin(run, undefined, wrapFlow(flow, workflow.name), input)),
+      workflow.method().then((run) => (flow, input) => {
+        const wrapped = wrapFlow(flow, workflow.name, { version: workflow.options.version, input });
+        return callWithKnownOrigin(run, undefined, wrapped, input);
+      }),
   }));
   return { ...bound, workflows };
 }

@@ -135,7 +135,8 @@ const RULES: Readonly<Record<string, Rule>> = {
       'src/ports',
       'src/core',
     ],
-    packages: [SCHEMA],
+    // The file of step results.
+    packages: [SCHEMA, 'node:fs', 'node:path'],
   },
   // Entry points re-export the parts they stand for.
   'src/index.ts': {

@@ -141,7 +141,7 @@ export class SimulatedProcess {
       attemptStore: given.attemptStore && memoryAttemptStore({ memory: this.#disk }),
       workflows: given.workflows && { ...given.workflows, ...replaced },
     };
-    return world.determinism.adapt(config, given.strict ?? world.isStrict);
+    return world.determinism.adapt(config, given.strict ?? world.isStrict, given.stepResults ?? world.stepResults);
   }
 
   #createLogger(inner: Logger = mistakesOnlyLogger('testFleet')): Logger {

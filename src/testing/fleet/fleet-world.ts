@@ -17,6 +17,7 @@ import { RecordingBrokerStore } from '../runtime/recording-broker-store.js';
 import { settle, type TestKitDependencies } from '../runtime/test-kit.js';
 import type { ResolvedTestRuntimeOptions } from '../runtime/test-runtime-options.js';
 import { TestTopicReader } from '../runtime/test-topic-reader.js';
+import type { StepResultsFile } from '../step-results/step-results.js';
 import { formatWarning, isSymptom } from '../workflow/unfinished-workflow.js';
 
 /** A warning or error that a process of a test fleet logged. */
@@ -51,13 +52,15 @@ export class FleetWorld implements TestKitDependencies {
   readonly #workflowOutputs: string[] = [];
   readonly determinism: DeterminismCheck = new DeterminismCheck('testFleet');
   readonly isStrict: boolean;
+  readonly stepResults: StepResultsFile | undefined;
   readonly topicReader: TestTopicReader = new TestTopicReader(this.#plans, this.#workflowOutputs, this.#record);
   #fullName: ((name: string) => string) | undefined;
   #endBrokerOutage: (() => void) | undefined;
   /** Gives each process its own random values. */
   processCount: number = 0;
 
-  constructor(workflowStore: WorkflowStore, isStrict: boolean) {
+  constructor(workflowStore: WorkflowStore, isStrict: boolean, stepResults?: StepResultsFile) {
+    this.stepResults = stepResults;
     this.isStrict = isStrict;
     this.workflowStore = workflowStore;
     this.database = new SimulatedDatabase(this.clock, workflowStore);

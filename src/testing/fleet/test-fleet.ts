@@ -12,6 +12,7 @@ import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.j
 import { WorkflowClient, type WorkflowClientOptions } from '../../workflow/client/workflow-client.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { TestKit } from '../runtime/test-kit.js';
+import { stepResultsOption, type StepResultsFile } from '../step-results/step-results.js';
 import { SimulatedProcess, type FleetRelease } from './fleet-process.js';
 import { FleetWorker } from './fleet-worker.js';
 import { FleetWorld, type FleetLogLine } from './fleet-world.js';
@@ -25,6 +26,11 @@ export interface TestFleetOptions {
    * makes a non-deterministic call. @default false
    */
   readonly strict?: boolean | undefined;
+  /**
+   * Keeps the results of steps and children in a checked-in file, and fails the test if the code reads a part that has
+   * changed within a version. @default none
+   */
+  readonly stepResults?: StepResultsFile | undefined;
   /** Replaces the workflow store of every release. It must not wait for real I/O. @default a new memory store */
   readonly workflowStore?: WorkflowStore | undefined;
 }
@@ -40,6 +46,7 @@ export interface FleetDeployOptions {
 const FLEET_OPTIONS = {
   workers: option.positiveInteger(),
   strict: option.boolean(),
+  stepResults: stepResultsOption,
   workflowStore: option.methods(['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. memoryWorkflowStore()'),
 } satisfies OptionTable<TestFleetOptions>;
 
@@ -59,9 +66,9 @@ const DEPLOY_OPTIONS = {
  */
 export async function testFleet(release: FleetRelease, options: TestFleetOptions = {}): Promise<TestFleet> {
   assertValidOptions('testFleet', FLEET_OPTIONS, options);
-  const { workers = 3, strict = false, workflowStore = createSharedStore() } = options;
+  const { workers = 3, strict = false, stepResults, workflowStore = createSharedStore() } = options;
   await workflowStore.open();
-  const fleet = new TestFleet(new FleetWorld(workflowStore, strict), release);
+  const fleet = new TestFleet(new FleetWorld(workflowStore, strict, stepResults), release);
   try {
     await fleet.scale(workers);
     return fleet;

@@ -1,12 +1,19 @@
 // Shows a test the non-deterministic calls of its workflows: as a process warning, or in a strict test as a failure.
+// It also fails a test for a changed step result.
 import { toError } from '../../core/base/errors.js';
 import type { PulseworkConfig } from '../../operations/config.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { warnVisibly } from '../../system/process-warning.js';
-import { DETERMINISM_GUARD_TEST_HOOK, REPLAY_AFTER_STEP_TEST_HOOK } from '../../workflow/base/workflows-options.js';
+import {
+  DETERMINISM_GUARD_TEST_HOOK,
+  FLOW_TEST_HOOK,
+  REPLAY_AFTER_STEP_TEST_HOOK,
+  type WrapFlow,
+} from '../../workflow/base/workflows-options.js';
 import { NONDETERMINISM_WARNING, isNondeterminismError } from '../../workflow/define/determinism.js';
 import { NonFlowAwaitError, WorkflowError } from '../../workflow/define/workflow-errors.js';
+import { StepResults, type StepResultsFile } from '../step-results/step-results.js';
 
 /** Only the guard of a test kit blocks the calls in a constructor or a field initialiser. */
 const TEST_GUARD = { [DETERMINISM_GUARD_TEST_HOOK]: systemGlobalGuard };
@@ -15,6 +22,8 @@ const STRICT_WORKFLOWS = { determinismGuard: 'block', [REPLAY_AFTER_STEP_TEST_HO
 export class DeterminismCheck {
   readonly #kitName: string;
   readonly #warnings = new Set<string>();
+  /** The workers of a test share one for each value of the option. */
+  readonly #stepResults = new Map<string, StepResults>();
   #failure: Error | undefined;
 
   constructor(kitName: string) {
@@ -22,7 +31,8 @@ export class DeterminismCheck {
   }
 
   /** Without `isStrict`, a config that sets `determinismGuard` is left as it is. */
-  adapt<Config extends PulseworkConfig>(config: Config, isStrict: boolean): Config {
+  adapt<Config extends PulseworkConfig>(given: Config, isStrict: boolean, stepResults?: StepResultsFile): Config {
+    const config = stepResults === undefined ? given : this.#withStepResults(given, stepResults);
     const { workflows, logger } = config;
     if (workflows === undefined || logger === undefined) return config;
     if (isStrict)
@@ -37,9 +47,20 @@ export class DeterminismCheck {
 
   /** Throws each failure once, so that closing the kit does not hide the error that has ended the test. */
   throwIfFailed(): void {
+    const changes = [...this.#stepResults.values()].flatMap((results) => results.check() ?? []).join('\n');
     const failure = this.#failure;
     this.#failure = undefined;
     if (failure !== undefined) throw failure;
+    if (changes !== '') throw new WorkflowError('WORKFLOW_DIVERGED', `${this.#kitName}: ${changes}`);
+  }
+
+  #withStepResults<Config extends PulseworkConfig>(config: Config, file: StepResultsFile): Config {
+    if (config.workflows === undefined) return config;
+    const results = this.#stepResults.get(JSON.stringify(file)) ?? new StepResults(file);
+    this.#stepResults.set(JSON.stringify(file), results);
+    const inner = (config.workflows as { readonly [FLOW_TEST_HOOK]?: WrapFlow })[FLOW_TEST_HOOK];
+    const wrapFlow: WrapFlow = (flow, ...run) => results.wrapFlow(inner?.(flow, ...run) ?? flow, ...run);
+    return { ...config, workflows: { ...config.workflows, [FLOW_TEST_HOOK]: wrapFlow } };
   }
 
   #recordFailures(logger: Logger): Logger {

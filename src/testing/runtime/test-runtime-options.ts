@@ -1,5 +1,6 @@
 // Validates `testRuntime` options and reports their problems together with those from `Runtime.start`.
 import { ConfigurationError, describeValue, toError } from '../../core/base/errors.js';
+import { checkOptions } from '../../core/base/option-table.js';
 import { OptionChecker, hours, withoutUndefined } from '../../core/base/options.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { CONFIG_OPTION_NAMES, runtimeOptionsOf, type PulseworkConfig } from '../../operations/config.js';
@@ -11,6 +12,7 @@ import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { SeededRandomValues } from '../../workflow/values/seeded-values.js';
 import { RANDOM_TEST_HOOK } from '../../workflow/base/workflows-options.js';
+import { stepResultsOption, type StepResultsFile } from '../step-results/step-results.js';
 import { replaceOrRejectRealStores } from './real-stores.js';
 
 /** A config, as for `pulsework run`. By default only mistakes in the tested code are shown, and `random` returns 0.5. */
@@ -21,6 +23,11 @@ export interface TestRuntimeOptions
    * makes a non-deterministic call. @default false
    */
   readonly strict?: boolean | undefined;
+  /**
+   * Keeps the results of steps and children in a checked-in file, and fails the test if the code reads a part that has
+   * changed within a version. @default none
+   */
+  readonly stepResults?: StepResultsFile | undefined;
   /** Replaces the store of `workflows`, because real I/O does not follow virtual time. @default a new memory store */
   readonly workflowStore?: WorkflowStore | undefined;
   /**
@@ -62,7 +69,7 @@ export function planTestRuntime(
   const check = new OptionChecker(kitName);
   const options = toOptionsObject(given, check);
   const known = CONFIG_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));
-  const accepted = [...known, 'partitions', 'workflowStore', 'realStores', 'strict'];
+  const accepted = [...known, 'partitions', 'workflowStore', 'realStores', 'strict', 'stepResults'];
   check.unknownOptions(options, [...accepted, ...RESERVED_OPTIONS], '', accepted);
   for (const name of RESERVED_OPTIONS)
     if (options[name] !== undefined) check.problem(`"${name}" is set by ${kitName}; remove it`);
@@ -75,6 +82,7 @@ export function planTestRuntime(
   const plan = tryPlanStart(config, transport, check);
   check.boolean('realStores', options['realStores']);
   check.boolean('strict', options['strict']);
+  checkOptions({ stepResults: stepResultsOption }, { stepResults: options['stepResults'] }, check);
   const isGuarded = plan !== undefined && options['realStores'] !== true;
   const replaced = isGuarded ? replaceOrRejectRealStores(options, plan.plans, check) : {};
   const store = (options['workflowStore'] as WorkflowStore | undefined) ?? memoryWorkflowStore();

@@ -54,7 +54,8 @@ export async function testRuntime(given: RuntimeOptions['handlers'] | TestConfig
   );
   for (const [topic, count] of partitionCountByTopic) broker.createPartitionedTopic(topic, count);
   const determinism = new DeterminismCheck('testRuntime');
-  const checked = determinism.adapt(config, (given as TestConfig).strict === true);
+  const { strict = false, stepResults } = given as TestConfig;
+  const checked = determinism.adapt(config, strict, stepResults);
   const { runtime, workflows } = await assembleApplication(checked, kit.transport, {
     // The connection skips the polls of an idle outbox.
     connectStore: (store) =>

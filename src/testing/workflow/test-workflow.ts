@@ -56,6 +56,7 @@ import { SimulatedDatabase } from '../faults/simulated-database.js';
 import { DeterminismCheck } from '../runtime/determinism-check.js';
 import { readTopic } from '../runtime/read-topic.js';
 import { advanceForStalledCalls, settleDuringQueriesAndUpdates } from '../runtime/workflow-calls.js';
+import { stepResultsOption, type StepResultsFile } from '../step-results/step-results.js';
 import { deadLetterReasons } from './dead-letter-reasons.js';
 import { FlowUseTracker } from './flow-use-tracker.js';
 import { withConstructorFallback } from './handler-fallback.js';
@@ -92,6 +93,11 @@ export interface TestWorkflowOptions<Step = RunningStep> {
    * makes a non-deterministic call. @default false
    */
   readonly strict?: boolean | undefined;
+  /**
+   * Keeps the results of steps and children in a checked-in file, and fails the test if the code reads a part that has
+   * changed within a version. @default none
+   */
+  readonly stepResults?: StepResultsFile | undefined;
   /** @default only problems with the test itself are logged */
   readonly logger?: Logger | undefined;
 }
@@ -116,6 +122,7 @@ const TEST_WORKFLOW_OPTIONS = {
   telemetry: option.checkedSeparately(),
   determinismGuard: option.checkedSeparately(),
   strict: option.boolean(),
+  stepResults: stepResultsOption,
   logger: option.checkedSeparately(),
 } satisfies OptionTable<TestWorkflowOptions>;
 
@@ -480,6 +487,7 @@ export class WorkflowTest implements AsyncDisposable {
         this.#determinism.adapt(
           { ...config, workflows: withStepStubs(given, steps, this.#stepRunTracker) },
           options.strict === true,
+          options.stepResults,
         ),
         transport,
       ),

@@ -100,7 +100,11 @@ export const EFFECT_STORE_TEST_HOOK: unique symbol = Symbol('pulsework.effect-st
 export const STEP_STUBS_TEST_HOOK: unique symbol = Symbol('pulsework.step-stubs');
 /** Test hook that wraps the `flow` argument of each execution. */
 export const FLOW_TEST_HOOK: unique symbol = Symbol('pulsework.wrap-flow');
-export type WrapFlow = <F extends { readonly id: string }>(flow: F, workflow: string) => F;
+export type WrapFlow = <F extends { readonly id: string; readonly run: number }>(
+  flow: F,
+  workflow: string,
+  start: { readonly version: number; readonly input: unknown },
+) => F;
 /** Test hook that sets the minimum journal length for caching a waiting workflow. */
 export const MIN_CACHED_ENTRIES_TEST_HOOK: unique symbol = Symbol('pulsework.min-cached-entries');
 /** Test hook that discards the state of a workflow after each step, so that it continues from its history. */
