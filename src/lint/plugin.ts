@@ -2,6 +2,7 @@
 import { VERSION } from '../core/base/version.js';
 import type { RuleContext } from './analysis/linter-api.js';
 import { workflowCodeOf } from './analysis/workflow-code.js';
+import { noEnvironmentRead } from './rules/no-environment-read.js';
 import { noFloatingOperation } from './rules/no-floating-operation.js';
 import { noFlowInStep } from './rules/no-flow-in-step.js';
 import { noMutationInStep } from './rules/no-mutation-in-step.js';
@@ -27,7 +28,7 @@ interface FlatConfig {
   readonly rules: Record<string, 'error'>;
 }
 
-const RULE_BY_NAME: Readonly<Record<string, Rule>> = {
+const RECOMMENDED_RULES: Readonly<Record<string, Rule>> = {
   'no-nondeterministic-call': noNondeterministicCall,
   'no-service-call-outside-step': noServiceCallOutsideStep,
   'no-mutation-in-step': noMutationInStep,
@@ -35,6 +36,8 @@ const RULE_BY_NAME: Readonly<Record<string, Rule>> = {
   'no-flow-in-step': noFlowInStep,
   'no-swallowed-cancellation': noSwallowedCancellation,
 };
+/** A new rule in the recommended config would fail projects that pass today. */
+const RULE_BY_NAME = { ...RECOMMENDED_RULES, 'no-environment-read': noEnvironmentRead };
 
 /**
  * Lint rules that find mistakes in workflow code. In oxlint, list `pulsework/eslint` under `jsPlugins`.
@@ -53,7 +56,7 @@ export const plugin: LinterPlugin & { readonly configs: { readonly recommended: 
       get plugins() {
         return { pulsework: plugin };
       },
-      rules: Object.fromEntries(Object.keys(RULE_BY_NAME).map((name) => [`pulsework/${name}`, 'error'])),
+      rules: Object.fromEntries(Object.keys(RECOMMENDED_RULES).map((name) => [`pulsework/${name}`, 'error'])),
     },
   },
 };

@@ -119,6 +119,18 @@ it('rehearse offers --accept for a workflow that another application may run', a
   });
 });
 
+it('rehearse --strict fails on a warning, until the name that it prints is accepted', async () => {
+  const { save, rehearse } = await createProject(['a']);
+  save(configText('scan').replace("flow.signal('paid');", "flow.signal('paid'); process.exit(0);"));
+
+  const { code, stdout } = await rehearse(['--strict']);
+  const flags = [...stdout.matchAll(/if this is intended: --accept (\S+)/g)].map(([, name]) => `--accept=${name}`);
+
+  expect(code).toBe(1);
+  expect(stdout).toContain('This release has warnings.');
+  expect(await rehearse(['--strict', ...flags])).toMatchObject({ code: 0 });
+});
+
 it('rehearse creates no store, and exits with 2 for an invalid config', async () => {
   const { path, save, rehearse } = await createProject([]);
   save(configText('scan'));
@@ -174,5 +186,5 @@ it('the progress bar fills with the checked runs', () => {
 });
 
 it('the deploy script of a new project rehearses before the rollout', () => {
-  expect(DEFAULT_TEMPLATE.scripts['deploy']).toMatch(/^pulsework rehearse && kubectl apply /);
+  expect(DEFAULT_TEMPLATE.scripts['deploy']).toMatch(/^pulsework rehearse --strict && kubectl apply /);
 });

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -63,6 +63,9 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }), TIMEOUT_MS);
 test('the tutorial project compiles and passes its test', LONG, async () => {
   expect(await run(project, 'npm', 'run', '--silent', 'check')).toBe('');
   expect(await run(project, 'npm', 'test')).toContain('pass 2');
+  expect(readFileSync(join(project, 'step-results.json'), 'utf8')).toBe(
+    DEFAULT_TEMPLATE.sourceFiles['step-results.json'],
+  );
 });
 
 test("the tutorial project's tests fail on a mistake in its workflow", LONG, async () => {

@@ -15,6 +15,8 @@ A workflow's code is replayed from its history, and the replay skips finished st
 - Do all I/O, and call services, inside \`flow.step\`. Outside a step, await only \`flow\`.
 - Use \`flow.now()\`, \`flow.uuid()\`, \`flow.random()\` and \`flow.sleep()\` in place of the
   system's clock, random values and timers.
+- Read settings, feature flags and state in the process, such as a cache or a variable of
+  a module, inside a step. A strict test does not reset that state.
 - Return a step's result as plain data. A step must not change a variable or field
   that workflow code reads.
 - Await each \`flow\` operation. Use \`flow.map\` or \`for...of\`, not \`forEach(async ...)\`.
@@ -23,5 +25,7 @@ A workflow's code is replayed from its history, and the replay skips finished st
 - A \`catch\` block must rethrow a cancellation.
 - To add, remove, rename or reorder the steps of a deployed workflow, use \`flow.patched\`
   or a new \`version\`. Read \`node_modules/pulsework/docs/guides/workflow-versioning.md\`.
-- Test workflows with \`strict: true\`.
+- Test workflows with \`strict: true\` and \`stepResults\`, and commit \`step-results.json\`.
+- Within a version, a step must return what it returned before. Accept a changed result
+  only if the code also handles the old one, which waiting runs hold.
 `;

@@ -169,8 +169,10 @@ import { workflowStore } from './database.js';
 import { Shipping } from './shipping.js';
 
 test('a paid order is shipped, and an unknown currency is dead-lettered', async (t) => {
+  // Commit this file. The test fails if a step returns something else than waiting runs have stored.
+  const stepResults = { file: 'step-results.json', test: t.name };
   // "strict" continues each workflow from its history after every step, as after a restart.
-  const kit = await testRuntime({ ...config, strict: true });
+  const kit = await testRuntime({ ...config, strict: true, stepResults });
   t.after(() => kit.close());
 
   await kit.publish(orders, { id: 'A-1', cents: 4200, currency: 'USD' });
@@ -185,7 +187,8 @@ test('a paid order is shipped, and an unknown currency is dead-lettered', async 
 test('an order in flight is shipped through a rolling deploy', async (t) => {
   // When you change a workflow, keep a copy of its deployed class and list that copy here.
   const deployed = { ...config, workflows: { store: workflowStore, definitions: [Shipping] } };
-  const fleet = await testFleet(deployed, { strict: true });
+  const stepResults = { file: 'step-results.json', test: t.name };
+  const fleet = await testFleet(deployed, { strict: true, stepResults });
   t.after(() => fleet.close());
 
   await fleet.publish(orders, { id: 'A-1', cents: 4200, currency: 'USD' });
@@ -194,6 +197,17 @@ test('an order in flight is shipped through a rolling deploy', async (t) => {
   assert.equal(await fleet.workflows.handle(Shipping, 'A-1').result(), 'parcel-A-1');
   assert.equal(fleet.published(receipts).length, 1);
 });
+`,
+  'step-results.json': `{
+  "shipping version 1, id A-1, test: a paid order is shipped, and an unknown currency is dead-lettered": {
+    "step pack": "<undefined>",
+    "step ship": "parcel-A-1"
+  },
+  "shipping version 1, id A-1, test: an order in flight is shipped through a rolling deploy": {
+    "step pack": "<undefined>",
+    "step ship": "parcel-A-1"
+  }
+}
 `,
   'orders.ndjson': SAMPLE_ORDERS,
 };
@@ -209,7 +223,8 @@ const OXLINT_CONFIG = `{
     "pulsework/no-mutation-in-step": "error",
     "pulsework/no-floating-operation": "error",
     "pulsework/no-flow-in-step": "error",
-    "pulsework/no-swallowed-cancellation": "error"
+    "pulsework/no-swallowed-cancellation": "error",
+    "pulsework/no-environment-read": "error"
   }
 }
 `;
@@ -222,7 +237,7 @@ export const DEFAULT_TEMPLATE: Template = {
     lint: 'oxlint',
     test: 'oxlint && tsx --test src/*.test.ts',
     check: 'tsc',
-    deploy: 'pulsework rehearse && kubectl apply -f deploy/kubernetes.yaml',
+    deploy: 'pulsework rehearse --strict && kubectl apply -f deploy/kubernetes.yaml',
   },
   dependencies: {
     '@opentelemetry/api': '1.9.1',

@@ -29,13 +29,15 @@ it.each([
   ['The workflow does not wait for `flow.sleep()`', 'Put `await` before it'],
   ['`forEach` does not wait', 'Use a `for...of` loop'],
   ['`flow.uuid()` is called inside a step', 'Call it before the step'],
+  ['`process.env.FEE` comes', '`await flow.step(name, () => process.env.FEE)`'],
   ['This `catch`', 'if (flow.cancelled.aborted) throw error'],
 ])('the message that begins with "%s" says what to write instead', (start, advice) => {
   expect(problems.find(({ message }) => message.startsWith(start))?.message).toContain(advice);
 });
 
-it('a new project enables the rules of the recommended config', () => {
+it('a new project enables the rules of the recommended config, and no-environment-read', () => {
   const { rules } = JSON.parse(DEFAULT_TEMPLATE.settingsFiles['.oxlintrc.json']!) as { rules: object };
 
-  expect(rules).toEqual(plugin.configs.recommended.rules);
+  expect(rules).toEqual({ ...plugin.configs.recommended.rules, 'pulsework/no-environment-read': 'error' });
+  expect(plugin.configs.recommended.rules).not.toHaveProperty(['pulsework/no-environment-read']);
 });
