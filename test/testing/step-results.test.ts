@@ -29,7 +29,7 @@ afterEach(() => {
 const workflowOf = (run: Code, version = 1, name = 'claim') =>
   defineWorkflow({ name, version, input: z.number(), run });
 
-async function runTest(code: Code, { version = 1, input = 1, id = 'c-1', child = 0, ...options } = {} as Options) {
+async function runTest(code: Code, { version = 1, input = 1, id = 'c-1', child = 0, ...options }: Options = {}) {
   const claim = workflowOf(code, version);
   const review = workflowOf(async () => ({ score: child }), 1, 'review');
   await using kit = await testWorkflow([claim, review], { stepResults: file, strict: true, ...options });
@@ -46,6 +46,8 @@ const reading =
     const result = await flow.step('load', () => value);
     await flow.step('use', () => void read(result));
   };
+
+type Fields = Record<'contact' | 'rebate', unknown> & { rows: { n: number }[]; tags: Set<string> };
 
 const saved = () => readFileSync(file, 'utf8');
 
@@ -67,14 +69,14 @@ describe('a changed result', () => {
     expect(saved()).toContain('"cents": 1200');
   });
 
-  test.each<[string, unknown, unknown, (result: any) => unknown, string]>([
+  test.each<[string, unknown, unknown, (result: Fields) => unknown, string]>([
     ['renamed field', { email: 'a' }, { contact: 'a' }, (r) => r.contact, 'contact was undefined, and is now "a"'],
     ['removed field', { rebate: 5 }, {}, (r) => r.rebate, 'rebate was 5, and is now undefined'],
     [
       'nested value',
       { rows: [{ n: 3 }] },
       { rows: [{ n: 300 }] },
-      (r) => r.rows[0].n,
+      (r) => r.rows[0]?.n,
       'rows.0.n was 3, and is now 300',
     ],
     ['longer list', { rows: [1] }, { rows: [1, 2] }, (r) => r.rows.length, 'rows was [1], and is now [1,2]'],
@@ -85,7 +87,7 @@ describe('a changed result', () => {
     const recorded = saved();
 
     await runTest(reading(after));
-    await expect(runTest(reading(after, read))).rejects.toThrow(message);
+    await expect(runTest(reading(after as Fields, read))).rejects.toThrow(message);
     expect(saved()).toBe(recorded);
   });
 

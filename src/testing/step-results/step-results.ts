@@ -129,7 +129,9 @@ function watchRead(value: unknown, path: readonly string[], onRead: () => void):
       onRead();
       return current;
     },
-    set: (next: unknown) => Reflect.defineProperty(holder, name, { value: next, writable: true, enumerable: true }),
+    set: (next: unknown) => {
+      Reflect.defineProperty(holder, name, { value: next, writable: true, enumerable: true });
+    },
   });
   if (!isWatched) onRead();
 }

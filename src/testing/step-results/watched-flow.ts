@@ -54,7 +54,7 @@ export function watchResults<F extends object>(flow: F, observe: ObserveResult):
 }
 
 function onResult(promise: unknown, see: (value: unknown) => unknown): unknown {
-  OBSERVER_SCOPE.leaf(
+  void OBSERVER_SCOPE.leaf(
     () => (promise as Promise<unknown>).then(see, () => undefined),
     (subscription) => subscription,
   );
