@@ -8,6 +8,8 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     faults: async () => (await import('./faults/faults-campaign.js')).faultsCampaign,
     rehearsals: async () => (await import('./rehearsals/rehearsals-campaign.js')).rehearsalsCampaign,
     'retry-rules': async () => (await import('./retry-rules/retry-rules-campaign.js')).retryRulesCampaign,
+    'failing-dependency': async () =>
+      (await import('./failing-dependency/failing-dependency-campaign.js')).failingDependencyCampaign,
     liveness: async () => (await import('./liveness/liveness-campaign.js')).livenessCampaign,
     'long-outages': async () => (await import('./long-outages/long-outages-campaign.js')).longOutagesCampaign,
     'load-balance': async () => (await import('./load-balance/load-balance-campaign.js')).loadBalanceCampaign,

@@ -3,6 +3,7 @@ import { defer, fixedBackoff, hours, minutes, on, poison, retryAfter, seconds, s
 import { memoryAttemptStore } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import { HANDLER_EVENTS } from './events.js';
+import { loadRecipe } from './runbook-commands.js';
 import { ORDERS, billing, collectInto, distinct, orders, placeOrders } from './shop.js';
 import { ids, startFleet } from './story.js';
 
@@ -132,4 +133,20 @@ it.each(HANDLER_EVENTS)('workers that paused at maxHeld finish the backlog after
   bank.isUp = true;
   await fleet.advanceBy(minutes(11));
   expect(charged.toSorted()).toEqual(ids('order', 60));
+});
+
+it("the guide's handler for a client that throws only an abort error rides out a bank that hangs", async () => {
+  const bank = { hangs: true, charged: [] as string[] };
+  const fleet = await startFleet(({ sleep }) => {
+    const chargeCard = (id: string, signal: AbortSignal) =>
+      sleep(bank.hangs ? hours(1) : 10, signal).then(() => void bank.charged.push(id));
+    const { Billing } = loadRecipe('retries', 'billing.ts', { chargeCard }) as { Billing: new () => object };
+    return { handlers: [Billing] };
+  });
+  await placeOrders(fleet);
+  await fleet.advanceBy(minutes(15));
+  bank.hangs = false;
+  await fleet.advanceBy(minutes(3));
+
+  expect([bank.charged.toSorted(), fleet.deadLetters(orders)]).toEqual([ORDERS, []]);
 });

@@ -26,7 +26,7 @@ import type { StuckSlotDetector } from './stuck-slot-detector.js';
 import { HandlerRun, HandlerDelivery, type RequestCall } from './handler-run.js';
 import { OutcomeRules } from './outcome-rules.js';
 import { SkippedMessage } from './router.js';
-import type { RunTimeouts } from './run-timeouts.js';
+import { isOutageAfterTimeout, type RunTimeouts } from './run-timeouts.js';
 import { PayloadDecoder } from './payload-decoder.js';
 import { resultAfterStop } from '../../core/outcome/stop-reason.js';
 import { withStepRequestChecks } from './step-request-checks.js';
@@ -147,8 +147,9 @@ export class HandlerInvoker {
         } catch (error) {
           outcome = this.#outcomeOfError(run, error);
         }
-        if (run.interruption !== undefined && !ranToSuccessOrSkip(run, outcome)) throw run.interruption;
-        return outcome;
+        if (run.interruption === undefined || ranToSuccessOrSkip(run, outcome) || isOutageAfterTimeout(run, outcome))
+          return outcome;
+        throw run.interruption;
       };
       return guard.around(delivery, work, { ...this.#options.idempotencyContextOf(record), run, ruled });
     };
@@ -195,9 +196,11 @@ export class HandlerInvoker {
     }
   }
 
-  /** Error rules do not apply to an interrupted run. */
-  #outcomeOfError(run: HandlerRun, error: unknown): Outcome {
-    return run.interruption === undefined ? this.outcomeRules.fromError(error) : retry(toError(error));
+  /** Error rules do not apply to an interrupted run, except that a run can report an outage after its timeout. */
+  #outcomeOfError(run: HandlerRun, thrown: unknown): Outcome {
+    if (run.interruption === undefined) return this.outcomeRules.fromError(thrown);
+    const error = toError(thrown);
+    return (run.hasTimedOutAlone ? this.outcomeRules.matchErrorRule(error, true) : undefined) ?? retry(error);
   }
 }
 

@@ -116,6 +116,11 @@ export class HandlerRun {
     return this.#batch?.size ?? 1;
   }
 
+  /** Such a run can still report an outage. A larger batch is split first, because its size may be the cause. */
+  get hasTimedOutAlone(): boolean {
+    return this.batchSize === 1 && this.isInterruptedBy('HANDLER_TIMED_OUT');
+  }
+
   /** See `BatchRun`. An interrupted run may already have left its batch. */
   get mayHaveSummary(): boolean {
     return this.#batch?.mayHaveSummary === true && this.#interruptReason === undefined;

@@ -37,11 +37,12 @@ export class OutcomeRules {
     return this.matchErrorRule(error) ?? retry(error);
   }
 
-  /** The outcome of the first matching rule, if any. */
-  matchErrorRule(error: Error): Outcome | undefined {
+  /** The outcome of the first matching rule, if any. After a timeout, a matching `onError` rule gives no outcome. */
+  matchErrorRule(error: Error, hasTimedOut = false): Outcome | undefined {
     try {
       const rule = this.#plan.onError.find(({ errorClass }) => hasErrorClass(error, errorClass));
       if (rule === undefined) return this.#matchOutageRule(error);
+      if (hasTimedOut) return undefined;
       const outcome: unknown = rule.outcome(error as never);
       if (this.#describeInvalidOutcome(outcome) === undefined) return outcome as Outcome;
       catchIfPromise(outcome);

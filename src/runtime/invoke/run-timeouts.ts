@@ -38,8 +38,8 @@ export class RunTimeouts {
   }
 
   /**
-   * On timeout the signal aborts and the run fails. The outcome is withheld until the run ends or `abandonAfterMs`
-   * passes, so that a retry does not overlap it.
+   * On timeout the signal aborts and the run fails, unless it then reports an outage. The outcome is withheld until the
+   * run ends or `abandonAfterMs` passes, so that a retry does not overlap it.
    */
   applyTimeout(record: DeliveryRecord, run: HandlerRun, running: Promise<RunResult>): Promise<RunResult> {
     return new Promise((resolve) => {
@@ -72,7 +72,7 @@ export class RunTimeouts {
       if (run.isTimeoutActive) deadline = this.#timeouts.add(onDue);
       void running.then((result) => {
         deadline?.remove();
-        if (!run.isInterruptedBy('HANDLER_TIMED_OUT')) return resolve(result);
+        if (!run.isInterruptedBy('HANDLER_TIMED_OUT') || isOutageAfterTimeout(run, result)) return resolve(result);
         const error = typeof result === 'object' && result.kind === 'retry' ? result.failure.error : undefined;
         // A run that ends without an error got its receipt, so the topic was only slow.
         const topic = error && (stalledTopic ?? findOutageCause(error)?.topic);
@@ -119,6 +119,11 @@ export class RunTimeouts {
       `handler ${JSON.stringify(plan.name)} timed out after ${timeoutMs} ms`,
     );
   }
+}
+
+/** A dependency that hangs shows itself only after the timeout, so that report counts like an earlier one. */
+export function isOutageAfterTimeout(run: HandlerRun, result: RunResult): boolean {
+  return run.hasTimedOutAlone && typeof result === 'object' && result.kind === 'dependency-down';
 }
 
 /** A plugin's timeout error is more specific. It may name a wait that preceded the handler. */
