@@ -16,6 +16,7 @@ import {
 import { memoryOutbox, type FleetProcess, type TestFleet } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';
 import { HANDLER_EVENTS } from './events.js';
+import { loadRecipe } from './runbook-commands.js';
 import { distinct, reader } from './shop.js';
 import { ids, startFleet } from './story.js';
 
@@ -221,4 +222,30 @@ it('a hanging dependency does not multiply the batches in flight, and gets large
   expect(written.flat().sort()).toEqual(READINGS);
   expect(Math.max(...written.map(({ length }) => length))).toBeGreaterThan(READINGS.length / 4);
   expect(mostOpenBatches).toBeLessThan(8);
+});
+
+it.each([
+  ['fast', 0],
+  ['slow', seconds(1)],
+])("the guide's batch that stops at a failure dead-letters only the bad price, with %s writes", async (_, writeMs) => {
+  const prices = topic<{ sku: string; cents: number }>('prices');
+  const written: string[] = [];
+  const fleet = await startFleet(({ sleep }) => {
+    const writePrice = async ({ sku, cents }: { sku: string; cents: number }) => {
+      await sleep(writeMs);
+      if (cents < 0) throw new Error('a price cannot be negative');
+      written.push(`${sku} ${cents}`);
+    };
+    const { Catalog } = loadRecipe('handlers', 'catalog.ts', { writePrice }) as { Catalog: new () => object };
+    return { handlers: [Catalog] };
+  });
+  const skus = ids('sku', 12);
+  await fleet.publish(prices, { sku: 'sku-001', cents: -1 }, { key: 'sku-001' });
+  // The producer sends each new price twice.
+  for (const cents of [1, 2, 2]) for (const sku of skus) await fleet.publish(prices, { sku, cents }, { key: sku });
+  await fleet.advanceBy(minutes(15));
+
+  expect(fleet.deadLetters(prices).map(({ payload }) => payload)).toEqual([{ sku: 'sku-001', cents: -1 }]);
+  for (const sku of skus)
+    expect(written.filter((line) => line.startsWith(sku))).toEqual([`${sku} 1`, `${sku} 2`, `${sku} 2`]);
 });

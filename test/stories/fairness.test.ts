@@ -1,8 +1,11 @@
 // The recipes of docs/guides/fairness.md on three workers.
-import { minutes, seconds } from 'pulsework';
-import type { FleetProcess } from 'pulsework/testing';
-import { expect, it } from 'vitest';
+import * as pulsework from 'pulsework';
+import { days, idempotent, memoryIdempotencyStore, minutes, seconds, topic, type HandlerOptions } from 'pulsework';
+import * as decorators from 'pulsework/decorators';
+import type { FleetProcess, TestFleet } from 'pulsework/testing';
+import { describe, expect, it } from 'vitest';
 import { HANDLER_EVENTS } from './events.js';
+import { loadRecipe } from './runbook-commands.js';
 import { billing, collectInto, distinct, orders } from './shop.js';
 import { ids, startFleet } from './story.js';
 
@@ -42,4 +45,51 @@ it('a deploy that raises maxLaneMessages lets a small tenant pass a burst that f
   await fleet.deploy(release(1_000));
   await fleet.advanceBy(seconds(30));
   expect(sent).toContain('urgent');
+});
+
+describe.each([
+  ['fast', 50],
+  ['slow', seconds(2)],
+])("the guide's flood recipe with %s sends", (_, sendMs) => {
+  const mails = topic<string>('mails');
+
+  /** `options` are added to both handlers. */
+  async function startMailer(options: HandlerOptions = {}) {
+    const sent: string[] = [];
+    const fleet = await startFleet(({ sleep }) => {
+      const send = (address: string) => sleep(sendMs).then(() => void sent.push(address));
+      const Subscribe = (source: never, own: object) => decorators.Subscribe(source, { ...own, ...options });
+      const require = (name: string) => (name === 'pulsework' ? pulsework : { ...decorators, Subscribe });
+      const { Mailer } = loadRecipe('fairness', 'mailer.ts', { send, require }) as { Mailer: new () => object };
+      return { handlers: [Mailer] };
+    });
+    return { fleet, sent };
+  }
+
+  async function publishFlood(fleet: TestFleet, flood: readonly string[]) {
+    for (const address of flood) await fleet.publish(mails, address, { properties: { tenant: 'large' } });
+  }
+
+  it('serves a small tenant during a flood, and sends every mail once', async () => {
+    const { fleet, sent } = await startMailer();
+    const flood = ids('news', 300);
+    await publishFlood(fleet, flood);
+    await fleet.publish(mails, 'reset', { properties: { tenant: 'small' } });
+    await fleet.advanceBy(1.5 * sendMs);
+    expect(sent).toContain('reset');
+    await fleet.advanceBy(minutes(1));
+    expect(sent.toSorted()).toEqual([...flood, 'reset']);
+  });
+
+  it('sends each mail of a duplicated flood once if both handlers are idempotent', async () => {
+    const once = idempotent({ key: ({ payload }) => String(payload), store: memoryIdempotencyStore(), ttlMs: days(7) });
+    const { fleet, sent } = await startMailer({ idempotent: once });
+    const flood = ids('news', 40);
+    await publishFlood(fleet, [...flood, ...flood]);
+    await fleet.advanceBy(minutes(2));
+
+    expect(sent.toSorted()).toEqual(flood);
+    expect(fleet.published('mails-overflow').length).toBeGreaterThan(flood.length / 2);
+    expect(fleet.published('mails-overflow').length).toBeLessThanOrEqual(2 * flood.length);
+  });
 });
