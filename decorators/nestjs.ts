@@ -3,6 +3,7 @@ import { Logger as NestLogger, type DynamicModule, type FactoryProvider, type Mo
 import { ModulesContainer } from '@nestjs/core';
 import {
   ConfigurationError,
+  PulseworkError,
   RuntimeRef,
   consoleLogger,
   type Clock,
@@ -25,7 +26,7 @@ export interface PulseworkModuleOptions extends Omit<PulseworkConfig, 'workflows
     | undefined;
   /**
    * Whether a handler waits for a subscription that consumers of another type hold, as under `pulsework run`. Otherwise
-   * the bootstrap fails. A rolling deploy needs this to change the subscription type.
+   * the bootstrap fails. A rolling deploy needs this to change the subscription type, and so does its rollback.
    * @default false
    */
   readonly standby?: boolean | undefined;
@@ -150,6 +151,8 @@ class Worker {
         watchBootstrapHooks(this.modules, (error) => this.#stopAfterFailedBootstrap(error, services.logger));
         return this.#waitForBootstrap(services.clock, services.logger);
       },
+    }).catch((error: unknown) => {
+      throw withStandbyRemedy(error);
     });
     this.#runtime = runtime;
   }
@@ -177,6 +180,15 @@ class Worker {
       };
     });
   }
+}
+
+function withStandbyRemedy(error: unknown): unknown {
+  if (!(error instanceof PulseworkError)) return error;
+  const { code, message, cause } = error;
+  if (!(cause instanceof PulseworkError) || cause.code !== 'CONSUMER_BUSY') return error;
+  const remedy =
+    'to wait until the other consumers have stopped, set "standby: true" in the options of PulseworkModule';
+  return new PulseworkError(code, `${message}; ${remedy}`, { cause });
 }
 
 /** Formats fields with the console logger, which bounds errors and omits properties that may hold secrets. */

@@ -4,6 +4,9 @@ import { isPromise } from '../../core/base/is-promise.js';
 import { retry, type Outcome, isOutcome } from '../../core/outcome/outcome.js';
 import type { Logger } from '../../ports/logger.js';
 
+const TOO_FEW_OUTCOMES_REMEDY =
+  'outcomes are matched by position, so a filtered list loses failures; return skip() for the deliveries that you do not need';
+
 /**
  * Deliveries without an outcome are retried. The others keep theirs, because their work may be done. If there are too
  * many outcomes, none can be matched, so all deliveries are retried.
@@ -20,6 +23,7 @@ export function outcomesOfBatch(result: unknown, deliveries: number, handler: st
       handler,
       deliveries,
       outcomes: outcomes.length,
+      ...(outcomes.length < deliveries && { remedy: TOO_FEW_OUTCOMES_REMEDY }),
     });
   for (const outcome of outcomes) catchIfPromise(outcome);
   const returned = `it returned ${outcomes.length} outcomes for ${deliveries} deliveries`;

@@ -45,6 +45,7 @@ interface Start {
 }
 
 const EXISTS_RESULT: IntakeResult = { kind: 'stored', ignoreReason: 'exists' };
+const START_OPTION_NAMES = ['startAtMs', 'timeoutMs', 'ifRunning'] as const;
 
 export async function storeStart(
   key: WorkflowKey,
@@ -53,6 +54,7 @@ export async function storeStart(
   deps: IntakeDependencies,
 ): Promise<IntakeResult> {
   const options = optionsOfStartEvent(event);
+  if (options === undefined) warnAboutIgnoredOptions(key, event, deps);
   if (options !== undefined && deps.records.capabilities.keepsStartOptions !== true) {
     const feature = 'the start options "startAt", "timeoutMs" and "ifRunning"';
     return {
@@ -68,6 +70,13 @@ export async function storeStart(
   const isIgnored = result.kind === 'stored' && result.ignoreReason !== undefined;
   if (mayReuseId || !isIgnored || !(await hasEndedWithReusableId(key, event, deps))) return result;
   return createOrJoin({ key, event, context, mayReuseId: true }, deps);
+}
+
+/** Other fields of `options` may be the sender's own. */
+function warnAboutIgnoredOptions({ name, id }: WorkflowKey, event: StartEvent, { logger }: IntakeDependencies): void {
+  const options = START_OPTION_NAMES.filter((option) => event.options?.[option] !== undefined);
+  if (options.length === 0) return;
+  logger.warn('the options of a start event are ignored in format 1; send "v": 3', { workflow: name, id, options });
 }
 
 /** The run may have an `idReuse` option that this process does not know, because it has only a contract or another version. */

@@ -173,7 +173,11 @@ it('with "standby", a handler of another subscription type takes over when the o
     defineHandler({ name: 'h', source: 'orders', subscription: 's', type, handle: () => (ran.push(type), success()) }),
   ];
   const old = await startApp({}, { handlers: release('shared') });
-  await expect(startApp({}, { handlers: release('key-shared') })).rejects.toMatchObject({ code: 'START_FAILED' });
+  await expect(startApp({}, { handlers: release('key-shared') })).rejects.toMatchObject({
+    code: 'START_FAILED',
+    message: expect.stringMatching(/^handler "h" cannot start: .*set "standby: true"/),
+    cause: { code: 'CONSUMER_BUSY' },
+  });
   const next = await startApp({}, { handlers: release('key-shared'), standby: true });
   await world.publish('orders', 1);
   await world.clock.advanceBy(seconds(5));

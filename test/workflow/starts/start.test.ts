@@ -1,6 +1,6 @@
 // What is checked before anything runs, and what becomes of events that are wrong or come while the store is down.
-import { minutes, seconds } from 'pulsework';
-import { testWorkflow } from 'pulsework/testing';
+import { days, minutes, seconds, topic } from 'pulsework';
+import { testFleet, testWorkflow } from 'pulsework/testing';
 import { Workflow, Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -121,6 +121,32 @@ describe('invalid workflow inputs and events', () => {
     expect(await test.describe(Job, '1')).toBeUndefined();
   });
 });
+
+it.each([
+  [1, { startAtMs: days(100_000), colour: 'red' }, [['startAtMs']], 1],
+  [1, { timeoutMs: days(1), ifRunning: 'replace' }, [['timeoutMs', 'ifRunning']], 1],
+  [1, { colour: 'red' }, [], 1],
+  [1, null, [], 1],
+  [3, { startAtMs: days(100_000) }, [], 0],
+])(
+  'a start event in format %i with the options %j warns of those that it ignores',
+  async (v, options, ignored, runs) => {
+    let charges = 0;
+    const renewal = defineWorkflow({
+      name: 'renewal',
+      version: 1,
+      input,
+      run: (flow) => flow.step('pay', () => ++charges),
+    });
+    const workflows = { store: memoryWorkflowStore(), definitions: [renewal] };
+    await using fleet = await testFleet({ workflows }, { workers: 1 });
+    await fleet.publish(topic('pulsework-workflow-renewal'), { v, kind: 'start', ...START, options }, { key: '1' });
+    await fleet.advanceBy(seconds(1));
+
+    const warnings = fleet.logs.filter(({ level, message }) => level === 'warn' && message.includes('"v": 3'));
+    expect([warnings.map(({ fields }) => fields['options']), charges]).toEqual([ignored, runs]);
+  },
+);
 
 it('workflow events sent during a store outage are applied afterwards in order', async () => {
   await using test = await testWorkflow(Job);

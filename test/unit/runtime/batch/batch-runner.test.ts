@@ -224,8 +224,9 @@ describe('each message passed to a batch handler gets', () => {
     const missing =
       'retry: handler "h": it returned 1 outcomes for 3 deliveries and none for this one; return a single outcome or one per delivery';
     expect(outcomes).toEqual(['success', missing, missing]);
+    const remedy = expect.stringMatching(/a filtered list loses failures.*skip\(\)/) as unknown;
     expect(bench.errors).toEqual([
-      ['a batch handler returned a wrong number of outcomes', { handler: 'h', deliveries: 3, outcomes: 1 }],
+      ['a batch handler returned a wrong number of outcomes', { handler: 'h', deliveries: 3, outcomes: 1, remedy }],
     ]);
   });
 
