@@ -29,7 +29,6 @@ export type AddChunkResult =
       readonly kind: 'joined';
       readonly message: JoinedChunks;
       readonly requestedRedeliveryCount: number;
-      readonly isHeldByClosedConsumer: boolean;
     }
   /** A duplicate chunk of an acknowledged message. */
   | { readonly kind: 'discard' }
@@ -172,13 +171,12 @@ export class ChunkJoiner {
     const before = entries.filter((entry) => comparePositions(entry, joined.last) < 0);
     const all = unionOfPositions(joined.entries, before);
     this.#expiryCountByMessageKey.delete(key);
-    const isHeldByClosedConsumer = this.#stalledChunks.complete(key);
+    this.#stalledChunks.complete(key);
     this.#deps.unreadableEntries.onEntriesAssembled(all);
     return {
       kind: 'joined',
       message: { ...joined, entries: all },
       requestedRedeliveryCount: redeliveryRequestCount,
-      isHeldByClosedConsumer,
     };
   }
 

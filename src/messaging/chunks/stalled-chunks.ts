@@ -1,7 +1,7 @@
 // Decides when to subscribe again because of an incomplete chunked message.
 //
-// On Shared, Pulsar 4.0.7 can skip chunks that it has read while no consumer had permits. A redelivery request does not
-// bring them back. The broker reads them again only after the subscription's last consumer has left.
+// On Shared, Pulsar 4.0.7 can skip chunks that it has read while no consumer had permits (apache/pulsar#25077). A
+// redelivery request does not bring them back. The broker reads them again only after the subscription's last consumer has left.
 import { evictOldest } from '../../core/base/bounded.js';
 import { seconds } from '../../core/base/options.js';
 import type { IncompleteMessage } from './incomplete-message.js';
@@ -14,14 +14,8 @@ const UNFINISHED_CHUNK_WAIT_MS = seconds(15);
 const MAX_RESUBSCRIBES_PER_MESSAGE = 3;
 const MAX_TRACKED_MESSAGES = 1_000;
 
-interface Attempts {
-  readonly left: number;
-  /** See `ChunkedMessage.isHeldByClosedConsumer`. */
-  readonly isRoutedToClosedConsumer: boolean;
-}
-
 export class StalledChunks {
-  readonly #attemptsByKey = new Map<string, Attempts>();
+  readonly #attemptsLeftByKey = new Map<string, number>();
 
   /**
    * A true result counts as one attempt.
@@ -29,23 +23,18 @@ export class StalledChunks {
    * @param expireMs set if the message will be delivered as unreadable unless it is completed.
    */
   shouldResubscribe(key: string, message: IncompleteMessage, idleMs: number, expireMs: number | undefined): boolean {
-    const left = this.#attemptsByKey.get(key)?.left;
+    const left = this.#attemptsLeftByKey.get(key);
     const isWithheld = left !== undefined || message.isRedelivery || !message.lacksOnlyEnd;
     if (left === 0 || (!isWithheld && expireMs === undefined)) return false;
     const waitMs = isWithheld ? STALLED_CHUNK_WAIT_MS : UNFINISHED_CHUNK_WAIT_MS;
     if (idleMs < Math.min(waitMs, expireMs ?? Infinity)) return false;
-    this.#attemptsByKey.set(key, {
-      left: (left ?? (isWithheld ? MAX_RESUBSCRIBES_PER_MESSAGE : 1)) - 1,
-      isRoutedToClosedConsumer: message.lacksOnlyEnd,
-    });
-    evictOldest(this.#attemptsByKey, MAX_TRACKED_MESSAGES);
+    this.#attemptsLeftByKey.set(key, (left ?? (isWithheld ? MAX_RESUBSCRIBES_PER_MESSAGE : 1)) - 1);
+    evictOldest(this.#attemptsLeftByKey, MAX_TRACKED_MESSAGES);
     return true;
   }
 
-  /** Call when the message is complete. @returns whether the broker sent it to the closed consumer. */
-  complete(key: string): boolean {
-    const attempts = this.#attemptsByKey.get(key);
-    this.#attemptsByKey.delete(key);
-    return attempts?.isRoutedToClosedConsumer === true;
+  /** Call when the message is complete. */
+  complete(key: string): void {
+    this.#attemptsLeftByKey.delete(key);
   }
 }

@@ -1,4 +1,5 @@
 // Keeps the consumer of one topic registered. Creates a new registration after a disconnect or a seek, and on request.
+import { evictOldest } from '../../../core/base/bounded.js';
 import { TransportError, toError } from '../../../core/base/errors.js';
 import { deferred, endsWithin } from '../../../core/base/waits.js';
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
@@ -14,6 +15,10 @@ import { toSeekCommandFields } from './dispatch/seek-position.js';
 
 /** If a topic is unloaded during a SUBSCRIBE, the broker can reject that consumer id for as long as the connection lasts. */
 const CONSUMER_ID_IN_USE_TEXT = 'is already present on the connection';
+/** The broker soon finishes the messages that it routes to a closed consumer, so only recent ones matter. */
+const MAX_FORWARDING_CONSUMERS = 100;
+
+const ignore = (): void => undefined;
 
 export interface RegistrarOwner extends RegistrationOwner {
   /** Whether a broker without the required ordered nacks suspends the topic. Otherwise the attempt fails. */
@@ -29,6 +34,8 @@ export class ConsumerRegistrar {
   readonly #owner: RegistrarOwner;
   readonly #reconnector: Reconnector;
   readonly #deletedPartitionGuard: DeletedPartitionGuard;
+  /** Closed registrations whose entries go to the current one. */
+  readonly #forwarding = new Set<ConsumerRegistration>();
   /** For the next attempt. */
   #consumerId: number;
   #latest: ConsumerRegistration | undefined;
@@ -97,6 +104,24 @@ export class ConsumerRegistrar {
   }
 
   /**
+   * Like `resubscribe`, but entries that the broker still sends to the closed consumer reach the next registration.
+   * That one gets a new consumer id, which tells those entries apart from its own.
+   */
+  resubscribeAndForward(reason: string): void {
+    const closed = this.current;
+    if (closed === undefined) return;
+    this.#consumerId = this.#consumed.context.nextId();
+    this.resubscribe(reason);
+    if (this.#closed) return;
+    closed.connection.consumers.set(closed.consumerId, {
+      ...{ activeChanged: ignore, endReached: ignore, detached: ignore, migrated: ignore },
+      message: (message, section) => this.current?.message(message, section),
+    });
+    this.#forwarding.add(closed);
+    this.#limitForwarding(MAX_FORWARDING_CONSUMERS);
+  }
+
+  /**
    * Replaces the registration on the same connection. The new one registers first, because a broker forgets all
    * redelivery counts when its last consumer leaves.
    * @param isAllowed called just before the old one is closed.
@@ -148,6 +173,7 @@ export class ConsumerRegistrar {
   async close(): Promise<void> {
     this.#closed = true;
     this.#reconnector.close();
+    this.#limitForwarding(0);
     this.#nextRegistration.resolve();
     await this.current?.close();
   }
@@ -211,6 +237,13 @@ export class ConsumerRegistrar {
     this.location.onTopicUnloaded(reason, assigned);
     this.#owner.onRegistrationLost(reason);
     this.#reconnector.onDisconnected(reason);
+  }
+
+  #limitForwarding(limit: number): void {
+    evictOldest(this.#forwarding, limit, (closed) => {
+      this.#forwarding.delete(closed);
+      closed.connection.consumers.delete(closed.consumerId);
+    });
   }
 
   #checkOpen(): void {

@@ -72,6 +72,7 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
       ...{ spec, stallReporter: context.reports, maxDecompressedBytes, encryption },
       chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
       isFromStaleDelivery: (message) => registrar.current?.isStale(message) ?? true,
+      isForClosedConsumer: ({ consumerId }) => consumerId !== registrar.current?.consumerId,
       canReceive: () => registrar.current?.canReceive === true,
       // The broker sends a reader up to 100 whole batches at once. Decoded, they would outlive several garbage collections.
       // Other consumers must see every message that has arrived, to return it to the broker or hold back its key.
@@ -250,8 +251,9 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
     this.#pendingAcks.flush();
     const needsResubscribe = ids.some((id) => this.#entryAcks.chunkedAcks.get(id)?.isHeldByClosedConsumer);
     const entries = this.#prepareEntriesForRedelivery(ids);
-    // Otherwise the chunks use up the permits of a read in progress, whose entries the broker then skips. See `StalledChunks`.
-    if (this.#spec.type === 'shared' && entries.length > ids.length) registration.grantExtraPermits(entries.length);
+    // Otherwise the entries use up the permits of a read in progress, whose chunks the broker then skips. See `StalledChunks`.
+    if (this.#spec.type === 'shared' && (entries.length > ids.length || this.#entryAcks.chunkedAcks.hasSeenChunks))
+      registration.grantExtraPermits(entries.length + registration.permits.takeSpare());
     registration.redeliver(entries);
     if (needsResubscribe) this.#resubscribeForEntries();
     else registration.topUpPermits();
@@ -392,9 +394,11 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
 
   /** On Shared, Pulsar 4.0.7 keeps routing an unfinished message to the closed consumer, and blocks if that has no permits. */
   #resubscribeForEntries(): void {
-    if (this.#spec.type === 'shared') this.#registrar.current?.sendFlow(MAX_CHUNKS_PER_MESSAGE);
+    const reason = 'a corrupt entry or a missing chunk is requested again';
     this.#pendingAcks.flush();
-    this.#registrar.resubscribe('a corrupt entry or a missing chunk is requested again');
+    if (this.#spec.type !== 'shared') return this.#registrar.resubscribe(reason);
+    this.#registrar.current?.sendFlow(MAX_CHUNKS_PER_MESSAGE);
+    this.#registrar.resubscribeAndForward(reason);
   }
 
   #sendAcks(type: AckType, messageId: readonly MessageIdData[]): Promise<unknown> {

@@ -33,6 +33,7 @@ export interface ConsumerStats {
 export interface CursorStats {
   readonly markDeletePosition: string;
   readonly individuallyDeletedMessages: string;
+  readonly pendingReadOps: number;
 }
 
 /** Three times the 20 s that the slowest call took. */

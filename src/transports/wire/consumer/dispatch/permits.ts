@@ -3,12 +3,16 @@
 
 /** Brokers read the permit count as a signed 32-bit integer. */
 const MAX_PERMITS_PER_FLOW = 2 ** 31 - 1;
+/** Permits cannot be revoked, so a message that is retried forever must not keep adding spare ones. */
+const MAX_UNUSED_SPARE_PERMITS = 100;
 
 export class Permits {
   /** Permits granted minus permits used. A large batch can make this negative. */
   #availableAtBroker = 0;
   /** Messages in the receive queue. */
   #queuedMessageCount = 0;
+  /** Spare permits since the last top-up, which shows that the earlier ones were used. */
+  #spareCount = 0;
 
   /** Whether the broker may send something now. */
   get areAvailable(): boolean {
@@ -34,6 +38,14 @@ export class Permits {
     this.#availableAtBroker += permits;
   }
 
+  /**
+   * Returns how many permits to add to those for a redelivery. The broker may start a read as soon as it has the permits,
+   * before it sees the request. One spare permit is then left for that read.
+   */
+  takeSpare(): number {
+    return this.#spareCount++ < MAX_UNUSED_SPARE_PERMITS ? 1 : 0;
+  }
+
   /** Adopts the broker's own count. */
   syncWithBroker(atBroker: number): void {
     this.#availableAtBroker = atBroker;
@@ -52,6 +64,7 @@ export class Permits {
     const missing = Math.min(target - this.#queuedMessageCount - this.#availableAtBroker, MAX_PERMITS_PER_FLOW);
     if (missing < 1 || missing < Math.floor(target / 2)) return 0;
     this.#availableAtBroker += missing;
+    this.#spareCount = 0;
     return missing;
   }
 }

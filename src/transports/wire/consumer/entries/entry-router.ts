@@ -51,6 +51,8 @@ export interface EntryRouterDependencies {
   readonly logger: Logger | undefined;
   /** Whether the broker may send more now. */
   readonly canReceive: () => boolean;
+  /** Whether the broker sent an entry to an earlier consumer, whose entries are forwarded to this one. */
+  readonly isForClosedConsumer: (message: ReceivedEntry['messageCommand']) => boolean;
   /** Reports a batch with messages that another consumer has acknowledged. */
   readonly onPartlyAckedBatch: (batch: BatchAckState) => void;
   /** Applies an action that was not triggered by an arrival. */
@@ -122,7 +124,7 @@ export class EntryRouter {
       case 'marker':
         return { kind: 'discard', entries: [position] };
       case 'chunk':
-        return this.#addChunk(position, entry);
+        return this.#addChunk(arrival, entry);
       case 'unreadable':
         return this.#handleUnreadableEntry(arrival, entry.reason);
       case 'corrupt':
@@ -148,7 +150,7 @@ export class EntryRouter {
     return { kind: 'deliver', messages: entry.messages.filter(({ id }) => deliverableIndexes.has(id.batchIndex)) };
   }
 
-  #addChunk(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'chunk' }>): EntryAction {
+  #addChunk({ position, messageCommand }: ReceivedEntry, entry: Extract<DecodedEntry, { kind: 'chunk' }>): EntryAction {
     const fields = toUnreadableWithRawPayload(entry.readableEntry, Buffer.alloc(0), 'it is a chunk');
     const result = this.#chunkJoiner.add(position, entry.chunk, entry.readableEntry.entry.payload, fields);
     switch (result.kind) {
@@ -159,17 +161,14 @@ export class EntryRouter {
       case 'redeliver':
         return result;
       case 'joined':
-        return this.#deliverChunkedMessage(entry, result);
+        return this.#deliverChunkedMessage(entry, result, this.#deps.isForClosedConsumer(messageCommand));
     }
   }
 
   #deliverChunkedMessage(
     { readableEntry, chunk }: Extract<DecodedEntry, { kind: 'chunk' }>,
-    {
-      message: joined,
-      requestedRedeliveryCount: clientRedeliveries,
-      isHeldByClosedConsumer,
-    }: Extract<AddChunkResult, { kind: 'joined' }>,
+    { message: joined, requestedRedeliveryCount: clientRedeliveries }: Extract<AddChunkResult, { kind: 'joined' }>,
+    isHeldByClosedConsumer: boolean,
   ): EntryAction {
     const { first, last, entries, payload } = joined;
     const message = decodeChunkedMessage(readableEntry, payload, { first, last, clientRedeliveries });

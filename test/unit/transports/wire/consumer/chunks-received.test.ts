@@ -35,14 +35,43 @@ const abc = (index: number, more?: Partial<MessageMetadata>, uuid = 'u'): Buffer
 const entries = (ids: readonly { readonly entryId: number }[] | undefined) => ids?.map(({ entryId }) => entryId);
 
 describe('a chunked message', () => {
-  it('gets a permit for each chunk before it is requested again on Shared', async () => {
+  it('gets a permit for each chunk and a spare one before it is requested again on Shared', async () => {
     const { deliver, subscription, server } = await startSubscription();
     [0, 1, 2].forEach((index) => deliver(index, abc(index)));
 
     await subscription.redeliver([(await subscription.receive(never))!.id]);
 
     await server.command('REDELIVER_UNACKNOWLEDGED_MESSAGES');
-    expect(server.received.at(-2)).toMatchObject({ name: 'FLOW', body: { messagePermits: 3 } });
+    expect(server.received.at(-2)).toMatchObject({ name: 'FLOW', body: { messagePermits: 4 } });
+  });
+
+  it('makes later redeliveries of small messages get permits too', async () => {
+    const { deliver, next, subscription, settled, granted } = await start({ type: 'shared', prefetch: 100 });
+    const permitsForRedelivery = async (entryId: number) => {
+      const { id } = await next(entryId);
+      await settled();
+      const before = granted();
+      await subscription.redeliver([id]);
+      await settled();
+      return granted() - before;
+    };
+
+    expect(await permitsForRedelivery(0)).toBe(0);
+    [0, 1, 2].forEach((index) => deliver(1 + index, abc(index)));
+    await subscription.receive(never);
+    expect(await permitsForRedelivery(4)).toBe(2);
+  });
+
+  it('that is retried forever leaves at most 100 spare permits at the broker', async () => {
+    const { deliver, subscription, settled, granted } = await start({ type: 'shared', prefetch: 100 });
+    const retries = 110;
+    for (let redeliveryCount = 0; redeliveryCount < retries; redeliveryCount++) {
+      [0, 1, 2].forEach((index) => deliver(index, abc(index), { redeliveryCount }));
+      await subscription.redeliver([(await subscription.receive(never))!.id]);
+    }
+    await settled();
+
+    expect(granted() - 3 * retries).toBe(100 + 100);
   });
 
   it('is delivered when complete, with its first and last chunk ids', async () => {
@@ -341,19 +370,24 @@ describe('on Shared, a consumer subscribes again', () => {
     });
   });
 
-  it('to redeliver a message that the broker sent to the closed consumer', async () => {
-    const { deliver, settled, clock, server, subscription, all } = await start({ type: 'shared' });
+  it.each([
+    ['closed', 'u', 2],
+    ['closed', 'another', 2],
+    ['new', 'u', 1],
+  ])('for a redelivery only if the message went to the closed consumer (%s, %s)', async (receiver, uuid, closes) => {
+    const { deliver, settled, clock, server, subscription, all, consumerIds } = await start({ type: 'shared' });
     deliver(0, abc(0), { redeliveryCount: 1 });
     await settled();
     await clock.advanceBy(5_000);
     await reconnected(server, clock);
     await settled();
-    [0, 1, 2].forEach((index) => deliver(index, abc(index)));
+    const consumerId = consumerIds()[receiver === 'closed' ? 0 : 1]!;
+    [0, 1, 2].forEach((index) => deliver(index, abc(index, {}, uuid), { consumerId }));
 
     await subscription.redeliver([(await subscription.receive(never))!.id]);
     await settled();
 
-    expect(all('CLOSE_CONSUMER')).toHaveLength(2);
+    expect(all('CLOSE_CONSUMER')).toHaveLength(closes);
   });
 
   it('once before it delivers an unfinished message as unreadable', async () => {
