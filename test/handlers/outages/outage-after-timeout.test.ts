@@ -43,7 +43,7 @@ function bank(afterAbort: () => Outcome) {
     hangs: (_order: unknown): boolean => true,
     calls: [] as unknown[][],
     charged: [] as string[],
-    async charge(deliveries: readonly Delivery[]): Promise<Outcome> {
+    async charge(this: void, deliveries: readonly Delivery[]): Promise<Outcome> {
       const orders = deliveries.map(({ payload }) => payload);
       state.calls.push(orders);
       if (orders.some(state.hangs))
