@@ -90,4 +90,11 @@ export interface WorkflowCount {
   readonly name: string;
   readonly status: WorkflowStatus;
   readonly count: number;
+  /**
+   * The running workflows that wait for a `worker`, because they are past their wake time, or else for a `limit`.
+   * `oldestMs` is the longest wait in milliseconds, or 0. A custom store may omit these figures.
+   */
+  readonly waiting?:
+    | Readonly<Record<'worker' | 'limit', { readonly count: number; readonly oldestMs: number }>>
+    | undefined;
 }

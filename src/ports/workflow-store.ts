@@ -503,8 +503,16 @@ export interface WorkflowStore {
   read(key: WorkflowKey, limits?: ReadLimits): Promise<WorkflowSnapshot | undefined>;
   /** Returns workflows sorted by creation time, then name and id. */
   list(filter: WorkflowFilter): Promise<readonly WorkflowRecord[]>;
-  /** Counts unfinished workflows by name and status. Omits zero counts. */
-  count(names: readonly string[]): Promise<readonly WorkflowCount[]>;
+  /**
+   * Counts unfinished workflows by name and status. Omits zero counts.
+   * @param nowMs asks for the `waiting` figures as of this time. A store may ignore it.
+   */
+  count(names: readonly string[], nowMs?: number): Promise<readonly WorkflowCount[]>;
+  /**
+   * Counts the running workflows of the record's name whose first wait is the same, and whose run began earlier. Without
+   * this method, the tools show no position for a workflow that is queued behind a limit.
+   */
+  countAhead?(record: WorkflowRecord): Promise<number>;
   /** Deletes expired signals, and workflows that ended before `endedBeforeMs`. Returns the number of workflows. */
   purge(times: {
     readonly nowMs: number;

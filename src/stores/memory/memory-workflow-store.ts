@@ -1,7 +1,7 @@
 // An in-memory WorkflowStore for one process. Wake times and outgoing messages are kept sorted, so sleeping workflows
 // cost only memory.
 import { PulseworkError } from '../../core/base/errors.js';
-import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
+import { hasEnded, type JournalEntry, type WorkflowWait } from '../../core/records/workflow-journal.js';
 import type {
   AcquireRequest,
   AcquiredWorkflow,
@@ -30,6 +30,7 @@ import type {
   WriteAnswer,
 } from '../../ports/workflow-store.js';
 import { readStreamPage, toSeqRanges, type ReadStart } from '../../ports/partial-reads.js';
+import { sumCountedGroups } from '../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import {
   writeEndsLease,
@@ -48,6 +49,7 @@ import {
   workflowKeyToString,
   matchesFilter,
   newWorkflow,
+  toCountedGroup,
   toWorkflowRecord,
   toWakeIndexEntry,
   type BufferedSignals,
@@ -237,16 +239,23 @@ class MemoryWorkflowStore implements WorkflowStore {
     return cloneData(found.slice(0, filter.limit));
   }
 
-  async count(names: readonly string[]): Promise<readonly WorkflowCount[]> {
+  async count(names: readonly string[], nowMs?: number): Promise<readonly WorkflowCount[]> {
     this.#requireOpen();
-    const counts = new Map<string, WorkflowCount>();
-    for (const { state } of this.#workflows.values()) {
-      const { name, status } = state;
-      if (hasEnded(status) || !names.includes(name)) continue;
-      const text = `${status} ${name}`;
-      counts.set(text, { name, status, count: (counts.get(text)?.count ?? 0) + 1 });
-    }
-    return [...counts.values()];
+    const groups = [...this.#workflows.values()]
+      .filter(({ state }) => !hasEnded(state.status) && names.includes(state.name))
+      .map((stored) => toCountedGroup(stored, nowMs));
+    return sumCountedGroups(groups, nowMs);
+  }
+
+  async countAhead({ name, id, waits: [wait], runStartedMs }: WorkflowRecord): Promise<number> {
+    this.#requireOpen();
+    const isSameWait = (other?: WorkflowWait): boolean =>
+      other?.name === wait?.name && other?.limiter === wait?.limiter;
+    const queue = [...this.#workflows.values()]
+      .map(({ state }) => state)
+      .filter((each) => each.name === name && each.status === 'running' && isSameWait(each.waits[0]));
+    const ownIndex = queue.findIndex((each) => each.id === id);
+    return queue.filter((each, index) => (each.runStartedMs - runStartedMs || index - ownIndex) < 0).length;
   }
 
   async purge(times: Parameters<WorkflowStore['purge']>[0]): Promise<number> {

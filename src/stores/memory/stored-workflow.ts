@@ -1,5 +1,6 @@
 // The in-memory store's representation of a workflow.
 import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
+import type { CountedGroup } from '../../ports/workflow-counts.js';
 import {
   SINGLE_RUN_EVENT_ID_PATTERNS,
   MAX_CONSUMED_EVENT_IDS,
@@ -119,6 +120,18 @@ export function eventIdsToKeep(ids: Iterable<string>): readonly string[] {
 
 export function toWorkflowRecord({ state, wakeMs }: StoredWorkflow): WorkflowRecord {
   return wakeMs === Infinity ? state : { ...state, wakeMs };
+}
+
+export function toCountedGroup({ state, wakeMs }: StoredWorkflow, nowMs: number = -Infinity): CountedGroup {
+  const { name, status, waits, runStartedMs } = state;
+  if (wakeMs <= nowMs) return { name, status, count: 1, reason: 'worker', sinceMs: wakeMs };
+  return {
+    name,
+    status,
+    count: 1,
+    reason: waits[0]?.limiter === undefined ? undefined : 'limit',
+    sinceMs: runStartedMs,
+  };
 }
 
 export function matchesFilter(record: WorkflowRecord, filter: WorkflowFilter): boolean {

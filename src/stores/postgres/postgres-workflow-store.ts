@@ -3,10 +3,10 @@
 // from `now`. Writes are fenced by epoch, not by time.
 import { toError } from '../../core/base/errors.js';
 import { RefCountedResource } from '../../core/records/ref-counted-resource.js';
-import { toStorableText } from '../../core/records/stored-text.js';
-import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
 import { wakeUpChannelByStore } from '../../ports/wake-up-channel.js';
 import { PolledWorkflowChanges } from '../../ports/workflow-changes.js';
+import { sumCountedRows } from '../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type {
   AcquireRequest,
@@ -317,13 +317,14 @@ export class PostgresWorkflowStore implements WorkflowStore {
     return rows.map(toWorkflowRecord);
   }
 
-  async count(names: readonly string[]): Promise<readonly WorkflowCount[]> {
-    const byText = new Map(names.map((name) => [toStorableText(name), name]));
-    return (await this.#query('counting workflows', this.#statements.countUnfinished(names))).map((row) => ({
-      name: byText.get(String(row['name'])) ?? '',
-      status: String(row['status']) as WorkflowStatus,
-      count: Number(row['count']),
-    }));
+  async count(names: readonly string[], nowMs?: number): Promise<readonly WorkflowCount[]> {
+    const rows = await this.#query('counting workflows', this.#statements.countUnfinished(names, nowMs));
+    return sumCountedRows(rows, names, nowMs);
+  }
+
+  async countAhead(record: WorkflowRecord): Promise<number> {
+    const [row] = await this.#query('counting workflows', this.#statements.countAhead(record));
+    return Number(row?.['count']);
   }
 
   async purge(times: Parameters<WorkflowStore['purge']>[0]): Promise<number> {

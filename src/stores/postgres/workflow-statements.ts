@@ -5,6 +5,7 @@ import type {
   OutgoingRequest,
   TextMatch,
   WorkflowKey,
+  WorkflowRecord,
 } from '../../ports/workflow-store.js';
 import { toStorableText } from '../../core/records/stored-text.js';
 import { toIndexableKey } from './indexable-key.js';
@@ -193,10 +194,22 @@ export class WorkflowStatements {
     return { text, values };
   }
 
-  countUnfinished(names: readonly string[]): Statement {
-    const text = `SELECT name, status, count(*) AS count FROM ${this.workflowsTable}
-      WHERE ended_ms IS NULL AND name = ANY ($1::text[]) GROUP BY name, status`;
-    return { text, values: [names.map(toStorableText)] };
+  /** Searches `waits` as text, because the server's JSON parser rejects some strings. Only a heartbeat has user data. */
+  countUnfinished(names: readonly string[], nowMs: number | undefined): Statement {
+    const text = `SELECT name, status, count(*) AS count,
+        CASE WHEN wake_ms <= $2::float8 THEN 'worker'
+          WHEN $2 IS NOT NULL AND strpos(split_part(waits, '"heartbeat":', 1), '"limiter":') > 0 THEN 'limit' END AS reason,
+        min(CASE WHEN wake_ms <= $2 THEN wake_ms ELSE run_started_ms END) AS since_ms
+      FROM ${this.workflowsTable} WHERE ended_ms IS NULL AND name = ANY ($1::text[]) GROUP BY name, status, reason`;
+    return { text, values: [names.map(toStorableText), nowMs ?? null] };
+  }
+
+  countAhead(record: WorkflowRecord): Statement {
+    const text = `SELECT count(*) AS count FROM ${this.workflowsTable}
+      WHERE name = $1 AND status = 'running' AND starts_with(waits, $2)
+        AND (run_started_ms, number) < ($3::float8, (SELECT number FROM ${this.workflowsTable} WHERE key = $4))`;
+    const firstWait = `[${JSON.stringify(record.waits[0])}`;
+    return { text, values: [toStorableText(record.name), firstWait, record.runStartedMs, toWorkflowIndexKey(record)] };
   }
 
   /** A null limit is no limit. The planner cannot see its value, so it prefers the index even with stale statistics. */

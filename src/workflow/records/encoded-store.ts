@@ -51,7 +51,7 @@ export function withPayloadCodec(
     due: (question) => store.due(question),
     takeOutgoing: (request) => store.takeOutgoing(request),
     sent: (messageIds) => store.sent(messageIds),
-    count: (names) => store.count(names),
+    count: (...args) => store.count(...args),
     purge: (times) => store.purge(times),
     start: (key, workflow, nowMs) =>
       store.start(

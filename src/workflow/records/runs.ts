@@ -143,6 +143,16 @@ export class Runs {
     return this.#calls.read('counting workflows', ({ store }) => store.count(names));
   }
 
+  /** Like `countUnfinished`, with the `waiting` figures if the store has them. It reads every unfinished workflow. */
+  countWaiting(names: readonly string[]): Promise<readonly WorkflowCount[]> {
+    return this.#calls.read('counting workflows', ({ store, now }) => store.count(names, now()));
+  }
+
+  /** Estimates the position of a queued workflow. @returns undefined if the store cannot do this */
+  countAhead(record: WorkflowRecord): Promise<number | undefined> {
+    return this.#calls.read('counting workflows', async ({ plain }) => plain.countAhead?.(record));
+  }
+
   /** @returns false if it is unfinished or missing, or undefined if the store cannot delete */
   deleteEnded(key: WorkflowKey): Promise<boolean | undefined> {
     return this.#calls.write('deleting a workflow', async ({ store }) => store.delete?.(key));

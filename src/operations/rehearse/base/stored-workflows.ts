@@ -50,7 +50,7 @@ function withOnlyReads(reader: WorkflowReader): WorkflowStore {
     get: (key) => reader.get(key),
     read: (key, limits) => reader.read(key, limits),
     list: (filter) => reader.list(filter),
-    count: (names) => reader.count(names),
+    count: (...args) => reader.count(...args),
   };
   return reads as WorkflowStore;
 }

@@ -242,8 +242,12 @@ export class SqliteWorkflowStore implements WorkflowStore {
     }
   }
 
-  count(names: readonly string[]): Promise<readonly WorkflowCount[]> {
-    return this.#read((statements) => statements.countUnfinished(names));
+  count(names: readonly string[], nowMs?: number): Promise<readonly WorkflowCount[]> {
+    return this.#read((statements) => statements.countUnfinished(names, nowMs));
+  }
+
+  countAhead(record: WorkflowRecord): Promise<number> {
+    return this.#read((statements) => statements.countAhead(record));
   }
 
   purge(times: Parameters<WorkflowStore['purge']>[0]): Promise<number> {

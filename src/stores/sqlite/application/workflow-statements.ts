@@ -1,8 +1,9 @@
 // SQL for the workflow tables. Call each method in a transaction. Values are stored as JSON, with separate columns for
 // searchable fields.
 import { fromStorableText, toStorableText } from '../../../core/records/stored-text.js';
-import type { JournalEntry, WorkflowStatus } from '../../../core/records/workflow-journal.js';
+import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import { readStreamPage } from '../../../ports/partial-reads.js';
+import { sumCountedRows } from '../../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import type {
   DueQuestion,
@@ -44,6 +45,11 @@ export interface WorkflowRow {
 /** One row is faster to read than many, but a large journal would be in memory twice. */
 const MAX_JOINED_JOURNAL_BYTES = 256 * 1_024;
 const WORKFLOW_COLUMNS_SQL = 'number, state, wake_ms, epoch, owner, until_ms, write_version, last_epoch, was_released';
+
+/** A field of `state`. Only a workflow that may be queued is parsed, and SQLite rejects deeply nested inputs. */
+function queuedFieldSql(path: string): string {
+  return `CASE WHEN state GLOB '*"limiter":*' AND json_valid(state) THEN json_extract(state, '$.${path}') END`;
+}
 
 export class WorkflowStatements {
   readonly #connection: SqliteConnection;
@@ -381,17 +387,25 @@ export class WorkflowStatements {
   }
 
   /** Filters by status in SQL, so that the query can use the status index. */
-  countUnfinished(names: readonly string[]): readonly WorkflowCount[] {
-    const sql = `SELECT name, status, count(*) AS count FROM pulsework_workflow
-      WHERE status IN ('running', 'blocked', 'stuck') GROUP BY status, name`;
-    const byText = new Map(names.map((name) => [toStorableText(name), name]));
-    return this.#prepareCached(sql)
-      .all()
-      .flatMap((row) => {
-        const name = byText.get(String(row['name']));
-        const status = row['status'] as WorkflowStatus;
-        return name === undefined ? [] : { name, status, count: Number(row['count']) };
-      });
+  countUnfinished(names: readonly string[], nowMs: number | undefined): readonly WorkflowCount[] {
+    const unfinished = `FROM pulsework_workflow
+      WHERE status IN ('running', 'blocked', 'stuck') AND name IN (SELECT value FROM json_each(?)) GROUP BY status, name`;
+    const storedNames = JSON.stringify(names.map(toStorableText));
+    // The index alone answers this, whereas the waits need every row.
+    const plainSql = `SELECT name, status, count(*) AS count ${unfinished}`;
+    if (nowMs === undefined) return sumCountedRows(this.#prepareCached(plainSql).all(storedNames), names, nowMs);
+    const sql = `SELECT name, status, count(*) AS count,
+      CASE WHEN wake_ms <= ? THEN 'worker' WHEN ${queuedFieldSql('waits[0].limiter')} IS NOT NULL THEN 'limit' END AS reason,
+      min(CASE WHEN wake_ms <= ? THEN wake_ms ELSE ${queuedFieldSql('runStartedMs')} END) AS since_ms ${unfinished}, reason`;
+    return sumCountedRows(this.#prepareCached(sql).all(nowMs, nowMs, storedNames), names, nowMs);
+  }
+
+  countAhead({ name, id, waits: [wait], runStartedMs }: WorkflowRecord): number {
+    const sql = `SELECT count(*) AS count FROM pulsework_workflow WHERE status = 'running' AND name = ? AND instr(state, ?)
+      AND (${queuedFieldSql('runStartedMs')}, number) < (?, (SELECT number FROM pulsework_workflow WHERE name = ? AND id = ?))`;
+    const [storedName, firstWait] = [toStorableText(name), `"waits":[${JSON.stringify(wait)}`];
+    const row = this.#prepareCached(sql).get(storedName, firstWait, runStartedMs, storedName, toStorableText(id));
+    return Number(row?.['count']);
   }
 
   /** @returns the number of workflows deleted */
