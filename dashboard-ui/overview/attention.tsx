@@ -48,5 +48,5 @@ function linkTo(target: NonNullable<AttentionItem['target']>): string {
   if (target.view === 'workers') return href(['workers']);
   if (target.view === 'handler') return href(['handlers', target.handler]);
   if (target.view === 'dead-letters') return href(['dead-letters'], { handler: target.handler });
-  return href(['workflows'], { name: target.workflow, status: target.status });
+  return href(['workflows'], { name: target.workflow, status: target.status, failing: target.isFailing && 'true' });
 }

@@ -11,6 +11,7 @@ import { HandlerTable } from './handler-table.js';
 import { Outbox } from './outbox.js';
 import { Tables } from './tables.js';
 import { Topology } from './topology.js';
+import { Waiting } from './waiting.js';
 
 export function OverviewPage({ query }: PageProps): JSX.Element {
   const poll = usePoll<Overview>('overview');
@@ -29,6 +30,7 @@ export function OverviewPage({ query }: PageProps): JSX.Element {
                 <Empty title="No handlers">Add handlers to the runtime or to pulsework.config.ts.</Empty>
               </Card>
             )}
+            {overview.waiting.length > 0 && <Waiting rows={overview.waiting} />}
             {overview.tables && <Tables tables={overview.tables} scope={overview.workerScope} />}
             {overview.outbox && <Outbox outbox={overview.outbox} />}
             {overview.hasWorker && <CoverageNote {...overview} />}

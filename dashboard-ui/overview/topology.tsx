@@ -186,10 +186,21 @@ interface WorkflowNodeProps {
 function WorkflowNode({ node: { name, label }, overview, style }: WorkflowNodeProps): JSX.Element {
   const counts = overview.workflows.find((each) => each.name === name)?.counts;
   const { running = 0, ...troubled } = counts ?? {};
-  const level = counts === undefined ? 'unknown' : Object.keys(troubled).length > 0 ? 'error' : 'ok';
-  const caption = Object.entries({ ...troubled, running }).map(([status, count]) => `${formatCount(count)} ${status}`);
+  // The most serious problem comes first.
+  const problem = overview.attention.find(({ target }) => target?.view === 'workflows' && target.workflow === name);
+  const isTroubled = Object.keys(troubled).length > 0;
+  const level = isTroubled ? 'error' : (problem?.level ?? (counts === undefined ? 'unknown' : 'ok'));
+  const queued = overview.waiting.find((row) => row.name === name && row.reason === 'limit')?.count ?? 0;
+  const caption = Object.entries({ ...troubled, running: running - queued, ...(queued > 0 && { queued }) }).map(
+    ([status, count]) => `${formatCount(count)} ${status}`,
+  );
   return (
-    <a class={`node node-workflow node-${level}`} style={style} href={href(['workflows'], { name })}>
+    <a
+      class={`node node-workflow node-${level}`}
+      style={style}
+      title={problem?.title}
+      href={href(['workflows'], { name })}
+    >
       <strong>{label}</strong>
       <small>{counts === undefined ? 'Unknown' : caption.join(' · ')}</small>
     </a>

@@ -19,7 +19,15 @@ import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
 type Filters = Readonly<Record<string, string | undefined>>;
 
 const COLUMNS: readonly Column<WorkflowRow>[] = [
-  { header: 'Id', cell: ({ name, id }) => <WorkflowLink name={name} id={id} /> },
+  {
+    header: 'Id',
+    cell: ({ name, id, detail, hasFailingStep }) => (
+      <>
+        <WorkflowLink name={name} id={id} />
+        {hasFailingStep && <div class="phone-error step-error" aria-hidden="true" data-text={detail} />}
+      </>
+    ),
+  },
   { header: 'Status', cell: ({ status }) => <StateBadge state={status} /> },
   { header: 'Workflow', cell: ({ name }) => <span class="nowrap">{name}</span> },
   { header: 'Started', cell: ({ createdMs }) => <Time ms={createdMs} /> },

@@ -15,9 +15,10 @@ export function StatusCounts({ name }: { readonly name: string | undefined }): V
   if (data === undefined || error !== undefined) return null;
   return (
     <nav class="row" aria-label="Counts">
-      {data.map(({ status, count, isCapped }) => (
+      {data.map(({ status, count, isCapped, queued }) => (
         <a key={status} class="button" href={href(['workflows'], { name, status })}>
           {`${formatCount(count)}${isCapped ? '+' : ''} ${status}`}
+          {queued !== undefined && ` (${formatCount(queued)} queued)`}
         </a>
       ))}
     </nav>

@@ -1,9 +1,9 @@
 // One workflow: its state, timeline, values and actions.
 import type { VNode } from 'preact';
-import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { RelatedView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { Action, toast } from '../frame/actions.js';
 import { download, messageOf, post } from '../frame/api.js';
-import { formatDuration, formatTime, shortTopic } from '../frame/format.js';
+import { formatCount, formatDuration, formatTime, shortTopic } from '../frame/format.js';
 import { Card, Facts, Field, Loaded, Notice, PageHeader } from '../frame/layout.js';
 import { href, navigate, withQuery, type PageProps } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
@@ -31,6 +31,7 @@ const HEADLINES: Partial<Record<WorkflowView['status'], string>> = {
 export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProps): VNode {
   const poll = usePoll<WorkflowView>('workflows/show', { name, id });
   const { data } = poll;
+  const related = usePoll<RelatedView>('workflows/related', { name, id }, 5_000).data;
   const back = { href: href(['workflows']), label: 'Workflows' };
   return (
     <>
@@ -50,10 +51,11 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
                 {workflow.detail}
               </Notice>
             )}
+            {workflow.status === 'running' && related?.queue && <QueueNotice {...related.queue} />}
             <div class="workflow-layout">
               <Timeline key={workflow.createdMs} workflow={workflow} query={query} />
               <div class="columns">
-                <Details workflow={workflow} />
+                <Details workflow={workflow} related={related} />
                 <Card title="Input and result">
                   {workflow.input ? <Value label="Input" value={workflow.input} /> : <p class="muted">No input</p>}
                   {workflow.result && <Value label="Result" value={workflow.result} />}
@@ -69,7 +71,16 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
   );
 }
 
-function Details({ workflow }: Props): VNode {
+function QueueNotice({ limit, ahead }: NonNullable<RelatedView['queue']>): VNode {
+  return (
+    <Notice tone="info" title="The workflow is queued">
+      It waits for {limit}
+      {ahead !== undefined && `, with about ${formatCount(ahead)} ahead`}.
+    </Notice>
+  );
+}
+
+function Details({ workflow, related }: Props & { readonly related: RelatedView | undefined }): VNode {
   const { status, detail, version, run, retries, parent, attributes, createdMs, endedMs } = workflow;
   const { traceId, url } =
     usePoll<{ traceId?: string; url?: string }>('workflows/trace', { name: workflow.name, id: workflow.id }, 60_000)
@@ -107,6 +118,25 @@ function Details({ workflow }: Props): VNode {
           ['Run', run],
           ['Retries', retries],
           ['Parent', parent && <WorkflowLink name={parent.name} id={parent.id} />],
+          [
+            'Children',
+            related?.children && (
+              <>
+                {related.children.map(({ name, id }) => (
+                  <WorkflowLink name={name} id={id} />
+                ))}
+                {related.moreChildren > 0 && `and ${formatCount(related.moreChildren)} more in the timeline`}
+              </>
+            ),
+          ],
+          [
+            'Forks',
+            related?.forks?.map((fork) => (
+              <div class="row">
+                <WorkflowLink name={workflow.name} id={fork.id} /> {fork.status}
+              </div>
+            )),
+          ],
           ['Attributes', links.length > 0 && links],
         ]}
       />

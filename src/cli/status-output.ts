@@ -1,7 +1,8 @@
 // Prints the result of `pulsework status`.
 import type { BacklogTrend } from '../operations/monitor/backlog-trend.js';
 import { formatWaitingCount } from '../operations/monitor/outbox-figures.js';
-import type { AttentionItem, OutboxFigures, WorkerRow } from '../operations/monitor/types.js';
+import type { AttentionItem, OutboxFigures, WaitRow, WorkerRow } from '../operations/monitor/types.js';
+import { formatWait } from '../operations/monitor/waiting.js';
 import type { ConsumerCheck } from '../operations/workers/silent-consumers.js';
 import { distinctNameOf, type BacklogFigures } from '../operations/workers/status-assessment.js';
 import type { HandlerRow } from '../operations/workers/status-summary.js';
@@ -18,18 +19,41 @@ export interface CheckedHandler extends HandlerRow {
 interface StatusResult {
   readonly workers: readonly WorkerRow[];
   readonly handlers: readonly (CheckedHandler & BacklogFigures)[];
+  readonly waiting: readonly WaitRow[];
   readonly outbox: OutboxFigures | undefined;
   readonly problems: readonly AttentionItem[];
 }
 
 const NUMBER_FORMAT = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 });
 
-export function printStatus(out: Output, { workers, handlers, outbox, problems }: StatusResult): void {
+const WAIT_LABELS: Readonly<Record<WaitRow['reason'], string>> = {
+  handler: 'the handler',
+  delay: 'a delay or retry',
+  worker: 'a worker',
+  limit: 'a limit',
+  event: 'a step, sleep or signal',
+};
+
+export function printStatus(out: Output, { workers, handlers, waiting, outbox, problems }: StatusResult): void {
   const rows = handlers.map((row) => ({ ...row, handler: distinctNameOf(row, handlers) }));
   printWorkers(out, workers);
   printHandlers(out, rows);
+  if (waiting.length > 0) printWaiting(out, waiting);
   if (outbox !== undefined) printOutbox(out, outbox);
   printProblems(out, problems, rows);
+}
+
+function printWaiting(out: Output, rows: readonly WaitRow[]): void {
+  out.printLine();
+  out.printTable(
+    ['WAITING', 'FOR', 'COUNT', 'OLDEST'],
+    rows.map(({ label, reason, count, isUpperBound, oldestMs, isPaused }) => [
+      label,
+      WAIT_LABELS[reason],
+      count ? `${isUpperBound ? 'up to ' : ''}${NUMBER_FORMAT.format(count)}` : undefined,
+      isPaused ? 'paused' : oldestMs === undefined ? undefined : formatWait(oldestMs),
+    ]),
+  );
 }
 
 function printOutbox(out: Output, { backlog, skipped, readError, problem }: OutboxFigures): void {

@@ -2,13 +2,16 @@
 import type { Command } from 'commander';
 import { redactText } from '../core/outcome/redaction.js';
 import { toJson } from '../operations/json-text.js';
+import { findRelatedRuns, type RelatedRuns } from '../operations/workflows/related-runs.js';
 import { runDetailsOf } from '../operations/workflows/run-details.js';
+import { buildWorkflowSpans } from '../operations/workflows/spans.js';
 import { workflowTimeline } from '../workflow/client/timeline.js';
 import type { Cli } from './cli.js';
 import { openStoreOnlyWorkflowOperations } from './workflow-client.js';
 
 /** A run can have thousands of large results. */
 const MAX_VALUE_LENGTH = 500;
+const MAX_CHILDREN_SHOWN = 20;
 
 export function addShowCommand(group: Command, cli: Cli): void {
   cli
@@ -20,10 +23,22 @@ export function addShowCommand(group: Command, cli: Cli): void {
     .action((name: string, id: string) => show(cli, name, id));
 }
 
+function describeRelatedRuns({ queue, children = [], forks = [] }: RelatedRuns): string[] {
+  const position = queue?.ahead === undefined ? '' : `, with about ${queue.ahead.toLocaleString('en-US')} ahead`;
+  const hidden = children.length - MAX_CHILDREN_SHOWN;
+  return [
+    ...(queue === undefined ? [] : [`queued: behind ${queue.limit}${position}`]),
+    ...children.slice(0, MAX_CHILDREN_SHOWN).map(({ name, id }) => `child: ${name} ${JSON.stringify(id)}`),
+    ...(hidden > 0 ? [`and ${hidden.toLocaleString('en-US')} more (--json has all children)`] : []),
+    ...forks.map(({ id, status }) => `fork: ${JSON.stringify(id)}, ${status}`),
+  ];
+}
+
 async function show(cli: Cli, name: string, id: string): Promise<void> {
   const operations = await openStoreOnlyWorkflowOperations(cli);
   const history = await operations.clientFor(name).history(name, id);
   const details = runDetailsOf(history, await operations.inboxOf(history.record));
+  const related = await findRelatedRuns(operations, history.record, buildWorkflowSpans(history));
   const { input, attributes, parent, result } = history.record;
   const printShortened = (label: string, subject: string, value: unknown): void => {
     const json = redactText(toJson(value), operations.redactRuleFor(name));
@@ -31,8 +46,9 @@ async function show(cli: Cli, name: string, id: string): Promise<void> {
       json.length > MAX_VALUE_LENGTH ? `${json.slice(0, MAX_VALUE_LENGTH)}... (--json has all of it)` : json;
     cli.out.printLine(`${label} ${JSON.stringify(subject)}: ${shown}`);
   };
-  cli.printResult({ ...history.record, ...details }, () => {
+  cli.printResult({ ...history.record, ...details, ...related }, () => {
     cli.out.printMultiline(`${workflowTimeline(history)}\n`);
+    for (const line of describeRelatedRuns(related)) cli.out.printLine(line);
     for (const [label, value] of Object.entries({ input, attributes, parent, result }))
       if (value !== undefined) cli.out.printLine(`${label}: ${toJson(value)}`);
     for (const step of details.stepResults) printShortened('result of step', step.name, step.value);

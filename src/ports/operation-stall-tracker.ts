@@ -1,4 +1,5 @@
 // Reports the repeated failures of one operation as a single stall, from the first failure to the next success.
+import type { AffectedWorkflows } from './affected-workflows.js';
 import type { StallHealth } from './runtime-view.js';
 import type { Stall } from './transport.js';
 
@@ -14,6 +15,7 @@ export interface RuntimeStall extends Omit<Stall, 'kind'>, Pick<StallHealth, 'ha
   readonly kind: ExactStallKind;
   /** What the operation waits for, such as `the broker`. Stalls of one kind and dependency are logged together. */
   readonly dependency?: string | undefined;
+  readonly listAffected?: (() => AffectedWorkflows) | undefined;
   /** Replaces the default grace period. */
   readonly graceMs?: number | undefined;
   /** Not reported while the transport reports the same stall, because the transport knows the cause. */

@@ -63,6 +63,11 @@ export interface SubscriptionHealth {
   readonly pendingSettlements?: number | undefined;
   /** Age of the oldest run in progress, in milliseconds. Undefined if there is none. */
   readonly oldestRunMs: number | undefined;
+  /**
+   * The longest time that a queued or running message has waited since it could have run, in milliseconds. Delays and
+   * backoffs do not count. Undefined if there is no such message.
+   */
+  readonly oldestWaitMs?: number | undefined;
   /** When the last run started, epoch milliseconds; undefined before the first. */
   readonly lastDeliveryMs: number | undefined;
   /** Unacknowledged entries waiting for a delayed redelivery. */

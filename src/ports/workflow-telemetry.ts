@@ -12,6 +12,17 @@ export interface DirectEvent {
   readonly kind: string;
 }
 
+/** Ticks of a schedule that started no workflow. */
+export interface SkippedTicks {
+  readonly workflow: string;
+  /** The schedule's id. */
+  readonly schedule: string;
+  /** `overlap`: the previous workflow had not ended. `missed`: no worker handled the ticks in time. */
+  readonly reason: 'overlap' | 'missed';
+  /** At most 100. */
+  readonly count: number;
+}
+
 /** Each method is optional; as in `Telemetry`. @advanced */
 export interface WorkflowHooks {
   /**
@@ -26,6 +37,8 @@ export interface WorkflowHooks {
   onWorkflow?(progress: WorkflowProgress): void;
   /** Called periodically with counts of unfinished workflows, and with an empty array when the runtime closes. */
   onWorkflowCounts?(counts: readonly WorkflowCount[]): void;
+  /** Called when a schedule skips ticks because of its `overlap` or `catchUp` option. @internal */
+  onTicksSkipped?(ticks: SkippedTicks): void;
 }
 
 /** An activation lasts from acquiring a workflow's lease to releasing it. @advanced */

@@ -1,6 +1,7 @@
 // Tracks the conditions that stop progress. A condition is listed once it has outlasted a grace period. One outage
 // stalls many topics at once, so the log has one line when a cause starts, one when it ends, and a periodic summary.
 import { PollingLoop } from '../core/base/timers.js';
+import { listAffectedByStall } from '../ports/affected-workflows.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { StallHealth } from '../ports/runtime-view.js';
@@ -54,12 +55,14 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
   /** The stalls that have outlasted the grace period, oldest first. */
   list(): readonly StallHealth[] {
     return [...this.#reportedStalls].map((entry) => {
-      return {
+      const health = {
         ...identifyingFieldsOf(entry.stall),
         ...publicKindOf(entry.stall.kind),
         reason: entry.stall.error.message,
         durationMs: this.#durationMs(entry),
       };
+      if (entry.stall.listAffected !== undefined) listAffectedByStall.set(health, entry.stall.listAffected);
+      return health;
     });
   }
 

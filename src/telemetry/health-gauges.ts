@@ -170,6 +170,7 @@ function observeSubscriptionGauges(observe: ObserveGauge, healths: readonly Subs
     observe(name, sum(healths.map((health) => health[name])));
   observe('dependenciesDown', sum(healths.map(({ dependenciesDown }) => dependenciesDown.length)));
   observe('oldestRun', maxAgeSeconds(healths.map(({ oldestRunMs }) => oldestRunMs)));
+  observe('oldestWait', maxAgeSeconds(healths.map(({ oldestWaitMs }) => oldestWaitMs)));
   observe('oldestFailure', maxAgeSeconds(healths.map(({ oldestFailureMs }) => oldestFailureMs)));
   observe('degraded', Number(healths.some(({ state }) => state === 'degraded')));
   // Report inactive reasons too, so that an alert ends with a 0.

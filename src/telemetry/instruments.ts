@@ -85,6 +85,11 @@ export const GAUGES = {
     's',
     'Age of the oldest handler run in progress; 0 if there is none.',
   ),
+  oldestWait: metricDescriptor(
+    'pulsework.wait.oldest_age',
+    's',
+    'Longest wait of a message that is queued or running, without delays and backoffs; 0 if there is none.',
+  ),
   oldestFailure: metricDescriptor(
     'pulsework.failure.oldest_age',
     's',
@@ -143,6 +148,7 @@ const NON_ADDITIVE_GAUGES: ReadonlySet<GaugeName> = new Set([
   'paused',
   'degraded',
   'oldestRun',
+  'oldestWait',
   'oldestFailure',
   'outboxOldest',
   'tableKeys',

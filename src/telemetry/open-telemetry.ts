@@ -18,7 +18,7 @@ import type {
   TransactionCall,
 } from '../ports/telemetry.js';
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
-import type { ActivationObserver, ActivationStart, DirectEvent } from '../ports/workflow-telemetry.js';
+import type { ActivationObserver, ActivationStart, DirectEvent, SkippedTicks } from '../ports/workflow-telemetry.js';
 import type { CallSpan } from './call-span.js';
 import { TraceContextCarrier } from './trace-context-carrier.js';
 import { RuntimeMetrics } from './runtime-metrics.js';
@@ -148,6 +148,10 @@ class OpenTelemetry implements Telemetry {
 
   onWorkflowCounts(counts: readonly WorkflowCount[]): void {
     this.#workflowMetrics?.recordUnfinishedCounts(counts);
+  }
+
+  onTicksSkipped(ticks: SkippedTicks): void {
+    this.#workflowMetrics?.recordSkippedTicks(ticks);
   }
 
   onDrain(): void {

@@ -16,6 +16,17 @@ export const WORKFLOW_METRICS = {
     '{workflow}',
     'Unfinished workflows in the store, by status. Every process reports the total.',
   ),
+  waiting: metricDescriptor(
+    'pulsework.workflows.waiting',
+    '{workflow}',
+    'Workflows that wait for a worker or a limit. Every process reports the total.',
+  ),
+  oldestWait: metricDescriptor(
+    'pulsework.workflows.wait.oldest_age',
+    's',
+    'Longest wait of a workflow for a worker or a limit; 0 if there is none.',
+  ),
+  skippedTicks: metricDescriptor('pulsework.schedule.ticks.skipped', '{tick}', 'Schedule ticks that started nothing.'),
   attempts: metricDescriptor('pulsework.step.attempts', '{attempt}', 'Finished step attempts, by outcome.'),
   duration: metricDescriptor('pulsework.workflow.duration', 's', 'Duration of a workflow from start to end.'),
   stepDuration: metricDescriptor('pulsework.step.duration', 's', 'Duration of a step attempt.'),
@@ -35,6 +46,7 @@ export type WorkflowInstruments = ReturnType<typeof createWorkflowInstruments>;
 
 export function createWorkflowInstruments(meter: Meter) {
   const { started, ended, active, open, attempts, duration, stepDuration, lateness } = WORKFLOW_METRICS;
+  const { waiting, oldestWait, skippedTicks } = WORKFLOW_METRICS;
   const histogram = ({ name, ...rest }: MetricDescriptor, boundaries: readonly number[]) => {
     const options: MetricOptions = { ...rest, advice: { explicitBucketBoundaries: [...boundaries] } };
     return meter.createHistogram(name, options);
@@ -44,6 +56,9 @@ export function createWorkflowInstruments(meter: Meter) {
     ended: meter.createCounter(ended.name, ended),
     active: meter.createUpDownCounter(active.name, active),
     open: meter.createGauge(open.name, open),
+    waiting: meter.createGauge(waiting.name, waiting),
+    oldestWait: meter.createGauge(oldestWait.name, oldestWait),
+    skippedTicks: meter.createCounter(skippedTicks.name, skippedTicks),
     attempts: meter.createCounter(attempts.name, attempts),
     duration: histogram(duration, WORKFLOW_DURATION_BUCKETS),
     stepDuration: histogram(stepDuration, STEP_DURATION_BUCKETS),

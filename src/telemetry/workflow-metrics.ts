@@ -1,6 +1,8 @@
 // Workflow metrics. They are recorded directly, because the cost is negligible next to the store write.
 import type { Attributes, Meter } from '@opentelemetry/api';
+import { WAIT_REASONS } from '../ports/workflow-counts.js';
 import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
+import type { SkippedTicks } from '../ports/workflow-telemetry.js';
 import { CardinalityLimiter } from './metric-series.js';
 import { CARDINALITY_OVERFLOW_VALUE } from './semconv.js';
 import { createWorkflowInstruments, type WorkflowInstruments } from './workflow-instruments.js';
@@ -13,12 +15,17 @@ export class WorkflowMetrics {
   readonly #instruments: WorkflowInstruments;
   /** Bounded, because workflows can generate step names. */
   readonly #stepNameLimiter: CardinalityLimiter;
+  /** Bounded, because an application can create a schedule for each customer. */
+  readonly #scheduleLimiter: CardinalityLimiter;
   /** Every workflow name counted so far. */
   readonly #reportedWorkflowNames = new Set<string>();
+  /** Those for which the store has reported waits. A custom store may never do so, and 0 would then be wrong. */
+  readonly #namesWithWaits = new Set<string>();
 
   constructor(meter: Meter, { maxHandlers }: { readonly maxHandlers: number }) {
     this.#instruments = createWorkflowInstruments(meter);
     this.#stepNameLimiter = new CardinalityLimiter(maxHandlers, CARDINALITY_OVERFLOW_VALUE);
+    this.#scheduleLimiter = new CardinalityLimiter(maxHandlers, CARDINALITY_OVERFLOW_VALUE);
   }
 
   /** Returns the function to call when the activation ends. */
@@ -50,7 +57,26 @@ export class WorkflowMetrics {
         const found = counts.find((each) => each.name === name && each.status === status);
         const attributes = { [names.WORKFLOW_NAME]: name, [names.WORKFLOW_STATUS]: status };
         this.#instruments.open.record(found?.count ?? 0, attributes);
+        if (status === 'running') this.#recordWaits(name, found?.waiting);
       }
+  }
+
+  recordSkippedTicks({ workflow, schedule, reason, count }: SkippedTicks): void {
+    this.#instruments.skippedTicks.add(count, {
+      [names.WORKFLOW_NAME]: workflow,
+      [names.SCHEDULE_ID]: this.#scheduleLimiter.valueOrOverflow(schedule),
+      [names.SKIP_REASON]: reason,
+    });
+  }
+
+  #recordWaits(name: string, waiting: WorkflowCount['waiting']): void {
+    if (waiting !== undefined) this.#namesWithWaits.add(name);
+    if (!this.#namesWithWaits.has(name)) return;
+    for (const reason of WAIT_REASONS) {
+      const attributes = { [names.WORKFLOW_NAME]: name, [names.WAIT_REASON]: reason };
+      this.#instruments.waiting.record(waiting?.[reason].count ?? 0, attributes);
+      this.#instruments.oldestWait.record((waiting?.[reason].oldestMs ?? 0) / 1_000, attributes);
+    }
   }
 
   /** Ignores events that are not step attempts, such as the end of a sleep. */

@@ -222,6 +222,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
       logger,
       telemetry: this.telemetry,
       names: this.ownNames,
+      isTypePaused: (name) => this.pausedTypes.has(name),
     });
     for (const name of this.ownNames) this.#presenceByWorkflow.set(name, this.#createPresence(name));
     this.#activationScheduler = this.#createActivationScheduler();

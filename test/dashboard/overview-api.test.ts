@@ -170,7 +170,7 @@ it('the overview names the dependency that is down', async () => {
   expect(await attention()).toMatchObject([{ level: 'error', cause: 'Waiting for bank to recover. Error: HTTP 503' }]);
 });
 
-it('the handler status is "Falling behind" while the backlog keeps growing, but not after a single burst', async () => {
+it('the handler status stays "Running" while a backlog of deferred messages grows', async () => {
   const { world, detail } = await start(defineHandler({ ...base, handle: () => defer(120_000) }));
   const labels: string[] = [];
   for (const messages of [0, 0, 200, 60, 0]) {
@@ -179,7 +179,21 @@ it('the handler status is "Falling behind" while the backlog keeps growing, but 
     labels.push((await detail()).status.label);
   }
 
-  expect(labels).toEqual(['Running', 'Running', 'Running', 'Falling behind', 'Running']);
+  expect(labels).toEqual(['Running', 'Running', 'Running', 'Running', 'Running']);
+});
+
+it('the handler status is "Falling behind" while messages wait for over a minute', async () => {
+  const world = new World();
+  const handle = () => new Promise<Outcome>((resolve) => world.clock.setTimer(10_000, () => resolve(success())));
+  const { detail } = await start(defineHandler({ ...base, concurrency: 1, handle }), world);
+  for (let n = 0; n < 10; n++) await world.publish('orders', n);
+  const labels: string[] = [];
+  for (let step = 0; step < 3; step++) {
+    await world.clock.advanceBy(41_000);
+    labels.push((await detail()).status.label);
+  }
+
+  expect(labels).toEqual(['Running', 'Falling behind', 'Running']);
 });
 
 function standaloneMonitor(world: World, handler: HandlerDefinition): Monitor {

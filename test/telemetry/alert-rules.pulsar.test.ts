@@ -11,6 +11,7 @@ import { prometheusMissing } from '../support/servers/prometheus.js';
 type Series = readonly [metric: string, values: string, labels?: string];
 
 const DURATION_ALERTS = [
+  ['MessagesWaiting', 'pulsework_wait_oldest_age', '0+60x60'],
   ['MessageFailing', 'pulsework_failure_oldest_age', '4000x60'],
   ['HandlerHanging', 'pulsework_run_oldest_age', '400x60'],
   ['OutboxBehind', 'pulsework_outbox_oldest_age', '90x60'],
@@ -19,7 +20,9 @@ const DURATION_ALERTS = [
 const OUTAGES: readonly (readonly [outage: string, alert: string, series: Series])[] = [
   ['all workers are down', 'WorkersDown', ['pulsework_stalls', '0x29 stale']],
   ['all workers stop pushing over OTLP', 'WorkersDown', ['pulsework_stalls', '0x29']],
-  ['a backlog keeps growing', 'BacklogGrowing', ['pulsework_subscription_backlog', '0+50x60']],
+  ...['pulsework_workflows_wait_oldest_age', 'pulsework_workflows_wait_oldest_age_seconds'].map(
+    (name) => [`${name} is high`, 'WorkflowsWaiting', [name, '0+60x60', 'pulsework_wait_reason="worker"']] as const,
+  ),
   ['a worker is stalled', 'WorkerStalled', ['pulsework_stalls', '0x29 1x30']],
   ['a subscription is degraded', 'SubscriptionDegraded', ['pulsework_subscription_degraded', '1x60']],
   ['a subscription is paused', 'SubscriptionPaused', ['pulsework_subscription_paused', '1x60']],
@@ -92,11 +95,27 @@ it.for(OUTAGES)('if %s, only %s fires, although another service is healthy', ([,
   expect(runPromtool(context, tests)).toContain('SUCCESS');
 });
 
-it('no alert fires for a deploy, a short restart or a single burst of messages', (context) => {
+it.for([
+  ['operator', []],
+  ['outage', []],
+  ['held-full', ['MessagesWaiting']],
+] as const)('a long wait during a pause for "%s" adds the alerts %j', ([reason, alerts], context) => {
+  const input = [
+    inputOf('job="billing"', ['pulsework_wait_oldest_age', '0+60x60']),
+    inputOf('job="billing"', ['pulsework_subscription_paused', '1x60', `pulsework_pause_reason="${reason}"`]),
+  ];
+  const firing = [...alerts, 'SubscriptionPaused'].map((alert) => `alertname="Pulsework${alert}",job="billing"`);
+
+  expect(runPromtool(context, [ruleTest(input, firing)])).toContain('SUCCESS');
+});
+
+it('no alert fires for a deploy, a short restart, a short burst of messages or the queue of a limit', (context) => {
   const input = [
     inputOf('job="billing",instance="old"', ['pulsework_stalls', '0x29 stale']),
     inputOf('job="billing",instance="new"', ['pulsework_stalls', '_x29 0x27 stale _ 0x2']),
     inputOf('job="billing",instance="new"', ['pulsework_subscription_backlog', '0x47 5000x13']),
+    inputOf('job="billing",instance="new"', ['pulsework_wait_oldest_age', '_x29 0x17 0+60x13']),
+    inputOf('job="billing"', ['pulsework_workflows_wait_oldest_age', '0+60x60', 'pulsework_wait_reason="limit"']),
   ];
 
   expect(runPromtool(context, [ruleTest(input, [])])).toContain('SUCCESS');

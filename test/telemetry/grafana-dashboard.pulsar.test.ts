@@ -17,7 +17,7 @@ it('each query of the Grafana dashboard returns data from Prometheus', { timeout
   const missing = prometheusMissing();
   context.skip(missing !== undefined, missing);
   const { world, target } = await startWorld();
-  const prometheus = await Prometheus.start(target);
+  const prometheus = await Prometheus.start({ pulsework: [target] });
   onTestFinished(() => prometheus.stop());
   const queries = dashboardQueries();
   const empty = new Set(queries);

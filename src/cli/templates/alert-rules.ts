@@ -13,10 +13,15 @@ groups:
         expr: count by (${SERVICE}) (last_over_time(pulsework_stalls[1d])) unless count by (${SERVICE}) (pulsework_stalls)
         for: 5m
         annotations: { summary: No worker of a service reports metrics }
-      - alert: PulseworkBacklogGrowing
-        expr: max by (${SERVICE}, pulsework_handler) (pulsework_subscription_backlog) > 100 and deriv(max by (${SERVICE}, pulsework_handler) (pulsework_subscription_backlog)[10m:1m]) > 0
-        for: 15m
-        annotations: { summary: A backlog keeps growing }
+      # Delays and backoffs are not waits. A handler that is paused for these reasons has an alert of its own.
+      - alert: PulseworkMessagesWaiting
+        expr: max by (${SERVICE}, pulsework_handler) ({__name__=~"pulsework_wait_oldest_age(_seconds)?"}) > 600 unless max by (${SERVICE}, pulsework_handler) (pulsework_subscription_paused{pulsework_pause_reason=~"operator|outage|broad-failure"}) > 0
+        for: 5m
+        annotations: { summary: Messages wait for over 10 minutes for their handler }
+      - alert: PulseworkWorkflowsWaiting
+        expr: max by (${SERVICE}, pulsework_workflow_name) ({__name__=~"pulsework_workflows_wait_oldest_age(_seconds)?", pulsework_wait_reason="worker"}) > 600
+        for: 5m
+        annotations: { summary: Workflows wait for over 10 minutes for a worker }
       - alert: PulseworkWorkerStalled
         expr: max by (${SERVICE}, pulsework_stall_kind) (pulsework_stalls) > 0
         for: 5m

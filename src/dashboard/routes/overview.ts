@@ -1,7 +1,7 @@
 // The routes of the overview, the handler view and the list of workers.
-import { Monitor } from '../../operations/monitor/monitor.js';
+import { Monitor, type WorkflowFigures } from '../../operations/monitor/monitor.js';
 import { readOutboxBacklog } from '../../operations/monitor/outbox-figures.js';
-import type { WorkflowSummary } from '../../operations/monitor/types.js';
+import { buildWorkflowWaits } from '../../operations/monitor/waiting.js';
 import { WorkerReportCollector } from '../../operations/monitor/worker-snapshots.js';
 import type { DashboardContext } from '../context.js';
 import { deadLetterServiceOf } from '../dead-letter-service.js';
@@ -45,12 +45,14 @@ export function overviewRoutes(context: DashboardContext): Route[] {
   ];
 }
 
-async function summarizeWorkflows(context: DashboardContext): Promise<WorkflowSummary[]> {
+async function summarizeWorkflows(context: DashboardContext): Promise<WorkflowFigures[]> {
   const operations = context.getOrCreateService(workflowOperations);
   const names = operations.workflowNames;
-  const counts = await operations.countUnfinished(names);
+  const counts = await operations.countUnfinished(names, 'countWaiting');
+  const waits = buildWorkflowWaits(counts, await operations.listPausedTypes());
   return names.map((name) => ({
     name,
+    waits: waits.filter((row) => row.name === name),
     outputs: operations.outputsOf(name).map((topic) => context.startPlan().fullName(topic)),
     counts: Object.fromEntries(counts.filter((each) => each.name === name).map(({ status, count }) => [status, count])),
   }));

@@ -4,6 +4,7 @@ import type { JournalError } from '../../core/records/workflow-journal.js';
 import { renderValueNonBlocking } from '../../operations/render-value.js';
 import { canRetry } from '../../operations/workflows/actions.js';
 import { describeErrorOrWait, describeScheduleTiming } from '../../operations/workflows/descriptions.js';
+import type { RelatedRuns } from '../../operations/workflows/related-runs.js';
 import type { Span, SpanAttempt } from '../../operations/workflows/spans.js';
 import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
@@ -19,6 +20,7 @@ import type { WorkflowPage } from '../../operations/workflows/workflow-operation
 /** Only the latest attempts of a step are sent. */
 const MAX_ATTEMPTS_SHOWN = 50;
 const MAX_LINE_LENGTH = 200;
+const MAX_CHILDREN_SHOWN = 20;
 
 export interface WorkflowRow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs' | 'endedMs'> {
   readonly detail: string | undefined;
@@ -51,6 +53,11 @@ export interface WorkflowView
   readonly attributes: readonly { readonly name: string; readonly value: string; readonly isSearchable: boolean }[];
   /** Suggestions for a signal's name, the awaited ones first. */
   readonly signals: readonly string[];
+}
+
+export interface RelatedView extends RelatedRuns {
+  /** The children that are left out. The timeline has them all. */
+  readonly moreChildren: number;
 }
 
 export interface SpanRow extends Omit<Span, 'input' | 'value' | 'error' | 'heartbeat' | 'attempts'> {
@@ -113,6 +120,15 @@ export async function workflowView(
     parent,
     attributes: redactAttributes(record, redact),
     signals: [...new Set([...awaited, ...(declaredSignals ?? [])])],
+  };
+}
+
+export function relatedView({ children, forks, queue }: RelatedRuns, redact: Redact | undefined): RelatedView {
+  return {
+    children: children?.slice(0, MAX_CHILDREN_SHOWN),
+    moreChildren: Math.max(0, (children?.length ?? 0) - MAX_CHILDREN_SHOWN),
+    forks,
+    queue: queue && { ...queue, limit: previewText(queue.limit, redact) },
   };
 }
 

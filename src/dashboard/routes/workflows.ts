@@ -7,6 +7,7 @@ import {
   type UntypedWorkflowHandle,
 } from '../../operations/workflows/actions.js';
 import { selectWorkflows } from '../../operations/workflows/bulk-actions.js';
+import { findRelatedRuns } from '../../operations/workflows/related-runs.js';
 import { describeRerun } from '../../operations/workflows/rerun-warnings.js';
 import { buildWorkflowSpans, type Span } from '../../operations/workflows/spans.js';
 import { WorkflowOperations, type WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
@@ -18,6 +19,7 @@ import { ReadCache } from '../read-cache.js';
 import { parseForkPoint, workflowChangeRoutes } from './workflow-changes.js';
 import {
   historyPreview,
+  relatedView,
   scheduleRow,
   spanRow,
   spanView,
@@ -134,6 +136,14 @@ function readRoutes(operations: WorkflowOperations, reads: ReadCache, { clock }:
         nowMs: clock.now(),
         spans: spans.map((span) => spanRow(span, redact)),
       };
+    }),
+    getRoute('workflows/related', async (request) => {
+      const { spans, ...record } = await spansOf(request);
+      const { name, id, seed, status } = record;
+      const related = await reads.get(['related', name, id, seed, status], () =>
+        findRelatedRuns(operations, record, spans),
+      );
+      return relatedView(related, operations.redactRuleFor(name));
     }),
     getRoute('workflows/span', async (request) => {
       const { name, run, spans } = await spansOf(request);

@@ -1,5 +1,6 @@
 // Lists the problems of an application, most serious first.
 import { localName } from '../../core/message/topic-name.js';
+import { affectedWorkflowsOf } from '../../ports/affected-workflows.js';
 import { exactKindOf, type ExactStallKind } from '../../ports/operation-stall-tracker.js';
 import type { StallHealth } from '../../ports/runtime-view.js';
 import type { KnownWorker } from '../workers/worker-status-watcher.js';
@@ -12,10 +13,12 @@ import type {
   HandlerSummary,
   OutboxFigures,
   TableFigures,
+  WaitRow,
   WorkerScope,
   WorkerShare,
   WorkflowProblem,
 } from './types.js';
+import { buildLongWaitItems, buildWorkflowStallItems } from './workflow-items.js';
 
 type HandlerFacts = Pick<HandlerSummary, 'name' | 'label' | 'status' | 'worker'>;
 
@@ -33,6 +36,7 @@ export interface AttentionInputs {
   readonly brokerError: string | undefined;
   readonly deadLetters: ReadResult<readonly DeadLetterCount[] | undefined>;
   readonly workflows: ReadResult<readonly WorkflowProblem[]>;
+  readonly workflowWaits?: readonly WaitRow[] | undefined;
   /** The reason of a handler's latest permanent failure. */
   readonly lastPermanentFailureOf: (handler: string) => string | undefined;
   /** Redacts a text that belongs to no single handler. */
@@ -53,18 +57,23 @@ const STALL_TITLES: Readonly<Record<ExactStallKind, string>> = {
 };
 
 export function buildAttentionItems(inputs: AttentionInputs): AttentionItem[] {
-  const { redactText } = inputs;
+  const { redactText, workflowWaits = [] } = inputs;
   // A cause that stalls many handlers appears once.
   const shared = inputs.stalls.filter(({ kind, subscription }) => kind === 'connection' || subscription === undefined);
   const reasons = new Set(shared.map(({ reason }) => redactText(reason)));
   const items = [
-    ...buildStallItems(shared, inputs),
+    ...buildStallItems(
+      shared.filter((stall) => affectedWorkflowsOf(stall) === undefined),
+      inputs,
+    ),
+    ...buildWorkflowStallItems(shared, workflowWaits, redactText),
     ...buildReadErrorItems(inputs),
     ...inputs.handlers.flatMap(buildHandlerItems).filter(({ cause }) => !reasons.has(redactText(cause))),
     ...inputs.handlers.flatMap((handler) => buildFullBufferItems(handler, inputs.workerScope)),
     ...buildWorkerItems(inputs),
     ...buildOutboxItems(inputs),
     ...inputs.tables.flatMap((table) => buildTableItems(table, inputs.workerScope)),
+    ...workflowWaits.flatMap(buildLongWaitItems),
     ...(inputs.workflows.value ?? []).map(buildWorkflowItem),
     ...(inputs.deadLetters.value ?? []).flatMap((queue) => buildDeadLetterItems(queue, inputs)),
   ];

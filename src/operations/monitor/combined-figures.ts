@@ -54,6 +54,7 @@ function mergeHealth(all: readonly ReportedHealth[]): ReportedHealth {
   const state = states.find((each) => all.some((health) => health.state === each)) ?? 'draining';
   const example = all.find((health) => health.state === state);
   const runAges = all.flatMap(({ oldestRunMs }) => oldestRunMs ?? []);
+  const waits = all.flatMap(({ oldestWaitMs }) => oldestWaitMs ?? []);
   return {
     state,
     reason: example?.reason,
@@ -64,6 +65,7 @@ function mergeHealth(all: readonly ReportedHealth[]): ReportedHealth {
     running: sumOf(all, ({ running }) => running),
     blocked: sumOf(all, ({ blocked }) => blocked),
     oldestRunMs: runAges.length === 0 ? undefined : Math.max(...runAges),
+    oldestWaitMs: waits.length === 0 ? undefined : Math.max(...waits),
   };
 }
 

@@ -15,7 +15,7 @@ import { BrokerStatsPoll, countDeadLetters, sumIfAllDefined } from './broker-sta
 import { CachedRead, type ReadResult } from './cached-read.js';
 import { FormerRetryTopicCache } from './former-retry-topic-cache.js';
 import { mergeReportFigures, mergeReportLists } from './combined-figures.js';
-import { compareByUrgency, computeHandlerStatus } from './handler-status.js';
+import { compareByUrgency } from './handler-status.js';
 import { judgeOutbox, type StoredBacklog } from './outbox-figures.js';
 import { createStatsReader, type TopicStatsReader } from './topic-stats.js';
 import type {
@@ -25,10 +25,12 @@ import type {
   HandlerSummary,
   Overview,
   SubscriptionSample,
+  WaitRow,
   WorkerList,
   WorkflowProblem,
   WorkflowSummary,
 } from './types.js';
+import { buildHandlerWaits, computeStatusWithWaits } from './waiting.js';
 import { buildWorkerRows } from './worker-rows.js';
 import {
   snapshotLocalWorker,
@@ -45,6 +47,10 @@ const MAX_REFRESH_MS = seconds(30);
 /** Counting scans all unfinished workflows. */
 const WORKFLOW_COUNT_REFRESH_MS = seconds(15);
 
+export interface WorkflowFigures extends WorkflowSummary {
+  readonly waits?: readonly WaitRow[] | undefined;
+}
+
 export interface MonitorOptions {
   /** The current handlers, whether or not they run in this process. */
   readonly getStartPlan: () => StartPlan;
@@ -59,7 +65,7 @@ export interface MonitorOptions {
   readonly countDeadLetters: () => Promise<readonly Omit<DeadLetterCount, 'handlers'>[]>;
   readonly countLettersByOwner?: CountByOwner | undefined;
   readonly workflowProblems: () => Promise<readonly WorkflowProblem[]>;
-  readonly workflowSummaries: () => Promise<readonly WorkflowSummary[]>;
+  readonly workflowSummaries: () => Promise<readonly WorkflowFigures[]>;
   /** Undefined if the application has no outbox. */
   readonly readOutbox: (() => Promise<StoredBacklog>) | undefined;
 }
@@ -78,7 +84,7 @@ export class Monitor {
   readonly #brokerStats: CachedRead<BrokerStatsPoll>;
   readonly #deadLetterCounts: CachedRead<readonly DeadLetterCount[] | undefined>;
   readonly #workflowProblems: CachedRead<readonly WorkflowProblem[]>;
-  readonly #workflowSummaries: CachedRead<readonly WorkflowSummary[]>;
+  readonly #workflowSummaries: CachedRead<readonly WorkflowFigures[]>;
   readonly #outboxBacklog: CachedRead<StoredBacklog> | undefined;
   readonly #subscriptionHistoryByHandler: Map<string, readonly SubscriptionSample[]> = new Map();
   readonly #closeController: AbortController = new AbortController();
@@ -131,12 +137,19 @@ export class Monitor {
         .find(({ finalFailure }) => finalFailure !== undefined)?.finalFailure;
     const redactText = (text: string): string => redactAndTruncate(text, plans);
     const outbox = judgeOutbox(stored, workerSnapshot.outboxes, redactText);
+    const handlerWaits = handlers.flatMap((handler) => {
+      const reports = plans.flatMap((plan) => (plan.name === handler.name ? workerSnapshot.reportsOf(plan) : []));
+      const { backlog } = reportedBacklogHistory(reports, handler.subscription?.backlog).at(-1) ?? {};
+      return buildHandlerWaits({ ...handler, backlog });
+    });
+    const workflowWaits = summaries.value?.flatMap(({ waits = [] }) => waits) ?? [];
     const attention = buildAttentionItems({
       ...workerSnapshot,
       ...{
         handlers,
         deadLetters,
         workflows,
+        workflowWaits,
         outbox,
         connectionError,
         redactText,
@@ -154,7 +167,8 @@ export class Monitor {
       isLoading:
         workerSnapshot.state === 'loading' || [brokerStatsPoll, deadLetters, workflows, stored].some(isAwaited),
       handlers,
-      workflows: summaries.value ?? [],
+      workflows: summaries.value?.map(({ waits: _waits, ...summary }) => summary) ?? [],
+      waiting: [...handlerWaits, ...workflowWaits],
       outbox,
       ...(workerSnapshot.tables.length > 0 && { tables: workerSnapshot.tables }),
       publishedPerSecond: Object.fromEntries(brokerStatsPoll.value?.publishRateByTopic ?? []),
@@ -241,7 +255,7 @@ export class Monitor {
       ),
       ...figures,
       deadLetters: queues && sumIfAllDefined(queues.map(({ count }) => count)),
-      status: computeHandlerStatus({ ...figures, sources, workerScope, knowsAllWorkers, history, reportedHistory }),
+      status: computeStatusWithWaits({ ...figures, sources, workerScope, knowsAllWorkers, history, reportedHistory }),
     };
   }
 

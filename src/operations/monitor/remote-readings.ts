@@ -10,7 +10,8 @@ import { listProblemGroups } from '../workflows/problem-groups.js';
 import { BrokerStatsPoll, countDeadLetters } from './broker-stats-poll.js';
 import { readOnce, type ReadResult } from './cached-read.js';
 import { createStatsReader, type TopicStatsReader } from './topic-stats.js';
-import type { DeadLetterCount, SubscriptionFigures, WorkflowProblem } from './types.js';
+import type { DeadLetterCount, SubscriptionFigures, WaitRow, WorkflowProblem } from './types.js';
+import { buildWorkflowWaits } from './waiting.js';
 
 export interface RemoteReadings {
   /** By handler name. Empty without the admin API. */
@@ -18,6 +19,8 @@ export interface RemoteReadings {
   readonly brokerError: string | undefined;
   readonly deadLetters: ReadResult<readonly DeadLetterCount[]>;
   readonly workflows: ReadResult<readonly WorkflowProblem[]>;
+  /** Undefined if the workflow store was not read. */
+  readonly workflowWaits?: readonly WaitRow[] | undefined;
 }
 
 /** A read that fails is part of the result. */
@@ -33,15 +36,22 @@ export async function takeRemoteReadings(
   const read = typeof reader === 'function' ? reader : undefined;
   const poll = new BrokerStatsPoll(start, undefined, undefined);
   const browser = new LetterBrowser(() => start);
-  const [{ error }, deadLetters, workflows] = await Promise.all([
+  const [{ error }, deadLetters, { value, ...failure }] = await Promise.all([
     readOnce(clock, poll.run(read, [])),
     readOnce(clock, readDeadLetters(start, read, browser)),
-    readOnce(clock, readWorkflowProblems(config, start)),
+    readOnce(clock, readWorkflows(config, start)),
   ]);
   finished.abort();
   browser.close();
   const brokerError = error ?? poll.errorByHandler.values().next().value;
-  return { subscriptions: poll.subscriptionStatsByHandler, brokerError, deadLetters, workflows };
+  const workflows = { ...failure, value: value?.problems ?? [] };
+  return {
+    subscriptions: poll.subscriptionStatsByHandler,
+    brokerError,
+    deadLetters,
+    workflows,
+    workflowWaits: value?.waits,
+  };
 }
 
 async function readDeadLetters(
@@ -54,23 +64,26 @@ async function readDeadLetters(
   return countDeadLetters(start, source, (queue) => browser.countLettersByOwner(queue));
 }
 
-async function readWorkflowProblems(
+async function readWorkflows(
   { workflows, workflowCodec }: PulseworkConfig,
   { options }: StartPlan,
-): Promise<readonly WorkflowProblem[]> {
-  if (workflows === undefined || workflows.store.name === 'memory') return [];
+): Promise<{ readonly problems: readonly WorkflowProblem[]; readonly waits: readonly WaitRow[] } | undefined> {
+  if (workflows === undefined || workflows.store.name === 'memory') return undefined;
   const { declaredWorkflows } = new WorkflowHandlers(workflows, workflowCodec);
   const stored = await openStoredWorkflows(workflows.store, declaredWorkflows, { ...options, workflowCodec });
-  if (stored === undefined) return [];
+  if (stored === undefined) return undefined;
+  const workflowNames = [...new Set(declaredWorkflows.map(({ name }) => name))].toSorted();
   try {
-    return await listProblemGroups({
-      workflowNames: [...new Set(declaredWorkflows.map(({ name }) => name))].toSorted(),
+    const problems = await listProblemGroups({
+      workflowNames,
       redactRuleFor: () => workflows.redact,
       async search({ limit, ...filter }) {
         const records = await stored.records.runs.list({ ...filter, order: stored.newestFirst, limit: limit + 1 });
         return { records: records.slice(0, limit), hasMore: records.length > limit };
       },
     });
+    const counts = await stored.records.runs.countWaiting(workflowNames);
+    return { problems, waits: buildWorkflowWaits(counts, [...(await stored.records.typePauses.list()).keys()]) };
   } finally {
     await stored.close();
   }

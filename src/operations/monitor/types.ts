@@ -119,6 +119,22 @@ export interface WorkflowSummary {
   readonly counts: Readonly<Record<string, number>>;
 }
 
+/** The messages of one handler, or the running workflows of one type, that wait for the same thing. */
+export interface WaitRow {
+  readonly kind: 'handler' | 'workflow';
+  readonly name: string;
+  readonly label: string;
+  /** Messages wait for their `handler` or a `delay`. Workflows wait for a `worker`, a `limit` or an `event`. */
+  readonly reason: 'handler' | 'delay' | 'worker' | 'limit' | 'event';
+  /** Undefined if the backlog is not known. */
+  readonly count: number | undefined;
+  /** Set if the count may include delayed messages, which only the admin API can tell apart. */
+  readonly isUpperBound?: true | undefined;
+  /** The longest wait. Undefined for work that could not have run yet, or if no worker reports it. */
+  readonly oldestMs?: number | undefined;
+  readonly isPaused?: true | undefined;
+}
+
 export interface OutboxBacklog {
   /** Counted up to 100,000. */
   readonly waiting: number;
@@ -194,7 +210,7 @@ export interface AttentionItem {
     | { readonly view: 'workers' }
     | { readonly view: 'handler'; readonly handler: string }
     | { readonly view: 'dead-letters'; readonly handler: string | undefined }
-    | { readonly view: 'workflows'; readonly workflow: string; readonly status: string };
+    | { readonly view: 'workflows'; readonly workflow: string; readonly status: string; readonly isFailing?: true };
 }
 
 /** Which figures this process can provide. */
@@ -214,6 +230,8 @@ export interface Overview extends StatsAvailability {
   readonly handlers: readonly HandlerSummary[];
   /** Empty while the workflow store has not answered. */
   readonly workflows: readonly WorkflowSummary[];
+  /** Handlers first. Omits what nothing waits for. */
+  readonly waiting: readonly WaitRow[];
   /** Undefined if the application has no outbox. */
   readonly outbox: OutboxFigures | undefined;
   /** Omitted if no worker in scope has a table. */

@@ -7,10 +7,11 @@ import { handlerLabelOf } from '../handler-labels.js';
 import { buildAttentionItems } from '../monitor/attention.js';
 import { reportedBacklogHistory, trendOf, type BacklogTrend } from '../monitor/backlog-trend.js';
 import type { WorkerHandlerReport } from '../monitor/combined-figures.js';
-import { compareByUrgency, computeHandlerStatus } from '../monitor/handler-status.js';
+import { compareByUrgency } from '../monitor/handler-status.js';
 import type { RemoteReadings } from '../monitor/remote-readings.js';
 import { combineTables } from '../monitor/table-figures.js';
-import type { AttentionItem, HandlerStatus, OutboxFigures, SubscriptionFigures } from '../monitor/types.js';
+import type { AttentionItem, HandlerStatus, OutboxFigures, SubscriptionFigures, WaitRow } from '../monitor/types.js';
+import { buildHandlerWaits, computeStatusWithWaits } from '../monitor/waiting.js';
 import { groupReportsByHandler } from '../monitor/worker-rows.js';
 import type { HandlerRow } from './status-summary.js';
 import type { KnownWorker } from './worker-status-watcher.js';
@@ -27,20 +28,25 @@ interface AssessmentInputs extends RemoteReadings {
   readonly outbox: OutboxFigures | undefined;
 }
 
-export function assessStatus<Row extends HandlerRow>(
-  rows: readonly Row[],
-  inputs: AssessmentInputs,
-): { readonly handlers: readonly (Row & BacklogFigures)[]; readonly problems: readonly AttentionItem[] } {
-  const { workers, plans, subscriptions } = inputs;
+interface Assessment<Row> {
+  readonly handlers: readonly (Row & BacklogFigures)[];
+  readonly waiting: readonly WaitRow[];
+  readonly problems: readonly AttentionItem[];
+}
+
+export function assessStatus<Row extends HandlerRow>(rows: readonly Row[], inputs: AssessmentInputs): Assessment<Row> {
+  const { workers, plans, subscriptions, workflowWaits } = inputs;
   const reportsOf = groupReportsByHandler(workers);
   const reports = workers.filter(({ isMissing }) => !isMissing).map(({ report }) => report);
   const assessed = rows.map((row) => {
     const [name, plan] = [distinctNameOf(row, rows), findPlan(plans, row)];
     const label = plan !== undefined && name === plan.name ? handlerLabelOf(plan) : name;
-    const { status, ...backlog } = assessHandler(row, reportsOf(row), plan && subscriptions.get(plan.name));
+    const subscription = plan && subscriptions.get(plan.name);
+    const { status, ...backlog } = assessHandler(row, reportsOf(row), subscription);
     // The row keeps a problem that the workers report, because `--strict` fails for it.
     const shown = { ...row, ...backlog, status: row.status.level === 'ok' ? status : row.status };
-    return { name, label, shown, worker: row.figures, status: status.level === 'ok' ? row.status : status };
+    const facts = { name, label, worker: row.figures, pause: row.pause, subscription, backlog: backlog.backlog };
+    return { ...facts, shown, status: status.level === 'ok' ? row.status : status };
   });
   const problems = buildAttentionItems({
     ...inputs,
@@ -56,7 +62,8 @@ export function assessStatus<Row extends HandlerRow>(
         .flatMap((plan) => (plan.name === handler ? reportsOf(handlerIdentityOf(plan)) : []))
         .find(({ finalFailure }) => finalFailure !== undefined)?.finalFailure,
   });
-  return { handlers: assessed.map(({ shown }) => shown), problems };
+  const waiting = [...assessed.flatMap(buildHandlerWaits), ...(workflowWaits ?? [])];
+  return { handlers: assessed.map(({ shown }) => shown), waiting, problems };
 }
 
 export function findPlan(plans: readonly HandlerPlan[], handler: HandlerIdentity): HandlerPlan | undefined {
@@ -79,7 +86,7 @@ function assessHandler(
   const reportedHistory = reportedBacklogHistory(sources, subscription?.backlog);
   const facts = { sources, worker, pause, subscription, reportedHistory, history: [] };
   return {
-    status: computeHandlerStatus({ ...facts, workerScope: 'workers', knowsAllWorkers: true }),
+    status: computeStatusWithWaits({ ...facts, workerScope: 'workers', knowsAllWorkers: true }),
     backlog: reportedHistory.at(-1)?.backlog,
     backlogTrend: trendOf(reportedHistory),
   };

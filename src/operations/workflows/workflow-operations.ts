@@ -41,6 +41,8 @@ export interface StatusCount {
   readonly count: number;
   /** Whether there are more than `count`. */
   readonly isCapped: boolean;
+  /** The running workflows that wait for a limit, if there are any. */
+  readonly queued?: number | undefined;
 }
 
 /** A store counts only unfinished workflows, so ended ones are listed up to this number. */
@@ -108,6 +110,17 @@ export class WorkflowOperations {
     return this.#registrationOf(name).host.records.quiet.typePauses.has(name);
   }
 
+  countAhead(record: WorkflowRecord): Promise<number | undefined> {
+    return this.#registrationOf(record.name).host.records.quiet.runs.countAhead(record);
+  }
+
+  async listPausedTypes(): Promise<readonly string[]> {
+    const paused: string[] = [];
+    for (const host of new Set(this.workflowNames.map((name) => this.#registrationOf(name).host)))
+      paused.push(...(await host.records.quiet.typePauses.list()).keys());
+    return paused;
+  }
+
   /** The events that the workflow has not consumed. */
   async inboxOf(record: WorkflowRecord): Promise<readonly InboxItem[]> {
     const { name, id } = record;
@@ -126,22 +139,26 @@ export class WorkflowOperations {
     return listProblemGroups(this);
   }
 
-  /** Omits zero counts. */
-  async countUnfinished(names: readonly string[] = this.workflowNames): Promise<readonly WorkflowCount[]> {
+  /** Omits zero counts. @param method `countWaiting` adds the waits, at a higher cost */
+  async countUnfinished(
+    names: readonly string[] = this.workflowNames,
+    method: 'countUnfinished' | 'countWaiting' = 'countUnfinished',
+  ): Promise<readonly WorkflowCount[]> {
     const counts: WorkflowCount[] = [];
     for (const host of new Set(names.map((name) => this.#registrationOf(name).host))) {
       const own = names.filter((name) => this.#registrationOf(name).host === host);
-      counts.push(...(await host.records.quiet.runs.countUnfinished(own)));
+      counts.push(...(await host.records.quiet.runs[method](own)));
     }
     return counts;
   }
 
   /** @param name one workflow, instead of all. */
   async countByStatus(name: string | undefined): Promise<readonly StatusCount[]> {
-    const unfinished = await this.countUnfinished(name === undefined ? undefined : [name]);
+    const unfinished = await this.countUnfinished(name === undefined ? undefined : [name], 'countWaiting');
+    const queued = unfinished.reduce((sum, { waiting }) => sum + (waiting?.limit.count ?? 0), 0);
     const counts = (['running', 'blocked', 'stuck'] as const).map((status): StatusCount => {
       const count = unfinished.reduce((sum, each) => sum + (each.status === status ? each.count : 0), 0);
-      return { status, count, isCapped: false };
+      return { status, count, isCapped: false, ...(status === 'running' && queued > 0 && { queued }) };
     });
     for (const status of ['failed', 'completed', 'cancelled', 'terminated'] as const) {
       const { records, hasMore } = await this.search({ name, status, limit: MAX_COUNTED_PER_END_STATUS });

@@ -167,6 +167,7 @@ export class TelemetryHost {
       ...hook('startActivation'),
       ...hook('onWorkflow'),
       ...hook('onWorkflowCounts'),
+      ...hook('onTicksSkipped'),
       ...hook('onDrain'),
       ...hook('onClose'),
     };

@@ -101,6 +101,12 @@ export class KeyQueues {
     this.#updateFullKeySets(key, this.countQueuedBehind(head));
   }
 
+  /** Whether the record has had to wait for a retry, a delay or an operator, or is queued behind such a record. */
+  hasDelayedHead(record: DeliveryRecord): boolean {
+    const key = this.#keysWithDelayedHead.size > 0 ? this.keyOf(record) : undefined;
+    return key !== undefined && this.#keysWithDelayedHead.has(key);
+  }
+
   /** Removes the settled head and returns the new head, if any. */
   removeHead(record: DeliveryRecord): DeliveryRecord | undefined {
     const key = this.keyOf(record);

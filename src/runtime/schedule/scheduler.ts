@@ -54,7 +54,7 @@ export interface SchedulerOptions {
 
 type SchedulerHealth = Pick<
   SubscriptionHealth,
-  'running' | 'pendingSettlements' | 'kept' | 'blocked' | 'waitingKeys' | 'fullKey' | 'throttled'
+  'running' | 'pendingSettlements' | 'kept' | 'blocked' | 'waitingKeys' | 'fullKey' | 'throttled' | 'oldestWaitMs'
 >;
 
 export class Scheduler {
@@ -137,7 +137,7 @@ export class Scheduler {
   }
 
   health(): SchedulerHealth {
-    const { slots, plan } = this.#options;
+    const { slots, plan, registry } = this.#options;
     const running = Math.min(slots.occupiedCount, plan.maxInFlight);
     return {
       running,
@@ -147,6 +147,7 @@ export class Scheduler {
       waitingKeys: this.#keyQueues?.waitingKeyCount ?? 0,
       fullKey: this.limits.keyWithFullQueue,
       throttled: this.#readyDeliveries.throttledCount,
+      oldestWaitMs: registry.oldestWaitMs((record) => this.#keyQueues?.hasDelayedHead(record) === true),
     };
   }
 

@@ -6,6 +6,7 @@ import type { Outcome } from '../../core/outcome/outcome.js';
 import type { RedeliverSettlement } from '../../core/outcome/settlement.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { RunObserver } from '../../ports/telemetry.js';
+import { deliverAtMsOf } from '../../core/message/deliver-at.js';
 import type { ArrivedMessage } from './arrived-message.js';
 import { NO_FAILURES, withFailedAttempt, withUncountedRedelivery, type FailureHistory } from './failure-histories.js';
 import type { PendingSettlement } from './pending-settlement.js';
@@ -155,6 +156,17 @@ export class DeliveryRecord {
       this.#retryDueMs === 0 &&
       this.#pendingSettlement === undefined
     );
+  }
+
+  /**
+   * The time from when the message could have run until its start, or until now. Undefined while it is delayed, and for
+   * a redelivery without a due time, which may follow a backoff of any length.
+   */
+  waitedMs(nowMs: number): number | undefined {
+    const { state, message, dueMs } = this;
+    if ((state !== 'queued' && state !== 'running') || (message.redeliveryCount > 0 && dueMs === 0)) return undefined;
+    const readyMs = Math.max(message.publishTimeMs, deliverAtMsOf(message), dueMs);
+    return Math.max(0, (state === 'running' ? this.#runStartedMs : nowMs) - readyMs);
   }
 
   get payloadBytes(): number {

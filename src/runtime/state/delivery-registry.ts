@@ -145,6 +145,17 @@ export class DeliveryRegistry {
     return oldestMs === Infinity ? undefined : oldestMs;
   }
 
+  /** The longest wait of a queued or running message, in milliseconds. */
+  oldestWaitMs(isExcluded: (record: DeliveryRecord) => boolean): number | undefined {
+    const nowMs = this.#clock.now();
+    let oldestMs = -1;
+    for (const record of this.#records()) {
+      const waitedMs = record.waitedMs(nowMs) ?? -1;
+      if (waitedMs > oldestMs && !isExcluded(record)) oldestMs = waitedMs;
+    }
+    return oldestMs < 0 ? undefined : oldestMs;
+  }
+
   /** Why a message in this worker still waits for its dead letter to be stored, if one does. */
   get deadLetterStall(): StallCause | undefined {
     for (const { pending } of this.#records()) {

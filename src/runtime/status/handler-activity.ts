@@ -132,8 +132,8 @@ export class HandlerActivity implements RunListener {
     const { plan } = runner;
     const now = this.#snapshotCounters();
     const shown = (text: string | undefined): string | undefined => text && redactAndTruncate(text, [plan]);
-    const { state, reason, warning, pausedBy, dependenciesDown, running, blocked, fullKey, oldestRunMs } =
-      runner.health();
+    const health = runner.health();
+    const { state, reason, warning, pausedBy, dependenciesDown, running, blocked, fullKey, oldestRunMs } = health;
     return {
       ...handlerIdentityOf(plan),
       consumerName: plan.spec.consumerName,
@@ -149,6 +149,7 @@ export class HandlerActivity implements RunListener {
       }),
       health: {
         ...{ state, pausedBy, dependenciesDown, running, blocked, oldestRunMs },
+        oldestWaitMs: health.oldestWaitMs ?? 0,
         reason: shown(reason),
         warning: shown(warning),
         fullKey: fullKey && formatKeyForDisplay(fullKey, plan),

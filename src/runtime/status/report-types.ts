@@ -1,5 +1,6 @@
 // The status that a worker reports about itself. It contains only JSON values, and its texts are redacted.
-import type { OutboxHealth, StallHealth, SubscriptionHealth, TableHealth } from '../../ports/runtime-view.js';
+import type { ReportedStall } from '../../ports/affected-workflows.js';
+import type { OutboxHealth, SubscriptionHealth, TableHealth } from '../../ports/runtime-view.js';
 import type { EventType } from '../../core/handler/routing.js';
 import type { CountedOutcome, OutcomeCounts } from '../hooks/outcome-counter.js';
 import type { FullBuffer } from '../schedule/full-buffer.js';
@@ -60,7 +61,10 @@ export interface HandlerIdentity {
 export type ReportedHealth = Pick<
   SubscriptionHealth,
   'state' | 'reason' | 'warning' | 'pausedBy' | 'dependenciesDown' | 'running' | 'blocked' | 'fullKey' | 'oldestRunMs'
->;
+> & {
+  /** 0 if nothing waits. Pulsework 1.3 does not send it. */
+  readonly oldestWaitMs?: number | undefined;
+};
 
 export interface ReportedRouting {
   readonly types: readonly EventType[];
@@ -135,7 +139,7 @@ export interface WorkerReport {
   /** Why the worker does not receive commands. */
   readonly controlError: string | undefined;
   readonly handlers: readonly HandlerReport[];
-  readonly stalls: readonly StallHealth[];
+  readonly stalls: readonly ReportedStall[];
   readonly outbox: ReportedOutbox | undefined;
   /** Omitted if the worker has none. */
   readonly tables?: readonly TableHealth[] | undefined;

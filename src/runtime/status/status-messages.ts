@@ -75,6 +75,7 @@ const isHandlerReport = objectGuard({
     blocked: isNumber,
     fullKey: optional(isString),
     oldestRunMs: optional(isNumber),
+    oldestWaitMs: optional(isNumber),
   }),
   backlogs: optional(listOf(objectGuard({ ageMs: isNumber, entries: isNumber }))),
   fullBuffer: optional(
@@ -123,6 +124,7 @@ const isWorkerReport = objectGuard({
       reason: isString,
       subscription: optional(isString),
       durationMs: isNumber,
+      workflows: optional(objectGuard({ name: isString, problem: isString, idHashes: listOf(isString) })),
     }),
   ),
   outbox: optional(

@@ -5,6 +5,7 @@ import { VERSION } from '../../core/base/version.js';
 import { endsWithin } from '../../core/base/waits.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
+import { affectedWorkflowsOf } from '../../ports/affected-workflows.js';
 import type { OutboxHealth, StallHealth, TableHealth } from '../../ports/runtime-view.js';
 import type { Publisher, Stall } from '../../ports/transport.js';
 import type { StartPlan } from '../plan/start-checks.js';
@@ -99,9 +100,11 @@ export class StatusReporter {
       state: this.#state ?? 'running',
       controlError: this.commandListener.readErrorMessage,
       handlers: [...activity.activityByHandler.values()].map((handler) => handler.buildReport(limits)),
-      stalls: [...distinctStalls.values()]
-        .slice(0, MAX_REPORTED_STALLS)
-        .map((stall) => ({ ...stall, reason: redactAndTruncate(stall.reason, plans) })),
+      stalls: [...distinctStalls.values()].slice(0, MAX_REPORTED_STALLS).map((stall) => ({
+        ...stall,
+        reason: redactAndTruncate(stall.reason, plans),
+        workflows: affectedWorkflowsOf(stall),
+      })),
       outbox: outbox && {
         ...{ role: outbox.role, waiting: outbox.waiting, oldestMs: outbox.oldestMs, refused: outbox.refused },
         reason: outbox.reason && redactAndTruncate(outbox.reason, plans),

@@ -2,6 +2,7 @@
 import { minutes } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import { MAX_AFFECTED_WORKFLOWS, type AffectedWorkflows } from '../../ports/affected-workflows.js';
 import type { Clock } from '../../ports/clock.js';
 import { OperationStalls, type OperationStallsOptions } from '../../ports/operation-stalls.js';
 import type { WorkflowFilter, WorkflowKey } from '../../ports/workflow-store.js';
@@ -9,6 +10,7 @@ import { describeKey } from '../define/workflow-errors.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 import { describeCommand } from '../replay/command.js';
 import type { StepCommand } from '../replay/commands/step.js';
+import { shortHash } from '../values/run-values.js';
 
 const HANGING_AFTER_MINUTES = 10;
 const QUEUED_FOR_MINUTES = 15;
@@ -22,10 +24,15 @@ const CHECK_INTERVAL_MS = minutes(1);
 const QUEUE_PAGE_SIZE = 100;
 const QUEUE_PAGES_PER_CHECK = 10;
 
+/** A workflow type, or one of its workflows, and its problem. */
+interface Subject extends Omit<AffectedWorkflows, 'idHashes'> {
+  readonly id?: string | undefined;
+}
+
 export class TroubleMonitor {
   readonly #clock: Clock;
   readonly #stalls: OperationStalls<string>;
-  readonly #expiryMsByReport: Map<string, number> = new Map();
+  readonly #reports: Map<string, Subject & { readonly expiryMs: number }> = new Map();
   readonly #runningSteps: Map<StepCommand, { readonly key: WorkflowKey; readonly aliveMs: number }> = new Map();
   readonly #queueSearchEndByName: Map<string, WorkflowFilter['after']> = new Map();
   readonly #nextCheck: Alarm;
@@ -54,27 +61,29 @@ export class TroubleMonitor {
     if (entry.kind === 'completed' && this.#stalls.hasWaiters) this.#endReport(reportIdOf(key, command));
     if (entry.kind !== 'attempt-failed' || entry.isDeferred === true) return;
     if (command.failures + command.uncountedFailures + 1 < FAILURES_TO_REPORT) return;
-    const name = `failing ${key.name}`;
     const problem = `${describeCommand(command)} of workflow ${describeKey(key)} keeps failing: ${entry.error.message}`;
-    const id = this.#expiryMsByReport.size < MAX_REPORTS ? reportIdOf(key, command) : name;
-    this.#report(name, problem, REPORT_LIFETIME_MS, id);
+    const id = this.#reports.size < MAX_REPORTS ? reportIdOf(key, command) : undefined;
+    this.#report({ name: key.name, id: key.id, problem: 'failing' }, problem, REPORT_LIFETIME_MS, id);
   }
 
   onTicksMissed(workflow: string, schedule: string): void {
-    this.#report(`ticks ${workflow}`, `schedule "${schedule}" of workflow "${workflow}" has missed ticks`);
+    this.#report(
+      { name: workflow, problem: 'ticks' },
+      `schedule "${schedule}" of workflow "${workflow}" has missed ticks`,
+    );
   }
 
   /** Call once a minute for as long as the trigger lag lasts. */
   onTimeoutsHeld(workflow: string, reason: string): void {
     const problem = `the timeouts of "${workflow}" workflows are held by a trigger: ${reason}`;
-    this.#report(`held ${workflow}`, problem, 2 * CHECK_INTERVAL_MS);
+    this.#report({ name: workflow, problem: 'held' }, problem, 2 * CHECK_INTERVAL_MS);
   }
 
   onTypePauseRead(workflow: string, isPaused: boolean): void {
-    const name = `paused ${workflow}`;
-    if (!isPaused) return this.#endReport(name);
+    const subject = { name: workflow, problem: 'paused' } as const;
+    if (!isPaused) return this.#endReport(stallNameOf(subject));
     const problem = `the workflow type "${workflow}" is paused; continue it with "pulsework workflows resume ${workflow}"`;
-    this.#report(name, problem, Infinity);
+    this.#report(subject, problem, Infinity);
   }
 
   #check(): void {
@@ -82,9 +91,14 @@ export class TroubleMonitor {
     for (const [command, { key, aliveMs }] of this.#runningSteps) {
       if (nowMs - aliveMs < minutes(HANGING_AFTER_MINUTES)) continue;
       const problem = `${describeCommand(command)} of workflow ${describeKey(key)} has run for over ${HANGING_AFTER_MINUTES} minutes without a heartbeat; set its "timeoutMs"`;
-      this.#report(`hanging ${key.name}`, problem, 0);
+      this.#report(
+        { name: key.name, id: key.id, problem: 'hanging' },
+        problem,
+        0,
+        `hanging ${reportIdOf(key, command)}`,
+      );
     }
-    for (const [id, expiryMs] of this.#expiryMsByReport) if (expiryMs < nowMs) this.#endReport(id);
+    for (const [id, { expiryMs }] of this.#reports) if (expiryMs < nowMs) this.#endReport(id);
     if (this.#runningSteps.size > 0 || this.#stalls.hasWaiters) this.#nextCheck.ensureSet(CHECK_INTERVAL_MS);
   }
 
@@ -95,7 +109,7 @@ export class TroubleMonitor {
     for (const name of names)
       if (await this.#hasLongQueue(name, order, records))
         this.#report(
-          `queue ${name}`,
+          { name, problem: 'queue' },
           `"${name}" workflows have waited for their limit for over ${QUEUED_FOR_MINUTES} minutes`,
         );
   }
@@ -127,17 +141,33 @@ export class TroubleMonitor {
     this.#stalls.close();
   }
 
-  /** Reports with the same `name` share a stall, which ends with the last of them. */
-  #report(name: string, problem: string, lifetimeMs: number = REPORT_LIFETIME_MS, id: string = name): void {
-    this.#expiryMsByReport.set(id, this.#clock.elapsedMs() + lifetimeMs);
+  /** Reports with the same type and problem share a stall, which ends with the last of them. */
+  #report(
+    subject: Subject,
+    text: string,
+    lifetimeMs: number = REPORT_LIFETIME_MS,
+    id: string = stallNameOf(subject),
+  ): void {
+    this.#reports.set(id, { ...subject, expiryMs: this.#clock.elapsedMs() + lifetimeMs });
     this.#nextCheck.ensureSet(CHECK_INTERVAL_MS);
-    this.#stalls.addWaiter(id, { name, error: new Error(problem) });
+    const listAffected = (): AffectedWorkflows => this.#listAffected(subject);
+    this.#stalls.addWaiter(id, { name: stallNameOf(subject), error: new Error(text), listAffected });
+  }
+
+  #listAffected({ name, problem }: Subject): AffectedWorkflows {
+    const reports = [...this.#reports.values()].filter((each) => each.name === name && each.problem === problem);
+    const ids = [...new Set(reports.flatMap(({ id }) => id ?? []))].slice(0, MAX_AFFECTED_WORKFLOWS);
+    return { name, problem, idHashes: ids.map(shortHash) };
   }
 
   #endReport(id: string): void {
-    this.#expiryMsByReport.delete(id);
+    this.#reports.delete(id);
     this.#stalls.removeWaiter(id);
   }
+}
+
+function stallNameOf({ name, problem }: Subject): string {
+  return `${problem} ${name}`;
 }
 
 function reportIdOf({ name, id }: WorkflowKey, command: StepCommand): string {

@@ -6,6 +6,7 @@ import type {
   ActivationObserver,
   ActivationStart,
   DirectEvent,
+  SkippedTicks,
   StepEnd,
   StepObserver,
   StepStart,
@@ -60,6 +61,10 @@ export class WorkflowTelemetry {
     else latest.set(this, counts);
     const hooks = this.#host.workflowHooks;
     this.#host.contain('onWorkflowCounts', () => hooks.onWorkflowCounts?.([...latest.values()].flat()));
+  }
+
+  ticksSkipped(ticks: SkippedTicks): void {
+    this.#host.contain('onTicksSkipped', () => this.#host.workflowHooks.onTicksSkipped?.(ticks));
   }
 
   #catchErrors(observer: ActivationObserver): ActivationObserver {

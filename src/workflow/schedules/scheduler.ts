@@ -163,6 +163,7 @@ class Scheduler {
     // A takeover after a crash delays ticks by a lease, which must not count as missing them.
     const nextMs = firstTickAfterCatchUp(state, handledMs - Math.max(minutes(1), 2 * this.#deps.leaseMs), nowMs);
     if (nextMs === state.nextMs) return state;
+    this.#countSkippedTicks('missed', queueDueTicks({ ...state, queued: [] }, (nextMs ?? nowMs) - 1).queued.length);
     this.#deps.trouble.onTicksMissed(this.#workflowName, this.#scheduleId);
     this.#deps.logger.warn('schedule skipped missed ticks; set catchUp to "all" to run them', {
       ...this.#logFields,
@@ -184,16 +185,22 @@ class Scheduler {
       }
     const { start, keep } = applyOverlapPolicy(state, busy.length > 0);
     const ticks = state.queued.length - start.length - keep.length;
-    if (ticks > 0)
+    if (ticks > 0) {
+      this.#countSkippedTicks('overlap', ticks);
       this.#deps.logger.warn('schedule skipped ticks: its previous workflow has not ended', {
         ...this.#logFields,
         ticks,
         id: busy[0]?.id,
       });
+    }
     return withScheduledStarts(
       { ...state, queued: keep },
       start.map((tickMs) => workflowIdForTick(this.#scheduleId, tickMs)),
     );
+  }
+
+  #countSkippedTicks(reason: 'overlap' | 'missed', count: number): void {
+    this.#deps.telemetry.ticksSkipped({ workflow: this.#workflowName, schedule: this.#scheduleId, reason, count });
   }
 
   /** Includes triggered, retried and forked workflows. The latest one may have removed its search attribute. */

@@ -17,6 +17,7 @@ export interface WorkflowCountPollerDependencies {
   readonly logger: Logger;
   readonly telemetry: WorkflowTelemetry;
   readonly names: readonly string[];
+  readonly isTypePaused: (name: string) => boolean;
 }
 
 export class WorkflowCountPoller {
@@ -44,9 +45,12 @@ export class WorkflowCountPoller {
   }
 
   async #refreshCounts(startedMs: number): Promise<void> {
-    const { clock, logger, telemetry, names } = this.#deps;
+    const { clock, logger, telemetry, names, isTypePaused } = this.#deps;
     try {
-      const counts = await this.#deps.records.runs.countUnfinished(names);
+      // The workflows of a paused type could not run, so they do not wait.
+      const counts = (await this.#deps.records.runs.countWaiting(names)).map((each) =>
+        isTypePaused(each.name) ? { ...each, waiting: undefined } : each,
+      );
       // Report zero for unused workflow names, so that their series exist from the start.
       const missing = names.filter((name) => !counts.some((count) => count.name === name));
       const none = missing.map((name) => ({ name, status: 'running', count: 0 }) as const);

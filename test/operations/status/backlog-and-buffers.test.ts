@@ -38,17 +38,20 @@ async function mailer(runMs: number, options: HandlerOptions) {
 
 it('one look at the reports shows a backlog that grows, and later one that shrinks', async () => {
   const { send, wait, status, reported } = await mailer(1_000, { concurrency: 1 });
-  for (let second = 0; second < 70; second++) await send(5, 'a').then(() => wait(1));
+  for (let second = 0; second < 85; second++) await send(5, 'a').then(() => wait(1));
 
   expect(status()).toMatchObject({
-    handlers: [{ backlog: expect.closeTo(276, -1), backlogTrend: { change: 240, overMs: 60_000 } }],
+    handlers: [{ backlog: expect.closeTo(336, -1), backlogTrend: { change: 240, overMs: 60_000 } }],
     problems: [{ title: 'mailer: falling behind' }],
   });
   // `--strict` goes by this status.
   expect(reported()[0]?.status.level).toBe('ok');
 
   await wait(70);
-  expect(status()).toMatchObject({ handlers: [{ backlogTrend: { change: -60 } }], problems: [] });
+  expect(status()).toMatchObject({
+    handlers: [{ backlogTrend: { change: -60 } }],
+    problems: [{ title: 'mailer: falling behind' }],
+  });
 });
 
 it('the backlog leaves out the messages on a retry topic', async () => {

@@ -1,4 +1,4 @@
-// A real Prometheus of a test's own: scrapes one address each second, keeps its data in a temporary folder, ends with the
+// A real Prometheus of a test's own: scrapes its targets each second, keeps its data in a temporary folder, ends with the
 // test.
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -28,17 +28,21 @@ export class Prometheus {
     this.#url = url;
   }
 
-  /** @param target what to scrape, as `host:port` */
-  static async start(target: string): Promise<Prometheus> {
+  /**
+   * @param targets what to scrape, as `host:port`, by job
+   * @param rules the text of a rule file
+   */
+  static async start(targets: Readonly<Record<string, readonly string[]>>, rules = ''): Promise<Prometheus> {
     const [port] = await freePorts(1);
     const folder = mkdtempSync(join(tmpdir(), 'pulsework-prometheus-'));
     const config = join(folder, 'prometheus.yml');
+    const jobs = Object.entries(targets).map(([job, list]) => ({ job_name: job, static_configs: [{ targets: list }] }));
+    writeFileSync(join(folder, 'rules.yml'), rules);
     writeFileSync(
       config,
-      `global: { scrape_interval: 1s, scrape_timeout: 1s }
-scrape_configs:
-  - job_name: pulsework
-    static_configs: [{ targets: ['${target}'] }]
+      `global: { scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s }
+rule_files: [rules.yml]
+scrape_configs: ${JSON.stringify(jobs)}
 `,
     );
     const settings = {

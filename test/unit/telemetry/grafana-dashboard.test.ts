@@ -26,7 +26,8 @@ beforeAll(async () => {
     clock,
     world.start().then(() => world.round()),
   );
-  await clock.advanceBy(1_000);
+  // Workflows are counted every 15 seconds.
+  await clock.advanceBy(21_000);
   const { resourceMetrics } = await exporter.collect();
   instruments = resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics.map(({ descriptor }) => descriptor.name));
   exported = labelsByMetric(new PrometheusSerializer().serialize(resourceMetrics));

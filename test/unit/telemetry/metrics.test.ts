@@ -225,6 +225,7 @@ describe('health gauges', () => {
       'pulsework.dependencies.down': 1,
       'pulsework.subscription.degraded': 1,
       'pulsework.run.oldest_age': 1.5,
+      'pulsework.wait.oldest_age': 0,
       'pulsework.failure.oldest_age': 90,
     });
     expect(await valuesBy(sdk, 'pulsework.subscription.paused', 'pulsework.pause.reason')).toEqual({

@@ -1,0 +1,67 @@
+// Says what waits, for what, and for how long. Work waits from the moment when it could have run.
+import { formatDuration } from '../../core/base/format-duration.js';
+import { minutes } from '../../core/base/options.js';
+import { WAIT_REASONS } from '../../ports/workflow-counts.js';
+import type { WorkflowCount } from '../../ports/workflow-progress.js';
+import { computeHandlerStatus, type StatusInputs } from './handler-status.js';
+import type { HandlerStatus, HandlerSummary, WaitRow } from './types.js';
+
+/** A longer wait for a handler or a worker is a problem. */
+export const LONG_WAIT_MS: number = minutes(1);
+
+export interface HandlerBacklog extends Pick<HandlerSummary, 'name' | 'label' | 'worker' | 'pause' | 'subscription'> {
+  /** From the broker, or else from a worker. */
+  readonly backlog: number | undefined;
+}
+
+/** Adds a long wait to `computeHandlerStatus`, which `status --strict` goes by and which must not fail for a backlog. */
+export function computeStatusWithWaits(facts: StatusInputs): HandlerStatus {
+  const { worker, sources } = facts;
+  if (worker === undefined) return computeHandlerStatus(facts);
+  // The growth of the backlog stands in for the waits of workers that do not report them.
+  const reportsWaits = sources.every(({ health }) => health.oldestWaitMs !== undefined);
+  const status = computeHandlerStatus(reportsWaits ? { ...facts, history: [], reportedHistory: [] } : facts);
+  const { oldestWaitMs = 0, oldestRunMs = 0, running } = worker.health;
+  if (status.level !== 'ok' || oldestWaitMs < LONG_WAIT_MS) return status;
+  // The duration of a run tells a slow handler from a burst.
+  const duration = `${worker.latency ? 'about' : 'at least'} ${formatDuration(Math.round(worker.latency?.p50Ms ?? oldestRunMs))}`;
+  const pace =
+    running === 0 ? '' : ` It runs ${running.toLocaleString('en-US')} at a time, and a run takes ${duration}.`;
+  const cause = `Messages wait up to ${formatWait(oldestWaitMs)} for the handler.${pace}`;
+  return { level: 'warning', label: 'Falling behind', cause, scope: facts.workerScope };
+}
+
+export function buildHandlerWaits({ name, label, worker, pause, subscription, backlog }: HandlerBacklog): WaitRow[] {
+  const subject = { kind: 'handler', name, label } as const;
+  const postponed = (subscription?.delayed ?? 0) + (worker?.waitingRetries ?? 0);
+  const isPaused = pause !== undefined || worker?.health.pausedBy.includes('operator') === true;
+  const rows: WaitRow[] = [
+    {
+      ...subject,
+      reason: 'handler',
+      count: backlog && Math.max(0, backlog - postponed),
+      ...(subscription?.delayed === undefined && { isUpperBound: true }),
+      ...(isPaused ? { isPaused } : { oldestMs: worker?.health.oldestWaitMs }),
+    },
+    { ...subject, reason: 'delay', count: postponed + (subscription?.retryBacklog ?? 0) },
+  ];
+  return rows.filter(({ count = 0, oldestMs = 0 }) => count > 0 || oldestMs >= LONG_WAIT_MS);
+}
+
+export function buildWorkflowWaits(counts: readonly WorkflowCount[], pausedTypes: readonly string[]): WaitRow[] {
+  const rows = counts.flatMap(({ name, count, waiting }): WaitRow[] => {
+    if (waiting === undefined) return [];
+    const subject = { kind: 'workflow', name, label: `${name} workflow` } as const;
+    if (pausedTypes.includes(name)) return [{ ...subject, reason: 'worker', count, isPaused: true }];
+    return [
+      ...WAIT_REASONS.map((reason) => ({ ...subject, reason, ...waiting[reason] })),
+      { ...subject, reason: 'event', count: count - waiting.worker.count - waiting.limit.count },
+    ];
+  });
+  return rows.filter(({ count }) => count !== 0).toSorted((a, b) => a.name.localeCompare(b.name));
+}
+
+/** In whole seconds. */
+export function formatWait(ms: number): string {
+  return ms < 1_000 ? '0 s' : formatDuration(ms - (ms % 1_000));
+}
