@@ -174,6 +174,8 @@ export type JournalEntry =
       /** The step's last heartbeat value, for a retry of the workflow. */
       readonly progress?: unknown;
       readonly checkpoint?: StreamCheckpoint | undefined;
+      /** The step or its service has refused the work. Only the preview of a retry reads this. */
+      readonly isRefusal?: true | undefined;
       /** The error is the cancellation of another workflow. */
       readonly isForeign?: true | undefined;
     }
@@ -446,6 +448,13 @@ export interface PreviousRunResult extends PreviousRunCommand {
   readonly isUndone?: true | undefined;
 }
 
+/** The sleep in which a run was stopped. */
+export interface OpenSleep {
+  readonly place: number;
+  readonly startMs: number;
+  readonly dueMs: number;
+}
+
 /** The first note of a retry or fork: everything that the run takes from the earlier one. */
 export interface RunOrigin extends ReleasedRetryPlan {
   readonly kind: 'origin';
@@ -461,6 +470,8 @@ export interface RunOrigin extends ReleasedRetryPlan {
   /** The patches of the earlier run that its definition declared. */
   readonly declaredPatches?: readonly Pick<CommandEntry, 'name' | 'declared'>[] | undefined;
   readonly chunks?: readonly EarlierChunks[] | undefined;
+  /** A retry keeps its due time. Older workers ignore this, and sleep for the whole duration. */
+  readonly sleep?: OpenSleep | undefined;
   /** Above every place in use. */
   readonly nextPlace: number;
   /** The number of leading turns or results that unchanged code is certain to request. */

@@ -26,6 +26,8 @@ export interface EarlierRun {
   wasRunning(command: Command): boolean;
   /** Whether a kept result must reach the command even if the run fails first. The plans of formats 2 and 3 cannot tell. */
   owesResult?(command: Command): boolean;
+  /** Returns the due time that a sleep keeps, if it does. Call it when the sleep is recorded. */
+  dueMsOf?(command: Command): number | undefined;
   /** Returns the earlier child that the next command repeats, if any. */
   earlierChild(name: string, awaits: ChildWorkflowSpec['awaits']): EarlierChild | undefined;
 }

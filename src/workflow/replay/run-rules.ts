@@ -22,7 +22,7 @@ type Host = EarlierRunHost & PatchHost & { readonly record: WorkflowRecord };
 export function currentRules(host: Host, journal: readonly JournalEntry[]): RunRules {
   const { record, commands } = host;
   const origin = readRunOrigin(journal);
-  const keptTurns = origin && new KeptTurns(origin.turns ?? [], origin.certain, host);
+  const keptTurns = origin && new KeptTurns(origin, host);
   const patches = new RecordedPatches(host, journal, record.status === 'blocked', keptTurns);
   const hashed = new HashedValues(record);
   const randomValues =

@@ -11,6 +11,7 @@ import {
   type EarlierCommand,
   type JournalEntry,
   type KeptTurn,
+  type OpenSleep,
   type UpdateAnswer,
   type UpdateRequest,
 } from '../../core/records/workflow-journal.js';
@@ -18,6 +19,7 @@ import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { withEarlierEffects } from './earlier-effects.js';
 import { findFailurePoint, type FailurePoint } from './failure-point.js';
 import { findKeptKeys, withKeptKeys } from './kept-keys.js';
+import { findOpenSleep } from './open-sleep.js';
 import { hasEffect, isRerun } from '../replay/kept-turns.js';
 import { readVerdict, type BranchVerdict } from './recorded-verdict.js';
 import { inferUndoneSteps } from './released-turns.js';
@@ -34,6 +36,8 @@ export interface RetryPlan {
   readonly certain: number;
   /** What the callers of updates have been told. */
   readonly answers: readonly UpdateAnswer[];
+  /** Set only if nothing runs again. */
+  readonly sleep?: OpenSleep | undefined;
 }
 
 /**
@@ -71,6 +75,7 @@ export function planRetry(run: Run, from: string | number | undefined): RetryPla
     answers: [...answers.values()]
       .filter(({ answer }) => keepsAnswer(answer, received, kept, from))
       .map(({ answer }) => answer),
+    sleep: from === undefined && firstRerun < 0 && retried.size === 0 ? findOpenSleep(run, placeOf) : undefined,
   };
 }
 

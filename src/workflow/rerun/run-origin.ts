@@ -95,7 +95,8 @@ export function buildForkedWorkflow(
   isPassedOn: (signal: UnreadSignal) => boolean,
 ): RestoredWorkflow {
   const plan = planRetry(source, next.from);
-  const journal = buildFirstEntries(source, { ...plan, turns: toTurnsOfFork(plan.turns, source.record) }, next);
+  const turns = toTurnsOfFork(plan.turns, source.record);
+  const journal = buildFirstEntries(source, { ...plan, turns, sleep: undefined }, next);
   const unread = unreadSignals(withoutEventsOfNextRun(source))
     .filter((signal) => !isPassedOn(signal))
     .map(({ start: _start, seq: _seq, ...signal }) => signal);
@@ -172,7 +173,11 @@ function buildFirstEntries(
   ];
 }
 
-function buildOrigin({ record, journal }: SourceRun, { turns, certain }: RetryPlan, isRecorded: boolean): RunOrigin {
+function buildOrigin(
+  { record, journal }: SourceRun,
+  { turns, certain, sleep }: RetryPlan,
+  isRecorded: boolean,
+): RunOrigin {
   const earlier = readRunOrigin(journal);
   const declaredPatches = recordedPatches(journal).filter(({ declared }) => declared !== undefined);
   const chunks = findEarlierChunks({ record, journal });
@@ -185,6 +190,7 @@ function buildOrigin({ record, journal }: SourceRun, { turns, certain }: RetryPl
     turns,
     ...(declaredPatches.length > 0 && { declaredPatches }),
     ...(chunks.length > 0 && { chunks }),
+    ...(sleep && { sleep }),
     nextPlace: (earlier?.nextPlace ?? 0) + journal.length,
     certain,
     seeds: isRecorded ? (earlier?.seeds ?? []) : countedSeedsOf(record, earlier),

@@ -14,13 +14,14 @@ export function buildNewEntries(
   const entries = input === undefined ? [] : [input];
   entries.push(...patches.takeNewEntries(nowMs));
   entries.push(...execution.newMarkers(nowMs));
-  for (const command of unrecorded) entries.push(toCommandEntry(command, nowMs));
+  for (const command of unrecorded)
+    entries.push(toCommandEntry(command, nowMs, execution.resultsFromEarlierRun?.dueMsOf?.(command)));
   for (const note of [...scopes.newNotes, attributes.takeNote(), updates.newNote(nowMs, ending !== undefined)])
     if (note !== undefined) entries.push(createNoteEntry(note, nowMs));
   return entries;
 }
 
-function toCommandEntry(command: Command, atMs: number): CommandEntry {
+function toCommandEntry(command: Command, atMs: number, keptDueMs: number | undefined): CommandEntry {
   const { at, kind, name, place, turn, keptKey, isCleanup, context } = command;
   const entry: CommandEntry = context.has('recordsDecisions')
     ? { kind: 'command', at, command: kind, name, atMs, turn }
@@ -30,7 +31,7 @@ function toCommandEntry(command: Command, atMs: number): CommandEntry {
     place === undefined ? undefined : { place },
     keptKey && { keptKey },
     isCleanup && { isCleanup },
-    command.entryFields(atMs),
+    keptDueMs === undefined ? command.entryFields(atMs) : { dueMs: keptDueMs },
   );
   return entry;
 }

@@ -1,0 +1,118 @@
+// A retry keeps the due time of the sleep in which its run was stopped, unless other work is open or runs again.
+import { days, poison } from 'pulsework';
+import { testWorkflow } from 'pulsework/testing';
+import type { ExtendedFlow } from 'pulsework/workflow';
+import { expect, it, onTestFinished } from 'vitest';
+import { define, withCleanup } from '../../support/workflow/fleet-tools.js';
+
+type Period = (flow: ExtendedFlow, today: () => number) => Promise<unknown>;
+
+/** Starts a membership on day 0, and stops it on day 29. */
+async function stopOnDay29(period: Period, stop: 'cancel' | 'terminate' = 'cancel') {
+  const renewedOn: number[] = [];
+  const membership = define('membership', async (flow) => {
+    await period(flow, today);
+    await flow.step('renew', () => renewedOn.push(today()));
+  });
+  const test = await testWorkflow([membership, define('period', (flow) => sleep30(flow))]);
+  onTestFinished(() => test.close());
+  const startMs = test.clock.now();
+  const today = (): number => Math.round((test.clock.now() - startMs) / days(1));
+  const handle = await test.start(membership, { id: 'a', input: null });
+  await test.advanceBy(days(29));
+  await handle[stop]();
+  await test.settled();
+  const renewalDay = async (id = 'a') => (await test.result(membership, id), renewedOn.join());
+  return { test, handle, renewalDay };
+}
+
+const bill = (flow: ExtendedFlow) => flow.step('bill', () => 1);
+const sleep30 = (flow: ExtendedFlow) => flow.sleep('period', days(30));
+const billAndSleep: Period = (flow) => bill(flow).then(() => sleep30(flow));
+
+const KEPT: Record<string, Period> = {
+  'is the first operation': sleep30,
+  'follows a step': billAndSleep,
+  'began beside a step that has finished': (flow) => Promise.all([sleep30(flow), bill(flow)]),
+  'follows a race that is decided': async (flow) => {
+    await flow.race({ never: flow.signal('never'), late: flow.sleep('late', days(90)), soon: flow.sleep('soon', 1) });
+    await sleep30(flow);
+  },
+  'is followed by a cleanup': (flow) =>
+    withCleanup(sleep30(flow), () => flow.step('unlock', () => 1, { onCancel: 'finish' })),
+  'belongs to a child': (flow) => flow.child('period', null),
+};
+
+it.each(Object.entries(KEPT))('a retry keeps a sleep that %s', async (_, period) => {
+  const { test, renewalDay } = await stopOnDay29(period);
+  await test.retry('membership', 'a');
+
+  expect(await renewalDay()).toBe('30');
+});
+
+const RESTARTED: Record<string, Period> = {
+  'follows a refunded step': (flow) => flow.step('bill', () => 1, { compensate: () => 0 }).then(() => sleep30(flow)),
+  'began beside a refunded step': (flow) =>
+    Promise.all([sleep30(flow), flow.step('bill', () => 1, { compensate: () => 0 })]),
+  'races an earlier signal wait': (flow) => flow.race({ paid: flow.signal('paid'), late: sleep30(flow) }),
+  'races a later signal wait': (flow) => flow.race({ late: sleep30(flow), paid: flow.signal('paid') }),
+  'races a wait from an earlier turn': async (flow) => {
+    const paid = flow.signal('paid');
+    await bill(flow);
+    await flow.race({ paid, late: sleep30(flow) });
+  },
+  'is the timeout of a wait': (flow) => flow.signal('paid', { timeoutMs: days(30) }),
+  'is in a scope with a timeout': (flow) => flow.scope('term', () => sleep30(flow), { timeoutMs: days(40) }),
+};
+
+it.each(Object.entries(RESTARTED))('a retry restarts a sleep that %s', async (_, period) => {
+  const { test, renewalDay } = await stopOnDay29(period);
+  await test.retry('membership', 'a');
+
+  expect(await renewalDay()).toBe('59');
+});
+
+it('a retry restarts a sleep beside a step that had failed', async () => {
+  const { test, renewalDay } = await stopOnDay29((flow, today) =>
+    Promise.all([sleep30(flow), flow.step('bill', () => (today() < 29 ? poison('declined') : 1))]),
+  );
+  await test.retry('membership', 'a');
+
+  expect(await renewalDay()).toBe('59');
+});
+
+it('a retry restarts a sleep whose duration has been corrected', async () => {
+  const { test, renewalDay } = await stopOnDay29((flow, today) => flow.sleep('period', days(today() < 29 ? 300 : 3)));
+  await test.retry('membership', 'a');
+
+  expect(await renewalDay()).toBe('32');
+});
+
+it('a fork, and a retry with "from", restart the sleep', async () => {
+  const { test, renewalDay } = await stopOnDay29(billAndSleep);
+  await test.fork('membership', 'a', { id: 'b' });
+  await test.retry('membership', 'a', { from: 'period' });
+  await renewalDay('b');
+
+  expect(await renewalDay()).toBe('59,59');
+});
+
+it('a sleep that became due after its termination ends with the retry', async () => {
+  const { test, renewalDay } = await stopOnDay29(billAndSleep, 'terminate');
+  await test.advanceBy(days(5));
+  await test.retry('membership', 'a');
+
+  expect(await renewalDay()).toBe('34');
+});
+
+it.each([false, true])('a second retry keeps the sleep too (the first was paused: %s)', async (isPaused) => {
+  const { test, handle, renewalDay } = await stopOnDay29(billAndSleep);
+  if (isPaused) await test.workflows.pauseType('membership');
+  await test.retry('membership', 'a');
+  await test.settled();
+  await handle.terminate();
+  await test.workflows.resumeType('membership');
+  await test.retry('membership', 'a');
+
+  expect(await renewalDay()).toBe('30');
+});
