@@ -71,6 +71,7 @@ export type {
   SignalSendOptions,
   StreamEvent,
   StreamOptions,
+  TerminateOptions,
   WorkflowHandle,
   WorkflowHistory,
 } from './workflow/client/workflow-handle.js';

@@ -48,7 +48,7 @@ export function advanceForStalledCalls(
   const watchReader = (call: () => unknown): unknown => wrapInPlace(call() as object, ['next'], watch);
   const watchHandle = (handle: unknown): unknown =>
     wrapInPlace(wrapInPlace(handle as object, ['result'], watch), ['stream'], watchReader);
-  wrapInPlace(workflows, ['query', 'runUpdate', 'resolve', 'retry', 'delete'], watch);
+  wrapInPlace(workflows, ['query', 'runUpdate', 'resolve', 'retry', 'delete', 'terminateWithChildren'], watch);
   wrapInPlace(workflows, ['handle', 'start', 'signalWithStart', 'fork'], (call) => {
     const handle = call();
     return isPromise(handle) ? handle.then(watchHandle) : watchHandle(handle);

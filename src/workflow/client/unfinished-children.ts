@@ -8,8 +8,8 @@ import { describeKey, wrongStateError } from '../define/workflow-errors.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 import { isChildOf, uncompletedChildren } from '../records/left-children.js';
 
-const CHILD_END_TIMEOUT_MS = 10_000;
-const CHILD_POLL_INTERVAL_MS = 200;
+export const CHILD_END_TIMEOUT_MS = 10_000;
+export const CHILD_POLL_INTERVAL_MS = 200;
 
 interface UnfinishedChild {
   readonly key: WorkflowKey;

@@ -2,6 +2,7 @@
 // methods and builds the handles. The work of each longer call is in a file of its own, such as `start-call.ts`.
 import { assertValidOptions, checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
 import {
   WORKFLOW_STORE_METHODS,
   type WorkflowKey,
@@ -26,6 +27,7 @@ import { readContracts } from '../define/workflow-plans.js';
 import type { StartEvent } from '../events/event-message.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
 import { idReuseOf } from '../intake/id-reuse.js';
+import { requestsAwaitingStop } from '../intake/next-run.js';
 import { storedEventId } from '../records/event-ids.js';
 import type { KnownFork } from '../records/fork-links.js';
 import type { RerunRequest } from '../rerun/repeated-work.js';
@@ -60,11 +62,13 @@ import {
   type StartOptions,
 } from './start-call.js';
 import { readStream } from './stream-reader.js';
+import { readFamily, terminateChildren } from './terminate-children.js';
 import { workflowTimeline } from './timeline.js';
 import { executeUpdate, type RunSender, type UpdateCall, type UpdateOptions } from './update.js';
 import type {
   ResultOptions,
   SignalSendOptions,
+  TerminateOptions,
   ClientHandle,
   ExtendedHandle,
   WorkflowHandle,
@@ -233,7 +237,7 @@ export class WorkflowClient {
       fork: (options) => this.fork(key.name, id, options) as never,
       delete: () => this.delete(key.name, id),
       cancel: (options?: SignalSendOptions) => this.#sendControlEvent(sender, key, 'cancel', options),
-      terminate: () => this.#sendControlEvent(sender, key, 'terminate'),
+      terminate: (options?: TerminateOptions) => this.#terminate(sender, key, options),
       resume: () => this.#sendControlEvent(sender, key, 'resume'),
       describe: () => this.describe(key.name, id),
       history: () => this.history(key.name, id),
@@ -393,9 +397,27 @@ export class WorkflowClient {
     return this.#sendControlEvent(this.#sender, validateWorkflowKey(this.#host, workflow, id), 'cancel', options);
   }
 
-  /** Makes a worker end the workflow at once, without compensation. Its children keep running. */
-  async terminate(workflow: WorkflowReference, id: string): Promise<void> {
-    return this.#sendControlEvent(this.#sender, validateWorkflowKey(this.#host, workflow, id), 'terminate');
+  /**
+   * Makes a worker end the workflow at once, without compensation. Its children keep running, unless `children` is set.
+   * That call may be repeated on a terminated workflow.
+   * @throws WorkflowError with `children`: ILLEGAL_STATE, which names the workflows that may still run
+   */
+  async terminate(workflow: WorkflowReference, id: string, options?: TerminateOptions): Promise<void> {
+    return this.#terminate(this.#sender, validateWorkflowKey(this.#host, workflow, id), options);
+  }
+
+  #terminate(sender: RunSender, key: WorkflowKey, options: TerminateOptions | undefined): Promise<void> {
+    if (options?.children === true) return this.terminateWithChildren(sender, key);
+    return this.#sendControlEvent(sender, key, 'terminate');
+  }
+
+  /** A method of its own, so that `testRuntime` can run its clock meanwhile. @internal */
+  async terminateWithChildren(sender: RunSender, key: WorkflowKey): Promise<void> {
+    await this.#catchUpWithEarlierCalls(key);
+    const original = await this.#host.records.quiet.runs.readOutline(key);
+    await this.#sendControlEvent(sender, key, 'terminate');
+    await this.#sender.storePublishedEvents(key);
+    if (original !== undefined) await terminateChildren(this.#host, original);
   }
 
   /** Holds a workflow until `resume`. Running steps finish, and events are kept. @throws WorkflowError if it is missing or has ended */
@@ -443,6 +465,23 @@ export class WorkflowClient {
   /** @internal */
   forksOf(record: WorkflowRecord): Promise<readonly KnownFork[]> {
     return this.#host.records.quiet.forkLinks.list(record);
+  }
+
+  /** The accepted starts that wait for this run to end. Another cancellation or a termination drops them. @internal */
+  async waitingStartsOf({ name, id, status }: WorkflowRecord): Promise<readonly { readonly input: unknown }[]> {
+    const { inboxes, runs } = this.#host.records.quiet;
+    if (hasEnded(status) || !(await inboxes.items({ name, id })).some((item) => 'start' in item)) return [];
+    const run = await runs.read({ name, id });
+    const requests = run ? requestsAwaitingStop(run, idReuseOf(run, this.#host.versions(name))) : [];
+    return requests.map(({ start: { input } }) => ({ input }));
+  }
+
+  /** The attached descendants that a termination with `children` would end, or could not reach. @internal */
+  async childrenOf({ name, id }: WorkflowKey): Promise<Record<'children' | 'unreached', readonly WorkflowKey[]>> {
+    const root = await readWorkflow(this.#host, { name, id });
+    const { unfinished, unreached } = await readFamily(this.#host, root);
+    const children = unfinished.filter((each) => each !== root);
+    return { children: children.map(({ record }) => ({ name: record.name, id: record.id })), unreached };
   }
 
   /** Continues a paused or `stuck` workflow. Resets the attempts of the step or compensation that holds it. */

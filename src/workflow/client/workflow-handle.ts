@@ -41,6 +41,11 @@ export interface SignalSendOptions {
   readonly requireRunning?: boolean | undefined;
 }
 
+export interface TerminateOptions {
+  /** Also terminates the attached descendants in the same store, and waits up to 10 s for their end. @default false */
+  readonly children?: boolean | undefined;
+}
+
 export interface StreamOptions {
   /** The `cursor` of the last event that was received. @default the stream is read from its beginning */
   readonly after?: string | undefined;
@@ -109,6 +114,8 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
   cancel(options: Pick<SignalSendOptions, 'requireRunning'>): Promise<void>;
   // An optional parameter would not fit an event listener.
   cancel(): Promise<void>;
+  terminate(options: TerminateOptions): Promise<void>;
+  terminate(): Promise<void>;
   retry(options?: RetryWorkflowOptions): Promise<void>;
   fork(options: ForkOptions): Promise<HandleOf<W>>;
   delete(): Promise<boolean>;

@@ -15,6 +15,7 @@ import { findAddressedRun } from './addressed-run.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
+import { warnIfChildIsLate } from './late-children.js';
 import { awaitsNextRun, beginRunForUnreadSignals } from './next-run.js';
 import { isStartedBy, parentCommandOf } from './parent-replies.js';
 
@@ -65,6 +66,7 @@ async function logIgnoredEvent(
   const about = { workflow: key.name, id: key.id, event: event.kind, name: event.name, answer };
   const why = answer === 'ended' ? 'the workflow has ended' : 'its run was replaced';
   const warning = item.kind === 'step-done' ? await warningForReply(key, item.reply, deps) : undefined;
+  if (item.kind === 'child-ended') await warnIfChildIsLate(key, item.end, deps);
   if (item.kind === 'signal')
     deps.logger.warn(`workflow signal not delivered: ${why}`, { ...about, eventId: event.eventId });
   else if (item.kind === 'step-done' && warning !== undefined)

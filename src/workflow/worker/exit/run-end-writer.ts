@@ -2,11 +2,13 @@
 import { toError } from '../../../core/base/errors.js';
 import { createNoteEntry, type UnreadSignal } from '../../../core/records/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
+import type { Logger } from '../../../ports/logger.js';
 import type { WorkflowChange, WorkflowKey } from '../../../ports/workflow-store.js';
 import type { IdReusePolicy } from '../../define/definition.js';
 import { allowsReuse } from '../../define/id-reuse-policy.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { passesOnAllSignals, idReuseOf } from '../../intake/id-reuse.js';
+import { warnIfChildIsLate } from '../../intake/late-children.js';
 import { carryOverStarts, startsNextRun } from '../../intake/next-run.js';
 import { itemsOfKind, type InboxItem } from '../../records/inbox-item.js';
 import { createKeptSignalEvent } from '../../records/kept-signals.js';
@@ -32,6 +34,7 @@ const MAX_FINAL_WRITE_RETRIES = 3;
 export interface RunEndWriterDependencies {
   readonly records: WorkflowRecords;
   readonly clock: Clock;
+  readonly logger: Logger;
   newSeed(): string;
   versions(name: string): readonly RunnableWorkflow[];
   /** Tells the callers that wait for the workflow's result. */
@@ -136,6 +139,8 @@ export class RunEndWriter {
     this.#logLostSignals([...signals, ...itemsOfKind(late, 'signal')], change);
     deps.onEnded(lease.key);
     await limiterClient?.afterWorkflowEnd(late);
+    for (const item of itemsOfKind([...items, ...late], 'child-ended'))
+      await warnIfChildIsLate(lease.key, item.end, deps);
     return { kind: 'released', wakeMs: undefined };
   }
 

@@ -1,6 +1,9 @@
 // Gives the code its next input, which `takeNextInput` chooses, and does whatever else the event behind it asks for.
 import type { UpdateAnswer } from '../../../core/records/workflow-journal.js';
+import type { ChildResult } from '../../events/event-message.js';
+import { warnIfChildIsLate } from '../../intake/late-children.js';
 import { createRejectionEvent } from '../../records/update-events.js';
+import { isChild } from '../../replay/commands/child.js';
 import { isStep } from '../../replay/commands/step.js';
 import { isOpenCallback } from '../../replay/commands/waits.js';
 import type { Execution } from '../../replay/execution.js';
@@ -148,6 +151,7 @@ export class RunInputs {
     if (applied.rejection !== undefined) await this.#storeRejection(applied.rejection);
     if (item.kind === 'barrier' && item.callbackKey !== undefined) await this.#answerCallbacks(item.callbackKey);
     this.#logEventProblems(applied);
+    if (item.kind === 'child-ended' && entry === undefined) await this.#checkUnusedResult(item.end);
     if (isKeptForNextRun !== true) writer.pending.consumedInboxSeqs.push(seq);
     for (const later of applied.laterSeqs ?? []) writer.pending.consumedInboxSeqs.push(later);
     if (item.kind === 'barrier') this.#timers.barrier.onBarrierReceived(item.sentMs, item.deadlinesMs);
@@ -156,6 +160,13 @@ export class RunInputs {
       await this.#starter.sendRemoteStep(expiredStep, expiredStep.step.remote, item.reply.attempt);
     for (const child of commandsToResend) await this.#starter.startChild(child);
     if (entry !== undefined) await this.#recorder.record(entry);
+  }
+
+  async #checkUnusedResult(end: ChildResult): Promise<void> {
+    const command = this.#execution.commands[end.at];
+    const { key, records } = this.#leased.lease;
+    if (isChild(command) && command.isCancelSent)
+      await warnIfChildIsLate(key, end, { records, logger: this.#deps.logger });
   }
 
   #endBackoffs(): void {
