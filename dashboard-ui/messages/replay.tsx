@@ -67,7 +67,8 @@ export function ReplayAction({ handlers }: { readonly handlers: readonly string[
   );
 }
 
-function ReplayEffect({ dryRun, workflows, notes = [], position, nextCommands = [] }: ReplayJob): VNode {
+function ReplayEffect(job: ReplayJob): VNode {
+  const { dryRun, workflows, replacedRuns, notes = [], position, nextCommands = [] } = job;
   const note = dryRun ? 'predicted' : undefined;
   return (
     <>
@@ -78,6 +79,12 @@ function ReplayEffect({ dryRun, workflows, notes = [], position, nextCommands = 
           <Stat label="Starts ignored" value={formatCount(workflows.startsIgnored)} note={note} />
           <Stat label="Signals needed" value={formatCount(workflows.signalsNeeded)} note={note} />
         </Stats>
+      )}
+      {replacedRuns && (
+        <p>
+          {dryRun ? 'Histories that would be deleted: ' : 'Deleted histories: '}
+          <code>{replacedRuns.map(({ name, id }) => `${name}/${id}`).join(', ')}</code>
+        </p>
       )}
       <Notes notes={notes} />
       {position && (

@@ -47,7 +47,7 @@ type Pending = WorkflowSelection & { readonly action: BulkAction };
 export function BulkActions({ selected, filters, onDone }: Props): VNode {
   const [pending, setPending] = useState<Pending>();
   const select = async (action: BulkAction): Promise<void> => {
-    if (selected !== undefined) setPending({ action, workflows: await previewRows(action, selected), hasMore: false });
+    if (selected !== undefined) setPending({ action, ...withoutCancelled(await previewRows(action, selected)) });
     else setPending({ action, ...(await get<WorkflowSelection>('workflows/selection', { ...filters, action })) });
   };
   const noun = selected === undefined ? 'all matches' : `${formatCount(selected.length)} selected`;
@@ -76,10 +76,21 @@ async function previewRows(action: BulkAction, rows: readonly WorkflowRow[]): Pr
       const { name, id, status } = row;
       const [found] = (await get<WorkflowSelection>('workflows/selection', { action, name, id, status })).workflows;
       // A row that has changed stays, so that the retry reports it.
-      return action === 'retry' ? { ...row, repeats: found?.repeats } : (found ?? []);
+      return action === 'retry'
+        ? { ...row, repeats: found?.repeats, newKeys: found?.newKeys, wasCancelled: found?.wasCancelled }
+        : (found ?? []);
     }),
   );
   return previews.flat();
+}
+
+/** One click ticks a whole page, so a cancelled workflow is retried only from its own page. */
+function withoutCancelled(rows: WorkflowSelection['workflows']): WorkflowSelection {
+  return {
+    workflows: rows.filter(({ wasCancelled }) => !wasCancelled),
+    leftOutCancelled: rows.filter(({ wasCancelled }) => wasCancelled),
+    hasMore: false,
+  };
 }
 
 function Confirmation({
@@ -91,7 +102,7 @@ function Confirmation({
   onDone: () => void;
   onClose: () => void;
 }): VNode {
-  const { action, workflows, hasMore } = pending;
+  const { action, workflows, hasMore, leftOutCancelled = [] } = pending;
   const { verb, none, effect, done } = TEXTS[action];
   const [sent, setSent] = useState(0);
   const skipped = useRef<BulkResult['skipped']>([]);
@@ -136,6 +147,11 @@ function Confirmation({
           There are too many later workflows to find every fork. A retry repeats the work of a fork.
         </Notice>
       )}
+      {leftOutCancelled.length > 0 && (
+        <Notice tone="warn">
+          {`Left out because they were cancelled: ${leftOutCancelled.map(({ id }) => id).join(', ')}. To revive one, retry it from its page.`}
+        </Notice>
+      )}
       {workflows.length > 0 && <AffectedWorkflows workflows={workflows} />}
       {sent > 0 && <progress aria-label="Workflows done" value={sent} max={workflows.length} />}
     </Dialog>
@@ -146,6 +162,7 @@ function AffectedWorkflows({ workflows }: Pick<WorkflowSelection, 'workflows'>):
   return (
     <div class="workflow-selection">
       {workflows.map(({ id, repeats }) => repeats && <Notice tone="warn">{`${id}: ${repeats}`}</Notice>)}
+      {workflows.map(({ id, newKeys }) => newKeys && <Notice tone="warn">{`${id}: ${newKeys}`}</Notice>)}
       <Table
         label="Affected workflows"
         rows={workflows}

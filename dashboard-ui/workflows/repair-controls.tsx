@@ -47,6 +47,7 @@ interface Rerun extends Target {
 
 interface RerunPreview {
   readonly warning?: string;
+  readonly newKeys?: string;
   readonly saferStarts: readonly { readonly at: number; readonly step: string }[];
 }
 
@@ -55,8 +56,8 @@ export function useRerunPreview(rerun: Rerun | undefined): Poll<RerunPreview> {
 }
 
 export function PreviewNotice({ preview: { data, error } }: { readonly preview: Poll<RerunPreview> }): VNode | null {
-  const text = error?.message ?? data?.warning;
-  return text === undefined ? null : <Notice tone="warn">{text}</Notice>;
+  const text = error?.message ?? [data?.warning, data?.newKeys].filter(Boolean).join(' ');
+  return text === '' ? null : <Notice tone="warn">{text}</Notice>;
 }
 
 export function RepeatWarning(rerun: Rerun): VNode {

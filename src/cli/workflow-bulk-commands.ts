@@ -6,6 +6,7 @@ import {
   performBulkAction,
   selectWorkflows,
   type BulkAction,
+  type WorkflowSelection,
 } from '../operations/workflows/bulk-actions.js';
 import type { Cli } from './cli.js';
 import { addBulkOptions, filterOf, runBulkJob, type BulkFlags } from './workflow-bulk-driver.js';
@@ -54,12 +55,14 @@ export function addBulkCommands(group: Command, cli: Cli): void {
 async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: BulkFlags): Promise<void> {
   const { verb, past, none } = WORDING_BY_BULK_ACTION[action];
   const operations = await openWorkflowOperations(cli);
-  const { workflows, hasMore, mayMissForks } = await selectWorkflows(operations, action, filterOf(name, flags));
+  const selection = await selectWorkflows(operations, action, filterOf(name, flags));
+  const { workflows, hasMore, mayMissForks, leftOutCancelled } = selection;
   await runBulkJob(cli, flags, {
     workflows,
     hasMore,
+    fields: { leftOutCancelled },
     notes: [
-      ...workflows.flatMap(({ id, repeats }) => (repeats === undefined ? [] : `${id}: ${repeats}`)),
+      ...notesOn(selection),
       ...(mayMissForks ? [MISSED_FORKS_NOTE] : []),
       ...(workflows.length > 0 ? await pausedTypeNotes(operations, name) : []),
     ],
@@ -70,4 +73,11 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
     question: (count) => `${verb} ${count}?`,
     perform: (onProgress) => performBulkAction(operations, action, workflows, onProgress),
   });
+}
+
+function* notesOn({ workflows, leftOutCancelled = [] }: WorkflowSelection): Generator<string> {
+  for (const { id, repeats, newKeys, wasCancelled } of workflows)
+    for (const warning of [wasCancelled && 'It was cancelled, and the retry revives it.', repeats, newKeys])
+      if (warning !== undefined) yield `${id}: ${warning}`;
+  for (const { id } of leftOutCancelled) yield `Left out ${id}: it was cancelled. Only --id selects it.`;
 }

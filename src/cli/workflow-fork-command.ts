@@ -70,8 +70,8 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
 }
 
 function* notesOn({ workflows, leftOut }: ForkSelection): Generator<string> {
-  for (const warning of new Set(workflows.flatMap(({ repeats }) => repeats ?? []))) {
-    const [first, ...others] = workflows.filter(({ repeats }) => repeats === warning);
+  for (const warning of new Set(workflows.flatMap(({ repeats, newKeys }) => [repeats ?? [], newKeys ?? []].flat()))) {
+    const [first, ...others] = workflows.filter(({ repeats, newKeys }) => repeats === warning || newKeys === warning);
     yield `${first?.id}${others.length > 0 ? ` and ${others.length} more` : ''}: ${warning}`;
   }
   for (const [reason, count] of Object.entries(leftOut))

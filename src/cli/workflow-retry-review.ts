@@ -13,9 +13,10 @@ export async function readRerunWarning(
   request: RerunRequest,
 ): Promise<RerunWarning> {
   const { redact } = await cli.loadWorkflowsConfig();
-  const { text, saferStarts, isSurprising } = await describeRerun(client, record, request);
+  const { text, newKeys, saferStarts, isSurprising } = await describeRerun(client, record, request);
   return {
     text: text && redactText(text, redact),
+    newKeys: newKeys && redactText(newKeys, redact),
     isSurprising,
     saferStarts: saferStarts.map((start) => ({ ...start, step: redactText(start.step, redact) })),
   };
@@ -30,8 +31,11 @@ export async function reviewRerun(
 ): Promise<RerunRequest['from']> {
   const verb = request.kind === 'retry' ? 'Retry' : 'Fork';
   for (let { from } = request, question = `${verb} anyway?`; ;) {
-    const { text, isSurprising, saferStarts } = await readRerunWarning(cli, client, record, { ...request, from });
-    if (text !== undefined) cli.out.printToStderr(text);
+    const { text, newKeys, isSurprising, saferStarts } = await readRerunWarning(cli, client, record, {
+      ...request,
+      from,
+    });
+    for (const warning of [text, newKeys]) if (warning !== undefined) cli.out.printToStderr(warning);
     // The chosen step has its own repeats, which the operator has only just seen.
     if (!cli.isInteractive || (!isSurprising && from === request.from)) return from;
     const choice = await cli.confirmOrChoose(

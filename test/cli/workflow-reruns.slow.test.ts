@@ -1,17 +1,21 @@
-// `workflows retry` on a terminal, and `workflows fork-all`.
+// `workflows retry` on a terminal, `workflows fork-all` and `workflows cancel --terminate --children`.
 import { PassThrough } from 'node:stream';
 import { wire } from 'pulsework/wire';
 import { expect, test, type TestContext } from 'vitest';
 import { runCli, startCli, type CliSetup } from '../support/fixtures/run-cli.js';
 import { startDevBroker } from '../support/servers/dev-broker.js';
 import { openShop } from '../support/workflow/dashboard-shop.js';
+import { define } from '../support/workflow/fleet-tools.js';
 import { createRepairShop } from '../support/workflow/repair-shop.js';
 import { storeWith } from '../support/workflow/store-with.js';
+
+const waiting = define('waiting', (flow) => flow.child('approval', 'never', { id: 'c' }));
 
 async function open(context: TestContext) {
   const broker = await startDevBroker();
   context.onTestFinished(() => broker.close());
-  const { world, definitions } = createRepairShop();
+  const { world, definitions: repaired } = createRepairShop();
+  const definitions = [...repaired, waiting];
   const shop = await openShop(context, { transport: wire({ serviceUrl: broker.serviceUrl }), definitions });
   const store = storeWith(shop.store, { name: 'shared', close: async () => undefined });
   const setup = { env: { PULSAR_URL: broker.serviceUrl }, config: { workflows: { store, definitions } } };
@@ -85,4 +89,23 @@ test('fork-all repairs each completed workflow once, with its own signals', asyn
     stdout: expect.stringContaining('Forked 2 workflows.'),
     stderr: expect.stringMatching(/Skipped: .*"a-again" already exists/),
   });
+});
+
+test('--children names the children, and also ends those of a terminated workflow', async (context) => {
+  const { workflows, reaches, run } = await open(context);
+  await workflows.start(waiting, { id: 'a', input: null });
+  await reaches('approval', 'c', 'running');
+  expect((await run('cancel waiting a --children --yes')).code).toBe(2);
+  expect((await run('cancel waiting a --terminate --children --dry-run --json')).json()).toMatchObject([
+    { children: [{ name: 'approval', id: 'c' }], unreached: [] },
+  ]);
+  await workflows.terminate(waiting, 'a');
+  await reaches('waiting', 'a', 'terminated');
+  expect((await run('cancel waiting a --terminate --yes')).stderr).toContain('has already ended');
+
+  expect(await run('cancel waiting a --terminate --children --yes')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('also terminates "approval" "c"'),
+  });
+  expect((await workflows.describe('approval', 'c'))?.status).toBe('terminated');
 });

@@ -71,9 +71,20 @@ it.each([
   const preview = await replay(fleet, { ...STARTS, replace: true, dryRun: true });
   expect(bank).toEqual(before);
   expect(preview.text).toMatch(/Would cancel 1 unfinished run.*Would replace 2 runs.*deletes the history/s);
-  const starts = await replay(fleet, { ...STARTS, replace: true });
-  for (const { workflows } of [preview, starts])
+  const announced: string[] = [];
+  const starts = await replay(fleet, {
+    ...STARTS,
+    replace: true,
+    onProgress: ({ replacing }) => void (replacing && announced.push(replacing.id)),
+  });
+  expect(announced).toEqual(['wrong', 'wrongOpen']);
+  for (const { workflows, replacedRuns } of [preview, starts]) {
     expect(workflows).toEqual({ runsStarted: 0, runsReplaced: 2, startsIgnored: 6, signalsNeeded: 1 });
+    expect(replacedRuns?.map(({ name, id }) => `${name}/${id}`).toSorted()).toEqual([
+      'settle/wrong',
+      'settle/wrongOpen',
+    ]);
+  }
   expect(starts.nextCommands).toEqual([command(SIGNALS.handler, '--again --newest --replay-id fix')]);
 
   await unplug('wrongOpen');

@@ -5,6 +5,7 @@ import { formatFlags, formatReplayCommand } from '../../operations/messages/repl
 import type { ReplayOptions, ReplayProgress, ReplayResult } from '../../operations/messages/types.js';
 import { pluralizeCount } from '../../operations/monitor/handler-status.js';
 import { systemClock } from '../../system/system-clock.js';
+import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { parsePointInTime, rejectRepeatedFilters } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { openMessages, reportFindings } from '../open-messages.js';
@@ -63,6 +64,7 @@ async function replay(cli: Cli, flags: Flags): Promise<void> {
     });
     const action = `replay ${pluralizeCount(preview.selected, 'message')} to ${handler}`;
     signal.throwIfAborted();
+    for (const run of preview.replacedRuns ?? []) out.printToStderr(`Would delete the history of ${describeKey(run)}.`);
     if (flags.dryRun === true) {
       report(cli, preview, `Would ${action}.`, target);
       return;
@@ -73,7 +75,9 @@ async function replay(cli: Cli, flags: Flags): Promise<void> {
   await cli.runLifecycleHooks();
   const showProgress = createProgressPrinter(cli);
   const onProgress = (progress: ReplayProgress): void => {
-    if (progress.position === undefined) showProgress(summarize(progress));
+    if (progress.replacing !== undefined)
+      out.printToStderr(`Deleting the history of ${describeKey(progress.replacing)}.`);
+    else if (progress.position === undefined) showProgress(summarize(progress));
     else
       out.printToStderr(
         `If this replay stops here, continue with: ${formatReplayCommand({ ...options, from: progress.position })}${target}`,

@@ -28,6 +28,7 @@ import { openWorkflowClient, openStoreOnlyWorkflowClient } from '../workflow-cli
 import { addPauseCommands } from '../workflow-pause-commands.js';
 import { addForkAllCommand } from '../workflow-fork-command.js';
 import { readRerunWarning, reviewRerun } from '../workflow-retry-review.js';
+import { reviewStop } from '../workflow-stop-review.js';
 import { addShowCommand } from '../workflow-show-command.js';
 
 interface Flags {
@@ -39,6 +40,7 @@ interface Flags {
   readonly replace?: boolean;
   readonly eventId?: string;
   readonly terminate?: boolean;
+  readonly children?: boolean;
   readonly from?: string;
   readonly fork?: string;
   readonly withSignals?: boolean;
@@ -127,6 +129,7 @@ function addRepairCommands(group: Command, cli: Cli): void {
       destructive: true,
     })
     .option('--terminate', 'end it at once, without compensations')
+    .option('--children', 'with --terminate: also end its attached children')
     .option('--dry-run', 'check the workflow and change nothing')
     .action((name: string, id: string, flags: Flags) => cancel(cli, { name, id }, flags));
   const retryCommand = cli
@@ -154,13 +157,16 @@ function addRepairCommands(group: Command, cli: Cli): void {
     .action((name: string, id: string, flags: Flags) => deleteOne(cli, { name, id }, flags));
 }
 
-async function cancel(cli: Cli, key: WorkflowKey, { terminate, dryRun }: Flags): Promise<void> {
-  const action = { kind: terminate ? 'terminate' : 'cancel' } as const;
+async function cancel(cli: Cli, key: WorkflowKey, { terminate, children, dryRun }: Flags): Promise<void> {
+  if (children && !terminate) throw new CliError('--children needs --terminate', EXIT.usage);
+  const action: WorkflowAction = terminate ? { kind: 'terminate', children } : { kind: 'cancel' };
   const client = await openWorkflowClient(cli);
-  const confirm = (): Promise<void> =>
-    cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} workflow ${describeKey(key)}?`);
-  if (dryRun === true) previewAction(cli, await requireWorkflowRecord(client.handle(key.name, key.id)), action);
-  else await reportAction(cli, await performAction(client, key, action, confirm));
+  const record = await requireWorkflowRecord(client.handle(key.name, key.id));
+  const fields = await reviewStop(cli, client, record, action);
+  const subject = `workflow ${describeKey(key)}${children ? ' and its attached children' : ''}`;
+  const confirm = (): Promise<void> => cli.confirm(`${terminate ? 'Terminate' : 'Cancel'} ${subject}?`);
+  if (dryRun === true) previewAction(cli, record, action, fields);
+  else await reportAction(cli, { ...(await performAction(client, key, action, confirm)), ...fields });
 }
 
 async function deleteOne(cli: Cli, key: WorkflowKey, { dryRun }: Flags): Promise<void> {
@@ -172,12 +178,12 @@ async function deleteOne(cli: Cli, key: WorkflowKey, { dryRun }: Flags): Promise
   else await reportAction(cli, await performAction(client, key, action, confirm));
 }
 
-function previewAction(cli: Cli, record: WorkflowRecord, action: WorkflowAction): void {
+function previewAction(cli: Cli, record: WorkflowRecord, action: WorkflowAction, fields?: object): void {
   const { name, id, status } = record;
   checkActionApplies(record, record, action);
   if (action.kind === 'delete' && !hasEnded(status))
     throw wrongStateError({ name, id }, `is ${status}; only an ended workflow can be deleted`);
-  cli.printResult({ name, id, status, action: action.kind, dryRun: true }, () =>
+  cli.printResult({ name, id, status, action: action.kind, dryRun: true, ...fields }, () =>
     cli.out.printLine(`Would ${action.kind} the ${status} workflow ${describeKey(record)}.`),
   );
 }
@@ -197,9 +203,10 @@ async function retry(cli: Cli, name: string, id: string, flags: Flags): Promise<
   const record = await requireWorkflowRecord(client.handle(name, id));
   const applies = action.kind === 'fork' || canRetry(record.status);
   if (flags.dryRun === true) {
-    const { text: repeats } = await readRerunWarning(cli, client, record, action);
+    const { text: repeats, newKeys } = await readRerunWarning(cli, client, record, action);
     if (!applies) throw new CliError(`a ${record.status} workflow cannot be retried`);
-    cli.printResult({ name, id, repeats }, () =>
+    if (newKeys !== undefined) cli.out.printToStderr(newKeys);
+    cli.printResult({ name, id, repeats, newKeys }, () =>
       cli.out.printLine(repeats ?? 'Only failed and undone work would run again.'),
     );
     return;
@@ -221,10 +228,10 @@ async function performAndReportAction(
 
 async function reportAction(
   cli: Cli,
-  { handle, outcome: action }: ActionResult,
+  { handle, outcome: action, ...fields }: ActionResult,
   { wait, timeout }: Flags = {},
 ): Promise<void> {
-  const about = { name: handle.name, id: handle.id, action };
+  const about = { name: handle.name, id: handle.id, action, ...fields };
   const message = `Workflow ${describeKey(handle)}: ${action}.`;
   if (!wait) {
     cli.printResult(about, () => cli.out.printLine(message));

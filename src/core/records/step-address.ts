@@ -43,6 +43,8 @@ export interface StepDonePayload {
   readonly onlyFor?: string | undefined;
   /** The handler did not run, because the request had expired. A step that still waits sends it again. */
   readonly isExpired?: boolean | undefined;
+  /** The request became a dead letter, so its effect is unknown. The reader derives this from the event's id. */
+  readonly isAbandoned?: boolean | undefined;
   /** Marks a receipt: the handler is about to run, and its reply follows. */
   readonly hasBegun?: boolean | undefined;
 }

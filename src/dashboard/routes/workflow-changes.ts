@@ -37,7 +37,11 @@ const ACTION_PARSER_BY_KIND: Readonly<Record<WorkflowAction['kind'], (request: R
   pause: () => ({ kind: 'pause' }),
   resume: () => ({ kind: 'resume' }),
   'retry-now': () => ({ kind: 'retry-now' }),
-  terminate: () => ({ kind: 'terminate' }),
+  terminate: (request) => {
+    const children = isChecked(request, 'children');
+    if (children) request.addLogFields({ children });
+    return { kind: 'terminate', children };
+  },
   delete: () => ({ kind: 'delete' }),
 };
 
@@ -82,9 +86,12 @@ function parseTargets({ params: { workflows } }: RouteRequest): WorkflowTarget[]
 }
 
 /** A form sends a checked box as `on`. */
+function isChecked({ params }: RouteRequest, name: string): boolean {
+  return params[name] === true || params[name] === 'true' || params[name] === 'on';
+}
+
 export function parseForkPoint(request: RouteRequest): { from: string | number | undefined; withSignals: boolean } {
-  const given = request.params['withSignals'];
-  return { from: parseResumePoint(request), withSignals: given === true || given === 'true' || given === 'on' };
+  return { from: parseResumePoint(request), withSignals: isChecked(request, 'withSignals') };
 }
 
 function parseResumePoint(request: RouteRequest): string | number | undefined {

@@ -1,4 +1,5 @@
 // The options and results of the operations on retained messages. All texts in the results are redacted.
+import type { WorkflowKey } from '../../ports/workflow-store.js';
 
 export interface MessageRange {
   /** The earliest publish time, inclusive. @default 24 hours before `until` */
@@ -97,6 +98,8 @@ export interface ReplayProgress {
   readonly skipped: number;
   /** The value for `from`. Progress has it every 10 seconds and before an error, and a result if it was interrupted. */
   readonly position?: string | undefined;
+  /** Set just before a replay to a trigger deletes the history of this run. */
+  readonly replacing?: WorkflowKey | undefined;
 }
 
 export interface ReplayWorkflowCounts {
@@ -113,6 +116,8 @@ export interface ReplayResult extends ReplayProgress, Findings {
   readonly replayId: string;
   /** The effect of a replay to a trigger, or of a handler's outputs on triggers. A dry run predicts only the former. */
   readonly workflows?: ReplayWorkflowCounts | undefined;
+  /** The runs behind `workflows.runsReplaced`, up to 250,000. Absent if there are none. */
+  readonly replacedRuns?: readonly WorkflowKey[] | undefined;
   /** The commands that continue the repair, in order. */
   readonly nextCommands?: readonly string[] | undefined;
 }

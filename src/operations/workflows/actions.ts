@@ -4,7 +4,7 @@ import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js'
 import type { ForkOptions } from '../../workflow/client/rerun.js';
 import type { StartOptions } from '../../workflow/client/start-call.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
-import type { HandleOf } from '../../workflow/client/workflow-handle.js';
+import type { HandleOf, TerminateOptions } from '../../workflow/client/workflow-handle.js';
 import { fromStoredValue } from '../../workflow/define/plain-value.js';
 import { runReplacedError, workflowNotFoundError, wrongStateError } from '../../workflow/define/workflow-errors.js';
 import { parseExactJson } from './exact-json.js';
@@ -22,7 +22,8 @@ export type WorkflowAction =
   /** Resumes a stuck workflow, unless `from` is set. */
   | { readonly kind: 'retry'; readonly from?: string | number | undefined }
   | ({ readonly kind: 'fork' } & Omit<ForkOptions, 'version'>)
-  | { readonly kind: 'cancel' | 'terminate' | 'delete' | 'pause' | 'resume' | 'retry-now' };
+  | ({ readonly kind: 'terminate' } & TerminateOptions)
+  | { readonly kind: 'cancel' | 'delete' | 'pause' | 'resume' | 'retry-now' };
 
 /** A workflow as the operator saw it. The action is rejected if one of the optional fields has changed since. */
 export interface WorkflowTarget extends WorkflowKey {
@@ -89,7 +90,9 @@ async function actOnRun(
     case 'retry-now':
       return client.retryNow(record.name, record.id).then(done('waiting steps are due now'));
     case 'terminate':
-      return handle.terminate().then(done('termination requested'));
+      if (action.children !== true) return handle.terminate().then(done('termination requested'));
+      await handle.terminate({ children: true });
+      return { handle, outcome: 'ended, with its attached children' };
     case 'delete':
       if (await handle.delete()) return { handle, outcome: 'deleted' };
       throw runReplacedError({ name: record.name, id: record.id });
@@ -120,11 +123,17 @@ async function start(
 export function checkActionApplies(
   { name, id, status, createdMs }: WorkflowRecord,
   target: WorkflowTarget,
-  { kind }: WorkflowAction,
+  action: WorkflowAction,
 ): void {
   const key = { name, id };
+  const { kind } = action;
+  const endsLeftChildren = kind === 'terminate' && action.children === true && status === 'terminated';
   // The client buffers or ignores an event for an ended workflow.
-  if (hasEnded(status) && ['signal', 'cancel', 'terminate', 'pause', 'resume', 'retry-now'].includes(kind))
+  if (
+    hasEnded(status) &&
+    !endsLeftChildren &&
+    ['signal', 'cancel', 'terminate', 'pause', 'resume', 'retry-now'].includes(kind)
+  )
     throw wrongStateError(key, `has already ended (${status})`);
   // If two operators resume a workflow, the second one must not retry it because it has ended since.
   if (status !== (target.status ?? status)) throw wrongStateError(key, `is now ${status}; review it and try again`);

@@ -13,9 +13,9 @@ import { describeKey, wrongStateError } from '../../workflow/define/workflow-err
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { canRetry, checkActionApplies, performAction, requireWorkflowRecord, type WorkflowTarget } from './actions.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
-import { describeWaitingRetry, isHandledByParent, latestRequestMsOf } from './bulk-eligibility.js';
+import { describeWaitingRetry, isHandledByParent, latestRequestMsOf, wasCancelled } from './bulk-eligibility.js';
 import { findForks, type ForkSearch } from './fork-search.js';
-import { describeRepeats } from './rerun-warnings.js';
+import { describeRerun, type RerunWarning } from './rerun-warnings.js';
 
 export const BULK_ACTIONS = ['retry', 'cancel', 'retry-now'] as const;
 export type BulkAction = (typeof BULK_ACTIONS)[number];
@@ -26,13 +26,17 @@ const PAGE_SIZE = 100;
 /** The dashboard selects each of its rows by id, so those searches are shorter. */
 const MAX_RECORDS_IN_FORK_SEARCH = { byFilter: 10_000, byId: 500 };
 const MAX_ERROR_DETAIL_LENGTH = 200;
-export const MAX_WARNING_LENGTH = 600;
+const MAX_WARNING_LENGTH = 600;
 
 export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs'> {
   /** The redacted start of its error. */
   readonly detail: string | undefined;
   /** The finished work that a retry may do again. */
   readonly repeats?: string | undefined;
+  /** The unfinished work that may have had its effect, and gets a new idempotency key. */
+  readonly newKeys?: string | undefined;
+  /** Set on a failed workflow that is selected by its id, although it was cancelled. */
+  readonly wasCancelled?: true | undefined;
 }
 
 export type BulkFilter = Omit<WorkflowSearch, 'after' | 'limit'>;
@@ -55,6 +59,8 @@ export interface WorkflowSelection {
   readonly hasMore: boolean;
   /** Set if there are too many later workflows to find every fork of the selected ones. */
   readonly mayMissForks?: true | undefined;
+  /** The failed workflows that a retry leaves out, because they were cancelled. Absent if there are none. */
+  readonly leftOutCancelled?: readonly WorkflowKey[] | undefined;
 }
 
 export interface BulkResult {
@@ -70,13 +76,13 @@ export async function selectWorkflows(
   filter: BulkFilter,
   limit: number = MAX_SELECTED_WORKFLOWS,
 ): Promise<WorkflowSelection> {
-  let found = await findCandidates(operations, action, { ...filter, limit }, async () => 0);
+  let { found, cancelled } = await findCandidates(operations, action, { ...filter, limit }, async () => 0);
   const hasMore = found.size > limit;
   // A workflow that has had the request may match again, for example because its retry has failed too.
   if (hasMore)
-    found = await findCandidates(operations, action, { ...filter, limit }, (record) =>
+    ({ found, cancelled } = await findCandidates(operations, action, { ...filter, limit }, (record) =>
       latestRequestMsOf(operations, action, record).catch((error: unknown) => (skipReasonOf(record, error), Infinity)),
-    );
+    ));
   const last = lastInLine(found, limit);
   if (last !== undefined) found.delete(workflowKeyString(last));
   const selected = await withoutRetriedChildren(operations, found);
@@ -85,7 +91,12 @@ export async function selectWorkflows(
   const { forks, isComplete } = await findForks(operations, selected, maxRecords);
   const workflows: SelectedWorkflow[] = [];
   for (const workflow of selected) workflows.push(await withRepeats(operations, workflow, forks));
-  return { workflows, hasMore, ...(!isComplete && { mayMissForks: true }) };
+  return {
+    workflows,
+    hasMore,
+    ...(!isComplete && { mayMissForks: true }),
+    ...(cancelled.length > 0 && { leftOutCancelled: cancelled }),
+  };
 }
 
 /** Returns the candidates with the oldest requests, in the order of the search. One more than the limit may remain. */
@@ -94,19 +105,22 @@ async function findCandidates(
   action: BulkAction,
   { limit, ...filter }: BulkFilter & { readonly limit: number },
   requestMsOf: (record: WorkflowRecord) => Promise<number>,
-): Promise<Map<string, Candidate>> {
+): Promise<{ readonly found: Map<string, Candidate>; readonly cancelled: readonly WorkflowKey[] }> {
   const found = new Map<string, Candidate>();
+  const cancelled: WorkflowKey[] = [];
   let last: Candidate | undefined;
   for await (const record of searchAll(operations, filter, eligibleStatusesFor(action, filter.status))) {
     if ((record.retriedMs ?? 0) > (last?.requestMs ?? Infinity)) continue;
     const candidate = await toCandidate(operations, action, record);
-    if (candidate === undefined) continue;
+    const isLeftOut = candidate?.wasCancelled === true && filter.id === undefined;
+    if (isLeftOut) cancelled.push({ name: record.name, id: record.id });
+    if (candidate === undefined || isLeftOut) continue;
     found.set(workflowKeyString(record), { ...candidate, requestMs: await requestMsOf(record) });
     if (found.size > limit + 1) found.delete(workflowKeyString(lastInLine(found, limit) as Candidate));
     last = lastInLine(found, limit);
     if (last?.requestMs === 0) break;
   }
-  return found;
+  return { found, cancelled };
 }
 
 /** The candidate with the latest request, if there are more than the limit. */
@@ -142,7 +156,12 @@ async function toCandidate(
   if (action === 'retry-now' && detail === undefined) return undefined;
   if (!hasEnded(status) && (await operations.hasPendingEvent(record, action === 'retry' ? 'resume' : action)))
     return undefined;
-  return { name, id, status, createdMs, parent, detail: redactDetail(operations, name, detail) };
+  const candidate = { name, id, status, createdMs, parent, detail: redactDetail(operations, name, detail) };
+  if (status !== 'failed') return candidate;
+  const isCancelled = await wasCancelled(operations, record).catch(
+    (cause: unknown) => void skipReasonOf(record, cause),
+  );
+  return isCancelled === true ? { ...candidate, wasCancelled: true } : candidate;
 }
 
 async function withRepeats(
@@ -151,13 +170,24 @@ async function withRepeats(
   forks: ForkSearch['forks'],
 ): Promise<SelectedWorkflow> {
   const fork = forks.get(workflowKeyString(workflow));
-  const warning = await describeRepeats(operations.clientFor(workflow.name), workflow, { kind: 'retry' }, fork).catch(
+  const warning = await describeRerun(operations.clientFor(workflow.name), workflow, { kind: 'retry' }, fork).catch(
     (error: unknown) => void skipReasonOf(workflow, error),
   );
-  return { ...workflow, repeats: redactDetail(operations, workflow.name, warning, MAX_WARNING_LENGTH) };
+  return { ...workflow, ...redactWarning(operations, workflow.name, warning) };
 }
 
-export function redactDetail(
+export function redactWarning(
+  operations: WorkflowOperations,
+  name: string,
+  warning: RerunWarning | undefined,
+): Pick<SelectedWorkflow, 'repeats' | 'newKeys'> {
+  return {
+    repeats: redactDetail(operations, name, warning?.text, MAX_WARNING_LENGTH),
+    newKeys: redactDetail(operations, name, warning?.newKeys, MAX_WARNING_LENGTH),
+  };
+}
+
+function redactDetail(
   operations: WorkflowOperations,
   name: string,
   text: string | undefined,
@@ -248,17 +278,20 @@ function eligibleStatusesFor(action: BulkAction, wanted: WorkflowStatus | undefi
 export async function performBulkAction(
   operations: WorkflowOperations,
   action: BulkAction,
-  targets: readonly WorkflowTarget[],
+  targets: readonly (WorkflowTarget & Pick<SelectedWorkflow, 'wasCancelled'>)[],
   onProgress?: (done: number) => void,
 ): Promise<BulkResult> {
   const skipped: BulkResult['skipped'][number][] = [];
-  for (const [index, { name, id, status, createdMs }] of targets.entries()) {
+  for (const [index, { name, id, status, createdMs, wasCancelled: isRevived }] of targets.entries()) {
     // A cancellation applies whether the workflow is running, blocked or stuck by now.
     const target = { name, id, createdMs, status: action === 'retry' ? status : undefined };
     try {
       await performAction(operations.clientFor(name), target, { kind: action }, async (record) => {
         if (await isHandledByParent(operations, record))
           throw wrongStateError({ name, id }, 'is not retried, because its parent has handled the failure');
+        // The workflow may have been retried, cancelled and have failed again since its selection.
+        if (record.status === 'failed' && isRevived !== true && (await wasCancelled(operations, record)))
+          throw wrongStateError({ name, id }, 'is not retried, because it was cancelled');
       });
     } catch (error) {
       skipped.push({ name, id, reason: skipReasonOf({ name, id }, error) });

@@ -1,6 +1,10 @@
 // Decides whether a bulk action has anything to do for a workflow, and how long the workflow has waited for it.
-import { hasEnded, isCommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { hasEnded, isCommandEntry, type JournalEntry, type JournalError } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
+import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
+import { isChildOf } from '../../workflow/records/left-children.js';
+import { findFailurePoint } from '../../workflow/rerun/failure-point.js';
 import { hasHandledFailureOf } from '../../workflow/rerun/repeated-work.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
@@ -53,6 +57,38 @@ export async function describeWaitingRetry(
     failure &&
     `attempt ${failure.attempt + 1} of "${journal.filter(isCommandEntry)[failure.at]?.name}" is due at ${new Date(failure.nextMs).toISOString()}: ${failure.error.message}`
   );
+}
+
+/**
+ * Whether a failed run, or a child whose failure ended it, was cancelled. The last error does not tell, because a cleanup
+ * may have failed. A timeout does not count, because nobody chose it.
+ */
+export async function wasCancelled(operations: WorkflowOperations, failed: WorkflowRecord): Promise<boolean> {
+  const family = new Map([[workflowKeyString(failed), failed]]);
+  for (const record of family.values()) {
+    const history = await operations.clientFor(record.name).history(record.name, record.id);
+    if (history.journal.some((entry) => entry.kind === 'cancelled' && entry.timeoutMs === undefined)) return true;
+    // A cancellation that arrives during the compensations stays unread.
+    if (await operations.hasPendingEvent(record, 'cancel')) return true;
+    for (const { key, error } of childrenThatFailed(history)) {
+      if (error.code === 'WORKFLOW_CANCELLED') return true;
+      if (!operations.workflowNames.includes(key.name)) continue;
+      const child = await operations.clientFor(key.name).describe(key.name, key.id);
+      if (child?.status === 'failed' && isChildOf(child, record)) family.set(workflowKeyString(key), child);
+    }
+  }
+  return false;
+}
+
+/** The children whose failure ended the run, as opposed to those that the run has stopped. */
+function childrenThatFailed(history: WorkflowHistory): readonly { key: WorkflowKey; error: JournalError }[] {
+  const { causes } = findFailurePoint(history, undefined);
+  const commands = history.journal.filter(isCommandEntry);
+  return history.journal.flatMap((entry) => {
+    if (entry.kind !== 'failed' || entry.isStopped === true || !causes.includes(entry.at)) return [];
+    const { name = '', child: id } = commands[entry.at] ?? {};
+    return id === undefined ? [] : { key: { name, id }, error: entry.error };
+  });
 }
 
 /** The parent has gone on without the child, so running the child now would contradict it. */

@@ -15,15 +15,14 @@ import { isStartOfFork } from '../../workflow/events/run-identity.js';
 import { performAction } from './actions.js';
 import {
   MAX_SELECTED_WORKFLOWS,
-  MAX_WARNING_LENGTH,
-  redactDetail,
+  redactWarning,
   searchAll,
   skipReasonOf,
   type BulkFilter,
   type BulkResult,
   type SelectedWorkflow,
 } from './bulk-actions.js';
-import { describeRepeats } from './rerun-warnings.js';
+import { describeRerun } from './rerun-warnings.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
 export const DEFAULT_FORK_SUFFIX = '-fork';
@@ -73,15 +72,14 @@ export async function selectOriginals(
         // The original still has the results that an earlier repair has corrected.
         const source = forks.findLast((each) => each.status === 'completed') ?? record;
         const { status, createdMs } = source;
-        const warning = await describeRepeats(client, source, { ...fork, kind: 'fork' });
-        const repeats = redactDetail(operations, name, warning, MAX_WARNING_LENGTH);
+        const warning = await describeRerun(client, source, { ...fork, kind: 'fork' });
         workflows.push({
           name,
           id: source.id,
           status,
           createdMs,
           forkId: id + (fork.suffix ?? DEFAULT_FORK_SUFFIX),
-          repeats,
+          ...redactWarning(operations, name, warning),
         });
       }
     } catch (error) {

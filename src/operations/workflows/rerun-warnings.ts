@@ -1,9 +1,13 @@
 // Puts the preview of a retry or fork into words, for the CLI and the dashboard.
+import { PulseworkError } from '../../core/base/errors.js';
+import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeFork, type RerunPreview } from '../../workflow/client/rerun-preview.js';
 import { describeLeftChildren } from '../../workflow/client/unfinished-children.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
+import { describeKey } from '../../workflow/define/workflow-errors.js';
+import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import type { KnownFork } from '../../workflow/records/fork-links.js';
 import type { RerunRequest, SaferStart } from '../../workflow/rerun/repeated-work.js';
 
@@ -18,6 +22,8 @@ export interface RerunWarning {
   /** Whether the new run may do harm that the operator has not asked for with `from`. */
   readonly isSurprising: boolean;
   readonly saferStarts: readonly SaferStart[];
+  /** Names the steps without a result that may have had their effect. */
+  readonly newKeys?: string | undefined;
 }
 
 /** @param foundFork from a search, which also finds the forks that their original does not record */
@@ -47,12 +53,35 @@ export async function describeRerun(
     text: sentences.filter(Boolean).join(' ') || undefined,
     isSurprising: saferStarts.length > 0 || (request.kind === 'retry' && repeatsUnasked),
     saferStarts,
+    newKeys: await describeNewKeys(client, preview, request),
   };
 }
 
-/** Warns of the work that a retry or fork would do twice. */
+/** Warns of the finished work that a retry or fork would do twice. */
 export async function describeRepeats(...args: Parameters<typeof describeRerun>): Promise<string | undefined> {
   return (await describeRerun(...args)).text;
+}
+
+async function describeNewKeys(
+  client: WorkflowClient,
+  { stepsInDoubt, childrenInDoubt }: RerunPreview,
+  { kind }: RerunRequest,
+): Promise<string | undefined> {
+  const steps = [...stepsInDoubt];
+  const descendants = new Map(childrenInDoubt.map((key) => [workflowKeyString(key), key]));
+  for (const key of descendants.values()) {
+    const child = await client.previewRerun(key.name, key.id, { kind }).catch(ignoreChildOutOfReach);
+    for (const step of child?.stepsInDoubt ?? []) steps.push(`${step} of child ${describeKey(key)}`);
+    for (const each of child?.childrenInDoubt ?? []) descendants.set(workflowKeyString(each), each);
+  }
+  if (steps.length === 0) return undefined;
+  return `Unfinished work may have had its effect, and runs again with a new idempotency key: ${listSome(steps)}. If it moves money, check with the provider first.`;
+}
+
+/** The child may belong to another service, or may be gone. */
+function ignoreChildOutOfReach(error: unknown): undefined {
+  if (error instanceof PulseworkError && error.code === 'WORKFLOW_NOT_FOUND') return undefined;
+  return ignoreUnreadableData(error);
 }
 
 function describeForks(forks: readonly KnownFork[], { kind }: RerunRequest): string {

@@ -15,6 +15,9 @@ import { decodeStartRequest, type StartItem } from './waiting-starts.js';
 /** Older workers leave these unread. */
 const OPERATOR_SIGNAL_NAMES = { pause: ENGINE_SIGNAL_NAMES.pause, 'retry-now': ENGINE_SIGNAL_NAMES.retryNow } as const;
 
+/** The id of the reply to a dead-lettered request, in the stored form of any release. */
+const ABANDONED_ID = /^(\/step-done\/)?abandoned\//;
+
 export type OperatorCommand = keyof typeof OPERATOR_SIGNAL_NAMES;
 
 export interface PermitGrant {
@@ -60,7 +63,10 @@ export function decodeEvent(event: WorkflowEvent): InboxItem {
         : { ...(payload as { readonly deadlinesMs?: number }), kind: 'barrier', sentMs };
     }
     case 'step-done':
-      return { kind, reply: payload as StepDonePayload };
+      return {
+        kind,
+        reply: { ...(payload as StepDonePayload), ...(ABANDONED_ID.test(eventId) && { isAbandoned: true }) },
+      };
     case 'cancel':
     case 'terminate':
     case 'resume':

@@ -102,7 +102,7 @@ function toOutcomeEntry(command: StepCommand, outcome: Outcome, environment: Tim
     case 'retry-after':
       return attemptFailedEntry(command, failureOf(outcome), environment, outcome.delayMs);
     case 'poison':
-      return permanentFailureEntry(command, failureOf(outcome), environment.nowMs);
+      return refusalEntry(command, failureOf(outcome), environment.nowMs);
     case 'defer': {
       const { until } = outcome;
       const nextMs = until instanceof Date ? until.getTime() : environment.nowMs + until;
@@ -174,6 +174,12 @@ function buildUncountedRetryEntry(
     nextMs,
     error: toJournalError(error, command.context.redact),
   };
+}
+
+/** Fails a step that has said that it will never do its work, so a retry cannot repeat an effect. */
+export function refusalEntry(command: StepCommand, error: unknown, atMs: number): JournalEntry {
+  const entry = permanentFailureEntry(command, error, atMs);
+  return entry.kind === 'failed' ? { ...entry, isRefusal: true } : entry;
 }
 
 /** Fails a step permanently. A compensation becomes stuck instead, because skipping it would leave partial work. */

@@ -9,6 +9,7 @@ import { findFailurePoint } from './failure-point.js';
 import { findKeptKeys } from './kept-keys.js';
 import { planRetry } from './retry-plan.js';
 import { readRunTurns, type RunTurn, type RunTurns } from './run-turns.js';
+import { findWorkInDoubt, type WorkInDoubt } from './steps-in-doubt.js';
 
 type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
 type KeptByKey = ReadonlyMap<number, KeptTurn>;
@@ -30,7 +31,7 @@ export interface SaferStart {
 }
 
 /** The strings are descriptions such as `step "charge"`. */
-export interface RerunRisks {
+export interface RerunRisks extends WorkInDoubt {
   /** The finished steps, children and publishes whose results are dropped, although no compensation has undone them. */
   readonly repeats: readonly string[];
   /** The children that a fork starts again, and whose ids the code chooses. */
@@ -79,6 +80,7 @@ export function findRerunRisks(run: Run, request: RerunRequest): RerunRisks {
     skippedCleanup: describeOnce(skipped),
     saferStarts: toSaferStarts(run, starts),
     ...describeInputs(runTurns, turns, request),
+    ...findWorkInDoubt(run, turns, runTurns.placeOf),
   };
 }
 

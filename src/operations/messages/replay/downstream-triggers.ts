@@ -108,7 +108,8 @@ export class DownstreamTriggers {
         if (start.kind !== 'start') continue;
         const history = await trigger.historyOf(start.id);
         const effect = history === undefined ? 'started' : this.#effectOn(history.record, start, trigger);
-        (this.tally ??= new WorkflowTally()).add(effect, history && messagesIn(history).map(({ name }) => name));
+        const signals = history && messagesIn(history).map(({ name }) => name);
+        (this.tally ??= new WorkflowTally()).add(effect, history?.record, signals);
         if (history === undefined || effect !== 'ignored') continue;
         if ((await findInputChanges(history.record, start, trigger.versions))?.length === 0) continue;
         counts.outdated += 1;

@@ -25,7 +25,7 @@ import { LocalHandlers, RUNS_ELSEWHERE_REASON, runsElsewhere } from '../../dead-
 import type { Inspection } from '../inspection.js';
 import { readOpenLetters } from '../open-letters.js';
 import { readRange, type TimeRange } from '../topic-range.js';
-import type { ReplayOptions, ReplayProgress, ReplayResult, ReplayWorkflowCounts } from '../types.js';
+import type { ReplayOptions, ReplayProgress, ReplayResult } from '../types.js';
 import { cancelRuns } from './cancel-runs.js';
 import { formatReplayCommand } from './command-line.js';
 import { DownstreamTriggers } from './downstream-triggers.js';
@@ -34,6 +34,7 @@ import { ReplayPosition } from './position.js';
 import { TriggerReplay, type PlannedStart } from './trigger-replay.js';
 import { reportTriggerReplay } from './trigger-report.js';
 import { ApplicationTriggers, registrationOf } from './triggers.js';
+import type { WorkflowTally } from './workflow-tally.js';
 
 const MAX_PENDING_MESSAGES = 500;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
@@ -43,7 +44,7 @@ const UNFINISHED_RUN_SKIP_REASON =
   'start a workflow whose run is unfinished. Wait for its end or terminate it, and repeat the replay with the same replay id';
 
 interface WorkflowReport {
-  readonly workflows?: ReplayWorkflowCounts | undefined;
+  readonly tally?: WorkflowTally | undefined;
   readonly next: readonly ReplayOptions[];
 }
 
@@ -62,7 +63,7 @@ export class Replay implements HandlerOperation {
   readonly #triggerReplay: TriggerReplay | undefined;
   readonly #downstream: DownstreamTriggers;
   readonly #failure: AbortController = new AbortController();
-  readonly #counts: Record<Exclude<keyof ReplayProgress, 'position'>, number> = {
+  readonly #counts: Record<Exclude<keyof ReplayProgress, 'position' | 'replacing'>, number> = {
     scanned: 0,
     selected: 0,
     completed: 0,
@@ -222,6 +223,7 @@ export class Replay implements HandlerOperation {
   async #deliver(message: ReceivedMessage, starts: readonly PlannedStart[]): Promise<void> {
     const [plan] = this.activePlans;
     const { dryRun, again, replayId } = this.#options;
+    if (dryRun !== true) for (const start of starts) this.#reportReplacement(start);
     const startCounters = starts.flatMap((start) => this.#triggerReplay?.expect(start) ?? []);
     this.#counts.selected += 1;
     if (dryRun === true) {
@@ -251,6 +253,12 @@ export class Replay implements HandlerOperation {
       .catch((error: unknown) => this.fail(error));
   }
 
+  #reportReplacement(start: PlannedStart): void {
+    const replay = this.#triggerReplay;
+    if (replay?.predict(start) === 'replaced')
+      this.#options.onProgress?.({ ...this.#counts, replacing: { name: replay.trigger.workflow, id: start.id } });
+  }
+
   #nextSettlement(): Promise<void> {
     return new Promise((resolve) => (this.#onSettled = resolve));
   }
@@ -266,7 +274,7 @@ export class Replay implements HandlerOperation {
     if (storeFailure !== undefined) return this.#reportUncounted(storeFailure.error);
     if (replay !== undefined)
       return {
-        workflows: replay.tally.counts,
+        tally: replay.tally,
         next: reportTriggerReplay(replay, this.#triggers.all, options, this.#inspection),
       };
     if (options.dryRun === true || this.signal.aborted) {
@@ -276,7 +284,7 @@ export class Replay implements HandlerOperation {
     if (this.#counts.completed === 0 && options.again !== true && options.from === undefined) return { next: [] };
     try {
       const next = await this.#downstream.report();
-      return { workflows: this.#downstream.tally?.counts, next };
+      return { tally: this.#downstream.tally, next };
     } catch (error) {
       this.#downstream.describe();
       return this.#reportUncounted(error);
@@ -289,7 +297,7 @@ export class Replay implements HandlerOperation {
     return { next: [] };
   }
 
-  #resultOf({ workflows, next }: WorkflowReport): ReplayResult {
+  #resultOf({ tally, next }: WorkflowReport): ReplayResult {
     const inspection = this.#inspection;
     const { again, dryRun, replayId } = this.#options;
     const { selected, failed, suppressed } = this.#counts;
@@ -305,7 +313,8 @@ export class Replay implements HandlerOperation {
       ...inspection.findings,
       replayId,
       ...(position !== undefined && { position }),
-      ...(workflows && { workflows }),
+      ...(tally && { workflows: tally.counts }),
+      ...(tally && tally.replacedRuns.length > 0 && { replacedRuns: tally.replacedRuns }),
       nextCommands: dryRun === true && selected === 0 ? [] : replays.map(formatReplayCommand),
     };
   }

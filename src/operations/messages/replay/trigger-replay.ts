@@ -118,14 +118,14 @@ export class TriggerReplay {
   /** Call before the message is delivered. @returns the function that counts the start */
   expect(start: PlannedStart): (fate: 'dry-run' | 'completed' | SuppressionCause) => void {
     const { id, record, signals, isOutdated, isAlone } = start;
-    const expected = this.#predict(start);
+    const expected = this.predict(start);
     if (this.#startedIds.size < MAX_WORKFLOW_IDS) this.#startedIds.add(id);
     this.hasOutdatedRuns ||= isOutdated;
     const begun = record === undefined ? 'started' : 'replaced';
     const completed = isAlone || expected === begun ? begun : 'ignored';
     const effects = { 'dry-run': expected, completed, recorded: 'ignored', 'unfinished-run': 'unfinished' } as const;
     return (fate) => {
-      this.tally.add(effects[fate], signals);
+      this.tally.add(effects[fate], record, signals);
       if (effects[fate] !== 'replaced' || record === undefined) return;
       for (const risk of start.risks) this.#countRisk(risk);
       this.oldestReplacedMs = Math.min(this.oldestReplacedMs, record.createdMs);
@@ -138,7 +138,8 @@ export class TriggerReplay {
     if (counts.has(risk) || counts.size < MAX_RISKS) counts.set(risk, (counts.get(risk) ?? 0) + 1);
   }
 
-  #predict({ id, record, isAlone }: PlannedStart): StartEffect {
+  /** Call before `expect`. */
+  predict({ id, record, isAlone }: PlannedStart): StartEffect {
     if (this.#startedIds.has(id)) return 'ignored';
     if (record === undefined) return 'started';
     if (this.#options.again !== true || this.#isOwn(record)) return 'ignored';

@@ -1,5 +1,7 @@
 // Counts what the starts of a replay do to workflows.
+import type { WorkflowKey } from '../../../ports/workflow-store.js';
 import type { ReplayWorkflowCounts } from '../types.js';
+import { MAX_WORKFLOW_IDS } from './newest-starts.js';
 
 /** `unfinished`: the start is ignored, because the run that it should replace has not ended. */
 export type StartEffect = 'started' | 'replaced' | 'ignored' | 'unfinished';
@@ -8,11 +10,13 @@ export class WorkflowTally {
   readonly starts: Record<StartEffect, number> = { started: 0, replaced: 0, ignored: 0, unfinished: 0 };
   /** The signals that the replaced runs had received. */
   readonly signalCountByName: Map<string, number> = new Map();
+  readonly replacedRuns: WorkflowKey[] = [];
 
   /** @param signals the name of each signal that the earlier run has received */
-  add(effect: StartEffect, signals: readonly string[] = []): void {
+  add(effect: StartEffect, run?: WorkflowKey, signals: readonly string[] = []): void {
     this.starts[effect] += 1;
-    if (effect !== 'replaced') return;
+    if (effect !== 'replaced' || run === undefined) return;
+    if (this.replacedRuns.length < MAX_WORKFLOW_IDS) this.replacedRuns.push({ name: run.name, id: run.id });
     for (const name of signals) this.signalCountByName.set(name, (this.signalCountByName.get(name) ?? 0) + 1);
   }
 

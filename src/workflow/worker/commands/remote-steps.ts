@@ -19,7 +19,7 @@ import { describeCommand } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
-import { attemptFailedEntry, permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
+import { attemptFailedEntry, permanentFailureEntry, refusalEntry, type TimeAndRandom } from '../../replay/step-end.js';
 import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
 import type { PublishOutage } from '../publish/relay.js';
 
@@ -176,11 +176,11 @@ function acceptsReply({ run, at, onlyFor }: StepDonePayload, execution: Executio
 
 function failureEntry(
   command: StepCommand,
-  { error, retry = true }: StepDonePayload,
+  { error, retry = true, isAbandoned }: StepDonePayload,
   environment: TimeAndRandom,
 ): JournalEntry {
   const cause = error === undefined ? undefined : fromJournalError(error);
-  if (retry === false) return permanentFailureEntry(command, cause, environment.nowMs);
+  if (retry === false) return (isAbandoned ? permanentFailureEntry : refusalEntry)(command, cause, environment.nowMs);
   return attemptFailedEntry(command, cause, environment, typeof retry === 'number' ? retry : undefined);
 }
 

@@ -1,0 +1,29 @@
+// Shows what a cancellation or termination affects besides the run itself, before the operator confirms it.
+import { ignoreUnreadableData } from '../core/records/workflow-codec.js';
+import { redactText } from '../core/outcome/redaction.js';
+import { toJson } from '../operations/json-text.js';
+import type { WorkflowAction } from '../operations/workflows/actions.js';
+import type { WorkflowRecord } from '../ports/workflow-store.js';
+import type { WorkflowClient } from '../workflow/client/workflow-client.js';
+import { describeKey } from '../workflow/define/workflow-errors.js';
+import type { Cli } from './cli.js';
+
+/** @returns the fields for `--json` */
+export async function reviewStop(
+  cli: Cli,
+  client: WorkflowClient,
+  record: WorkflowRecord,
+  action: WorkflowAction,
+): Promise<object> {
+  const { redact } = await cli.loadWorkflowsConfig();
+  const starts = (await client.waitingStartsOf(record).catch(ignoreUnreadableData)) ?? [];
+  for (const { input } of starts)
+    cli.out.printToStderr(
+      `This drops an accepted start that waits for the end of this run. Start it again afterwards, with the input ${redactText(toJson(input), redact)}.`,
+    );
+  const family = action.kind === 'terminate' && action.children === true ? await client.childrenOf(record) : undefined;
+  for (const child of family?.children ?? []) cli.out.printToStderr(`This also terminates ${describeKey(child)}.`);
+  for (const child of family?.unreached ?? [])
+    cli.out.printToStderr(`The child ${describeKey(child)} is in another store or has not started.`);
+  return { ...(starts.length > 0 && { droppedStarts: starts }), ...family };
+}

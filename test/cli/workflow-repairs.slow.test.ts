@@ -1,0 +1,197 @@
+// The commands that repair workflows revive nothing that was cancelled, and name what may be paid twice.
+import { Runtime, defineHandler, fixedBackoff, poison, topic } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import { FakeClock } from 'pulsework/testing';
+import {
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  stepFailure,
+  type ExtendedFlow,
+  type WorkflowsOptions,
+} from 'pulsework/workflow';
+import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { runCli, type CliSetup } from '../support/fixtures/run-cli.js';
+import { startDevBroker } from '../support/servers/dev-broker.js';
+import { define, withCleanup } from '../support/workflow/fleet-tools.js';
+import { storeWith } from '../support/workflow/store-with.js';
+
+type Plans = Record<string, (flow: ExtendedFlow) => Promise<unknown>>;
+
+const twice = { redelivery: { maxDeliveries: 2, backoff: fixedBackoff(100) } };
+const timeOut = () => Promise.reject(new Error('no answer'));
+const refuse = (flow: ExtendedFlow, name: string) => flow.step(name, () => poison('declined'), { onCancel: 'finish' });
+const requests = topic<string>('requests');
+const bank = defineHandler({
+  name: 'bank',
+  source: requests,
+  subscription: 'bank',
+  redelivery: { maxDeliveries: 1 },
+  handle: (delivery) =>
+    delivery.payload === 'refuse' ? stepFailure(delivery, 'declined', { retry: false }) : timeOut(),
+});
+
+/** Starts an order for each plan, in virtual time. A child runs the plan that its input names. */
+async function open(plans: Plans, childPlans: Plans = {}, more: WorkflowsOptions['definitions'] = []) {
+  const clock = new FakeClock();
+  const store = storeWith(memoryWorkflowStore(), { name: 'shared', close: async () => undefined });
+  const runtime = await Runtime.start({ transport: embedded({ clock }), clock, handlers: [bank] });
+  const definitions = [
+    define('order', (flow) => plans[flow.id]!(flow)),
+    define('part', (flow, plan) => childPlans[String(plan)]!(flow)),
+    ...more,
+  ];
+  const workflows = await Workflows.start({ runtime, store, definitions });
+  const broker = await startDevBroker();
+  onTestFinished(async () => void (await Promise.all([runtime.close(), broker.close()])));
+  for (const id of Object.keys(plans))
+    await workflows.start('order', { id, input: null, ...(id === 'timed-out' && { timeoutMs: 500 }) });
+  await clock.advanceBy(1_000);
+  const setup = { env: { PULSAR_URL: broker.serviceUrl }, config: { workflows: { store, definitions } } };
+  const run = (line: string, extra?: CliSetup) => runCli(['workflows', ...line.split(' ')], { ...setup, ...extra });
+  return { clock, workflows, run };
+}
+
+const waitThenUnlock = (flow: ExtendedFlow) => withCleanup(flow.signal('packed'), () => refuse(flow, 'unlock'));
+
+it('retry-all leaves out every failed run that was cancelled, and only --id selects one', async () => {
+  const cancelled: Plans = {
+    cleanup: waitThenUnlock,
+    'own-error': (flow) => flow.signal('packed').catch(() => Promise.reject(new Error('gave up'))),
+    swallowed: (flow) => flow.signal('packed').catch(() => flow.sleep('rest', 100).then(() => refuse(flow, 'ship'))),
+    compensating: async (flow) => {
+      const compensate = { run: (_: unknown, { attempt }: { attempt: number }) => (attempt > 1 ? 1 : timeOut()) };
+      await flow.step('charge', () => 1, {
+        compensate: { ...compensate, redelivery: { backoff: fixedBackoff(1_500) } },
+      });
+      await refuse(flow, 'ship');
+    },
+  };
+  const ofChild: Plans = {
+    child: (flow) => flow.child('part', 'wait', { id: 'c-1' }),
+    grandchild: (flow) => flow.child('part', 'nest'),
+  };
+  const others: Plans = {
+    failed: (flow) => refuse(flow, 'ship'),
+    'timed-out': waitThenUnlock,
+    'stopped-child': (flow) =>
+      Promise.all([
+        flow.child('part', 'wait', { compensate: () => 0 }),
+        flow.sleep('rest', 100).then(() => refuse(flow, 'ship')),
+      ]),
+    'held-cleanup': (flow) =>
+      withCleanup(flow.signal('packed'), () =>
+        flow.step('unlock', timeOut, { ...twice, onCancel: 'finish', onExhausted: 'hold' }),
+      ),
+    refund: (flow) =>
+      flow.step('charge', () => 1, { compensate: () => poison('down') }).then(() => flow.signal('paid')),
+  };
+  const { clock, workflows, run } = await open(
+    { ...cancelled, ...ofChild, ...others },
+    {
+      wait: (flow) => flow.signal('packed'),
+      nest: (flow) => flow.child('part', 'unlock', { id: 'c-2' }),
+      unlock: waitThenUnlock,
+    },
+  );
+  for (const id of [...Object.keys(cancelled), 'refund', 'held-cleanup']) await workflows.cancel('order', id);
+  for (const id of ['c-1', 'c-2']) await workflows.cancel('part', id);
+  await clock.advanceBy(2_000);
+  const leftOut = Object.keys({ ...cancelled, ...ofChild }).toSorted();
+  const idsOf = (list: readonly { id: string }[] = []) => list.map(({ id }) => id).toSorted();
+
+  for (const filter of ['', ' --status failed']) {
+    const [preview] = (await run(`retry-all order --dry-run --json${filter}`)).json() as Record<
+      string,
+      { id: string }[]
+    >[];
+    expect(idsOf(preview?.['leftOutCancelled'])).toEqual(leftOut);
+  }
+  expect(await run('retry-all order --yes')).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('Retried 5 workflows.'),
+    stderr: expect.stringContaining('Left out cleanup: it was cancelled.'),
+  });
+  expect(idsOf(await workflows.list({ name: 'order', status: 'failed' }))).toEqual(leftOut);
+
+  expect(await run('retry-all order --id swallowed --yes')).toMatchObject({
+    stdout: expect.stringContaining('Retried 1 workflow.'),
+    stderr: expect.stringContaining('the retry revives it'),
+  });
+});
+
+it('retry-all selects a run that was cancelled before its last retry', async () => {
+  const { clock, workflows, run } = await open({ a: waitThenUnlock });
+  await workflows.cancel('order', 'a');
+  await clock.advanceBy(100);
+  await workflows.retry('order', 'a');
+  await workflows.signal('order', 'a', 'packed');
+  await clock.advanceBy(100);
+
+  expect((await run('retry-all order --yes --json')).json()).toEqual([{ completed: 1, skipped: [], hasMore: false }]);
+});
+
+it('a preview names each step that may have charged and gets a new key', async () => {
+  const charge = (flow: ExtendedFlow) => flow.step('charge', timeOut, twice);
+  const remote = (input: string) => (flow: ExtendedFlow) => flow.step('charge', { topic: requests, input });
+  const slow = (flow: ExtendedFlow) => flow.step('charge', timeOut, { redelivery: { backoff: fixedBackoff(60_000) } });
+  const inDoubt: Plans = {
+    exhausted: charge,
+    'dead-letter': remote('time out'),
+    'in-child': (flow) => flow.child('part', 'charge', { id: 'c' }),
+    cancelled: slow,
+  };
+  const safe: Plans = {
+    refused: (flow) => refuse(flow, 'charge'),
+    'refused-remotely': remote('refuse'),
+    held: (flow) => flow.step('charge', timeOut, { ...twice, onExhausted: 'hold' }),
+    handled: (flow) => charge(flow).catch(() => flow.step('invoice', () => 1).then(() => refuse(flow, 'ship'))),
+    terminated: slow,
+  };
+  const { clock, workflows, run } = await open({ ...inDoubt, ...safe }, { charge });
+  await workflows.cancel('order', 'cancelled');
+  await workflows.terminate('order', 'terminated');
+  await clock.advanceBy(60_000);
+  const warned: string[] = [];
+  for (const id of Object.keys({ ...inDoubt, ...safe })) {
+    const { code, stderr, stdout } = await run(`retry order ${id} --dry-run --json`);
+    const { newKeys, ...rest } = JSON.parse(stdout) as { newKeys?: string };
+    expect([code, rest, stderr.trim()]).toEqual([0, { name: 'order', id }, newKeys ?? '']);
+    expect(await workflows.previewRetry('order', id)).toEqual([]);
+    if (newKeys?.includes('new idempotency key: step "charge"')) warned.push(id);
+  }
+  expect(warned).toEqual(Object.keys(inDoubt));
+
+  const warning = expect.stringMatching(/in-child: .*step "charge" of child "part" "c"/);
+  expect((await run('retry-all order --dry-run')).stderr).toEqual(warning);
+  expect((await run('fork-all order --status failed --from part --dry-run')).stderr).toEqual(warning);
+  expect(await run('retry order exhausted', { tty: true })).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('new idempotency key'),
+  });
+});
+
+it('a termination names the waiting start that it drops', async () => {
+  const sync = defineWorkflow({
+    name: 'sync',
+    version: 1,
+    input: z.string(),
+    idReuse: 'after-end',
+    run: (flow) => flow.step('lock', () => 1, { compensate: () => poison('down') }).then(() => flow.signal('done')),
+  });
+  const { clock, workflows, run } = await open({}, {}, [sync]);
+  await workflows.start(sync, { id: 'a', input: 'first' });
+  await clock.advanceBy(100);
+  expect((await run('cancel sync a --terminate --dry-run')).stderr).toBe('');
+  await workflows.start(sync, { id: 'a', input: 'second', ifRunning: 'replace' });
+  await clock.advanceBy(100);
+
+  for (const flag of ['--dry-run', '--yes']) {
+    const result = await run(`cancel sync a --terminate --json ${flag}`);
+    expect([result.stderr, result.json()]).toMatchObject([
+      expect.stringMatching(/drops an accepted start.*"second"/),
+      [{ droppedStarts: [{ input: 'second' }] }],
+    ]);
+  }
+});
