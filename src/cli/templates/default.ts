@@ -83,6 +83,8 @@ import { Courier } from './courier.js';
 @Workflow('shipping', {
   version: 1,
   input: Receipt,
+  // A step that keeps failing waits for "pulsework workflows retry", and keeps its idempotency key.
+  onStepExhausted: 'hold',
   triggers: [startOn(receipts, { id: ({ payload }) => payload.orderId })],
 })
 export class Shipping {

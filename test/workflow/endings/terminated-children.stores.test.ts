@@ -152,3 +152,16 @@ inVirtualTime('a parent that ends without reading the result of its child warns'
 
   expect(fleet.logs).toEqual([expect.stringContaining('had stopped waiting')]);
 });
+
+inVirtualTime('a timed child with a compensation is undone if it completes after the deadline', async (fleet) => {
+  const did: string[] = [];
+  const order = define('order', async (flow) => {
+    const child = () => flow.child('late', null, { compensate: () => did.push('recall') });
+    const options = { timeoutMs: seconds(1), graceMs: minutes(1) };
+    await flow.scope('offer', child, options).catch(() => flow.step('expire', () => did.push('expire')));
+  });
+  await (await fleet.worker([order, late])).start('order', { id: 'a', input: null });
+  await fleet.advanceBy(seconds(21));
+
+  expect([did, fleet.logs]).toEqual([['recall', 'expire'], []]);
+});
