@@ -80,8 +80,7 @@ async function describeNewKeys(
 
 /** The child may belong to another service, or may be gone. */
 function ignoreChildOutOfReach(error: unknown): undefined {
-  if (error instanceof PulseworkError && error.code === 'WORKFLOW_NOT_FOUND') return undefined;
-  return ignoreUnreadableData(error);
+  if (!(error instanceof PulseworkError) || error.code !== 'WORKFLOW_NOT_FOUND') ignoreUnreadableData(error);
 }
 
 function describeForks(forks: readonly KnownFork[], { kind }: RerunRequest): string {

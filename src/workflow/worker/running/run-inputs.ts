@@ -151,7 +151,6 @@ export class RunInputs {
     if (applied.rejection !== undefined) await this.#storeRejection(applied.rejection);
     if (item.kind === 'barrier' && item.callbackKey !== undefined) await this.#answerCallbacks(item.callbackKey);
     this.#logEventProblems(applied);
-    if (item.kind === 'child-ended' && entry === undefined) await this.#checkUnusedResult(item.end);
     if (isKeptForNextRun !== true) writer.pending.consumedInboxSeqs.push(seq);
     for (const later of applied.laterSeqs ?? []) writer.pending.consumedInboxSeqs.push(later);
     if (item.kind === 'barrier') this.#timers.barrier.onBarrierReceived(item.sentMs, item.deadlinesMs);
@@ -162,11 +161,11 @@ export class RunInputs {
     if (entry !== undefined) await this.#recorder.record(entry);
   }
 
-  async #checkUnusedResult(end: ChildResult): Promise<void> {
+  #checkUnusedResult(end: ChildResult): void {
     const command = this.#execution.commands[end.at];
     const { key, records } = this.#leased.lease;
     if (isChild(command) && command.isCancelSent)
-      await warnIfChildIsLate(key, end, { records, logger: this.#deps.logger });
+      void warnIfChildIsLate(key, end, { records, logger: this.#deps.logger });
   }
 
   #endBackoffs(): void {
@@ -186,11 +185,12 @@ export class RunInputs {
     }
   }
 
-  #logEventProblems({ item, lateStep, resultProblem, dropReason }: AppliedItem): void {
+  #logEventProblems({ item, entry, lateStep, resultProblem, dropReason }: AppliedItem): void {
     const { log } = this.#leased;
     if (lateStep !== undefined) log.logLateReply(lateStep);
     else if (item.kind === 'step-done') log.warnIfRunWasReplaced(item.reply, this.#execution);
     if (resultProblem !== undefined) log.logChildResultUnparsed(resultProblem);
+    if (item.kind === 'child-ended' && entry === undefined) this.#checkUnusedResult(item.end);
     if (item.kind === 'misaddressed') log.logMisaddressedEvent(item.eventId);
     if (item.kind === 'signal' && dropReason !== undefined) log.logSignalDropped(item, dropReason);
   }
