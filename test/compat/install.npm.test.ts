@@ -133,6 +133,7 @@ it.for([
   ['1a0a6bcc', 16],
   ['e8249abd', 18],
   ['506a99dd', 19],
+  ['ec2c1536', 19],
 ] as const)(
   'the examples of %s compile and run on the packed package',
   { timeout },
@@ -160,6 +161,7 @@ it.for([
   ['1a0a6bcc', 5],
   ['e8249abd', 4],
   ['506a99dd', 10],
+  ['ec2c1536', 11],
 ] as const)(
   'the samples in the manual of release %s compile against the current package and print their documented output',
   { timeout },
@@ -180,7 +182,7 @@ it.for([
         if (prints !== undefined) outputs.set(`${name}.js`, prints.trim());
       }
     }
-    await compile(project, ...PEERS, '@nestjs', '@valibot', 'ai', 'knex', 'pino', 'valibot');
+    await compile(project, ...PEERS, '@nestjs', '@valibot', 'ai', 'drizzle-orm', 'knex', 'pino', 'valibot');
 
     expect(outputs.size).toBe(printingSamples);
     for (const [program, prints] of outputs) expect(await run(project, 'node', program), program).toBe(prints);
