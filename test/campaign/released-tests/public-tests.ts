@@ -4,18 +4,26 @@ import { join } from 'node:path';
 
 /** These check the repository, the build, the test tools or the dashboard's markup. The conformance suites are source. */
 const NOT_BEHAVIOUR =
-  /^test\/(architecture|browser|campaign|compat|conformance|consumer|types|unit\/(bench|campaign))\//;
-/** The tests in `test/unit/cli` call the command through an internal function. */
-const COMPONENT_TEST = /^test\/unit\/(?!cli\/)/;
+  /^test\/(architecture|campaign|compat|conformance|consumer|types|unit\/(bench|campaign))\/|\.(browser|npm)\.test\.ts$/;
+const COMPONENT_TEST = /^test\/unit\//;
+/** The campaign runs on the source, and such a test checks the files of the package. */
+const NEEDS_PACKAGE = 'PACKAGE_UNDER_TEST!';
 const SOURCE_IMPORT = /^import (?!type )([^;]*?) from '(?:\.\.\/)+(?:src|decorators)\/[^']*';/gm;
 const SOURCE_MOCK = /vi\.(?:mock|doMock)\((?:import\()?'(?:\.\.\/)+(?:src|decorators)\//;
 
-/** These read or instrument the files in `src`, which only forward here, or test an internal function directly. */
+/**
+ * These read or instrument the files in `src`, which only forward here, or test an internal function directly. Those in
+ * `test/cli` compare this checkout's output with the release's manual and manifest.
+ */
 const SOURCE_CHECKS = [
+  ['test/cli/commands.test.ts', 'its options are documented'],
+  ['test/cli/init.test.ts', 'the getting-started guide contains'],
+  ['test/cli/init.test.ts', 'depend on the same package versions'],
+  ['test/cli/init.test.ts', 'the alerts of the observability guide'],
   ['test/dashboard/server.test.ts', 'no other entry point'],
-  ['test/postgres/workflow-upkeep.test.ts', 'a record can be removed while a worker holds its lease'],
-  ['test/scenario/option-pairs.test.ts', 'every option declared in the source'],
-  ['test/unit/broker/scale.test.ts', 'steps'],
+  ['test/workflow/store/upkeep.stores.test.ts', 'a record can be removed while a worker holds its lease'],
+  ['test/handlers/lifecycle/option-pairs.long.test.ts', 'every option declared in the source'],
+  ['test/unit/broker/scale.long.test.ts', 'steps'],
 ] as const;
 
 export function checksSource({ file, test }: { readonly file: string; readonly test: string }): boolean {
@@ -34,7 +42,7 @@ export function listPublicTests(release: string, publicNames: ReadonlySet<string
 
 /** A test of the whole product may use an internal helper. A component test that imports one is about that helper. */
 export function isPublicTest(path: string, source: string, publicNames: ReadonlySet<string>): boolean {
-  if (NOT_BEHAVIOUR.test(path) || SOURCE_MOCK.test(source)) return false;
+  if (NOT_BEHAVIOUR.test(path) || SOURCE_MOCK.test(source) || source.includes(NEEDS_PACKAGE)) return false;
   if (!COMPONENT_TEST.test(path)) return true;
   return [...source.matchAll(SOURCE_IMPORT)]
     .flatMap(([, clause = '']) => clause.split(/[{},]/).map((item) => item.trim().split(' ')[0]!))

@@ -1,7 +1,16 @@
 // `released-tests`: the last release's own tests of public behaviour, from the git history, on this checkout's source.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
@@ -67,7 +76,15 @@ function extractRelease(): string {
   execFileSync('git', ['archive', '-o', join(folder, 'release.tar'), LAST_RELEASE], { cwd: ROOT });
   execFileSync('tar', ['xf', 'release.tar'], { cwd: folder });
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction');
+  runAllOnSource(join(folder, 'vitest.config.ts'));
   return folder;
+}
+
+/** The release runs the long and server tests of some folders only on its package, which has none of this checkout's internals. */
+function runAllOnSource(config: string): void {
+  const [text, exclusion] = [readFileSync(config, 'utf8'), '[`${PACKED}/**`]'];
+  if (!text.includes(exclusion)) throw new Error(`the release's Vitest config no longer contains ${exclusion}`);
+  writeFileSync(config, text.replaceAll(exclusion, '[]'));
 }
 
 async function runVitest(folder: string, projects: readonly string[], workers: string): Promise<TestResult[]> {

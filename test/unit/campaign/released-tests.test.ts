@@ -52,9 +52,11 @@ it.each([
   ['test/unit/a.test.ts', "import { success, type Plan } from '../../src/core/outcome.js';", true],
   ['test/unit/a.test.ts', "import type { Plan } from '../../src/plan.js';", true],
   ['test/unit/a.test.ts', "import {\n  success,\n  planOf,\n} from '../../src/plan.js';", false],
-  ['test/scenario/a.test.ts', "import { planOf } from '../../src/plan.js';", true],
-  ['test/scenario/a.test.ts', "vi.mock('../../src/plan.js');", false],
+  ['test/workflow/a.test.ts', "import { planOf } from '../../src/plan.js';", true],
+  ['test/workflow/a.test.ts', "vi.mock('../../src/plan.js');", false],
   ['test/architecture/a.test.ts', '', false],
+  ['test/dashboard/a.browser.test.ts', '', false],
+  ['test/cli/a.long.test.ts', "join(PACKAGE_UNDER_TEST!, 'dist');", false],
 ])('%s with %j is a test of public behaviour: %s', (path, source, isPublic) => {
   expect(isPublicTest(path, source, new Set(['success']))).toBe(isPublic);
 });
