@@ -131,7 +131,10 @@ export function settlementOfSuccess({ messages }: Success): AcknowledgeSettlemen
 
 const STEADY_PROBES = Symbol('steady probes');
 
-/** For the engine's own handlers. The probes of this outage do not back off, because other work waits for them. */
+/**
+ * For the engine's own handlers, once they have ruled out the message as the cause. The probes of this outage do not back
+ * off, because other work waits for them. A failed probe starts no trial, which would reorder the waiting messages.
+ */
 export function withSteadyProbes(outcome: DependencyDown): DependencyDown {
   return Object.assign({ [STEADY_PROBES]: true }, outcome);
 }

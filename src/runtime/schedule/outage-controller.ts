@@ -3,6 +3,7 @@
 // The probe itself may be the cause, so each failed probe is followed by a trial with a different message.
 import { Alarm, PollingLoop } from '../../core/base/timers.js';
 import { retry, type Outcome } from '../../core/outcome/outcome.js';
+import { hasSteadyProbes } from '../../core/outcome/settlement.js';
 import type { Clock } from '../../ports/clock.js';
 import type { DependencyOutages, DependencyWatcher } from './dependency-outages.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
@@ -39,6 +40,8 @@ export class OutageController implements DependencyWatcher {
   readonly #falseOutageDetector: FalseOutageDetector = new FalseOutageDetector();
   /** Failed probes since the last trial began. */
   #failedProbesSinceTrialDelivery = 0;
+  /** Whether the latest report of an outage may be the fault of its message. */
+  #mayProbeBeAtFault = true;
   #trialDelivery: DeliveryRecord | undefined;
   #retryProbeNow: ((probe: DeliveryRecord) => void) | undefined;
   #concurrencyLimit: number;
@@ -147,7 +150,8 @@ export class OutageController implements DependencyWatcher {
     if (this.#probeByDependency.size > 0) this.#overdueProbeChecks.start();
     // Another subscription may probe it already.
     this.onAvailabilityChanged();
-    if (record.probes > 1 && this.#probeByDependency.get(dependency) === record) this.#requestTrials(dependency);
+    if (this.#mayProbeBeAtFault && record.probes > 1 && this.#probeByDependency.get(dependency) === record)
+      this.#requestTrials(dependency);
   }
 
   /** Releases the probes of a paused subscription, so that another can take over. */
@@ -158,6 +162,7 @@ export class OutageController implements DependencyWatcher {
   /** Learns from an outcome whether a dependency has recovered. Turns an outage that the message caused into a retry. */
   classifyOutcome(record: DeliveryRecord, outcome: Outcome): Outcome {
     const down = outcome.kind === 'dependency-down' ? outcome.dependency : undefined;
+    if (down !== undefined) this.#mayProbeBeAtFault = !hasSteadyProbes(outcome);
     if (down === undefined && this.#concurrencyLimit < this.#options.maxInFlight)
       this.#setConcurrencyLimit(this.#concurrencyLimit * 2);
     if (record === this.#trialDelivery) this.#endTrialDelivery(outcome);
