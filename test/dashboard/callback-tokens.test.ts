@@ -47,3 +47,18 @@ it.each(['a', 'ab', 'abc', 'Zürich "]\\'])(
     );
   },
 );
+
+it.each(['WyIa', 'WyJ', Buffer.from('["a","').toString('base64url')])(
+  'a text that repeats %s is decoded only a few times, and the token at its end is hidden',
+  (start) => {
+    const token = createToken({ name: 'job', id: 'a' });
+    const text = start.repeat(1_000) + token;
+    const decoding = vi.spyOn(Buffer, 'from');
+    const hidden = hideTokens(text).toString();
+    const decodedLength = decoding.mock.calls.reduce((sum, [input]) => sum + (input as string).length, 0);
+    decoding.mockRestore();
+
+    expect(hidden.slice(-24)).toBe('*'.repeat(24));
+    expect(decodedLength).toBeLessThan(20 * text.length);
+  },
+);

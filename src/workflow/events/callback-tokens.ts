@@ -12,9 +12,8 @@ import { isWorkflowName } from '../define/definition.js';
 const ANSWER_NAME_PREFIX = 'pulsework.callback.';
 /** The key begins with `["`, which is `Wy` in base64url. */
 const TOKEN_PATTERN = /^Wy[\w-]+$/;
-const KEY_PATTERN = /^\["[^"\\]+","(?:[^"\\]|\\.)+"\]/;
-/** Enough for the longest id. Bounds the work for each place in a text where a token may begin. */
-const MAX_KEY_LENGTH = 100_000;
+/** The limit is enough for the longest id, and bounds the stack of the regular expression. */
+const KEY_PATTERN = /\["[^"\\]+","(?:[^"\\]|\\.){1,100000}"\]/y;
 
 export function createToken({ name, id }: WorkflowKey): string {
   return Buffer.from(JSON.stringify([name, id])).toString('base64url') + randomSecret();
@@ -34,13 +33,17 @@ export function workflowOfToken(token: string): WorkflowKey | undefined {
 /** Replaces the secret of each token, including one that is cut short. The text keeps its length. */
 export function maskTokens(text: string): string {
   let masked = '';
-  for (const { index } of text.matchAll(/Wy[IJ][\w-]/g)) {
-    const [word = ''] = /^[\w-]*/.exec(text.slice(index, index + MAX_KEY_LENGTH)) ?? [];
-    const [key] = KEY_PATTERN.exec(Buffer.from(word, 'base64url').toString('latin1')) ?? [];
-    if (key === undefined || index < masked.length) continue;
-    const keyLength = Math.ceil((key.length * 4) / 3);
-    masked +=
-      text.slice(masked.length, index + keyLength) + '*'.repeat(Math.min(SECRET_LENGTH, word.length - keyLength));
+  for (const { 0: word, index: wordIndex } of text.matchAll(/Wy[IJ][\w-]+/g)) {
+    // Four characters encode three bytes, so four decodings serve every place in the word where a token may begin.
+    const decodings = [0, 1, 2, 3].map((shift) => Buffer.from(word.slice(shift), 'base64url').toString('latin1'));
+    for (const { index } of word.matchAll(/Wy[IJ]/g)) {
+      KEY_PATTERN.lastIndex = Math.floor(index / 4) * 3;
+      const [key] = KEY_PATTERN.exec(decodings[index % 4] ?? '') ?? [];
+      if (key === undefined || wordIndex + index < masked.length) continue;
+      const keyEnd = index + Math.ceil((key.length * 4) / 3);
+      masked += text.slice(masked.length, wordIndex + keyEnd);
+      masked += '*'.repeat(Math.min(SECRET_LENGTH, word.length - keyEnd));
+    }
   }
   return masked + text.slice(masked.length);
 }
