@@ -3,11 +3,12 @@
 // Each key has a log, which is the inbox of a controller. A trigger and a workflow both append to it and then read it,
 // so at least one sees the other, and wakes the workflow. The workflow then takes an event from the log. Until the first
 // callback has the key, there is no controller, and the store buffers the events as it does early signals.
-import { days } from '../../core/base/options.js';
-import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import { days, minutes } from '../../core/base/options.js';
+import { SizedCache } from '../../core/base/sized-cache.js';
+import type { InboxEvent, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import { workflowKeyString } from '../events/workflow-ids.js';
 import { shortHash } from '../values/run-values.js';
 import { createCallbackWakeUp } from './barrier-event.js';
-import { commandsOf } from './controller-record.js';
 import { sendCommand } from './controllers.js';
 import { recordKeyOf } from './record-kinds.js';
 import type { StoreCalls, StoreConnection } from './store-calls.js';
@@ -16,6 +17,11 @@ import type { StoreCalls, StoreConnection } from './store-calls.js';
 export const MAX_BUFFERED_EVENTS = 100;
 /** A workflow may be paused or blocked over a weekend before it opens its callback. */
 export const KEY_LOG_RETENTION_MS: number = days(7);
+const MIN_ENTRIES_TO_COPY = 16;
+/** A copy does not notice that the controller has removed expired entries. */
+const MAX_COPY_AGE_MS = minutes(1);
+const MAX_BYTES_OF_COPIES = 16 * 2 ** 20;
+const COPIES_BY_STORE = new WeakMap<WorkflowStore, SizedCache<LogCopy>>();
 
 export const LATE_ANSWER_WARNING =
   'workflow callback had closed when its answer arrived; the event is kept for 7 days, for a retry or the next callback with its key';
@@ -118,7 +124,7 @@ class KeyLog {
   /** @returns `full` if the event is not stored */
   async addEvent(event: KeyEvent): Promise<AddedEvent | 'full'> {
     if (!(await this.#buffer(event))) return 'full';
-    const ids = new Set((await this.#read()).flatMap((entry) => (entry.kind === 'waiting' ? entry.id : [])));
+    const ids = new Set((await this.#read()).entries.flatMap((entry) => (entry.kind === 'waiting' ? entry.id : [])));
     const notifiedIds: string[] = [];
     for (const id of ids) if (await this.#notify(id, storedIdOf(event))) notifiedIds.push(id);
     const isMissed = ids.size > 0 && notifiedIds.length === 0 && (await this.missedEvent(event.eventId)) !== undefined;
@@ -135,12 +141,13 @@ class KeyLog {
 
   /** An event answers one callback in each workflow that waits for it, and none that begins after it was taken. */
   async eventsFor({ id, answerName }: KeyWaiter): Promise<readonly KeyEvent[]> {
-    const log = await this.#read();
+    const log = (await this.#read()).entriesFor(id);
     const isOwn = (entry: KeyLogEntry): boolean =>
       entry.kind !== 'event' && entry.id === id && entry.answerName === answerName;
     const began = log.findIndex(isOwn);
     const used = log.filter((entry, i) => entry.kind === 'taken' && !isOwn(entry) && (i < began || entry.id === id));
-    return untakenEvents([...log.filter(({ kind }) => kind === 'event'), ...used]);
+    // Other workflows receive the same values.
+    return structuredClone(untakenEvents([...log.filter(({ kind }) => kind === 'event'), ...used]));
   }
 
   /**
@@ -148,7 +155,7 @@ class KeyLog {
    * @param eventId @default the latest
    */
   async missedEvent(eventId?: string): Promise<KeyEvent | undefined> {
-    const log = await this.#read();
+    const log = (await this.#read()).entriesFor();
     const event = untakenEvents(log).findLast((each) => eventId === undefined || each.eventId === eventId);
     const last = log.findLast(({ kind }) => kind !== 'event');
     if (event === undefined || last?.kind !== 'taken') return event;
@@ -162,7 +169,7 @@ class KeyLog {
 
   /** A store does not show the events that it buffers, so those take numbered places. */
   async #buffer(event: KeyEvent): Promise<boolean> {
-    const log = await this.#read();
+    const log = (await this.#read()).entriesFor();
     if (log.some((entry) => entry.kind === 'event' && storedIdOf(entry) === storedIdOf(event))) return true;
     if (new Set([...untakenEvents(log), event].map(({ eventId }) => eventId)).size > MAX_BUFFERED_EVENTS) return false;
     // The name is all that a store reports of a signal that has expired.
@@ -182,8 +189,22 @@ class KeyLog {
     return sendCommand(this.#store, this.#record, command, { state: null });
   }
 
-  async #read(): Promise<readonly KeyLogEntry[]> {
-    return commandsOf(await this.#store.inbox(this.#record, 0));
+  /** Fetches only the new part of a long log, together with the copy's last event, which proves that it is the same log. */
+  async #read(): Promise<LogCopy> {
+    const copies = COPIES_BY_STORE.get(this.#store) ?? new SizedCache<LogCopy>(MAX_BYTES_OF_COPIES);
+    COPIES_BY_STORE.set(this.#store, copies);
+    const key = workflowKeyString(this.#record);
+    const known = copies.get(key);
+    const copy = known !== undefined && this.#nowMs < known.expiresMs ? known : new LogCopy(this.#nowMs);
+    const { last } = copy;
+    const events = await this.#store.inbox(this.#record, last === undefined ? 0 : last.seq - 1);
+    if (last !== undefined && JSON.stringify(events[0]) !== JSON.stringify(last)) {
+      copies.take(key);
+      return this.#read();
+    }
+    for (const event of events) copy.add(event);
+    if (copy.entries.length >= MIN_ENTRIES_TO_COPY) copies.set(key, copy, copy.bytes);
+    return copy;
   }
 
   /** @returns false if the workflow has ended */
@@ -191,6 +212,44 @@ class KeyLog {
     const wakeUp = createCallbackWakeUp(this.#record.id, shortHash([this.#record.id, cause]));
     const answer = await this.#store.append({ name: this.#workflow, id }, wakeUp, { nowMs: this.#nowMs, keepMs: 0 });
     return answer === 'added' || answer === 'known';
+  }
+}
+
+/** A log in memory, indexed so that a workflow need not look at the entries of all the others. */
+class LogCopy {
+  readonly entries: KeyLogEntry[] = [];
+  readonly expiresMs: number;
+  last: InboxEvent | undefined;
+  bytes = 0;
+  /** The positions of each event, and of the first entry that has taken it. */
+  readonly #sharedPositions: number[] = [];
+  readonly #takenEventIds: Set<string> = new Set();
+  readonly #positionsByWorkflow: Map<string, number[]> = new Map();
+  #latestWorkflowId = '';
+
+  constructor(nowMs: number) {
+    this.expiresMs = nowMs + MAX_COPY_AGE_MS;
+  }
+
+  add(event: InboxEvent): void {
+    if (event.seq <= (this.last?.seq ?? 0)) return;
+    this.last = event;
+    this.bytes += JSON.stringify(event).length;
+    const entry = event.payload as KeyLogEntry;
+    const position = this.entries.push(entry) - 1;
+    if (entry.kind === 'event') return void this.#sharedPositions.push(position);
+    if (entry.kind === 'taken' && !this.#takenEventIds.has(entry.eventId)) {
+      this.#takenEventIds.add(entry.eventId);
+      this.#sharedPositions.push(position);
+    }
+    this.#latestWorkflowId = entry.id;
+    this.#positionsByWorkflow.set(entry.id, [...(this.#positionsByWorkflow.get(entry.id) ?? []), position]);
+  }
+
+  /** The shared entries and those of one workflow, in their order. */
+  entriesFor(id: string = this.#latestWorkflowId): readonly KeyLogEntry[] {
+    const positions = new Set([...this.#sharedPositions, ...(this.#positionsByWorkflow.get(id) ?? [])]);
+    return [...positions].sort((one, other) => one - other).flatMap((position) => this.entries[position] ?? []);
   }
 }
 
