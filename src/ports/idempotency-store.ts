@@ -41,8 +41,14 @@ export interface RecordMatch {
 /** Returns the outcome to store instead, or undefined to keep it. @advanced */
 export type OutcomeRewrite = (outcome: RecordedOutcome, key: string) => RecordedOutcome | undefined;
 
-export function matchesRecord({ keys, prefixes }: RecordMatch, key: string): boolean {
-  return keys.includes(key) || prefixes.some((prefix) => key.startsWith(prefix));
+/** @returns a function that lists the keys and prefixes which select a record. It needs one lookup for each length of prefix. */
+export function createRecordMatcher(match: RecordMatch): (key: string) => readonly string[] {
+  const [keys, prefixes] = [new Set(match.keys), new Set(match.prefixes)];
+  const lengths = [...new Set(match.prefixes.map(({ length }) => length))];
+  return (key) => {
+    const matching = lengths.map((length) => key.slice(0, length)).filter((start) => prefixes.has(start));
+    return keys.has(key) ? [key, ...matching] : matching;
+  };
 }
 
 export interface IdempotencyStore {

@@ -68,6 +68,21 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     },
   },
   {
+    title: 'matches prefixes of different lengths, and reports each record once',
+    run: async (store) => {
+      const matching = ['s\tk\ttype a', 's\tk\tk\ttype ', 's\t\tx', 's\t__proto__\tx', 't\tk', '😀 plain\ttext'];
+      const others = ['s\tk', 's\tk1\ttype a', 'u\tk\ttype a', 'k\ts\ttype a', 's\tconstructor\tx'];
+      const prefixes = ['s\tk\ttype ', 's\tk\tk\ttype ', 's\t\t', 's\t__proto__\t', 't\t', '😀', '😀 plain'];
+      for (const key of [...matching, ...others]) await store.claim(key, 'one', { nowMs: 0, ...LEASE });
+      for (const key of [...matching, ...others]) await store.record(key, 'one', SKIPPED, { nowMs: 0, ...TTL });
+      const seen: string[] = [];
+
+      await store.rewriteOutcomes?.({ keys: ['k', 's'], prefixes }, (_, key) => void seen.push(key));
+
+      expect(seen.toSorted()).toEqual(matching.toSorted());
+    },
+  },
+  {
     title: 'grants a key to exactly one of many concurrent claims',
     run: async (store) => {
       const answers = await Promise.all(

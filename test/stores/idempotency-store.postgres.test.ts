@@ -105,3 +105,32 @@ test('exactly one of 50 concurrent claims succeeds under serializable isolation'
   expect(answers.filter(({ kind }) => kind === 'claimed')).toHaveLength(1);
   expect(answers.filter(({ kind }) => kind === 'busy')).toHaveLength(49);
 });
+
+test('rewriting many keys compares each record with only a few prefixes', async ({ postgres }) => {
+  const { pool, schema } = postgres;
+  await postgresIdempotencyStore({ pool, schema }).claim('first', 'one', LEASE);
+  // These hide PostgreSQL's two ways to test for a prefix, and count their calls.
+  await pool.query(`CREATE SEQUENCE ${schema}.comparisons;
+    CREATE FUNCTION ${schema}.counted(text, text) RETURNS boolean LANGUAGE plpgsql
+      AS $$ BEGIN PERFORM nextval('${schema}.comparisons'); RETURN starts_with($1, $2); END $$;
+    CREATE OPERATOR ${schema}.^@ (LEFTARG = text, RIGHTARG = text, FUNCTION = ${schema}.counted);
+    CREATE FUNCTION ${schema}.left(text, integer) RETURNS text LANGUAGE plpgsql
+      AS $$ BEGIN PERFORM nextval('${schema}.comparisons'); RETURN pg_catalog.left($1, $2); END $$;
+    INSERT INTO ${schema}.idempotency (key, owner, outcome, until)
+      SELECT E'scope\\t' || n || E'\\ttype paid', '', '${JSON.stringify(SKIPPED)}', now() FROM generate_series(0, 499) n`);
+  const counting = postgres.newPool({ options: `-c search_path=${schema},pg_catalog` });
+  const prefixes = Array.from({ length: 100 }, (_, n) => `scope\t${n}\ttype `);
+  const seen = new Set<string>();
+
+  await postgresIdempotencyStore({ pool: counting, schema }).rewriteOutcomes?.(
+    { keys: [], prefixes },
+    (_, key) => void seen.add(key),
+  );
+
+  expect(seen).toEqual(new Set(prefixes.map((prefix) => `${prefix}paid`)));
+  const { rows } = await pool.query<{ count: number }>(
+    `SELECT last_value::integer AS count FROM ${schema}.comparisons`,
+  );
+  expect(rows[0]?.count).toBeGreaterThanOrEqual(500);
+  expect(rows[0]?.count).toBeLessThan(2_000);
+});

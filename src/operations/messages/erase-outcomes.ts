@@ -1,7 +1,7 @@
 // Removes the payloads and error texts from a handler's idempotency records. The records stay, and suppress duplicates.
 import { ConfigurationError } from '../../core/base/errors.js';
 import { withoutPayloads } from '../../core/records/recorded-outcome.js';
-import { matchesRecord, type RecordMatch } from '../../ports/idempotency-store.js';
+import { createRecordMatcher } from '../../ports/idempotency-store.js';
 import { defaultIdempotencyScope, recordsOfKey } from '../../runtime/effects/idempotency-key.js';
 import type { Inspection } from './inspection.js';
 import type { EraseOutcomesOptions, EraseOutcomesResult } from './types.js';
@@ -18,20 +18,23 @@ export async function eraseOutcomes(
   const { store, scope = defaultIdempotencyScope(spec.subscription, handler) } = guard;
   if (store.rewriteOutcomes === undefined)
     throw new ConfigurationError([`store "${store.name}" has no rewriteOutcomes method, so it cannot erase outcomes`]);
-  const unmatched = new Map<string, RecordMatch>(keys.map((key) => [key, recordsOfKey(scope, key)]));
-  const matches = [...unmatched.values()];
+  const matchByKey = new Map(keys.map((key) => [key, recordsOfKey(scope, key)]));
+  const matches = [...matchByKey.values()];
   const all = { keys: matches.flatMap((each) => each.keys), prefixes: matches.flatMap((each) => each.prefixes) };
+  const matchesOf = createRecordMatcher(all);
+  const matched = new Set<string>();
   let erased = 0;
   await store.rewriteOutcomes(all, (outcome, storedKey) => {
     erased += 1;
-    for (const [key, match] of unmatched) if (matchesRecord(match, storedKey)) unmatched.delete(key);
+    for (const each of matchesOf(storedKey)) matched.add(each);
     return dryRun === true ? undefined : withoutPayloads(outcome);
   });
   if (store.name === 'memory')
     inspection.note('The store is in memory, so each other process keeps its records until it exits.');
-  for (const key of unmatched.keys())
-    inspection.noteShortfall(
-      `${handler} has no record for ${JSON.stringify(key)}. It has expired, or the "key" function returns another text.`,
-    );
+  for (const [key, match] of matchByKey)
+    if (![...match.keys, ...match.prefixes].some((each) => matched.has(each)))
+      inspection.noteShortfall(
+        `${handler} has no record for ${JSON.stringify(key)}. It has expired, or the "key" function returns another text.`,
+      );
   return { erased, ...inspection.findings };
 }

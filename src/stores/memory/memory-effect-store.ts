@@ -4,7 +4,7 @@ import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import { rolledBackByHandlerError } from '../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes } from '../../ports/effect-store.js';
-import { matchesRecord, type OutcomeRewrite, type RecordMatch } from '../../ports/idempotency-store.js';
+import { createRecordMatcher, type OutcomeRewrite, type RecordMatch } from '../../ports/idempotency-store.js';
 
 interface MemoryTransaction {
   onCommit(effect: () => void): void;
@@ -42,8 +42,9 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
   }
 
   async rewriteOutcomes(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void> {
+    const matchesOf = createRecordMatcher(match);
     for (const [key, outcome] of this.#recordedOutcomes)
-      if (matchesRecord(match, key)) this.#recordedOutcomes.set(key, rewrite(outcome, key) ?? outcome);
+      if (matchesOf(key).length > 0) this.#recordedOutcomes.set(key, rewrite(outcome, key) ?? outcome);
   }
 
   #startTransaction(key: string): EffectAnswer<Tx> {

@@ -4,7 +4,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import {
-  matchesRecord,
+  createRecordMatcher,
   type ClaimAnswer,
   type IdempotencyStore,
   type LeaseTimes,
@@ -125,8 +125,9 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   }
 
   async rewriteOutcomes(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void> {
+    const matchesOf = createRecordMatcher(match);
     for (const [key, recorded] of this.#recordedOutcomes) {
-      const outcome = matchesRecord(match, key) ? rewrite(recorded.outcome, key) : undefined;
+      const outcome = matchesOf(key).length > 0 ? rewrite(recorded.outcome, key) : undefined;
       if (outcome === undefined) continue;
       const bytes = estimateEntryBytes(key, outcome);
       this.#totalOutcomeBytes += bytes - recorded.bytes;

@@ -51,8 +51,15 @@ export class IdempotencyStatements {
         FROM ${table} WHERE key = $1`,
       find: `SELECT key FROM ${table} WHERE key = ANY ($1::text[]) AND outcome IS NOT NULL AND until > ${now}`,
       // The index has the collation of the database, which does not serve prefixes. One scan therefore finds all keys.
-      match: `SELECT key, outcome FROM ${table}
-        WHERE outcome IS NOT NULL AND (key = ANY ($1::text[]) OR key ^@ ANY ($2::text[]))`,
+      // `ANY` would compare each row with the whole list, so JSON objects serve as sets. A row needs one lookup for each
+      // length of prefix, but the lookup for the shortest length rules out most rows.
+      match: `WITH sets AS (SELECT jsonb_object_agg(prefix, true) AS whole, array_agg(DISTINCT length(prefix)) AS lengths,
+            jsonb_object_agg(left(prefix, shortest), true) AS starts, min(shortest) AS shortest
+          FROM (SELECT prefix, min(length(prefix)) OVER () AS shortest FROM unnest($2::text[]) prefix) prefixes)
+        SELECT key, outcome FROM ${table} WHERE outcome IS NOT NULL AND CASE
+          WHEN (SELECT jsonb_object_agg(wanted, true) FROM unnest($1::text[]) wanted) ? key THEN true
+          WHEN (SELECT starts FROM sets) ? left(key, (SELECT shortest FROM sets)) THEN EXISTS (
+            SELECT FROM unnest((SELECT lengths FROM sets)) n WHERE (SELECT whole FROM sets) ? left(key, n)) END`,
       rewrite: `UPDATE ${table} SET outcome = $3 WHERE key = $1 AND outcome = $2`,
       renew: `UPDATE ${table} SET until = ${later('$3')} WHERE key = $1 AND owner = $2 AND outcome IS NULL`,
       record: `UPDATE ${table} SET outcome = coalesce(outcome, $3::text),
