@@ -88,6 +88,7 @@ export class AttemptStoreSession {
     this.#database.connections.markHeldUntilClosed(connection);
     try {
       await connection.query(SESSION_SETTINGS_SQL);
+      connection.commitsAsynchronously = true;
       await this.#serverTime.sync(() => readServerTimeMs(connection));
       const processNumber = await this.#statements.allocateProcessNumber(connection);
       if (this.#session !== undefined)

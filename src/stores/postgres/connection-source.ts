@@ -1,9 +1,10 @@
 // Checks out connections from the user's pool within a timeout, and skips those from before a suspected failover.
 import { PulseworkError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
-import { deferred, type Deferred } from '../../core/base/waits.js';
+import { deferred, endsWithin, type Deferred } from '../../core/base/waits.js';
 import { PollingLoop } from '../../core/base/timers.js';
 import type { Clock } from '../../ports/clock.js';
+import { AbandonedWrites, runsWithoutStandby } from './commit-safety.js';
 import {
   closeSocket,
   connectOutsidePool,
@@ -23,6 +24,8 @@ const CHECKOUT_TIMEOUT_MS = seconds(25);
 const HUNG_CONNECT_CHECK_INTERVAL_MS = seconds(5);
 /** A connection attempt is aborted this long after a sweep first saw it. */
 const CONNECT_TIMEOUT_MS = seconds(10);
+/** How long a write that timed out keeps its connection while the worker asks whether it may cancel it. */
+const STANDBY_CHECK_TIMEOUT_MS = seconds(2);
 /** `txid_status` does not know the id, so the server is a replica that never received the transaction. */
 const UNKNOWN_TRANSACTION_SQLSTATE = '22023';
 
@@ -35,10 +38,11 @@ class PoolState {
   readonly connectStartMsByClient: WeakMap<PostgresClient, number> = new WeakMap();
   /** Requests whose caller timed out. The pool cannot withdraw them, so later callers take them over. */
   readonly timedOutCheckouts: Set<{ caller: Deferred<PgClient> }> = new Set();
+  readonly abandonedWrites: AbandonedWrites = new AbandonedWrites();
   /** Counts the suspected failovers. */
   failoverGeneration = 0;
-  /** Transaction checks run one at a time, so that they need only one extra connection. */
-  transactionStatusQueryTail: Promise<unknown> = Promise.resolve();
+  /** Questions about other connections run one at a time, so that they need only one extra connection. */
+  lastQuestion: Promise<unknown> = Promise.resolve();
 
   constructor(pool: PgPool) {
     if (pool.Client === undefined) return;
@@ -51,16 +55,19 @@ const POOL_STATES: WeakMap<PgPool, PoolState> = new WeakMap();
 
 export class ConnectionSource implements ConnectionOwner {
   readonly clock: Clock;
+  readonly abandonedWrites: AbandonedWrites;
   readonly #pool: PgPool;
   readonly #poolState: PoolState;
   readonly #storeName: string;
 
-  constructor(pool: PgPool, storeName: string, clock: Clock) {
+  /** @param userPool the pool for which `pool` has the spare connections */
+  constructor(pool: PgPool, storeName: string, clock: Clock, userPool: PgPool = pool) {
     this.clock = clock;
     this.#pool = pool;
     this.#storeName = storeName;
     this.#poolState = POOL_STATES.get(pool) ?? new PoolState(pool);
     POOL_STATES.set(pool, this.#poolState);
+    this.abandonedWrites = (POOL_STATES.get(userPool) ?? this.#poolState).abandonedWrites;
   }
 
   get statementTimeoutMs(): number {
@@ -105,20 +112,38 @@ export class ConnectionSource implements ConnectionOwner {
     if (this.#isConnectedSinceLastFailover(client)) this.#poolState.failoverGeneration += 1;
   }
 
+  /** Call before a write while `abandonedWrites` may be running. @throws Error if the write must not be sent */
+  checkAbandonedWrites(connection: PostgresConnection): Promise<void> {
+    // The server's clock for a statement starts later than the worker's, especially behind a pooler.
+    return this.abandonedWrites.check(connection, Math.min(this.statementTimeoutMs, STATEMENT_TIMEOUT_MS) / 2);
+  }
+
   hasTransactionEnded(id: string): Promise<boolean> {
-    const check = async (): Promise<boolean> => {
+    return this.#askOnExtraConnection(async (connection) => {
+      const { rows } = await connection.query('SELECT txid_status($1::bigint) AS status', [id]);
+      return rows[0]?.['status'] !== 'in progress';
+    }).catch((error: unknown) => sqlState(error) === UNKNOWN_TRANSACTION_SQLSTATE);
+  }
+
+  async runsWithoutStandby({ processID }: PgClient, sql: string): Promise<boolean> {
+    if (typeof processID !== 'number') return false;
+    let isAwaited = true;
+    const ask = (connection: PostgresConnection): Promise<boolean> => runsWithoutStandby(connection, sql, processID);
+    const answer = this.#askOnExtraConnection(ask, () => isAwaited).catch(() => false);
+    isAwaited = await endsWithin(this.clock, answer, STANDBY_CHECK_TIMEOUT_MS);
+    return isAwaited && answer;
+  }
+
+  #askOnExtraConnection(
+    ask: (connection: PostgresConnection) => Promise<boolean>,
+    isAwaited: () => boolean = () => true,
+  ): Promise<boolean> {
+    const answer = this.#poolState.lastQuestion.then(async () => {
+      if (!isAwaited()) return false;
       const connection = await this.connectEvenIfPoolFull();
-      try {
-        const { rows } = await connection.query('SELECT txid_status($1::bigint) AS status', [id]);
-        return rows[0]?.['status'] !== 'in progress';
-      } finally {
-        connection.close();
-      }
-    };
-    const answer = this.#poolState.transactionStatusQueryTail
-      .then(check)
-      .catch((error: unknown) => sqlState(error) === UNKNOWN_TRANSACTION_SQLSTATE);
-    this.#poolState.transactionStatusQueryTail = answer;
+      return ask(connection).finally(() => connection.close());
+    });
+    this.#poolState.lastQuestion = answer.catch(() => undefined);
     return answer;
   }
 

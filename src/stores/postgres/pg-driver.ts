@@ -10,8 +10,12 @@ export interface PgClient extends PostgresClient {
   readonly secretKey?: number | null;
   readonly binary?: boolean;
   readonly connection?: {
-    readonly stream?: Partial<Pick<Socket, 'remoteAddress' | 'remotePort'>> & { destroy(error?: Error): void };
+    readonly stream?: Partial<Pick<Socket, 'remoteAddress' | 'remotePort' | 'cork'>> & { destroy(error?: Error): void };
+    on?(event: 'readyForQuery', listener: (message: { readonly status: string }) => void): unknown;
+    off?(event: 'readyForQuery', listener: (message: { readonly status: string }) => void): unknown;
   };
+  readonly activeQuery?: { readonly text?: string } | null;
+  readonly _activeQuery?: { readonly text?: string } | null;
   readonly _connecting?: boolean;
 }
 
@@ -49,6 +53,11 @@ export function ignoreErrorsUntilHandedOver(client: PgClient): void {
   const ignore = (): void => undefined;
   client.on('error', ignore);
   void Promise.resolve().then(() => client.off('error', ignore));
+}
+
+/** The statement that the server is running, which may be the user's. Newer versions of `pg` warn of the older name. */
+export function runningSql(client: PgClient): string | undefined {
+  return ('_activeQuery' in client ? client._activeQuery : client.activeQuery)?.text;
 }
 
 /**

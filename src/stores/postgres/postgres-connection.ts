@@ -4,7 +4,8 @@ import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { PollingLoop } from '../../core/base/timers.js';
 import type { Clock } from '../../ports/clock.js';
-import { cancelStatement, closeSocket } from './pg-driver.js';
+import { hasCommit, mayCommit, type AbandonedWrites } from './commit-safety.js';
+import { cancelStatement, closeSocket, runningSql, type PgClient } from './pg-driver.js';
 import type { PostgresClient, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import { isConnectionError, isQueryTimeout, isReadOnlyServerError } from './postgres-errors.js';
 
@@ -78,17 +79,22 @@ interface PgQuery {
 export interface ConnectionOwner {
   readonly clock: Clock;
   readonly statementTimeoutMs: number;
+  readonly abandonedWrites: AbandonedWrites;
   /** Called when a connection shows that the server may have failed over. */
   reportPossibleFailover(client: PostgresClient): void;
   /** Asks on another connection. Resolves with false if the answer is unknown. */
   hasTransactionEnded(id: string): Promise<boolean>;
+  /** Asks on another connection. Resolves with false if the answer is unknown or late. */
+  runsWithoutStandby(client: PgClient, sql: string): Promise<boolean>;
 }
 
 export class PostgresConnection implements PostgresQuerier {
   /** The driver's client. Statements that run directly on it have no timeout. */
-  readonly client: PostgresClient;
+  readonly client: PgClient;
   /** Called once if the connection fails. It is already closed by then. */
   onLost: (() => void) | undefined;
+  /** Set for a session whose commits never wait, so that all its statements can be cancelled. */
+  commitsAsynchronously = false;
   readonly #owner: ConnectionOwner;
   readonly #pendingQueryRejectCallbacks: Set<(error: Error) => void> = new Set();
   readonly #onConnectionError = (error: Error): void => {
@@ -97,6 +103,12 @@ export class PostgresConnection implements PostgresQuerier {
     this.close();
     this.onLost?.();
   };
+  readonly #onReady = ({ status }: { readonly status: string }): void => {
+    this.#isInTransaction = status !== 'I';
+  };
+  /** As the server reports it, because a handler may send its own COMMIT. */
+  #isInTransaction = false;
+  #unansweredSql = '';
   #failure: Error | undefined;
   #heartbeat: PollingLoop | undefined;
   #isReleased = false;
@@ -105,6 +117,7 @@ export class PostgresConnection implements PostgresQuerier {
     this.client = client;
     this.#owner = owner;
     client.on('error', this.#onConnectionError);
+    this.client.connection?.on?.('readyForQuery', this.#onReady);
   }
 
   /** False after a failure or a release. */
@@ -121,6 +134,7 @@ export class PostgresConnection implements PostgresQuerier {
     if (!this.isOpen) return Promise.reject(this.#failure ?? new Error('the connection was closed'));
     return new Promise((resolve, reject) => {
       const answer = this.client.query(statement as string, values);
+      this.#unansweredSql = typeof statement === 'string' ? statement : statement.text;
       const timer =
         timeoutMs === Infinity
           ? undefined
@@ -136,6 +150,9 @@ export class PostgresConnection implements PostgresQuerier {
       this.#pendingQueryRejectCallbacks.add(fail);
       answer.then(
         (result) => {
+          // PostgreSQL reports success for a commit whose wait for the standby was cancelled.
+          if (this.#failure !== undefined) return fail(this.#failure);
+          this.#unansweredSql = '';
           stopWaiting();
           resolve(result);
         },
@@ -209,7 +226,7 @@ export class PostgresConnection implements PostgresQuerier {
 
   /** Returns the connection to the pool, unless it has failed. Extra calls are allowed. */
   release(): void {
-    // After a timeout, the connection closes once its statement is cancelled.
+    // After a timeout, the connection closes at the end of `abort`.
     if (this.#failure === undefined) this.#releaseOrClose(false);
   }
 
@@ -223,19 +240,34 @@ export class PostgresConnection implements PostgresQuerier {
     this.#isReleased = true;
     this.#heartbeat?.close();
     this.client.off('error', this.#onConnectionError);
+    this.client.connection?.off?.('readyForQuery', this.#onReady);
+    if (closes && this.#committingSql() !== undefined) this.#owner.abandonedWrites.add();
     if (closes) closeSocket(this.client);
     else this.client.release();
     for (const fail of this.#pendingQueryRejectCallbacks) fail(this.#failure ?? new Error('the connection was closed'));
   }
 
   /**
-   * Cancels the running statement and closes the connection. The server does not notice a closed connection while it
-   * runs a statement, which would keep its locks.
+   * Closes the connection, and first cancels the running statement if that is safe. The server does not notice a closed
+   * connection while it runs a statement, which would keep its locks.
    */
   abort(reason: Error): void {
     if (!this.isOpen) return;
     this.#failure = reason;
-    cancelStatement(this.client, this.#owner.clock, () => this.#onConnectionError(reason));
+    // The cancel request must not hit a COMMIT that the handler sends in the meantime.
+    this.client.connection?.stream?.cork?.();
+    const close = (): void => this.#onConnectionError(reason);
+    const cancel = (): void => cancelStatement(this.client, this.#owner.clock, close);
+    const sql = this.#committingSql();
+    if (sql === undefined) cancel();
+    else if (hasCommit(sql)) close();
+    else void this.#owner.runsWithoutStandby(this.client, sql).then((isSafe) => (isSafe ? cancel() : close()));
+  }
+
+  /** Returns the running statement if it may be committing. */
+  #committingSql(): string | undefined {
+    const sql = runningSql(this.client) ?? this.#unansweredSql;
+    return !this.commitsAsynchronously && mayCommit(sql, this.#isInTransaction) ? sql : undefined;
   }
 
   #onStatementTimeout(timeoutMs: number): void {

@@ -4,6 +4,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { sleep } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
 import type { DatabaseInspection, StoreDatabase } from '../../ports/store-database.js';
+import { isRead } from './commit-safety.js';
 import { inspectConnectionLimit } from './connection-budget.js';
 import { ConnectionSource } from './connection-source.js';
 import { inspectDatabase } from './database-inspection.js';
@@ -137,11 +138,7 @@ export class PostgresDatabase implements StoreDatabase {
    * @throws PulseworkError STORE_*; if the connection was lost, the statement may have committed
    */
   query(doing: string, text: string, values?: unknown[]): Promise<PostgresResult> {
-    return this.#withRetries(doing, (connection) =>
-      this.#pinsIsolation
-        ? connection.transaction(() => connection.query(text, values))
-        : connection.query(text, values),
-    );
+    return this.#runAlone(doing, text, (connection) => connection.query(text, values));
   }
 
   /** From now on, statements use connections outside the pool while other queries fill it, if the server has room. */
@@ -172,15 +169,12 @@ export class PostgresDatabase implements StoreDatabase {
 
   /** Like `query`, for a frequent statement whose best plan does not depend on its values. */
   preparedQuery(doing: string, text: string, values: unknown[]): Promise<PostgresResult> {
-    return this.#withRetries(doing, (connection) => {
-      const act = (): Promise<PostgresResult> => this.#preparedStatements.query(connection, text, values);
-      return this.#pinsIsolation ? connection.transaction(act) : act();
-    });
+    return this.#runAlone(doing, text, (connection) => this.#preparedStatements.query(connection, text, values));
   }
 
   /** Like `query`, under advisory locks. The statement sees the changes of all earlier lock holders. */
   lockedQuery(doing: string, statement: LockedStatement): Promise<PostgresResult> {
-    return this.#withRetries(doing, (connection) =>
+    return this.#write(doing, (connection) =>
       runLocked(connection, this.#preparedStatements, this.#options.schema, statement),
     );
   }
@@ -191,13 +185,15 @@ export class PostgresDatabase implements StoreDatabase {
    * @throws the same errors as `query`, or errors from `act`
    */
   transaction<T>(doing: string, act: (client: PostgresQuerier) => Promise<T>, begin?: string): Promise<T> {
-    return this.#withRetries(doing, (connection) => connection.transaction(() => act(connection), begin));
+    return this.#write(doing, (connection) => connection.transaction(() => act(connection), begin));
   }
 
-  /** Checks out a connection. The caller must release or close it. @throws PulseworkError STORE_* */
+  /** Checks out a connection for writing. The caller must release or close it. @throws PulseworkError STORE_* */
   async connect(doing: string): Promise<PostgresConnection> {
     try {
       await this.ensureMigrated();
+      if (this.connections.abandonedWrites.mayBeRunning)
+        await this.#withConnection((connection) => this.connections.checkAbandonedWrites(connection));
       return await this.connections.connect();
     } catch (error) {
       throw this.toStoreError(doing, error);
@@ -246,6 +242,21 @@ export class PostgresDatabase implements StoreDatabase {
     } catch (error) {
       throw this.toStoreError('opening', error);
     }
+  }
+
+  #runAlone<T>(doing: string, text: string, act: (connection: PostgresConnection) => Promise<T>): Promise<T> {
+    return this.#withRetries(doing, async (connection) => {
+      const needsCheck = this.connections.abandonedWrites.mayBeRunning && !isRead(text);
+      if (needsCheck) await this.connections.checkAbandonedWrites(connection);
+      return needsCheck || this.#pinsIsolation ? connection.transaction(() => act(connection)) : act(connection);
+    });
+  }
+
+  #write<T>(doing: string, act: (connection: PostgresConnection) => Promise<T>): Promise<T> {
+    return this.#withRetries(doing, async (connection) => {
+      if (this.connections.abandonedWrites.mayBeRunning) await this.connections.checkAbandonedWrites(connection);
+      return act(connection);
+    });
   }
 
   async #withRetries<T>(doing: string, act: (connection: PostgresConnection) => Promise<T>): Promise<T> {

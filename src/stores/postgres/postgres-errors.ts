@@ -68,6 +68,11 @@ export function isConnectionError(error: unknown): boolean {
   return storeErrorCodeOf(error) === 'STORE_UNREACHABLE';
 }
 
+/** Whether the server lacks an object or a feature, or the role lacks the right to use it. */
+export function isUnanswerable(error: unknown): boolean {
+  return /^(42|0A)/.test(sqlState(error) ?? '');
+}
+
 export function isReadOnlyServerError(error: unknown): boolean {
   return sqlState(error) === '25006';
 }

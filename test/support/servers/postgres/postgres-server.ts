@@ -42,6 +42,17 @@ const PROGRAM = `
     pg_ctl start -D "$folder/data" -w -t ${START_LIMIT_S} -l "$folder/log" -o "-p $port $settings" > /dev/null || failed
   }
   crash() { pg_ctl stop -D "$folder/data" -m immediate -s || failed; }
+  follow() {
+    crash
+    rm -rf "$folder/data"
+    pg_basebackup -D "$folder/data" -d "$1" -R -c fast --no-sync --no-manifest >> "$folder/log" 2>&1 || failed
+    start
+  }
+  promote() {
+    port=$1
+    start
+    pg_ctl promote -D "$folder/data" -w -s || failed
+  }
   start
   echo ready
   while read -r command; do $command; echo ready; done
@@ -124,9 +135,19 @@ export class PostgresServer {
     return this.#command('start');
   }
 
-  async #command(name: 'crash' | 'start'): Promise<void> {
+  /** Replaces the data with a copy of `primary`, and replicates from it. From then on, log in as on `primary`. */
+  follow(primary: PostgresServer): Promise<void> {
+    return this.#command('follow', primary.url);
+  }
+
+  /** Starts a crashed standby at the address of its crashed primary, and promotes it. */
+  takeOver(primary: PostgresServer): Promise<void> {
+    return this.#command('promote', new URL(primary.url).port);
+  }
+
+  async #command(name: 'crash' | 'start' | 'follow' | 'promote', argument = ''): Promise<void> {
     const answered = new Promise<Buffer>((resolve) => this.#child.stdout?.once('data', resolve));
-    this.#child.stdin?.write(`${name}\n`);
+    this.#child.stdin?.write(`${name} ${argument}\n`);
     const answer = String(await answered);
     if (answer !== 'ready\n') throw new Error(`PostgreSQL did not ${name}; its log ended with:\n${answer}`);
   }

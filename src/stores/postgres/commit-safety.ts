@@ -1,0 +1,72 @@
+// Decides which statements may be cancelled, and keeps the others from piling up on the server.
+//
+// A cancel request ends a commit's wait for the synchronous standby. The write then becomes visible, although a
+// failover would lose it. Closing the connection instead leaves the write hidden until the standby has it.
+import type { PostgresQuerier } from './postgres-client.js';
+import { isUnanswerable } from './postgres-errors.js';
+
+/** Matches at the start of a statement, also after a comment. */
+const COMMIT_PATTERN = /(^|;|\*\/|--.*\n)\s*(COMMIT|END)\b/i;
+const BEGIN_PATTERN = /^\s*BEGIN\b/i;
+const QUERY_PATTERN = /^\s*($|SELECT\b|WITH\b|-- pulsework heartbeat$)/i;
+const WRITE_PATTERN = /\b(INSERT|UPDATE|DELETE|MERGE)\b/i;
+
+const OWN_STATEMENTS_SQL = `pg_catalog.pg_stat_activity
+  WHERE usename = session_user AND datname = current_database() AND state = 'active'`;
+/**
+ * The statement must be found, because a new connection may lead to a promoted standby. A pooler hides the process id.
+ * The server truncates the text.
+ */
+const FIND_CANCELLABLE_SQL = `SELECT FROM ${OWN_STATEMENTS_SQL} AND current_setting('synchronous_standby_names') = ''
+  AND starts_with($1, query) AND (pid = $2 OR wait_event_type = 'Lock')`;
+const FIND_OLD_WRITES_SQL = `SELECT wait_event = 'SyncRep' OR query = 'COMMIT' AS is_committing FROM ${OWN_STATEMENTS_SQL}
+  AND (backend_xid IS NOT NULL OR wait_event_type = 'Lock') AND query_start < now() - $1::float8 * interval '1 millisecond'`;
+
+/** False for any statement that is not recognised. */
+export function isRead(sql: string): boolean {
+  return QUERY_PATTERN.test(sql) && !WRITE_PATTERN.test(sql);
+}
+
+export function hasCommit(sql: string): boolean {
+  return COMMIT_PATTERN.test(sql);
+}
+
+/** A write outside a transaction commits by itself. */
+export function mayCommit(sql: string, isInTransaction: boolean): boolean {
+  return hasCommit(sql) || !(isInTransaction || BEGIN_PATTERN.test(sql) || isRead(sql));
+}
+
+/** Whether the statement runs on a server that has no synchronous standby. @param other a second connection */
+export async function runsWithoutStandby(other: PostgresQuerier, sql: string, processId: number): Promise<boolean> {
+  return (await other.query(FIND_CANCELLABLE_SQL, [sql, processId])).rows.length > 0;
+}
+
+/** The writes of one pool whose connections were closed without a cancel request. Each keeps its server process. */
+export class AbandonedWrites {
+  #count = 0;
+  #endedCount = 0;
+
+  /** While this is true, each write needs a `check` and a transaction, in which it can be cancelled. */
+  get mayBeRunning(): boolean {
+    return this.#count > this.#endedCount;
+  }
+
+  add(): void {
+    this.#count += 1;
+  }
+
+  /**
+   * Asks the server for the statements of this role that are older than `minAgeMs`.
+   * @throws Error if one of them is committing, because the next commit would be abandoned too
+   */
+  async check(querier: PostgresQuerier, minAgeMs: number): Promise<void> {
+    const count = this.#count;
+    const { rows } = await querier.query(FIND_OLD_WRITES_SQL, [minAgeMs]).catch((error: unknown) => {
+      if (isUnanswerable(error)) return { rows: [] };
+      throw error;
+    });
+    if (rows.length === 0) this.#endedCount = Math.max(this.#endedCount, count);
+    if (rows.some((row) => row['is_committing'] === true))
+      throw new Error('an earlier commit still waiting on the server; check the synchronous standby');
+  }
+}
