@@ -8,9 +8,11 @@ import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '
 import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../ports/idempotency-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../ports/store-database.js';
 import { IdempotencyStatements, type RunStatement, type TransactionStatus } from './idempotency-statements.js';
+import { toIndexableKey } from './indexable-key.js';
 import type { PostgresQuerier } from './postgres-client.js';
 import { beginLongTransactionSql, type PostgresConnection } from './postgres-connection.js';
 import type { PostgresDatabase } from './postgres-database.js';
+import { quoteIdentifier } from './postgres-migrations.js';
 import type { PostgresSettings } from './postgres-options.js';
 import { isTransactionConflict, isCommitOutcomeUnknown, toPostgresStoreError } from './postgres-errors.js';
 
@@ -26,7 +28,6 @@ const CLAIM_QUERY_TIMEOUT_MARGIN_MS = seconds(10);
  */
 const CONFIGURE_TRANSACTION_SQL = `SELECT current_setting('lock_timeout') AS lock_timeout, set_config('lock_timeout', $1, true),
   txid_current()::text AS id, CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END`;
-const READ_STATUS_SQL = 'SELECT txid_status($1::text::bigint) AS status';
 const RESTORE_LOCK_TIMEOUT_SQL = `SELECT set_config('lock_timeout', $1, true)`;
 
 export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
@@ -34,6 +35,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   readonly [STORE_DATABASE_KEY]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
+  readonly #findClaimSql: string;
   #commitCount = 0;
 
   constructor({ database, schema }: PostgresSettings) {
@@ -41,6 +43,9 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
     this[STORE_DATABASE_KEY] = database;
     this.#database = database;
     this.#statements = new IdempotencyStatements(schema);
+    // The status of the id would prove nothing, because a promoted standby gives the ids that it missed to others.
+    this.#findClaimSql = `SELECT FROM ${quoteIdentifier(schema)}.idempotency
+      WHERE key = $1 AND xmin::text::bigint = $2::text::bigint % ${2 ** 32}`;
   }
 
   open(): Promise<void> {
@@ -54,9 +59,9 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
       storeName: this.name,
       recordOutcome: (run, outcome) =>
         this.#statements.recordInTransaction(run, { key, owner: EFFECT_CLAIM_OWNER, transactionId }, outcome, ttlMs),
-      readStatus: async () => {
-        const { rows } = await this.#database.query('checking a transaction', READ_STATUS_SQL, [transactionId]);
-        return rows[0]?.['status'] as TransactionStatus;
+      isClaimCommitted: async () => {
+        const values = [toIndexableKey(key), transactionId];
+        return (await this.#database.query('checking a transaction', this.#findClaimSql, values)).rows.length > 0;
       },
       onCommitted: () => this.#purgePeriodically(),
     });
@@ -128,7 +133,7 @@ function retryDelayMsIfKeyLocked(error: PulseworkError, waitMs: number): number 
 interface TransactionDependencies {
   readonly storeName: string;
   readonly recordOutcome: (run: RunStatement, outcome: RecordedOutcome) => Promise<TransactionStatus>;
-  readonly readStatus: () => Promise<TransactionStatus>;
+  readonly isClaimCommitted: () => Promise<boolean>;
   readonly onCommitted: () => void;
 }
 
@@ -175,7 +180,8 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   }
 
   async wasCommittedByUser(): Promise<boolean> {
-    return (this.#statusBeforeCommit ?? (await this.#deps.readStatus())) === 'committed';
+    const status = this.#statusBeforeCommit;
+    return status === undefined ? this.#deps.isClaimCommitted() : status === 'committed';
   }
 
   abort(): void {
