@@ -2,9 +2,9 @@
 // workflow types. Senders find the workers by those locks, and check the lock again when they send.
 import { createHash, randomInt } from 'node:crypto';
 import { seconds } from '../../core/base/options.js';
+import { endsWithin } from '../../core/base/waits.js';
 import type { WakeUpChannel } from '../../ports/wake-up-channel.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { CallBatcher, type GroupedCall } from './call-batcher.js';
 import { MAX_PAYLOAD_BYTES, type ChannelSubscription, type NotificationListener } from './notification-listener.js';
 import type { PostgresDatabase } from './postgres-database.js';
 import { UnconfirmedWakeUps } from './unconfirmed-wake-ups.js';
@@ -13,6 +13,8 @@ import { UnconfirmedWakeUps } from './unconfirmed-wake-ups.js';
 const MAX_TYPES_PER_WORKER = 60;
 const MAX_REMEMBERED_TYPES = 1_000;
 const MAX_WORKER_LIST_AGE_MS = seconds(2);
+/** A wake-up goes through the broker if its statement, or the one before it, takes longer. */
+const MAX_STATEMENT_WAIT_MS = seconds(1);
 const CHANNEL_PREFIX = 'pulsework_wake_';
 const FIND_WORKERS_SQL = `SELECT objid::text AS worker FROM pg_catalog.pg_locks
   WHERE locktype = 'advisory' AND classid = $1::integer::oid AND objsubid = 2 AND mode = 'ExclusiveLock' AND granted
@@ -29,12 +31,21 @@ interface WorkerList {
   nextReadMs: number;
 }
 
+/** The wake-ups that share a statement. */
+interface Batch {
+  readonly callByPayload: Map<string, object>;
+  /** The payloads whose workers still listen. */
+  readonly sent: Promise<ReadonlySet<unknown>>;
+}
+
 export class WorkerWakeUps implements WakeUpChannel {
   readonly #database: PostgresDatabase;
   readonly #schema: string;
   readonly #listener: NotificationListener;
-  readonly #batcher: CallBatcher<GroupedCall, boolean>;
+  readonly #turn: () => Promise<void>;
   readonly #listByName: Map<string, WorkerList> = new Map();
+  #nextBatch: Batch | undefined;
+  #lastStatement: Promise<unknown> = Promise.resolve();
   /** Undefined while the store is closed. */
   #unconfirmed: UnconfirmedWakeUps | undefined;
 
@@ -43,13 +54,7 @@ export class WorkerWakeUps implements WakeUpChannel {
     this.#database = database;
     this.#schema = schema;
     this.#listener = listener;
-    this.#batcher = new CallBatcher({
-      clock: database.clock,
-      nextTick: turn,
-      sharesResults: true,
-      runBatch: (calls) => this.#notify(calls),
-      runSingle: async (call) => (await this.#notify([call])).includes(true),
-    });
+    this.#turn = turn;
   }
 
   open(): void {
@@ -91,15 +96,24 @@ export class WorkerWakeUps implements WakeUpChannel {
     const worker = workers[workers.length > 1 ? hashOf(id) % workers.length : 0];
     const payload = JSON.stringify([name, id]);
     if (worker === undefined || Buffer.byteLength(payload) > MAX_PAYLOAD_BYTES) return false;
-    return this.#batcher.run({ key: payload, argumentsJson: JSON.stringify({ lock, worker, payload }) });
+    const callByPayload = this.#nextBatch?.callByPayload ?? new Map<string, object>();
+    this.#nextBatch ??= { callByPayload, sent: this.#notifyInTurn(callByPayload) };
+    callByPayload.set(payload, { lock, worker, payload });
+    return (await this.#nextBatch.sent).has(payload);
   }
 
-  /** @returns for each call, whether its worker still listens */
-  async #notify(calls: readonly GroupedCall[]): Promise<boolean[]> {
-    const values = [`[${calls.map(({ argumentsJson }) => argumentsJson).join()}]`];
-    const answer = await this.#database.preparedQuery('waking a worker', WAKE_SQL, values).catch(() => undefined);
-    const sent = new Set(answer?.rows.map((row) => row['payload']));
-    return calls.map(({ key }) => sent.has(key));
+  /** One statement runs at a time, because a slow commit in any database of the server blocks every NOTIFY. */
+  async #notifyInTurn(callByPayload: Batch['callByPayload']): Batch['sent'] {
+    const { clock } = this.#database;
+    await this.#turn();
+    const isFree = await endsWithin(clock, this.#lastStatement, MAX_STATEMENT_WAIT_MS);
+    this.#nextBatch = undefined;
+    if (!isFree) return new Set();
+    const values = [JSON.stringify([...callByPayload.values()])];
+    const statement = this.#database.preparedQuery('waking a worker', WAKE_SQL, values).catch(() => undefined);
+    this.#lastStatement = statement;
+    const answer = (await endsWithin(clock, statement, MAX_STATEMENT_WAIT_MS)) ? await statement : undefined;
+    return new Set(answer?.rows.map((row) => row['payload']));
   }
 
   /** Never waits for the list, so the first wake-up of a type goes through the broker. */
