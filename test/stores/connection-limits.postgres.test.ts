@@ -4,7 +4,8 @@ import { FakeClock } from 'pulsework/testing';
 import { expect, onTestFinished } from 'vitest';
 import { databaseFindings } from '../../src/operations/doctor/database-findings.js';
 import { databaseOf } from '../../src/ports/store-database.js';
-import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { PostgresServer, postgresMissing } from '../support/servers/postgres/postgres-server.js';
+import { PostgresPlace, test } from '../support/servers/postgres/postgres-test.js';
 
 const KEY = { name: 'job', id: 'a' };
 const POOL_SIZE = 4;
@@ -98,6 +99,22 @@ test('a store returns its extra connections when a second pool of its process ne
 
   for (const client of await fillPool()) client.release();
   expect(await role.count()).toBe(POOL_SIZE + 6);
+});
+
+test('a store opens spare connections, but no listener, if the pools exceed `max_connections`', async ({ skip }) => {
+  skip(postgresMissing() !== undefined, postgresMissing());
+  const server = await PostgresServer.start({ max_connections: '20' });
+  const postgres = new PostgresPlace(server.url);
+  onTestFinished(() => postgres.end().finally(() => server.stop()));
+  const role = await limitedRole(postgres, -1);
+  for (let n = 0; n < 3; n++) await role.startWorker();
+  const { store, fillPool } = await role.startWorker();
+  const held = await fillPool();
+
+  expect(await store.get(KEY)).toBeUndefined();
+  for (const client of held) client.release();
+  await expect.poll(() => role.clock.advanceBy(1_000).then(role.listeners)).toBe(0);
+  expect(await role.poolFindings()).toMatchObject([{ message: expect.stringContaining('does not listen') as string }]);
 });
 
 test('doctor warns, without failing `--strict`, if a limit leaves no room for one worker', async ({ postgres }) => {

@@ -152,10 +152,14 @@ function* poolFindings(inspection: DatabaseInspection, uses: readonly DatabaseUs
 function* connectionLimitFindings({ scope, allowed, needed }: ConnectionLimit): Generator<Finding> {
   if (needed <= allowed) return;
   const setting = scope === 'server' ? 'max_connections' : `the CONNECTION LIMIT of the ${scope}`;
+  const effect =
+    scope === 'server'
+      ? 'the store does not listen for notifications, so wake-ups and results take longer'
+      : 'the store opens none beyond its pool, so busy steps can delay its lease renewals and run twice';
   const finding = createFinding(
     'pool',
     'warning',
-    `the pools and the workflow store's extra connections can need ${needed} connections, but the limit of the ${scope} is ${allowed}; the store opens none beyond its pool, so busy steps can delay its lease renewals and run twice`,
+    `the pools and the workflow store's extra connections can need ${needed} connections, but the limit of the ${scope} is ${allowed}; ${effect}`,
     `lower the "max" pool option, or raise ${setting} to allow ${needed} or more`,
   );
   yield { ...finding, isOptional: true };

@@ -2,14 +2,17 @@
 //
 // The open connections do not show that, because a quiet pool closes them and needs them again in a burst. Each store
 // therefore declares its size on the connections that it uses, in the key of a shared advisory lock that blocks nobody.
-// There is room if every limit covers all declared sizes, and the connections of other clients.
+// A limit has room if it covers all declared sizes, and the connections of other clients.
+//
+// The spare connections protect leases and open only on demand, so they ignore `max_connections`. The pools of a fleet
+// often add up to more than that, and are never full at once.
 import { randomInt } from 'node:crypto';
 import { seconds } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { ConnectionLimit } from '../../ports/store-database.js';
 import type { PostgresClient, PostgresQuerier } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
-import { sqlState } from './postgres-errors.js';
+import { isUnanswerable } from './postgres-errors.js';
 
 /** One slow statement must not hold up the lease renewals. */
 export const SPARE_CONNECTIONS = 2;
@@ -22,16 +25,14 @@ const STORE_ID_RANGE = 2 ** 31 / SIZE_RANGE;
 /** The next check is this much later for each further store that would fit. */
 const RECHECK_MS_PER_FREE_PLACE = seconds(2);
 const MAX_RECHECK_MS = seconds(60);
-/** Missing rights, objects and features. Such a server gives no reason to do without the connections. */
-const UNANSWERABLE_SQLSTATE = /^(42|0A)/;
 
 /**
- * Returns the limit with the least room. `$1` is a declaration that counts even before its lock is visible.
+ * Returns the limits, the one with the least room first. `$1` is a declaration that counts even before its lock is visible.
  *
  * A connection without a declaration may belong to a store's pool. A host with more connections than its stores declare
  * has another pool, which may be waiting for the places of the extra connections. Those then count on top.
  */
-const TIGHTEST_LIMIT_SQL = `WITH declared AS (
+const LIMITS_SQL = `WITH declared AS (
     SELECT pid, objid::bigint AS key FROM pg_catalog.pg_locks
       WHERE locktype = 'advisory' AND objsubid = 2 AND classid = ${DECLARATION_LOCK_CLASS}
     UNION SELECT pg_backend_pid(), $1::integer
@@ -55,15 +56,18 @@ const TIGHTEST_LIMIT_SQL = `WITH declared AS (
         + coalesce(current_setting('reserved_connections', true), '0')::integer END,
       (SELECT sum(needed) FROM hosts))) AS limits (scope, allowed, needed)
   WHERE rolname = session_user AND datname = current_database() AND allowed >= 0
-  ORDER BY allowed - needed LIMIT 1`;
+  ORDER BY allowed - needed`;
 
 /** For `doctor`. Counts the running stores, or one with a pool of `poolSize` if that needs more. Declares nothing. */
 export async function inspectConnectionLimit(
   querier: PostgresQuerier,
   poolSize: number,
 ): Promise<ConnectionLimit | undefined> {
-  const limit = await readTightestLimit(querier, null);
-  return limit && { ...limit, needed: Math.max(limit.needed, poolSize + EXTRA_CONNECTIONS) };
+  const limits = (await readLimits(querier, null)).map((limit) => ({
+    ...limit,
+    needed: Math.max(limit.needed, poolSize + EXTRA_CONNECTIONS),
+  }));
+  return limits.find(rulesOutSpares) ?? limits[0];
 }
 
 /** Needs connections with server sessions of their own, so it cannot work behind a pooler. */
@@ -72,7 +76,8 @@ export class ConnectionBudget {
   readonly #size: number;
   readonly #declaration: number;
   readonly #declaringClients: WeakSet<PostgresClient> = new WeakSet();
-  #hasRoom = false;
+  #allowsSpares = false;
+  #allowsListener = false;
   #nextCheckMs = -Infinity;
 
   constructor(clock: Clock, poolSize: number) {
@@ -81,37 +86,46 @@ export class ConnectionBudget {
     this.#declaration = randomInt(STORE_ID_RANGE) * SIZE_RANGE + this.#size;
   }
 
-  get hasRoom(): boolean {
-    return this.#hasRoom;
+  get allowsSpares(): boolean {
+    return this.#allowsSpares;
+  }
+
+  get allowsListener(): boolean {
+    return this.#allowsListener;
   }
 
   isCheckDue({ client }: PostgresConnection): boolean {
     return !this.#declaringClients.has(client) || this.#clock.elapsedMs() >= this.#nextCheckMs;
   }
 
-  /** Declares this store on the connection, and updates `hasRoom`. */
+  /** Declares this store on the connection, and reads the limits again. */
   async check(connection: PostgresConnection): Promise<void> {
     this.#nextCheckMs = this.#clock.elapsedMs() + RECHECK_MS_PER_FREE_PLACE;
-    const limit = await readTightestLimit(connection, this.#declaration);
+    const limits = await readLimits(connection, this.#declaration);
     this.#declaringClients.add(connection.client);
-    const free = limit === undefined ? Infinity : limit.allowed - limit.needed;
-    this.#hasRoom = free >= 0;
-    const delayMs = this.#hasRoom ? (1 + Math.floor(free / this.#size)) * RECHECK_MS_PER_FREE_PLACE : Infinity;
+    const room = limits.map(({ allowed, needed }) => allowed - needed);
+    this.#allowsSpares = !limits.some(rulesOutSpares);
+    this.#allowsListener = room.every((free) => free >= 0);
+    const free = this.#allowsSpares ? Math.min(...room.filter((each) => each >= 0)) : Infinity;
+    const delayMs = (1 + Math.floor(free / this.#size)) * RECHECK_MS_PER_FREE_PLACE;
     this.#nextCheckMs = this.#clock.elapsedMs() + Math.min(delayMs, MAX_RECHECK_MS);
   }
 }
 
-async function readTightestLimit(
-  querier: PostgresQuerier,
-  declaration: number | null,
-): Promise<ConnectionLimit | undefined> {
+function rulesOutSpares({ scope, allowed, needed }: ConnectionLimit): boolean {
+  return scope !== 'server' && needed > allowed;
+}
+
+async function readLimits(querier: PostgresQuerier, declaration: number | null): Promise<ConnectionLimit[]> {
   try {
-    const [row] = (await querier.query(TIGHTEST_LIMIT_SQL, [declaration])).rows;
-    if (row === undefined) return undefined;
-    const scope = row['scope'] as ConnectionLimit['scope'];
-    return { scope, allowed: Number(row['allowed']), needed: Number(row['needed']) };
+    return (await querier.query(LIMITS_SQL, [declaration])).rows.map((row) => ({
+      scope: row['scope'] as ConnectionLimit['scope'],
+      allowed: Number(row['allowed']),
+      needed: Number(row['needed']),
+    }));
   } catch (error) {
-    if (UNANSWERABLE_SQLSTATE.test(sqlState(error) ?? '')) return undefined;
+    // Such a server gives no reason to do without the connections.
+    if (isUnanswerable(error)) return [];
     throw error;
   }
 }

@@ -33,13 +33,13 @@ export class ExtraConnections {
 
   /** A pooler cannot forward notifications. */
   get mayListen(): boolean {
-    return this.#budget?.hasRoom === true;
+    return this.#budget?.allowsListener === true;
   }
 
   /** Call before each use of a connection. @returns a promise only if a check is due */
   checkRoom(connection: PostgresConnection): Promise<void> | undefined {
     if (this.#budget?.isCheckDue(connection) !== true) return undefined;
-    return this.#budget.check(connection).then(() => (this.mayListen ? undefined : this.closeSpares()));
+    return this.#budget.check(connection).then(() => (this.#budget?.allowsSpares ? undefined : this.closeSpares()));
   }
 
   /**
@@ -47,7 +47,7 @@ export class ExtraConnections {
    * @param ownCalls the store's calls that hold or await a connection of the pool
    */
   needsSpare(ownCalls: number): boolean {
-    if (this.#budget?.hasRoom === false) return false;
+    if (this.#budget?.allowsSpares === false) return false;
     const { totalCount = 0, idleCount = 0, waitingCount = 0 } = this.#pool;
     const demand = totalCount - idleCount + waitingCount;
     return demand >= this.#poolSize && demand - ownCalls > Math.max(0, this.#poolSize - SPARE_CONNECTIONS);
@@ -57,7 +57,7 @@ export class ExtraConnections {
   async connectSpare(): Promise<PostgresConnection | undefined> {
     if (this.#spare === undefined) {
       const pool = createSiblingPool(this.#pool, SPARE_CONNECTIONS);
-      this.#spare = pool && { pool, connections: new ConnectionSource(pool, this.#storeName, this.#clock) };
+      this.#spare = pool && { pool, connections: new ConnectionSource(pool, this.#storeName, this.#clock, this.#pool) };
     }
     return this.#spare?.connections.connect().catch(() => undefined);
   }
