@@ -22,6 +22,8 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     'outbox-kills': async () => (await import('./outbox-kills/outbox-kills-campaign.js')).outboxKillsCampaign,
     'database-crashes': async () =>
       (await import('./database-crashes/database-crashes-campaign.js')).databaseCrashesCampaign,
+    'database-failovers': async () =>
+      (await import('./database-failovers/database-failovers-campaign.js')).databaseFailoversCampaign,
     'database-faults': async () =>
       (await import('./database-faults/database-faults-campaign.js')).databaseFaultsCampaign,
     'workflow-load': async () => (await import('./workflow-load/workflow-load-campaign.js')).workflowLoadCampaign,
