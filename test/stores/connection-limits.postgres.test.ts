@@ -105,7 +105,7 @@ test('a store opens spare connections, but no listener, if the pools exceed `max
   skip(postgresMissing() !== undefined, postgresMissing());
   const server = await PostgresServer.start({ max_connections: '20' });
   const postgres = new PostgresPlace(server.url);
-  onTestFinished(() => postgres.end().finally(() => server.stop()));
+  onTestFinished(() => postgres.end().then(() => server.stop()));
   const role = await limitedRole(postgres, -1);
   for (let n = 0; n < 3; n++) await role.startWorker();
   const { store, fillPool } = await role.startWorker();

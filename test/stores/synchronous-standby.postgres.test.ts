@@ -65,7 +65,7 @@ async function connectWorker(
     rowsIn: (table: string) => count(`${schema}.${table}`),
     commits: () => count(`pg_stat_activity WHERE usename = '${role}' AND wait_event = 'SyncRep'`),
     /** Ends the waits, and lets new sessions commit. */
-    async removeStandby() {
+    removeStandby: async () => {
       await postgres.pool.query(`ALTER ROLE ${role} RESET synchronous_commit`);
       await postgres.pool.query('SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = $1', [
         role,
@@ -221,7 +221,7 @@ base('a transaction whose id the promoted standby reuses does not count as commi
   skip(postgresMissing() !== undefined, postgresMissing());
   const servers = await ReplicatedPostgres.start();
   const postgres = new PostgresPlace(servers.url);
-  onTestFinished(() => postgres.end().finally(() => servers.stop()));
+  onTestFinished(() => postgres.end().then(() => servers.stop()));
   const store = postgresEffects({ pool: postgres.pool, schema: postgres.schema });
   await store.open();
   await servers.cutOffStandby();

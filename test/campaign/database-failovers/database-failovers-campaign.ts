@@ -87,10 +87,12 @@ async function makeCalls(shop: Shop, random: () => number, stopped: AbortSignal)
 }
 
 async function lastingProblems(shop: Shop): Promise<string[]> {
-  for (const endMs = Date.now() + RECOVERY_LIMIT_MS; ; await sleep(seconds(5))) {
+  const endMs = Date.now() + RECOVERY_LIMIT_MS;
+  for (;;) {
     const problems = await shop.problems().catch((error: unknown) => [`the check failed with ${String(error)}`]);
     if (problems.length === 0) return [];
     if (Date.now() > endMs) return [...problems, ...shop.stalls()];
+    await sleep(seconds(5));
   }
 }
 
