@@ -148,6 +148,20 @@ describe('a stopped run whose remote charge has begun', () => {
     expect([await outcome(), abandonedKeys()]).toEqual([['cancelled', 1, 0], []]);
   });
 
+  it.each([0, 10])('refunds it if a retry of the terminated run is cancelled after %i s', async (second) => {
+    const { fleet, service, order, outcome } = await shop();
+    await order.terminate();
+    await fleet.advanceBy(minutes(5));
+    await fleet.workflows.retry('order', 'a');
+    if (second > 0) await fleet.advanceBy(seconds(second));
+    await fleet.workflows.cancel('order', 'a');
+    await fleet.advanceBy(minutes(3));
+    await service.restart();
+    await fleet.advanceBy(minutes(1));
+
+    expect(await outcome()).toEqual(['cancelled', 1, 1]);
+  });
+
   it('ends at terminate()', async () => {
     const { fleet, order, outcome } = await shop();
     await order.cancel();
@@ -207,6 +221,18 @@ describe('a stopped run that needs no further request', () => {
     await fleet.advanceBy(seconds(10));
     await order.cancel();
     await fleet.advanceBy(minutes(2));
+
+    expect(await outcome()).toEqual(['cancelled', 1, 0]);
+  });
+
+  it('ends after two timeouts as the retry of a run whose only request had failed', async () => {
+    const { fleet, service, order, outcome } = await shop({ firstReplyAfterMs: 0, declines: () => true });
+    await service.stop();
+    await order.terminate();
+    await fleet.advanceBy(seconds(1));
+    await fleet.workflows.retry('order', 'a');
+    await fleet.workflows.cancel('order', 'a');
+    await fleet.advanceBy(seconds(121));
 
     expect(await outcome()).toEqual(['cancelled', 1, 0]);
   });

@@ -382,6 +382,8 @@ export interface KeptKey {
   readonly key: string;
   /** The addresses of the remote requests that had this key. */
   readonly requests: readonly { readonly run: number; readonly at: number }[];
+  /** One of them had a receipt, but no answer. */
+  readonly hasBegun?: true | undefined;
 }
 
 /** The writes that a transactional step may have left in earlier runs, although it has no result to keep. */

@@ -1,6 +1,8 @@
 // The idempotency keys that a retry keeps. A step that a termination left without a result may have had its effect, so
 // the retry asks again with the same key, as a worker does after a crash.
+import { entriesOfKind } from '../../core/records/decoded-entry.js';
 import {
+  createFormatVersionEntry,
   readRunOrigin,
   type CommandEntry,
   type EarlierCommand,
@@ -40,8 +42,19 @@ export function withKeptKeys(turns: readonly KeptTurn[], keys: KeysByPlace): rea
   return turns.map((turn) => ({ ...turn, commands: turn.commands.map(withKey) }));
 }
 
-export function hasKeptKeys(turns: readonly KeptTurn[]): boolean {
-  return turns.some(({ commands }) => commands.some(({ keptKey }) => keptKey !== undefined));
+/** A worker that reads only format 5 would use new keys, and one that reads only format 6 would ignore a kept receipt. */
+export function formatMarkersForKeptKeys(turns: readonly KeptTurn[], atMs: number): readonly CommandEntry[] {
+  const keys = turns.flatMap(({ commands }) => commands.flatMap(({ keptKey }) => keptKey ?? []));
+  return keys.length === 0 ? [] : [createFormatVersionEntry(keys.some(({ hasBegun }) => hasBegun) ? 7 : 6, atMs)];
+}
+
+function hasUnansweredReceipt(journal: Run['journal'], at: number): boolean {
+  const receipts = entriesOfKind(journal, 'receipt');
+  const failures = entriesOfKind(journal, 'attempt-failed').filter(
+    ({ error }) => error.code !== 'WORKFLOW_STEP_TIMED_OUT',
+  );
+  const answers = [...failures, ...receipts.filter(({ isAnswered }) => isAnswered)].filter((each) => each.at === at);
+  return receipts.some((receipt) => receipt.at === at && !answers.some(({ attempt }) => attempt === receipt.attempt));
 }
 
 function keyOf({ record, journal }: Run, { at, keptKey }: CommandEntry, wasSent: boolean): KeptKey {
@@ -51,5 +64,6 @@ function keyOf({ record, journal }: Run, { at, keptKey }: CommandEntry, wasSent:
   return {
     key: keptKey?.key ?? idempotencyKeyOf({ record, idSeed }, at),
     requests: [...(keptKey?.requests ?? []), ...(wasSent ? [{ run, at }] : [])],
+    ...((keptKey?.hasBegun ?? hasUnansweredReceipt(journal, at)) && { hasBegun: true }),
   };
 }

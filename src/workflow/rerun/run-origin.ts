@@ -1,7 +1,6 @@
 // Builds the run that retries or forks another one. Its journal begins with what it keeps.
 import {
   hasEnded,
-  createFormatVersionEntry,
   createInputEntry,
   createNoteEntry,
   isCommandEntry,
@@ -19,7 +18,7 @@ import { createSignalWithStartEvent } from '../records/waiting-starts.js';
 import { findDroppedInputs } from './dropped-inputs.js';
 import { findEarlierChunks } from './earlier-chunks.js';
 import { withEffectsOfFork } from './earlier-effects.js';
-import { hasKeptKeys } from './kept-keys.js';
+import { formatMarkersForKeptKeys } from './kept-keys.js';
 import { JournalFormat, flowRunNumber } from '../replay/journal-format.js';
 import { findInputEntry } from '../values/parsed-values.js';
 import { recordedPatches } from '../replay/patches.js';
@@ -166,8 +165,7 @@ function buildFirstEntries(
   const hasInput = input !== undefined || journal.some(isCommandEntry);
   return [
     createNoteEntry(buildOrigin(source, { ...plan, turns }, isRecorded), nowMs),
-    // A worker that reads only format 5 would use new keys.
-    ...(hasKeptKeys(turns) ? [createFormatVersionEntry(6, nowMs)] : []),
+    ...formatMarkersForKeptKeys(turns, nowMs),
     ...(hasInput ? [createInputEntry(parsesAgain ? unrecorded(input?.parsed) : input?.parsed, nowMs)] : []),
     ...(answers.length > 0 ? [createNoteEntry({ kind: 'answers', answers, isCarried: true }, nowMs)] : []),
   ];

@@ -147,9 +147,9 @@ export class StepCommand extends Command {
     return (this.#requests ??= new RemoteRequests(this));
   }
 
-  /** Whether a handler has begun a request and has not answered it. */
+  /** Whether a handler has begun a request and has not answered it, also before a termination. */
   get hasBegun(): boolean {
-    return (this.#requests?.begunAttempts.size ?? 0) > 0;
+    return this.keptKey?.hasBegun === true || (this.#requests?.begunAttempts.size ?? 0) > 0;
   }
 
   /** Whether the step waits for a retry, although a handler may still execute its request. */
@@ -204,6 +204,8 @@ export class StepCommand extends Command {
 
   /** Call when the step is stopped between attempts. @returns whether it stays open for the reply to its request */
   expectLateReply(): boolean {
+    // A retry has yet to repeat the request that a handler had begun.
+    if (this.#attempts === 0) return this.hasBegun;
     if (!this.isUnanswered || !this.compensatesLateReply) return false;
     if (!this.isAskingAgain || !this.hasBegun) this.onOverdue(this.#lastFailureMs, this.nextMs);
     return true;

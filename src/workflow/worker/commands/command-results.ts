@@ -43,7 +43,7 @@ function buildSkippedCommandEntry({ runnable, nowMs }: Execution, atMs: number):
       command.kind !== 'publish' &&
       !command.isCleanup &&
       command.attempts === 0 &&
-      !(isStep(command) && command.isRerunning && command.keptKey !== undefined) &&
+      !(isStep(command) && (command.isRerunning || command.hasBegun) && command.keptKey !== undefined) &&
       !(isChild(command) && command.hasStartedChild),
   );
   return (
