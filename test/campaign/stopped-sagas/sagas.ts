@@ -12,8 +12,9 @@ import {
 } from 'pulsework/workflow';
 import { z } from 'zod';
 import { Payment, type Provider } from './provider.js';
+import { CHARGE_TOPICS, SERVICE_ATTEMPTS } from './unreliable-service.js';
 
-export const ROUTES = ['local', 'child', 'remote'] as const;
+export const ROUTES = ['local', 'child', 'remote', 'late service', 'crashing service'] as const;
 export const MAX_ATTEMPTS = 3;
 
 const Order = z.object({
@@ -91,11 +92,13 @@ function defineSagas(provider: Provider, sleep: Sleep, failedOrders: Set<string>
         const input = { order: flow.id, start, step, lostAnswers: lostAnswers[step] };
         if (route === 'local' || step === 'deposit') return charge(flow, input);
         if (route === 'child') return flow.child(pay, input, { compensate });
-        return flow.step(
-          step,
-          { topic: charges, input, result: z.string() },
-          { onCancel: 'rerun', timeoutMs: seconds(5), redelivery, compensate },
-        );
+        const request = { input, result: z.string() };
+        const options = { timeoutMs: seconds(5), redelivery, compensate };
+        if (route === 'remote')
+          return flow.step(step, { ...request, topic: charges }, { ...options, onCancel: 'rerun' });
+        // These steps do not rerun, so only a receipt makes a stopped run wait for them.
+        const patient = { ...options, redelivery: { ...redelivery, maxDeliveries: SERVICE_ATTEMPTS } };
+        return flow.step(step, { ...request, topic: CHARGE_TOPICS[route] }, patient);
       };
       const pack = async () => {
         await flow.sleep('packing', seconds(3));

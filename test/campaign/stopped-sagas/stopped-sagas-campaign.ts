@@ -1,4 +1,5 @@
-// Operators cancel, replace, pause, terminate and retry sagas at any second, around an outage or a crash.
+// Operators cancel, replace, pause, terminate and retry sagas at any second, around an outage or a crash, and while
+// remote services reply late or crash.
 import { PulseworkError, minutes, seconds } from 'pulsework';
 import { testFleet, type TestFleet } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, type WorkflowClient } from 'pulsework/workflow';
@@ -11,6 +12,7 @@ import type { Campaign } from '../campaign.js';
 import { judgeCharge, type ObservedRun, type Verdict } from './audit.js';
 import { Provider } from './provider.js';
 import { MAX_ATTEMPTS, ROUTES, orderContract, sagaRelease, type Order } from './sagas.js';
+import { ABSENCE_SECONDS, unreliableService } from './unreliable-service.js';
 
 export const FAULTS = ['none', 'database', 'broker', 'crash', 'type pause'] as const;
 const ACTIONS = ['cancel', 'replace', 'pause', 'resume', 'terminate', 'retry'] as const;
@@ -83,6 +85,15 @@ function beginFault(fleet: TestFleet, fault: (typeof FAULTS)[number]): () => unk
   return () => Promise.all(fleet.workers.map((worker) => worker.restart()));
 }
 
+/** A start fails during a broker outage, and the next call repeats it. */
+async function restartIfDown(service: TestFleet['workers'][number]): Promise<void> {
+  try {
+    if (!service.isRunning) await service.restart();
+  } catch (error) {
+    if (!String(error).includes('simulated broker outage')) throw error;
+  }
+}
+
 /** Keeps each history that a retry or a replacement deletes. */
 function observeRuns() {
   const inner = memoryWorkflowStore();
@@ -107,7 +118,15 @@ function observeRuns() {
   return { store, readAll };
 }
 
-async function play(fleet: TestFleet, scripts: readonly Script[], seed: number, below: Below): Promise<void> {
+async function play(
+  fleet: TestFleet,
+  provider: Provider,
+  scripts: readonly Script[],
+  seed: number,
+  below: Below,
+): Promise<void> {
+  await fleet.startService(unreliableService(provider, 'late service'));
+  const crashing = await fleet.startService(unreliableService(provider, 'crashing service'));
   const client = await fleet.connectClient([defineWorkflow({ ...orderContract, run: async () => undefined })]);
   await Promise.all(scripts.map(({ id, order }) => client.start('order', { id, input: order })));
   const calls: Promise<void>[] = [];
@@ -120,6 +139,8 @@ async function play(fleet: TestFleet, scripts: readonly Script[], seed: number, 
   at(faultSecond, () => sleep(fleet.clock, faultMs).then(beginFault(fleet, FAULTS[seed % FAULTS.length]!)));
   for (const script of scripts.filter(({ actions }) => actions.some(({ action }) => action === 'pause')))
     at(LAST_SECOND, () => act(client, script, 'resume', 0));
+  for (let restart = 1; restart <= ORDERS / ROUTES.length + 3; restart++)
+    at(restart * ABSENCE_SECONDS, () => restartIfDown(crashing));
   await fleet.run(Promise.all(calls));
   // The provider answers in the end, so a stuck run must settle its charges once it is resumed.
   for (let round = 0; round < 5; round++) {
@@ -148,7 +169,7 @@ export const stoppedSagasCampaign: Campaign = {
     const provider = new Provider();
     const { store, readAll } = observeRuns();
     const fleet = await testFleet(sagaRelease(provider), { workflowStore: store, workers: 2 });
-    const playing = play(fleet, scripts, seed, below).then(readAll);
+    const playing = play(fleet, provider, scripts, seed, below).then(readAll);
     await Promise.allSettled([playing]);
     await fleet.close();
     const runs = await playing;
