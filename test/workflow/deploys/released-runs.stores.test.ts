@@ -4,7 +4,7 @@ import { embedded } from 'pulsework/embedded';
 import type { FullFlow, HandleOf } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe, expect } from 'vitest';
 import { z } from 'zod';
-import { STABLE_RELEASES } from '../../compat/stored-data.js';
+import { LAST_RELEASE, STABLE_RELEASES } from '../../compat/stored-data.js';
 import { eventually, isPostgresRun, onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { hasCommit, releasedPackage, type Package } from '../../support/workflow/released-package.js';
@@ -86,12 +86,12 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
       const values = [!asks || flow.patched('fee'), flow.patched('price'), flow.uuid()];
       return [await flow.step('quote', () => values), await flow.signal('go').then(() => values)];
     };
-    // The integration tests wait for the real minute.
+    // The integration tests wait for the real minute after the last release, which a rolling deploy can meet.
     await onRelease(
       fleet,
       code(true),
       (handle) => fleet.waitsFor(handle, 'go'),
-      isPostgresRun() ? OPTIONS : UNANNOUNCED,
+      isPostgresRun() && release === LAST_RELEASE ? OPTIONS : UNANNOUNCED,
     );
     const handle = (await fleet.worker([define('main', code(false))], OPTIONS)).workflows.handle('main', 'A');
     await handle.signal('go');
