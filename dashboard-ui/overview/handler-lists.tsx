@@ -22,7 +22,8 @@ const MESSAGE = {
 };
 const ERROR = {
   header: 'Error',
-  cell: ({ reason }: { readonly reason: string }) => <div class="failure-reason">{reason}</div>,
+  cell: ({ reason }: { readonly reason: string }) =>
+    reason === '' ? <span class="muted">Removed after an hour</span> : <div class="failure-reason">{reason}</div>,
 };
 const KEY = {
   header: 'Key',

@@ -99,7 +99,7 @@ function statusFromWorkerReports({ sources, worker, pause }: StatusInputs): Dete
 function latestFailureReasons(sources: readonly WorkerHandlerReport[]): FailureReasons {
   const latest = sources.flatMap(({ recentFailures }) => recentFailures[0] ?? []).sort((a, b) => b.atMs - a.atMs);
   const blocked = sources.find(({ blockedKeys }) => blockedKeys.rows.length > 0);
-  return { lastFailure: latest[0]?.reason, blockedKeyReason: blocked?.blockedKeys.rows[0]?.reason };
+  return { lastFailure: latest[0]?.reason || undefined, blockedKeyReason: blocked?.blockedKeys.rows[0]?.reason };
 }
 
 function pausedStatus({ reason }: AllWorkersPause, sources: readonly WorkerHandlerReport[]): DetectedStatus {

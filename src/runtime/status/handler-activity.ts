@@ -2,8 +2,6 @@
 import { causeOf } from '../../core/outcome/failure-report.js';
 import { redactedReason } from '../../core/outcome/redacted-error.js';
 import { minutes, seconds } from '../../core/base/options.js';
-import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
-import type { MessageKey } from '../../core/message/message.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
 import { PreEncodedMessage } from '../../core/records/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
@@ -18,7 +16,8 @@ import { listBlockedKeys, listWaitingRetries } from './handler-controls.js';
 import { LatencyHistogram } from './latency-histogram.js';
 import { handlerIdentityOf, idempotencyScopeOf, triggerSignalsByHandler } from './handler-identity.js';
 import type { ObservedRunner } from './observed-runner.js';
-import type { HandlerReport, LatencySummary, RecentFailure } from './report-types.js';
+import type { HandlerReport, LatencySummary } from './report-types.js';
+import { RecentFailures } from './recent-failures.js';
 import { formatKeyForDisplay, redactAndTruncate } from './display-text.js';
 import { REPORT_INTERVAL_MS } from './status-messages.js';
 import { BacklogHistory } from './backlog-history.js';
@@ -26,7 +25,6 @@ import { BacklogHistory } from './backlog-history.js';
 export const SAMPLE_INTERVAL_MS: number = REPORT_INTERVAL_MS;
 export const HISTORY_RETENTION_MS: number = minutes(30);
 const RATE_WINDOW_MS = seconds(10);
-const MAX_RECENT_FAILURES = 10;
 const MAX_TRACKED_OUTPUT_TOPICS = 10;
 /** Reading the clock twice would slow a fast handler, so only a sample is timed beyond this many runs per interval. */
 const RUNS_TIMED_BEFORE_SAMPLING = 1_000;
@@ -54,12 +52,6 @@ interface CounterSnapshot {
   readonly counts: OutcomeCounts;
 }
 
-/** Formatting and redaction wait until the failure is displayed. */
-interface UnformattedFailure extends Pick<RecentFailure, 'atMs' | 'attempt' | 'outcome' | 'reason'> {
-  readonly id: MessageId;
-  readonly key: MessageKey | undefined;
-}
-
 export class HandlerActivity implements RunListener {
   readonly historyPoints: ActivityPoint[] = [];
   /** The value tells whether the name is already full, as in an outcome that `idempotent` recorded. */
@@ -69,9 +61,8 @@ export class HandlerActivity implements RunListener {
   readonly #clock: Clock;
   /** Those of the last minute, oldest first. */
   readonly #counterSnapshots: [CounterSnapshot, ...CounterSnapshot[]];
-  readonly #failures: UnformattedFailure[] = [];
+  readonly #failures: RecentFailures;
   readonly #backlogs: BacklogHistory = new BacklogHistory();
-  #lastPermanentFailureReason: string | undefined;
   #latency: LatencyHistogram = new LatencyHistogram();
   #previousLatency: LatencyHistogram = new LatencyHistogram();
   #startedRunCount = 0;
@@ -80,6 +71,7 @@ export class HandlerActivity implements RunListener {
   /** @param sinceMs an elapsed time at which the handler had not run yet. */
   constructor(runner: ObservedRunner, clock: Clock, sinceMs: number, toFullTopicName: (name: string) => string) {
     this.#runner = runner;
+    this.#failures = new RecentFailures(runner);
     this.#clock = clock;
     this.#toFullTopicName = toFullTopicName;
     this.#counterSnapshots = [{ elapsedMs: sinceMs, counts: ZERO_OUTCOME_COUNTS }];
@@ -108,9 +100,7 @@ export class HandlerActivity implements RunListener {
       // Only the error can tell which part of the reason is a thrown value that was cut.
       const hasCause = outcome.failure.error !== undefined && causeOf(outcome.failure.error) !== undefined;
       const reason = redactedReason(outcome.failure, hasCause ? this.#runner.plan.redact : undefined);
-      this.#failures.push({ atMs: this.#clock.now(), id, key, attempt: record.attempt, outcome: counted, reason });
-      if (this.#failures.length > MAX_RECENT_FAILURES) this.#failures.shift();
-      if (counted === 'failed') this.#lastPermanentFailureReason = reason;
+      this.#failures.add({ atMs: this.#clock.now(), id, key, attempt: record.attempt, outcome: counted, reason });
     }
   }
 
@@ -161,23 +151,10 @@ export class HandlerActivity implements RunListener {
       perSecond: this.#ratesPerSecond(now, RATE_WINDOW_MS),
       latency: LatencyHistogram.combine([this.#latency.buckets(), this.#previousLatency.buckets()]).buckets(),
       outputs: [...this.#outputTopics].map(([name, isFull]) => (isFull ? name : this.#toFullTopicName(name))),
-      finalFailure: shown(this.#lastPermanentFailureReason),
-      recentFailures: this.#recentFailures(limits.maxFailures),
+      ...this.#failures.report(this.#clock.now(), limits.maxFailures),
       waitingRetries: listWaitingRetries(runner, this.#clock.now(), limits.maxRetries),
       blockedKeys: listBlockedKeys(runner, limits.maxBlockedKeys),
     };
-  }
-
-  #recentFailures(limit: number): RecentFailure[] {
-    const { plan } = this.#runner;
-    const newest = this.#failures.toReversed().slice(0, limit);
-    return newest.map(({ id, key, reason, ...rest }) => ({
-      ...rest,
-      topic: id.topic,
-      messageId: formatMessageId(id),
-      key: key === undefined ? undefined : formatKeyForDisplay(key, plan),
-      reason: redactAndTruncate(reason, [plan]),
-    }));
   }
 
   #snapshotCounters(): CounterSnapshot {

@@ -29,6 +29,7 @@ export interface RecentFailure extends MessageReference {
   readonly key: string | undefined;
   readonly attempt: number;
   readonly outcome: CountedOutcome;
+  /** Empty after an hour, unless the message still waits for a retry. */
   readonly reason: string;
 }
 
@@ -105,7 +106,7 @@ export interface HandlerReport extends HandlerIdentity {
   readonly latency: LatencyBuckets;
   /** The topics to which the handler has published, without reply topics. */
   readonly outputs: readonly string[];
-  /** The reason of the latest permanent failure. */
+  /** The reason of the latest permanent failure, for an hour. */
   readonly finalFailure: string | undefined;
   /** Newest first. */
   readonly recentFailures: readonly RecentFailure[];
