@@ -35,6 +35,8 @@ export interface DatabaseInspection {
   /** The store cannot open without a migration. */
   readonly lacksTables: boolean;
   readonly lacksIndexes: boolean;
+  /** Largest first, such as `workflows 48 MB`. */
+  readonly tableSizes?: readonly string[] | undefined;
   /** How far the local clock is ahead of the server's. Zero within the tolerance. */
   readonly clockSkewMs: number;
   /** Whether the pool connects through a pooler in transaction mode. */

@@ -37,6 +37,22 @@ test('doctor finds no problem with a healthy database, and creates nothing', asy
   );
 });
 
+test('doctor notes the size of each table, largest first', async ({ postgres }) => {
+  const config = configOf(postgres, postgres.pool);
+  const notes = async () =>
+    (await databaseFindings(config, planApplication(config).plans))
+      .filter(({ check }) => check === 'database')
+      .map(({ status, message }) => `${status} ${message}`);
+  expect(await notes()).toEqual([expect.stringMatching('^ok the database is writable')]);
+  await runCli(['migrate'], { config });
+  await postgres.pool.query(`CREATE TABLE ${postgres.schema}.large AS SELECT generate_series(1, 10000)`);
+
+  expect(await notes()).toEqual([
+    expect.stringMatching('^ok the database is writable'),
+    expect.stringMatching(/^ok store .* use: large \d{3} kB, .*outbox \d+ kB/),
+  ]);
+});
+
 test('doctor has no database findings for an application without PostgreSQL', async () => {
   expect(await databaseFindings({}, [])).toEqual([]);
 });
@@ -67,6 +83,7 @@ test('doctor warns about indexes that the role could create, without failing `--
 
   expect(await databaseFindings(config, planApplication(config).plans)).toMatchObject([
     { status: 'warning', message: expect.stringContaining('indexes are missing') as string, isOptional: true },
+    { status: 'ok', message: expect.stringContaining('their indexes use') },
     { status: 'ok' },
     { status: 'ok' },
   ]);

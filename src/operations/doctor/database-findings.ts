@@ -4,7 +4,7 @@ import type { ConnectionLimit, DatabaseInspection, StoreDatabase } from '../../p
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { listDatabaseUses, distinctDatabases, type DatabaseUse } from '../application-databases.js';
 import type { PulseworkConfig } from '../config.js';
-import { createFinding, type Finding } from './finding.js';
+import { createFinding, createNote, withPassedChecks, type Finding } from './finding.js';
 
 const MIN_POSTGRES_VERSION = 13;
 
@@ -25,6 +25,7 @@ export async function databaseFindings(config: PulseworkConfig, plans: readonly 
       const inspection = await database.inspect();
       found.push(
         ...serverFindings(database, inspection, poolUses),
+        ...sizeFindings(database, inspection),
         ...poolFindings(inspection, poolUses),
         ...clockFindings(database, inspection),
       );
@@ -41,10 +42,7 @@ export async function databaseFindings(config: PulseworkConfig, plans: readonly 
     }
   }
   const distinct = [...new Map(found.map((each) => [each.check + each.message, each])).values()];
-  return (Object.keys(PASSED_CHECK_MESSAGES) as (keyof typeof PASSED_CHECK_MESSAGES)[]).flatMap((check) => {
-    const own = distinct.filter((each) => each.check === check);
-    return own.length > 0 ? own : [{ check, status: 'ok', message: PASSED_CHECK_MESSAGES[check] }];
-  });
+  return withPassedChecks(distinct, PASSED_CHECK_MESSAGES);
 }
 
 function* serverFindings(
@@ -92,6 +90,11 @@ function* serverFindings(
       ),
       isOptional: true,
     };
+}
+
+function* sizeFindings({ name }: StoreDatabase, { tableSizes = [] }: DatabaseInspection): Generator<Finding> {
+  if (tableSizes.length > 0)
+    yield createNote('database', `store "${name}": the tables and their indexes use: ${tableSizes.join(', ')}`);
 }
 
 function* clockFindings({ name }: StoreDatabase, { clockSkewMs }: DatabaseInspection): Generator<Finding> {

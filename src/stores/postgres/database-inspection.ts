@@ -6,7 +6,7 @@ import type { PostgresQuerier } from './postgres-client.js';
 import { ADDITIVE_MIGRATIONS, MIGRATIONS, readSchemaVersion } from './postgres-migrations.js';
 
 const INSPECTION_SQL = `WITH own AS (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = $1),
-  relations AS (SELECT oid, relkind, relowner FROM pg_catalog.pg_class WHERE relnamespace IN (SELECT oid FROM own))
+  relations AS (SELECT oid, relname, relkind, relowner FROM pg_catalog.pg_class WHERE relnamespace IN (SELECT oid FROM own))
   SELECT current_user::text AS role, current_setting('server_version_num')::integer / 10000 AS version,
     current_setting('transaction_read_only') = 'on' AS is_read_only,
     current_setting('max_connections')::integer AS max_connections,
@@ -16,7 +16,9 @@ const INSPECTION_SQL = `WITH own AS (SELECT oid FROM pg_catalog.pg_namespace WHE
       OR EXISTS (SELECT FROM relations, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS privilege
         WHERE CASE WHEN relkind = 'r' THEN NOT has_table_privilege(oid, privilege) END) AS lacks_table_rights,
     EXISTS (SELECT FROM relations
-      WHERE CASE WHEN relkind = 'S' THEN NOT has_sequence_privilege(oid, 'USAGE') END) AS lacks_sequence_rights`;
+      WHERE CASE WHEN relkind = 'S' THEN NOT has_sequence_privilege(oid, 'USAGE') END) AS lacks_sequence_rights,
+    (SELECT json_agg(relname || ' ' || pg_size_pretty(bytes) ORDER BY bytes DESC, relname)::text
+      FROM relations, pg_total_relation_size(oid) AS bytes WHERE relkind = 'r' AND bytes IS NOT NULL) AS table_sizes`;
 
 /** Reads the server's clock, in epoch milliseconds. */
 export async function readServerTimeMs(querier: PostgresQuerier): Promise<number> {
@@ -44,6 +46,7 @@ export async function inspectDatabase(
     lacksSequenceRights: row['lacks_sequence_rights'] === true,
     lacksTables: format !== undefined && format.version < MIGRATIONS.length,
     lacksIndexes: format !== undefined && format.additiveMigrationCount < ADDITIVE_MIGRATIONS.length,
+    tableSizes: JSON.parse((row['table_sizes'] as string | null) ?? '[]') as string[],
     clockSkewMs: time.skewMs,
   };
 }
