@@ -29,6 +29,8 @@ export const CAMPAIGNS: ReadonlyMap<string, () => Promise<Campaign>> = new Map(
     'workflow-load': async () => (await import('./workflow-load/workflow-load-campaign.js')).workflowLoadCampaign,
     'query-plans': async () => (await import('./query-plans/query-plans-campaign.js')).queryPlansCampaign,
     'exactly-once': async () => (await import('./exactly-once/exactly-once-campaign.js')).exactlyOnceCampaign,
+    waiting: async () => (await import('./waiting/waiting-campaign.js')).waitingCampaign,
+    'waiting-cost': async () => (await import('./waiting/waiting-cost-campaign.js')).waitingCostCampaign,
     'wire-cuts': async () => (await import('./wire-cuts/wire-cuts-campaign.js')).wireCutsCampaign,
     publishes: async () => (await import('./publishes/publishes-campaign.js')).publishesCampaign,
     cluster: async () => (await import('./cluster/cluster-campaign.js')).clusterCampaign,

@@ -95,10 +95,12 @@ export async function expectAccessible(page: Page): Promise<void> {
 export async function screenshots(page: Page, name: string): Promise<void> {
   const folder = process.env['PULSEWORK_SCREENSHOTS'];
   if (folder === undefined) return;
+  const sizeBefore = page.viewportSize() ?? VIEWPORT;
   for (const variant of ['narrow', 'dark', 'light'] as const) {
     await page.emulateMedia({ colorScheme: variant === 'dark' ? 'dark' : 'light' });
-    await page.setViewportSize(variant === 'narrow' ? { width: 400, height: 800 } : VIEWPORT);
+    await page.setViewportSize(variant === 'narrow' ? { width: 390, height: 800 } : { width: 1440, height: 900 });
     await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
     await page.screenshot({ path: join(folder, `${name}-${variant}.png`), fullPage: true, caret: 'initial' });
   }
+  await page.setViewportSize(sizeBefore);
 }
