@@ -8,16 +8,22 @@ import { PulsarAdmin } from '../../support/servers/real-pulsar/pulsar-admin.js';
 import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
 import { hasCommit, withReleasedBundle } from '../../support/workflow/released-package.js';
 import type { Campaign } from '../campaign.js';
+import type { Deposit } from './check-deposits.js';
 import { runUpgrade } from './upgrade-run.js';
 
 /** The first is the default. */
-const RELEASE_BY_VERSION: Readonly<Record<string, Release>> = { '1.2.0': '506a99dd', '1.1.0': 'e8249abd' };
+const RELEASE_BY_VERSION: Readonly<Record<string, Release>> = {
+  '1.3.0': 'ec2c1536',
+  '1.2.0': '506a99dd',
+  '1.1.0': 'e8249abd',
+};
 const {
   PULSAR_URL: givenPulsarUrl = '',
   PULSAR_ADMIN_URL: givenAdminUrl = '',
   POSTGRES_URL: givenPostgresUrl = '',
 } = process.env;
-const totals = { orders: 0, inFlight: 0 };
+const totals = { orders: 0, inFlight: 0, waiting: 0 };
+const allDeposits: Deposit[] = [];
 let postgres: PostgresServer | undefined;
 let pulsar: RealPulsar | undefined;
 
@@ -25,7 +31,7 @@ export const rollingUpgradeCampaign: Campaign = {
   name: 'rolling-upgrade',
   says: 'upgrades three workers from a release and rolls them back; no effect is lost, and every workflow ends',
   defaultRuns: 4,
-  runLimitMs: 600_000,
+  runLimitMs: 900_000,
   atOnce: 2,
   choices: { from: Object.keys(RELEASE_BY_VERSION) },
   async setUp({ from = '' }) {
@@ -48,16 +54,31 @@ export const rollingUpgradeCampaign: Campaign = {
       namespace: `public/${name}`,
       name,
       hasDelivery: from !== '1.1.0',
+      hasDeposits: from !== '1.1.0' && from !== '1.2.0',
     };
     await new PulsarAdmin(pulsar?.adminUrl ?? givenAdminUrl).createNamespace(place.namespace);
-    const { orders, inFlight, violations } = await withReleasedBundle(RELEASE_BY_VERSION[from]!, (url) =>
-      runUpgrade(seed, place, url),
+    const { orders, inFlight, deposits, waiting, violations } = await withReleasedBundle(
+      RELEASE_BY_VERSION[from]!,
+      (url) => runUpgrade(seed, place, url),
     );
     totals.orders += orders;
     totals.inFlight += inFlight;
+    totals.waiting += waiting;
+    allDeposits.push(...deposits);
     return violations;
   },
-  summary: () => `${totals.orders} orders, ${totals.inFlight} workflows in flight when the rollback ended`,
+  summary() {
+    const count = (which: (deposit: Deposit) => boolean) => allDeposits.filter(which).length;
+    const orders = `${totals.orders} orders, ${totals.inFlight} workflows in flight when the rollback ended`;
+    if (allDeposits.length === 0) return orders;
+    const remote = [
+      `${count(({ hasReceipt }) => hasReceipt)} with a receipt`,
+      `${count(({ hasAskedAgain }) => hasAskedAgain)} asked again`,
+      `${totals.waiting} waited for an upgraded worker`,
+      `${count(({ keptKeys }) => keptKeys.length > 0)} kept their charge with a warning`,
+    ];
+    return `${orders}; ${allDeposits.length} cancelled remote steps: ${remote.join(', ')}`;
+  },
   async tearDown() {
     await postgres?.stop();
     await pulsar?.stop();

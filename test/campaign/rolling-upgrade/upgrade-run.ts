@@ -5,6 +5,7 @@ import { Runtime, consoleLogger, minutes, systemClock, topic } from '../../../sr
 import { wire } from '../../../src/wire.js';
 import { scattered } from '../../support/seeded.js';
 import { ServiceProcess } from '../kill/service-process.js';
+import { checkDeposits, readDeposits, type Deposit } from './check-deposits.js';
 import { checkEffects, type Effect, type Expectation } from './check-effects.js';
 import { REJECTION, fateOf, type Place } from './workload.js';
 
@@ -54,6 +55,9 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     await pool.query(
       `CREATE TABLE ${place.name}_effects (id float8, step text, key text, at timestamptz DEFAULT clock_timestamp())`,
     );
+    await pool.query(
+      `CREATE TABLE ${place.name}_deposits (id int, key text PRIMARY KEY, is_refunded bool DEFAULT false)`,
+    );
     for (const index of WORKERS) await replace(index, releaseUrl);
     for (const packageUrl of [undefined, releaseUrl]) {
       await placeOrders(3 * ORDERS_PER_RESTART);
@@ -67,21 +71,44 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
       hasKills: killed !== undefined,
       hasDelivery: place.hasDelivery,
     });
+    const depositsNow = () => readDeposits(pool, place, place.hasDeposits ? orders : []);
+    const check = (deposits: readonly Deposit[]) =>
+      checkDeposits(
+        deposits,
+        started.flatMap(({ told }) => told),
+      );
+    // The release must end every other run. One that has asked again waits for an upgraded worker.
+    violations.push(
+      ...(await untilPassing(async () => check((await depositsNow()).filter((each) => !each.hasAskedAgain)))),
+    );
+    const waiting = (await depositsNow()).filter(({ status }) => status !== 'cancelled').length;
+    if (waiting > 0) await replace(0, undefined);
+    violations.push(...(await untilPassing(async () => check(await depositsNow()))));
+    const deposits = await depositsNow();
+    if (place.hasDeposits && !deposits.some(({ hasAskedAgain }) => hasAskedAgain))
+      violations.push('no cancelled step has asked again');
     const errors = started.flatMap(({ told }) =>
       told.filter((line) => line.startsWith('error') && !line.includes(REJECTION)),
     );
-    return { orders: orders.length, inFlight, violations: [...violations, ...errors] };
+    return { orders: orders.length, inFlight, deposits, waiting, violations: [...violations, ...errors] };
   } finally {
     await Promise.all([...workers.map((worker) => worker.kill()), runtime.close(), pool.end()]);
   }
 }
 
-/** Returns the violations that remain when the wait is over. */
-async function awaitEffects(pool: pg.Pool, place: Place, expected: Expectation): Promise<string[]> {
-  for (;;) {
+function awaitEffects(pool: pg.Pool, place: Place, expected: Expectation): Promise<string[]> {
+  return untilPassing(async () => {
     const { rows } = await pool.query<Effect>(`SELECT * FROM ${place.name}_effects ORDER BY at`);
-    const violations = [...checkEffects(rows, expected), ...(await findUnfinished(pool, place))];
-    if (violations.length === 0 || systemClock.now() > expected.endMs + MAX_WAIT_MS) return violations;
+    return [...checkEffects(rows, expected), ...(await findUnfinished(pool, place))];
+  });
+}
+
+/** Returns the violations that remain when the wait is over. */
+async function untilPassing(check: () => Promise<string[]>): Promise<string[]> {
+  const endMs = systemClock.now() + MAX_WAIT_MS;
+  for (;;) {
+    const violations = await check();
+    if (violations.length === 0 || systemClock.now() > endMs) return violations;
     await sleep(1_000);
   }
 }

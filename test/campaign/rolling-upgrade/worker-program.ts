@@ -7,10 +7,11 @@ import * as postgres from '../../../src/postgres.js';
 import { wire } from '../../../src/wire.js';
 import * as workflow from '../../../src/workflow.js';
 import { defineDelivery } from './delivery-workflows.js';
-import { MAX_PACKING, REJECTION, SLEEP_MS, TICK_MS, fateOf, type WorkerSettings } from './workload.js';
+import { defineDeposits } from './deposit-workflows.js';
+import { GAVE_UP, MAX_PACKING, REJECTION, SLEEP_MS, TICK_MS, fateOf, type WorkerSettings } from './workload.js';
 
 const settings = JSON.parse(process.argv[2] ?? '{}') as WorkerSettings;
-const { hasDelivery, name, namespace, packageUrl, postgresUrl, pulsarUrl } = settings;
+const { hasDelivery, hasDeposits, name, namespace, packageUrl, postgresUrl, pulsarUrl } = settings;
 const current = { ...core, ...postgres, ...workflow, wire };
 const api = packageUrl === undefined ? current : ((await import(packageUrl)) as typeof current);
 
@@ -118,7 +119,11 @@ const started = new Promise<workflow.Workflows>((resolve) => (onStarted = resolv
 const delivery = hasDelivery
   ? defineDelivery({ api, effects: api.postgresEffects(database), workflows: started, record })
   : { handlers: [], definitions: [] };
+const deposits = hasDeposits
+  ? defineDeposits({ api, workflows: started, pool, table: `${name}_deposits` })
+  : { handlers: [], definitions: [] };
 
+const gaveUp = packageUrl === undefined ? GAVE_UP.checkout : GAVE_UP.release;
 const ignore = () => undefined;
 const runtime = await api.Runtime.start({
   transport: api.wire({ serviceUrl: pulsarUrl }),
@@ -129,6 +134,7 @@ const runtime = await api.Runtime.start({
     recorder('shipments', 'ship'),
     recorder('orders-bill-DLQ', 'reject'),
     ...delivery.handlers,
+    ...deposits.handlers,
   ],
   namespace,
   outbox,
@@ -136,7 +142,9 @@ const runtime = await api.Runtime.start({
   logger: {
     debug: ignore,
     info: ignore,
-    warn: ignore,
+    warn(message, fields) {
+      if (message.includes('cannot compensate a remote step')) tell(`${gaveUp} ${String(fields?.['idempotencyKey'])}`);
+    },
     error: (message, fields) => tell(`error ${message} ${JSON.stringify(fields)}`),
   },
 });
@@ -145,7 +153,7 @@ const regular = { everyMs: TICK_MS, catchUp: 'all', input: null } as const;
 engine.workflows = await api.Workflows.start({
   runtime,
   store,
-  definitions: [ship, pack, tick, ...delivery.definitions],
+  definitions: [ship, pack, tick, ...delivery.definitions, ...deposits.definitions],
   ...(hasDelivery && { schedules: [{ workflow: tick, id: 'regular', ...regular }] }),
 });
 onStarted!(engine.workflows);

@@ -4,6 +4,8 @@ export const SLEEP_MS = 4_000;
 export const MAX_PACKING = 3;
 /** The reason of the only dead letters that a run expects. */
 export const REJECTION = 'the card was rejected';
+/** A worker prints one of these before the idempotency key of a remote step that it cannot compensate. */
+export const GAVE_UP = { release: 'the release gave up', checkout: 'the checkout gave up' };
 
 export interface Place {
   readonly pulsarUrl: string;
@@ -13,6 +15,8 @@ export interface Place {
   readonly name: string;
   /** Whether the application uses the features that release 1.1.0 lacks. */
   readonly hasDelivery: boolean;
+  /** Whether it cancels remote steps, which end differently before release 1.3.0. */
+  readonly hasDeposits: boolean;
 }
 
 export interface WorkerSettings extends Place {
