@@ -1,0 +1,115 @@
+// The limits of the checks for topics that lose their producer or consumer. Each case lists all its findings.
+import { defineHandler, seconds, success, table, topic } from 'pulsework';
+import { memoryOutbox, type FleetRelease } from 'pulsework/testing';
+import { defineWorkflow, signalOn } from 'pulsework/workflow';
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { running } from '../../stories/story.js';
+import { rehearsalOf, startFleet } from './verdicts.js';
+
+const [pages, html, markup] = [topic<number>('pages'), topic<number>('html'), topic<number>('markup')];
+const idle = (name: string, source: string, settings: object = {}) =>
+  defineHandler({ name, subscription: name, source: topic(source), handle: () => success(), ...settings });
+const rendering = (to: typeof html, settings: object = {}) =>
+  idle('render', 'pages', { publishes: [to], handle: () => success(to.message(1)), ...settings });
+const release = (handlers: ReturnType<typeof idle>[], more: object = {}) => ({
+  handlers: [idle('audit', 'audits'), ...handlers],
+  status: true,
+  ...more,
+});
+const signalledBy = (source: typeof pages, signal: string) =>
+  running(
+    defineWorkflow({
+      name: 'site',
+      version: 1,
+      input: z.null(),
+      triggers: [signalOn(source, { signal, id: () => undefined })],
+      run: async () => undefined,
+    }),
+  );
+const outbox = { outbox: memoryOutbox() };
+const UNCONSUMED = /^warning: no handler would consume subscription/;
+
+interface Deploy {
+  readonly before: FleetRelease;
+  readonly after: FleetRelease;
+  readonly findings: readonly RegExp[];
+}
+
+test.each(
+  Object.entries<Deploy>({
+    'a producer moves to another topic, and declares an internal one too': {
+      before: release([rendering(html)]),
+      after: release([rendering(markup, { publishes: [markup, topic('markup-DLQ')] })]),
+      findings: [/html has recent messages from handler "render", .* would publish to \S+markup$/],
+    },
+    'a producer leaves an internal topic': {
+      before: release([rendering(topic('html-DLQ'))]),
+      after: release([rendering(markup)]),
+      findings: [],
+    },
+    'a producer no longer declares its topics': {
+      before: release([rendering(html)]),
+      after: release([rendering(markup, { publishes: undefined })]),
+      findings: [],
+    },
+    'a handler is renamed beside another one that publishes': {
+      before: release([rendering(html), idle('index', 'pages')]),
+      after: release([rendering(html), idle('search', 'pages', { subscription: 'index' })]),
+      findings: [/^info: renaming "index" to "search" .* no recent one was found$/],
+    },
+    'a handler that publishes is renamed': {
+      before: release([rendering(html)]),
+      after: release([rendering(html, { name: 'draw' })]),
+      findings: [/^warning: .*"render".*"draw"/],
+    },
+    'the outbox is removed': {
+      before: release([], outbox),
+      after: release([]),
+      findings: [/^warning: the workers relay an outbox, but the release has none/],
+    },
+    'the outbox stays': { before: release([], outbox), after: release([], outbox), findings: [] },
+    'a trigger moves to a topic without messages': {
+      before: release([], signalledBy(pages, 'changed')),
+      after: release([], signalledBy(html, 'changed')),
+      findings: [/^error: .* would move from \S+pages, which has recent messages, to \S+html/],
+    },
+    'a trigger is removed, and one for another signal is added': {
+      before: release([], signalledBy(pages, 'changed')),
+      after: release([], signalledBy(html, 'rendered')),
+      findings: [UNCONSUMED],
+    },
+    'a table is added whose topic does not exist': {
+      before: release([]),
+      after: () => release([], { tables: [table(topic('authors'))] }),
+      findings: [/^warning: table \S+authors is new, and would be empty, because its topic does not exist$/],
+    },
+    'a table is added whose topic exists': {
+      before: release([idle('index', 'pages')]),
+      after: () => release([idle('index', 'pages')], { tables: [table(pages)] }),
+      findings: [/^warning: table \S+pages is new, and lacks every key/],
+    },
+  }),
+)('a rehearsal in which %s', async (_, { before, after, findings }) => {
+  const fleet = await startFleet(before, 1);
+  await fleet.publish(pages, 1, { key: 'a' });
+  await fleet.advanceBy(seconds(10));
+
+  const report = await rehearsalOf(fleet, after);
+
+  expect(report.findings.map(({ status, message }) => `${status}: ${message}`)).toEqual(
+    findings.map((pattern): unknown => expect.stringMatching(pattern)),
+  );
+});
+
+test('a topic without recent messages may lose its producer', async () => {
+  const fleet = await startFleet(release([rendering(html)]), 1);
+  await fleet.publish(pages, 1);
+  await fleet.advanceBy(seconds(10));
+
+  const { findings } = await rehearsalOf(fleet, release([rendering(markup)]), {
+    since: new Date(fleet.clock.now() - 1),
+  });
+
+  expect(findings).toEqual([]);
+});
