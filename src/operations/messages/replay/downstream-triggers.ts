@@ -9,14 +9,13 @@ import { allowsReuse } from '../../../workflow/define/id-reuse-policy.js';
 import type { StartEvent } from '../../../workflow/events/event-message.js';
 import { anyVersionPermitsIdReuse, idReuseOf } from '../../../workflow/intake/id-reuse.js';
 import { hasEnded } from '../../../core/records/workflow-journal.js';
-import { messagesIn } from '../../../workflow/records/event-ids.js';
 import { pluralizeCount } from '../../monitor/handler-status.js';
 import type { Inspection } from '../inspection.js';
 import { readRange } from '../topic-range.js';
 import type { ReplayOptions } from '../types.js';
 import { findInputChanges } from './input-changes.js';
 import { isStartedBy, type Trigger } from './triggers.js';
-import { WorkflowTally, type StartEffect } from './workflow-tally.js';
+import { WorkflowTally, signalNamesIn, type StartEffect } from './workflow-tally.js';
 
 interface OutputCounts {
   outputs: number;
@@ -108,7 +107,7 @@ export class DownstreamTriggers {
         if (start.kind !== 'start') continue;
         const history = await trigger.historyOf(start.id);
         const effect = history === undefined ? 'started' : this.#effectOn(history.record, start, trigger);
-        const signals = history && messagesIn(history).map(({ name }) => name);
+        const signals = history && signalNamesIn(history);
         (this.tally ??= new WorkflowTally()).add(effect, history?.record, signals);
         if (history === undefined || effect !== 'ignored') continue;
         if ((await findInputChanges(history.record, start, trigger.versions))?.length === 0) continue;

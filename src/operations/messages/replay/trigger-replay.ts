@@ -10,7 +10,7 @@ import { findInputChanges } from './input-changes.js';
 import { MAX_WORKFLOW_IDS, NewestStarts } from './newest-starts.js';
 import { describeRisks } from './replacement-risks.js';
 import { isStartedBy, type Trigger } from './triggers.js';
-import { WorkflowTally, type StartEffect } from './workflow-tally.js';
+import { WorkflowTally, signalNamesIn, type StartEffect } from './workflow-tally.js';
 
 export interface PlannedStart {
   readonly id: string;
@@ -157,7 +157,7 @@ export class TriggerReplay {
     const isOutdated = changes
       ? changes.length > 0
       : !isStartedBy(record, start) && this.#newest.haveInputsDiffered(start);
-    const signals = messagesIn(history).map(({ name }) => name);
+    const signals = signalNamesIn(history);
     return { id, record, signals, risks: describeRisks(history, this.#cancelledIds, changes), isOutdated, isAlone };
   }
 

@@ -1,10 +1,16 @@
 // Counts what the starts of a replay do to workflows.
-import type { WorkflowKey } from '../../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowSnapshot } from '../../../ports/workflow-store.js';
+import { messagesIn } from '../../../workflow/records/event-ids.js';
 import type { ReplayWorkflowCounts } from '../types.js';
 import { MAX_WORKFLOW_IDS } from './newest-starts.js';
 
 /** `unfinished`: the start is ignored, because the run that it should replace has not ended. */
 export type StartEffect = 'started' | 'replaced' | 'ignored' | 'unfinished';
+
+/** The name of each signal and update of a run. The history has an update twice: when it begins, and with its answer. */
+export function signalNamesIn(history: WorkflowSnapshot): string[] {
+  return [...new Map(messagesIn(history).map(({ eventId, name }) => [`${name}/${eventId}`, name])).values()];
+}
 
 export class WorkflowTally {
   readonly starts: Record<StartEffect, number> = { started: 0, replaced: 0, ignored: 0, unfinished: 0 };

@@ -1,0 +1,111 @@
+// Which messages and workflows `Messages.find` returns, and what it says about the rest.
+import { defineHandler, poison, success, topic } from 'pulsework';
+import { defineWorkflow, startOn } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { running } from '../../stories/story.js';
+import { messagesOf, texts } from './messages-kit.js';
+
+const [orders, refunds, bills] = [topic<string>('orders'), topic<string>('refunds'), topic<string>('bills')];
+
+async function shop(idReuse?: 'after-end') {
+  const handlers = [orders, refunds].map((source) =>
+    defineHandler({
+      name: source.name,
+      source,
+      subscription: 'shop',
+      handle: ({ payload }) => (payload === 'bad' ? poison('declined') : success(bills.message(payload))),
+    }),
+  );
+  const pay = defineWorkflow({
+    name: 'pay',
+    version: 1,
+    input: z.string(),
+    idReuse,
+    triggers: [startOn(bills, { id: ({ payload }) => `pay-${payload}` })],
+    run: async () => undefined,
+  });
+  return messagesOf({ handlers, ...running(pay) });
+}
+
+const topicsOf = ({ messages }: { readonly messages: readonly { readonly topic: string }[] }) =>
+  messages.map((each) => each.topic.split('/').at(-1)).toSorted();
+
+it.each([
+  ['ok', undefined, ['orders', 'refunds']],
+  ['ok', 'refunds', ['refunds']],
+  ['bad', undefined, ['orders', 'refunds']],
+  ['bad', 'refunds', ['refunds']],
+])('a search for the key of "%s" messages in topic %s finds those of %j', async (payload, only, topics) => {
+  const { fleet, use } = await shop();
+  for (const source of [orders, refunds]) await fleet.publish(source, payload, { key: 'k' });
+
+  expect(topicsOf(await use((messages) => messages.find('k', { topic: only })))).toEqual(topics);
+});
+
+it.each([
+  [3, ['k2', 'k1', 'k0'], []],
+  [2, ['k2', 'k1'], [/^Only the newest 2 matches are shown/]],
+])('a search without a term and with a limit of %i returns the newest messages', async (limit, keys, notes) => {
+  const { fleet, use } = await shop();
+  for (const key of ['k0', 'k1', 'k2']) {
+    await fleet.publish(orders, 'ok', { key });
+    await fleet.advanceBy(10);
+  }
+
+  const found = await use((messages) => messages.find(undefined, { topic: 'orders', limit }));
+
+  expect([found.messages.map(({ key }) => key), found.notes]).toEqual([keys, texts(...notes)]);
+  expect(found).not.toHaveProperty('workflows');
+});
+
+it.each([undefined, 'after-end'] as const)(
+  'the id of a workflow with idReuse %s finds it, and only the message that started it',
+  async (idReuse) => {
+    const { fleet, use } = await shop(idReuse);
+    await fleet.publish(orders, 'handled');
+    for (const payload of ['direct', 'other']) await fleet.publish(bills, payload);
+    await fleet.workflows.start('pay', { id: 'by-client', input: '' });
+    const find = async (id: string) => {
+      const { messages, workflows } = await use((each) => each.find(id));
+      return [messages.map(({ payload }) => payload), workflows];
+    };
+    const found = (id: string) => [{ name: 'pay', id, status: 'completed' }];
+
+    expect(await find('pay-handled')).toEqual([['handled'], found('pay-handled')]);
+    expect(await find('pay-direct')).toEqual([['direct'], found('pay-direct')]);
+    expect(await find('by-client')).toEqual([[], found('by-client')]);
+    expect(await find('pay-unknown')).toEqual([[], undefined]);
+  },
+);
+
+it('the id that a handler gave its output finds that message', async () => {
+  const { fleet, use } = await shop();
+  for (const payload of ['a', 'b']) await fleet.publish(orders, payload);
+  const [output] = (await use((messages) => messages.find('pay-a'))).messages;
+
+  const { messages } = await use((each) => each.find(output!.properties['pulsework-message-id'], { topic: 'bills' }));
+
+  expect(messages.map(({ payload }) => payload)).toEqual(['a']);
+});
+
+it.each(['', 'x'.repeat(5_000)])('a term that cannot be a workflow id is no failure of the store', async (term) => {
+  const { use } = await shop();
+
+  expect(await use((messages) => messages.find(term))).toMatchObject({ messages: [], isComplete: true });
+});
+
+it.each([
+  ['replay', { since: new Date(0), types: [] }, '"types" must be an array of one or more event types'],
+  ['replay', { since: new Date(0), types: 'paid' }, '"types" must be an array of one or more event types'],
+  ['replay', { since: new Date(0), types: [{}] }, '"types" must be an array of one or more event types'],
+  ['eraseOutcomes', { keys: 'a' }, '"keys" must be an array of strings'],
+  ['eraseOutcomes', { keys: ['a', 1] }, '"keys" must be an array of strings'],
+  ['eraseOutcomes', { keys: ['a'] }, /"idempotent"/],
+] as const)('%s rejects the options %j', async (method, options, problem) => {
+  const { use } = await shop();
+
+  await expect(
+    use<unknown>((messages) => messages[method]({ handler: 'orders', ...options } as never)),
+  ).rejects.toThrow(problem);
+});

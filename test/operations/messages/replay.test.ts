@@ -1,0 +1,183 @@
+// What a replay to a handler delivers, what it skips, and how it can be continued.
+import { defineHandler, minutes, success, topic, type HandlerOptions, type Transport } from 'pulsework';
+import { Messages, type ReplayProgress } from 'pulsework/operations';
+import { describe, expect, it, vi } from 'vitest';
+import { formatReplayCommand } from '../../../src/operations/messages/replay/command-line.js';
+import { NewestStarts } from '../../../src/operations/messages/replay/newest-starts.js';
+import { ReplayPosition } from '../../../src/operations/messages/replay/position.js';
+import { messagesOf, texts } from './messages-kit.js';
+
+const orders = topic<string>('orders');
+const INDEX = { handler: 'index' };
+
+async function search(options: HandlerOptions = {}) {
+  const world = { seen: [] as string[] };
+  const releaseFor = (source: typeof orders) => ({
+    handlers: [
+      defineHandler({
+        name: 'index',
+        source,
+        subscription: 'search',
+        ...options,
+        handle({ payload }) {
+          world.seen.push(payload);
+          return success();
+        },
+      }),
+    ],
+  });
+  const kit = await messagesOf(releaseFor(orders));
+  async function handled(...payloads: string[]) {
+    for (const payload of payloads) await kit.fleet.publish(orders, payload);
+    await kit.fleet.advanceBy(100);
+    world.seen.length = 0;
+  }
+  return { ...kit, world, handled, releaseFor };
+}
+
+it.each<[HandlerOptions, RegExp[]]>([
+  [{}, []],
+  [{ type: 'exclusive' }, [/^index is ordered/]],
+  [{ type: 'failover' }, [/^index is ordered/]],
+])('a replay to a handler with %j warns only if the order matters', async (options, notes) => {
+  const { handled, replay } = await search(options);
+  await handled('a');
+
+  expect(await replay(INDEX)).toMatchObject({ completed: 1, isComplete: true, notes: texts(...notes) });
+});
+
+it('a replay is incomplete if the source topic does not exist', async () => {
+  const { replay, releaseFor } = await search();
+
+  expect(await replay(INDEX, releaseFor(topic('misspelt')))).toMatchObject({
+    isComplete: false,
+    notes: expect.arrayContaining(texts(/^index has no topic with retained messages/)),
+  });
+});
+
+/** The wire client marks an entry in this way if it cannot decompress or decrypt it. */
+function markUnreadable(transport: Transport, payload: string): void {
+  const open = transport.reader!.bind(transport);
+  vi.spyOn(transport, 'reader').mockImplementation(async (...args) => {
+    const reader = await open(...args);
+    const read = reader.read.bind(reader);
+    vi.spyOn(reader, 'read').mockImplementation(async (signal) => {
+      const message = await read(signal);
+      return message && Buffer.from(message.payload!).toString() === payload
+        ? { ...message, unreadable: 'damaged' }
+        : message;
+    });
+    return reader;
+  });
+}
+
+it('a replay reports a message that it cannot read, and delivers the others', async () => {
+  const { fleet, world, handled } = await search();
+  await handled('a', 'damaged', 'c');
+
+  const result = await fleet.operate((config, transport) => {
+    markUnreadable(transport, '"damaged"');
+    return new Messages({ ...config, transport }).replay({ ...INDEX, since: new Date(0) });
+  });
+
+  expect(world.seen).toEqual(['a', 'c']);
+  expect(result).toMatchObject({
+    skipped: 1,
+    isComplete: false,
+    notes: expect.arrayContaining(texts(/^Skipped messages that cannot be read/)),
+  });
+});
+
+it('a replay leaves a delayed message to the workers', async () => {
+  const { fleet, world, replay } = await search();
+  await fleet.publish(orders, 'later', { deliverAfterMs: minutes(5) });
+
+  expect(await replay(INDEX)).toMatchObject({ skipped: 1, notes: texts(/the workers have yet to handle/) });
+  expect(world.seen).toEqual([]);
+});
+
+it.each([false, true])('a replay that fails reports its position, unless it is a dry run (%s)', async (dryRun) => {
+  const { handled, replay } = await search();
+  await handled('a', 'b');
+  const positions: string[] = [];
+  const onProgress = ({ position }: ReplayProgress): void => {
+    if (position === undefined) throw new Error('the terminal is closed');
+    positions.push(position);
+  };
+
+  await expect(replay({ ...INDEX, dryRun, onProgress })).rejects.toThrow('the terminal is closed');
+  expect(positions).toHaveLength(dryRun ? 0 : 1);
+});
+
+it('an interrupted dry run has no position to continue from', async () => {
+  const { handled, replay } = await search();
+  await handled('a', 'b');
+  const stop = new AbortController();
+
+  const result = await replay({ ...INDEX, dryRun: true, signal: stop.signal, onProgress: () => stop.abort() });
+
+  expect([result.isComplete, result.position]).toEqual([false, undefined]);
+});
+
+it('the command for a replay quotes what a shell would split, and has an id only with "again"', () => {
+  const options = { handler: 'index', since: new Date(0), key: "Ann's order", replayId: 'fix' };
+  const command = String.raw`pulsework replay --handler index --since 1970-01-01T00:00:00.000Z --key 'Ann'\''s order'`;
+
+  expect(formatReplayCommand(options)).toBe(command);
+  expect(formatReplayCommand({ ...options, again: true })).toBe(`${command} --again --replay-id fix`);
+});
+
+const idAt = (entryId: number, partition = 0) => ({
+  topic: `orders-partition-${partition}`,
+  ledgerId: 1,
+  entryId,
+  partition,
+  batchIndex: -1,
+  batchSize: 0,
+});
+
+describe('the position of a replay', () => {
+  it('has passed exactly the finished messages, also in another process', () => {
+    const position = new ReplayPosition('index');
+    for (const id of [idAt(1), idAt(2), idAt(3), idAt(4), idAt(1, 1)]) position.begin(id);
+    for (const id of [idAt(3), idAt(1)]) position.finish(id);
+
+    const continued = new ReplayPosition('index', position.toString());
+
+    expect([1, 2, 3, 4].map((entry) => continued.hasPassed(idAt(entry)))).toEqual([true, false, true, false]);
+    expect(continued.hasPassed(idAt(1, 1))).toBe(false);
+  });
+
+  it('is rejected if it is damaged', () => {
+    expect(() => new ReplayPosition('index', `${new ReplayPosition('index').toString()},abc/1:2`)).toThrow('"from"');
+  });
+});
+
+describe('the newest start of a workflow', () => {
+  it.each([
+    ['the later message of a partition, whatever its time', [0, 0], [20, 10], 1],
+    ['the message with the later time, between partitions', [0, 1], [20, 10], 0],
+    ['the message with the later time, if that is read last', [0, 1], [10, 20], 1],
+  ])('is %s', (_, partitions, times, newest) => {
+    const starts = new NewestStarts();
+    const start = { id: 'w', input: 1 } as never;
+    const messages = partitions.map((partition, index) => {
+      const entry = partitions[0] === partitions[1] ? index : 0;
+      return { id: idAt(entry, partition), publishTimeMs: times[index] } as never;
+    });
+    for (const message of messages) starts.add(message, start);
+
+    expect(messages.map((message) => starts.isNewest(message, start))).toEqual([newest === 0, newest === 1]);
+  });
+
+  it.each([
+    [[1, 1, 1], false],
+    [[1, 2, 2], true],
+  ])('remembers whether the inputs %j differed', (inputs, haveDiffered) => {
+    const starts = new NewestStarts();
+    for (const [entry, input] of inputs.entries())
+      starts.add({ id: idAt(entry), publishTimeMs: 0 } as never, { id: 'w', input } as never);
+
+    expect(starts.haveInputsDiffered({ id: 'w' } as never)).toBe(haveDiffered);
+  });
+});
