@@ -34,8 +34,13 @@ const NEAREST: Readonly<Record<string, Suite>> = {
   '': onNode('unit'),
 };
 
+/** The other tests of `doctor` and `provision` need the packed package, and a mutant can fail its build. */
+const TABLE_POLICIES = onServer('integration', 'test/handlers/topics/table');
+
 const ON_SERVERS: Readonly<Record<string, Suite>> = {
   'src/stores/postgres/': onServer('postgres', 'test/'),
+  'src/operations/doctor/': TABLE_POLICIES,
+  'src/operations/provision/': TABLE_POLICIES,
   'src/transports/wire/': onServer('integration', 'test/transports/wire/', 'test/conformance/wire.'),
   'src/transports/pulsar/': onServer('integration', 'test/transports/pulsar-client/', 'test/conformance/pulsar.'),
 };
