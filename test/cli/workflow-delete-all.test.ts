@@ -1,0 +1,79 @@
+// What `pulsework workflows delete-all` selects, prints and exits with.
+import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { z } from 'zod';
+import { running, startFleet } from '../stories/story.js';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
+import { storeWith } from '../support/workflow/store-with.js';
+
+const mail = defineWorkflow({ name: 'mail', version: 1, input: z.null(), run: async () => undefined });
+const order = defineWorkflow({
+  name: 'order',
+  version: 1,
+  input: z.null(),
+  run: (flow) => flow.child(mail, null, { id: `mail-${flow.id}` }),
+});
+
+let dev: DevBroker;
+
+beforeAll(async () => {
+  dev = await startDevBroker();
+});
+afterAll(() => dev.close());
+
+/** Two orders have completed, each with a child. */
+async function shop() {
+  const workflowStore = memoryWorkflowStore();
+  const fleet = await startFleet(running(order, mail), { workers: 1, workflowStore });
+  for (const id of ['a', 'b'])
+    await (await fleet.workflows.start(order, { id, input: null, attributes: { customer: id } })).result();
+  const store = storeWith(workflowStore, { name: 'shared', close: async () => undefined });
+  async function deleteAll(flags: string, definitions = [order, mail]) {
+    const result = await runCli(['workflows', 'delete-all', ...flags.split(' ')], {
+      env: { PULSAR_URL: dev.serviceUrl },
+      config: { workflows: { store, definitions } },
+    });
+    return { ...result, left: (await fleet.workflows.list({})).map(({ id }) => id).toSorted() };
+  }
+  return { fleet, deleteAll };
+}
+
+const ALL = ['a', 'b', 'mail-a', 'mail-b'];
+
+it.each([
+  ['--attribute customer=a --dry-run', /order +a +completed +-\nmail +mail-a +completed +.*order.*a/, ALL],
+  ['--attribute customer=a --yes', /Deleted 2/, ['b', 'mail-b']],
+  ['--attribute customer=c --yes', /^(?!NAME)/, ALL],
+])('`delete-all %s` succeeds', async (flags, stdout, left) => {
+  const { deleteAll } = await shop();
+
+  expect(await deleteAll(flags)).toMatchObject({ code: 0, stdout: expect.stringMatching(stdout), left });
+});
+
+it.each([
+  ['--dry-run', 0, ALL],
+  ['--yes', 1, ['b', 'mail-a', 'mail-b']],
+])('`delete-all %s` names a child of another service, and exits with %i', async (flag, code, left) => {
+  const { deleteAll } = await shop();
+
+  expect(await deleteAll(`--attribute customer=a ${flag}`, [order as never])).toMatchObject({
+    code,
+    stderr: expect.stringMatching(/The child .*mail-a.* belongs to another service/),
+    left,
+  });
+});
+
+it.each([false, true])(
+  "`delete-all` passes over a deleted child, and another workflow with the child's id (%s)",
+  async (isReused) => {
+    const { fleet, deleteAll } = await shop();
+    await fleet.workflows.handle(mail, 'mail-a').delete();
+    if (isReused) await (await fleet.workflows.start(mail, { id: 'mail-a', input: null })).result();
+
+    expect(await deleteAll('--attribute customer=a --yes')).toMatchObject({
+      code: 0,
+      left: isReused ? ['b', 'mail-a', 'mail-b'] : ['b', 'mail-b'],
+    });
+  },
+);

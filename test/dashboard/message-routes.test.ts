@@ -1,0 +1,153 @@
+// The routes of the Messages view, and those that lead from a workflow to its failing step and its message.
+import { days, defineHandler, minutes, success, topic, type Plugin } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import { FakeClock } from 'pulsework/testing';
+import { describe, expect, it } from 'vitest';
+import type { ReplayJob } from '../../src/dashboard/routes/messages.js';
+import type { WorkflowList, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import { withSharedLifecycle } from '../../src/operations/dead-letters/browsing/shared-application-options.js';
+import type { FindResult } from '../../src/operations/messages/types.js';
+import { callApi } from '../support/dashboard-api.js';
+import { chargingService, priced, startWithDashboard } from './charging-service.js';
+import { recordedLog } from './server-kit.js';
+
+const orders = topic<number>('orders');
+
+async function billing(plugins: Plugin[] = [], clock?: FakeClock) {
+  const received: unknown[] = [];
+  const handler = defineHandler({
+    name: 'charge',
+    source: orders,
+    subscription: 'billing',
+    handle({ payload, key, properties }) {
+      received.push([payload, key, properties['tenant']]);
+      return success();
+    },
+  });
+  const config = { handlers: [handler], plugins, clock, logger: recordedLog().logger };
+  return { received, ...(await startWithDashboard(config, embedded({ clock }))) };
+}
+
+describe('the publish form', () => {
+  const tenant: Plugin = { name: 'tenant', onCreate: () => ({ tenant: 'acme' }) };
+  const failing = (isAfterSend: boolean): Plugin => ({
+    name: 'vault',
+    async aroundPublish(publish, next) {
+      if (isAfterSend) await next(publish);
+      throw new Error('locked');
+    },
+  });
+  const rejected = (error: RegExp) => ({ status: 400, body: { error: expect.stringMatching(error) } });
+  const published = { status: 200, body: { count: 1 } };
+
+  it.each<[string, Plugin[], object, object, unknown[]]>([
+    ['sends a key', [], { key: 'k' }, published, [[7, 'k', undefined]]],
+    ['sends no empty key', [], { key: '' }, published, [[7, undefined, undefined]]],
+    ['runs onCreate', [tenant], {}, published, [[7, undefined, 'acme']]],
+    ['rejects invalid JSON', [], { payload: '{' }, rejected(/invalid JSON.* \(0 published, none unconfirmed\)$/), []],
+    ['rejects an empty payload', [], { payload: ' ' }, rejected(/\(0 published, none unconfirmed\)$/), []],
+    ['stops if aroundPublish throws', [failing(false)], {}, rejected(/^locked \(0 published, none unconfirmed\)$/), []],
+    [
+      'counts a message that was sent before the hook threw',
+      [failing(true)],
+      {},
+      rejected(/^locked \(1 published/),
+      [[7, undefined, undefined]],
+    ],
+  ])('%s', async (_, plugins, form, response, messages) => {
+    const { board, received } = await billing(plugins);
+
+    expect(
+      await callApi(board, 'messages/publish', { topic: 'persistent://public/default/orders', payload: '7', ...form }),
+    ).toEqual(response);
+    await expect.poll(() => received).toEqual(messages);
+  });
+});
+
+it.each([
+  [0, 0, 0],
+  [5, 0, 5],
+  [20, minutes(10), 20],
+  [100, 0, 20],
+  [400, 0, 20],
+  [400, minutes(10), 20],
+])('the view opens with the newest of %i messages, %i ms after the last, and reads %i', async (count, ageMs, read) => {
+  const clock = new FakeClock();
+  await clock.advanceBy(days(1));
+  const { board, runtime } = await billing([], clock);
+  for (let n = 0; n < count; n += 5) {
+    await Promise.all([0, 1, 2, 3, 4].map((offset) => runtime.publisher(orders).publish(n + offset)));
+    await clock.advanceBy(10);
+  }
+  await clock.advanceBy(ageMs);
+
+  const { messages, scanned } = (await callApi<FindResult>(board, 'messages?term=')).body;
+
+  expect(messages.map(({ payload }) => Number(payload))).toEqual(Array.from({ length: read }, (_, n) => count - 1 - n));
+  expect(scanned).toBe(read);
+});
+
+it.each([
+  [{ key: 'a' }, [1]],
+  [{ key: '', types: ' ', from: '' }, [1, 2]],
+  [{ dryRun: true }, []],
+  [{ types: 'paid' }, [], /has no routes/],
+  [{ from: 'nowhere' }, [], /"from" must be a position/],
+])('a replay with the fields %j runs the messages %j', async (fields, payloads, note?: RegExp) => {
+  const { board, runtime, received } = await billing();
+  for (const [index, key] of ['a', 'b'].entries()) await runtime.publisher(orders).publish(index + 1, { key });
+  await expect.poll(() => received).toHaveLength(2);
+  await expect
+    .poll(async () => JSON.stringify((await callApi(board, 'messages?term=b')).body))
+    .toContain('acknowledged');
+  const job = async () => (await callApi<ReplayJob>(board, 'replay')).body;
+
+  await callApi(board, 'replay', { handler: 'charge', sinceMs: 1, ...fields });
+  await expect.poll(job, { interval: 5 }).toMatchObject({ isRunning: false });
+
+  expect(received.slice(2).map((each) => (each as unknown[])[0])).toEqual(payloads);
+  expect(await job()).toMatchObject(note ? { notes: [expect.stringMatching(note)] } : { isComplete: true });
+});
+
+it('the list of workflows describes a failing step, and a workflow names the message that started it', async () => {
+  const { board, open, workflows } = await startWithDashboard(chargingService().config);
+  await open('declined', 'attempt 3 failed', priced);
+  await open('deferred', 'attempt 1 deferred');
+  await workflows.start('settle', { id: 'by-client', input: 'fine' });
+  const list = async (query: string) => (await callApi<WorkflowList>(board, `workflows?${query}`)).body.rows;
+  const startOf = async (id: string) =>
+    (await callApi<WorkflowView>(board, `workflows/show?name=settle&id=${id}`)).body.startMessage;
+
+  expect(await list('failing=true')).toMatchObject([
+    { id: 's-declined', detail: 'step "authorize" failed 3 times: the bank declined card [redacted]' },
+  ]);
+  expect(await list('failing=true&status=completed')).toEqual([]);
+  expect(await startOf('s-declined')).toEqual({
+    topic: 'persistent://public/default/priced',
+    id: expect.stringMatching(/^\d+:\d+:-1$/),
+    publishTimeMs: expect.any(Number),
+  });
+  expect(await startOf('s-deferred')).toEqual({
+    topic: 'persistent://public/default/priced',
+    id: expect.stringMatching(/\/pricing\/0$/),
+  });
+  expect(await startOf('by-client')).toBeUndefined();
+});
+
+it('overlapping replays and redrives start a plugin once, and the last one drains and closes it', async () => {
+  const calls: string[] = [];
+  const note = (hook: string) => () => void calls.push(hook);
+  const plugin = withSharedLifecycle({
+    name: 'cipher',
+    onStart: note('start'),
+    onDrain: note('drain'),
+    onClose: note('close'),
+  });
+  const call = async (...hooks: ('onStart' | 'onDrain' | 'onClose')[]) => {
+    for (const hook of hooks) await (plugin[hook] as () => unknown)();
+    return calls.splice(0);
+  };
+
+  expect(await call('onStart', 'onStart', 'onDrain', 'onClose')).toEqual(['start']);
+  expect(await call('onDrain', 'onClose')).toEqual(['drain', 'close']);
+});
