@@ -247,11 +247,7 @@ export class WorkflowTest implements AsyncDisposable {
     return this.#advanceUntilSettled(this.workflows.fork(workflow, id, options));
   }
 
-  async cancel(
-    workflow: WorkflowReference,
-    id: string,
-    options?: Pick<SignalSendOptions, 'requireRunning'>,
-  ): Promise<void> {
+  async cancel(workflow: WorkflowReference, id: string, options?: SignalSendOptions): Promise<void> {
     await this.#advanceUntilSettled(this.workflows.cancel(workflow, id, options));
     await this.settled();
   }

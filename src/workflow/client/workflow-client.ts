@@ -386,14 +386,11 @@ export class WorkflowClient {
 
   /**
    * Requests cancellation: pending waits reject, and completed steps are compensated. Has no effect on a finished
-   * workflow. A cancellation that arrives before the workflow starts is kept for 24 hours.
+   * workflow. A cancellation that arrives before the workflow starts is kept for 24 hours. With an `eventId`, a repeat
+   * does not cancel a retry or a later run.
    * @throws WorkflowError with `requireRunning`: WORKFLOW_NOT_FOUND, or ILLEGAL_STATE if the workflow has ended
    */
-  async cancel(
-    workflow: WorkflowReference,
-    id: string,
-    options?: Pick<SignalSendOptions, 'requireRunning'>,
-  ): Promise<void> {
+  async cancel(workflow: WorkflowReference, id: string, options?: SignalSendOptions): Promise<void> {
     return this.#sendControlEvent(this.#sender, validateWorkflowKey(this.#host, workflow, id), 'cancel', options);
   }
 
@@ -525,8 +522,15 @@ export class WorkflowClient {
     kind: 'cancel' | 'terminate' | 'resume',
     options?: SignalSendOptions,
   ): Promise<void> {
+    const given: unknown = options?.eventId;
+    const isUsable = typeof given === 'string' && given !== '';
+    if (given !== undefined && !isUsable)
+      this.#host.logger.warn('cancel() ignores an "eventId" that is not a non-empty string', {
+        workflow: key.name,
+        id: key.id,
+      });
     // Workers of earlier releases store the id as it is, so it has its stored form already.
-    const eventId = storedEventId({ kind, eventId: newEventId(this.#host) });
+    const eventId = storedEventId({ kind, eventId: isUsable ? given : newEventId(this.#host) });
     const { ignoreReason } = await sender.send(key, { v: 1, id: key.id, kind, eventId }, options?.requireRunning);
     if (ignoreReason !== undefined && kind === 'resume') await this.#warnIfWorkflowFailed(key, kind);
   }

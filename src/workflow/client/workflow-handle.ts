@@ -31,7 +31,7 @@ export interface ResultOptions {
 }
 
 export interface SignalSendOptions {
-  /** Deduplicates the signal. Reuse the id when you retry a send. @default a new id for each call */
+  /** Deduplicates the signal or cancellation. Reuse the id when you retry a send. @default a new id for each call */
   readonly eventId?: string | undefined;
   /**
    * Throws WORKFLOW_NOT_FOUND if the workflow is unknown, and ILLEGAL_STATE if it has ended. A blocked, paused or stuck
@@ -111,7 +111,7 @@ export interface HandleOf<W> extends WorkflowHandle<WorkflowResult<W>> {
     input: UpdateInput<W, N>,
     options?: UpdateOptions,
   ): Promise<UpdateResult<W, N>>;
-  cancel(options: Pick<SignalSendOptions, 'requireRunning'>): Promise<void>;
+  cancel(options: SignalSendOptions): Promise<void>;
   // An optional parameter would not fit an event listener.
   cancel(): Promise<void>;
   terminate(options: TerminateOptions): Promise<void>;
