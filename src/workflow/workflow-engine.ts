@@ -326,6 +326,7 @@ export class WorkflowEngine implements ActivationDependencies, IntakeDependencie
   }
 
   start(): void {
+    this.queuedCalls.onWorkerStart();
     if (this.#isClientOnly) return;
     this.logger.info('workflows started; workflows held by a stopped worker resume when their leases expire', {
       workflows: this.ownNames,

@@ -1,6 +1,9 @@
 // Lets the calls that were published during a store outage go first. Before a process that has seen the outage calls or
 // runs a workflow, it sends a barrier through the workflow's topic and waits for the barrier's receipt.
 //
+// A worker's start counts as the end of an outage too, because no worker may have read the topic before it. That delays
+// only work that was due before the start.
+//
 // This ends two minutes after the outage, unless a worker reports that it is still storing events from that time.
 import { evictOldest } from '../../core/base/bounded.js';
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
@@ -62,6 +65,7 @@ export class QueuedCalls {
   readonly #reportedPeriodByType: Map<string, number> = new Map();
   /** Undefined until the first outage, and Infinity during one. */
   #outageEndMs: number | undefined;
+  #workerStartedMs = -Infinity;
   #nextWarningMs = -Infinity;
 
   constructor(deps: Dependencies, publish: PublishBarrier) {
@@ -81,9 +85,17 @@ export class QueuedCalls {
     if (this.#outageEndMs === Infinity) this.#outageEndMs = this.#deps.clock.now();
   };
 
-  /** The latest time at which this process knew the store to be down, or -Infinity. */
+  /** The latest time at which this process knew the store to be down, or its worker started. */
   get lastOutageMs(): number {
-    return Math.min(this.#outageEndMs ?? -Infinity, this.#deps.clock.now());
+    return Math.min(this.#downtimeEndMs, this.#deps.clock.now());
+  }
+
+  get #downtimeEndMs(): number {
+    return Math.max(this.#outageEndMs ?? -Infinity, this.#workerStartedMs);
+  }
+
+  onWorkerStart(): void {
+    this.#workerStartedMs = this.#deps.clock.now();
   }
 
   onOutage(): void {
@@ -98,8 +110,7 @@ export class QueuedCalls {
     const isFromOutage = pulseworkCallId !== undefined && kind !== 'terminate' && kind !== 'resume';
     const isLateCall = isFromOutage && this.#deps.clock.now() - publishedMs >= LATE_CALL_MS;
     if (isLateCall && publishedMs > (this.#outageEndMs ?? -Infinity)) this.onOutage();
-    const endMs = this.#outageEndMs;
-    if (endMs === undefined || endMs === Infinity || publishedMs > endMs) return;
+    if (this.#outageEndMs === Infinity || publishedMs > this.#downtimeEndMs) return;
     const period = this.#period;
     if (this.#reportedPeriodByType.get(name) === period) return;
     this.#reportedPeriodByType.set(name, period);
@@ -116,9 +127,13 @@ export class QueuedCalls {
     return true;
   }
 
-  /** Whether the topic may still have calls for the workflow. Needs no store call. */
-  mayExistFor(key: WorkflowKey): boolean {
-    if (this.#outageEndMs === undefined || this.#caughtUpTypes.has(key.name)) return false;
+  /**
+   * Whether the topic may still have calls for the workflow. Needs no store call.
+   * @param dueMs when the work that would overtake them became due
+   */
+  mayExistFor(key: WorkflowKey, dueMs: number = Infinity): boolean {
+    const followsDowntime = this.#outageEndMs !== undefined || dueMs < this.#workerStartedMs;
+    if (!followsDowntime || this.#caughtUpTypes.has(key.name)) return false;
     return this.#barrierOf(key)?.isPending ?? true;
   }
 
@@ -142,9 +157,9 @@ export class QueuedCalls {
   }
 
   /** @returns the delay until the next check, or undefined if the wait is over. @throws store errors */
-  async check(key: WorkflowKey): Promise<number | undefined> {
+  async check(key: WorkflowKey, dueMs?: number): Promise<number | undefined> {
     try {
-      return this.mayExistFor(key) && (await this.#mayHaveBacklog(key.name))
+      return this.mayExistFor(key, dueMs) && (await this.#mayHaveBacklog(key.name))
         ? await this.#checkBarrier(key)
         : undefined;
     } catch (error) {
@@ -155,7 +170,7 @@ export class QueuedCalls {
 
   /** During an outage this probes the store, because a barrier from that time would prove nothing. */
   async #mayHaveBacklog(name: string): Promise<boolean> {
-    const isRecent = (): boolean => this.#deps.clock.now() < (this.#outageEndMs ?? 0) + MIN_CATCH_UP_MS;
+    const isRecent = (): boolean => this.#deps.clock.now() < this.#downtimeEndMs + MIN_CATCH_UP_MS;
     if (this.#outageEndMs !== Infinity && isRecent()) return true;
     for (const period of [this.#period, this.#period - 1])
       if ((await this.#receipts.has(progressId(name, period))) || isRecent()) return true;
@@ -199,8 +214,9 @@ export class QueuedCalls {
     const { clock, logger } = this.#deps;
     if (clock.now() < this.#nextWarningMs) return;
     this.#nextWarningMs = clock.now() + PROGRESS_PERIOD_MS;
+    const origin = this.#outageEndMs === undefined ? "before this worker's start" : 'a store outage';
     logger.warn(
-      'workflow events from a store outage are still queued; workflows wait for them, but new calls may overtake them',
+      `workflow events from ${origin} are still queued; workflows wait for them, but new calls may overtake them`,
       { workflow: name, id },
     );
   }

@@ -24,6 +24,7 @@ import type { Exit } from '../leased/exit.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { MissingPermit } from '../leased/limiter-client.js';
 import { buildEndWithoutRunningCode } from '../leased/workflow-end.js';
+import { dueSinceMs } from './due-since.js';
 import { checkEarlierChildren } from './earlier-children.js';
 import { replayRun, type ReplayRunDependencies } from './replay-run.js';
 import { delayedStatus, returnEarlyPermits, type StartDelayDependencies } from './start-delay.js';
@@ -60,7 +61,11 @@ export class Admission {
   /** @param cached an execution that an earlier activation admitted, and that is still current */
   async admit(cached: Execution | undefined): Promise<AdmittedRun | Exit> {
     const leased = this.#leased;
-    if (this.#deps.queuedCalls.mayExistFor(leased.record) && !(await awaitQueuedCalls(leased, this.#deps)))
+    const dueMs = cached === undefined ? dueSinceMs(leased, this.#journal) : Infinity;
+    if (
+      this.#deps.queuedCalls.mayExistFor(leased.record, dueMs) &&
+      !(await awaitQueuedCalls(leased, this.#deps, dueMs))
+    )
       return this.#parkUnchanged();
     if (cached !== undefined) {
       leased.useAttributesOf(cached);

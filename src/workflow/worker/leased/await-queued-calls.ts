@@ -1,4 +1,4 @@
-// Keeps a leased workflow from advancing while calls from a store outage may still be on its topic.
+// Keeps a leased workflow from advancing while calls from an outage may still be on its topic.
 import type { Clock } from '../../../ports/clock.js';
 import { MAX_CHECK_DELAY_MS, type QueuedCalls } from '../../intake/queued-calls.js';
 import type { LeasedWorkflow } from './leased-workflow.js';
@@ -10,18 +10,20 @@ export interface QueuedCallDependencies {
 
 /**
  * Resolves once those calls are in the inbox.
+ * @param dueMs when the workflow's work became due
  * @param hasRunningSteps a shutdown ends the wait only after the steps have finished
  * @returns false if a termination or a shutdown has ended the wait
  */
 export async function awaitQueuedCalls(
   leased: LeasedWorkflow,
   { clock, queuedCalls }: QueuedCallDependencies,
+  dueMs: number,
   hasRunningSteps: () => boolean = () => false,
 ): Promise<boolean> {
   const { inbox, lease, waker } = leased;
   while (!inbox.has('terminate') && (!waker.isDraining || hasRunningSteps())) {
     // The read of the inbox reports the failure, and ends with the lease.
-    const delayMs = await queuedCalls.check(lease.key).catch(() => MAX_CHECK_DELAY_MS);
+    const delayMs = await queuedCalls.check(lease.key, dueMs).catch(() => MAX_CHECK_DELAY_MS);
     if (delayMs !== undefined) {
       const timer = clock.setTimer(delayMs, () => waker.wakeWithoutEvent());
       await waker.wait();

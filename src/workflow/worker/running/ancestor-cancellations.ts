@@ -35,18 +35,16 @@ interface Read {
 
 export class AncestorCancellations {
   readonly #deps: Dependencies;
-  readonly #startedMs: number;
   readonly #readByWorkflow: Map<string, Read> = new Map();
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
-    this.#startedMs = deps.clock.now();
   }
 
   /** False for a punctual timer, unless calls from a store outage may still be queued. Needs no store call. */
   needsCheck(parent: WorkflowKey, dueMs: number): boolean {
     const lateMs = this.#deps.clock.now() - dueMs;
-    return lateMs >= OVERDUE_MS || (lateMs >= 0 && this.#mayHaveQueuedCalls(parent));
+    return lateMs >= OVERDUE_MS || (lateMs >= 0 && this.#mayHaveQueuedCalls(parent, dueMs));
   }
 
   /** Returns the time before which the child's timers must not fire. It may have passed. */
@@ -56,14 +54,14 @@ export class AncestorCancellations {
     for (let depth = 0; depth < MAX_DEPTH && child.parent !== undefined; depth++) {
       const { name, id, run, at } = child.parent;
       const key: WorkflowKey = { name, id };
-      if (await this.#awaitsQueuedCalls(key)) return clock.now() + MAX_CHECK_DELAY_MS;
+      if (await this.#awaitsQueuedCalls(key, dueMs)) return clock.now() + MAX_CHECK_DELAY_MS;
       const parent = await this.#readSince(key, dueMs);
       if (parent === undefined) break;
       const isAttached = parent.run === run && !parent.detachedCommands.has(at);
       const cancelledMs = isAttached ? parent.cancelledMs : parent.leftMsByChild.get(workflowKeyString(child));
       // A child that was started after the cancellation is part of the cleanup.
       if (cancelledMs !== undefined && cancelledMs > child.createdMs) {
-        const untilMs = Math.max(cancelledMs, this.#startedMs, queuedCalls.lastOutageMs) + MAX_WAIT_MS;
+        const untilMs = Math.max(cancelledMs, queuedCalls.lastOutageMs) + MAX_WAIT_MS;
         if (untilMs > clock.now()) return untilMs;
       }
       if (!isAttached) break;
@@ -73,14 +71,14 @@ export class AncestorCancellations {
   }
 
   /** Another service may use another store, where this worker would never find the receipt of its barrier. */
-  #mayHaveQueuedCalls(key: WorkflowKey): boolean {
-    return this.#deps.queuedCalls.mayExistFor(key) && this.#deps.newest(key.name) !== undefined;
+  #mayHaveQueuedCalls(key: WorkflowKey, dueMs: number): boolean {
+    return this.#deps.queuedCalls.mayExistFor(key, dueMs) && this.#deps.newest(key.name) !== undefined;
   }
 
-  async #awaitsQueuedCalls(key: WorkflowKey): Promise<boolean> {
-    if (!this.#mayHaveQueuedCalls(key)) return false;
+  async #awaitsQueuedCalls(key: WorkflowKey, dueMs: number): Promise<boolean> {
+    if (!this.#mayHaveQueuedCalls(key, dueMs)) return false;
     // The child's next write reports a store failure.
-    return (await this.#deps.queuedCalls.check(key).catch(() => MAX_CHECK_DELAY_MS)) !== undefined;
+    return (await this.#deps.queuedCalls.check(key, dueMs).catch(() => MAX_CHECK_DELAY_MS)) !== undefined;
   }
 
   /** One read serves every timer that was due before it, so a fan-out shares it. */

@@ -134,7 +134,7 @@ export class RunLoop {
 
   /** The lease has outlasted a store outage. */
   async #processAfterQueuedCalls(): Promise<Phase | Exit> {
-    if (!(await awaitQueuedCalls(this.#leased, this.#deps, () => !this.#steps.haveAllFinished)))
+    if (!(await awaitQueuedCalls(this.#leased, this.#deps, this.#nowMs, () => !this.#steps.haveAllFinished)))
       return this.#parkWithResults();
     return this.#leased.isPaused ? 'running' : this.#processOrWaitForWork();
   }
