@@ -1,10 +1,12 @@
 // Pauses a workflow or its type, and warns of the work that a retry or fork repeats.
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import type { WaitingStartsView } from '../../src/dashboard/routes/workflow-views.js';
 import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { Badge, Field, Notice } from '../frame/layout.js';
 import { usePoll, type Poll } from '../frame/use-poll.js';
+import { Value } from '../frame/value.js';
 
 interface Target {
   readonly name: string;
@@ -35,6 +37,21 @@ export function TypePauseAction({ name }: Pick<Target, 'name'>): VNode {
     >
       <p>Running steps finish. Signals and new workflows wait.</p>
     </Action>
+  );
+}
+
+/** The starts that a cancellation or termination withdraws. */
+export function DroppedStarts({ name, id }: Target): VNode {
+  const inputs = usePoll<WaitingStartsView>('workflows/waiting-starts', { name, id }).data ?? [];
+  return (
+    <>
+      {inputs.length > 0 && (
+        <Notice tone="warn">This drops the accepted starts that wait for this run. Start them again afterwards.</Notice>
+      )}
+      {inputs.map((input) => (
+        <Value label="Input of a waiting start" value={input} />
+      ))}
+    </>
   );
 }
 

@@ -10,7 +10,7 @@ import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { ATTRIBUTE, StateBadge, TONES, WorkflowLink } from './labels.js';
 import { Timeline } from './timeline.js';
-import { ForkPoint, PauseAction } from './repair-controls.js';
+import { DroppedStarts, ForkPoint, PauseAction } from './repair-controls.js';
 import { RetryAction } from './retry-dialog.js';
 import { QueryCard } from './query-card.js';
 
@@ -36,7 +36,7 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
   return (
     <>
       <PageHeader title={id} subtitle={name} back={back} badge={data && <StateBadge state={data.status} />}>
-        {data && <Actions key={data.createdMs} workflow={data} />}
+        {data && <Actions key={data.createdMs} workflow={data} hasChildren={related?.children !== undefined} />}
       </PageHeader>
       <Loaded poll={poll}>
         {(workflow) => (
@@ -154,11 +154,26 @@ function startMessageLink({ startMessage, createdMs }: WorkflowView): VNode | un
   return <a href={href(['messages', id], range)}>a message on {shortTopic(topic)}</a>;
 }
 
-function Actions({ workflow }: Props): VNode {
+function StopChildrenAction({ workflow: { name, id, createdMs } }: Props): VNode {
+  return (
+    <Action
+      label="Stop children"
+      kind="danger"
+      confirm={{ title: `Terminate the children of ${id}?`, label: 'Terminate children' }}
+      run={() => post('workflows/terminate', { name, id, createdMs, children: true })}
+      done="The attached children have ended"
+    >
+      <p>The attached children that are still running end at once. No compensation runs.</p>
+    </Action>
+  );
+}
+
+function Actions({ workflow, hasChildren }: Props & { readonly hasChildren: boolean }): VNode {
   return (
     <>
       {workflow.canRetry && <RetryAction workflow={workflow} />}
       {workflow.endedMs === undefined && <RunningActions workflow={workflow} />}
+      {workflow.status === 'terminated' && hasChildren && <StopChildrenAction workflow={workflow} />}
       <RecordActions workflow={workflow} />
     </>
   );
@@ -237,6 +252,7 @@ function RunningActions({ workflow: { name, id, createdMs, signals, isPaused } }
         done="Cancellation requested"
       >
         <p>The workflow stops waiting, cancels its children and compensates its completed steps.</p>
+        <DroppedStarts name={name} id={id} />
       </Action>
       <Action
         label="Terminate"
@@ -245,7 +261,11 @@ function RunningActions({ workflow: { name, id, createdMs, signals, isPaused } }
         run={send('terminate')}
         done="Termination requested"
       >
-        <p>The workflow ends at once. No compensation runs, and its children keep running.</p>
+        <p>The workflow ends at once. No compensation runs, and by default its children keep running.</p>
+        <label>
+          <input type="checkbox" name="children" /> Also terminate its attached children
+        </label>
+        <DroppedStarts name={name} id={id} />
       </Action>
     </>
   );

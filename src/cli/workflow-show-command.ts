@@ -39,6 +39,7 @@ async function show(cli: Cli, name: string, id: string): Promise<void> {
   const history = await operations.clientFor(name).history(name, id);
   const details = runDetailsOf(history, await operations.inboxOf(history.record));
   const related = await findRelatedRuns(operations, history.record, buildWorkflowSpans(history));
+  const waitingStarts = await operations.clientFor(name).waitingStartsOf(history.record);
   const { input, attributes, parent, result } = history.record;
   const printShortened = (label: string, subject: string, value: unknown): void => {
     const json = redactText(toJson(value), operations.redactRuleFor(name));
@@ -46,12 +47,16 @@ async function show(cli: Cli, name: string, id: string): Promise<void> {
       json.length > MAX_VALUE_LENGTH ? `${json.slice(0, MAX_VALUE_LENGTH)}... (--json has all of it)` : json;
     cli.out.printLine(`${label} ${JSON.stringify(subject)}: ${shown}`);
   };
-  cli.printResult({ ...history.record, ...details, ...related }, () => {
-    cli.out.printMultiline(`${workflowTimeline(history)}\n`);
-    for (const line of describeRelatedRuns(related)) cli.out.printLine(line);
-    for (const [label, value] of Object.entries({ input, attributes, parent, result }))
-      if (value !== undefined) cli.out.printLine(`${label}: ${toJson(value)}`);
-    for (const step of details.stepResults) printShortened('result of step', step.name, step.value);
-    for (const signal of details.unreadSignals) printShortened('unread signal', signal.name, signal.payload);
-  });
+  cli.printResult(
+    { ...history.record, ...details, ...related, ...(waitingStarts.length > 0 && { waitingStarts }) },
+    () => {
+      cli.out.printMultiline(`${workflowTimeline(history)}\n`);
+      for (const line of describeRelatedRuns(related)) cli.out.printLine(line);
+      for (const [label, value] of Object.entries({ input, attributes, parent, result }))
+        if (value !== undefined) cli.out.printLine(`${label}: ${toJson(value)}`);
+      for (const step of details.stepResults) printShortened('result of step', step.name, step.value);
+      for (const signal of details.unreadSignals) printShortened('unread signal', signal.name, signal.payload);
+      for (const start of waitingStarts) printShortened('waiting start of', id, start.input);
+    },
+  );
 }

@@ -172,7 +172,7 @@ it('a preview names each step that may have charged and gets a new key', async (
   });
 });
 
-it('a termination names the waiting start that it drops', async () => {
+it('show lists a waiting start, and a termination names it', async () => {
   const sync = defineWorkflow({
     name: 'sync',
     version: 1,
@@ -187,6 +187,8 @@ it('a termination names the waiting start that it drops', async () => {
   await workflows.start(sync, { id: 'a', input: 'second', ifRunning: 'replace' });
   await clock.advanceBy(100);
 
+  expect((await run('show sync a')).stdout).toContain('waiting start of "a": "second"');
+  expect((await run('show sync a --json')).json()).toMatchObject([{ waitingStarts: [{ input: 'second' }] }]);
   for (const flag of ['--dry-run', '--yes']) {
     const result = await run(`cancel sync a --terminate --json ${flag}`);
     expect([result.stderr, result.json()]).toMatchObject([

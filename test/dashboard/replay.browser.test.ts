@@ -55,7 +55,9 @@ it('an operator sees whose code a replay runs, and corrects the workflows behind
   await screenshots(page, 'replay-dialog');
   await startAndExpect(/Starts ignored\s+3.*not corrected yet.*Next: .*--newest --replace/s);
   await fillIn('settle, from priced', 'newest start', 'cancel and replace');
-  await startAndExpect(/Runs replaced\s+2\s+Starts ignored\s+4\s+Signals needed\s+1.*Next: .*settle:unplugs/s);
+  await startAndExpect(
+    /Runs replaced\s+2\s+Starts ignored\s+4\s+Signals needed\s+1.*Deleted histories: .*settle\/wrong.*Next: .*settle:unplugs/s,
+  );
   await screenshots(page, 'replay-result');
   await fillIn('settle, from unplugs', 'newest start');
   await startAndExpect(/Replayed 1 of 1/);

@@ -1,7 +1,11 @@
-// The retry and fork dialogs in a browser.
+// The retry, fork and termination dialogs in a browser.
+import { poison } from 'pulsework';
+import { defineWorkflow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
+import { z } from 'zod';
 import { expectAccessible, screenshots, useBrowser } from '../support/browser.js';
-import { openShop, showsStatus } from '../support/workflow/dashboard-shop.js';
+import { confirmAction, openShop, showsStatus } from '../support/workflow/dashboard-shop.js';
+import { define, withCleanup } from '../support/workflow/fleet-tools.js';
 import { createRepairShop } from '../support/workflow/repair-shop.js';
 
 const browser = useBrowser();
@@ -48,4 +52,74 @@ test('the fork dialog names the signals that the fork would wait for, and can de
 
   await reaches('settle', 'b', 'completed');
   expect(world.captures).toEqual(['a 3007', 'b 37']);
+});
+
+test('the retry dialogs name a step that gets a new key, and leave out a cancelled workflow', async (context) => {
+  const timeOut = () => Promise.reject(new Error('no answer'));
+  const options = { onCancel: 'finish', redelivery: { maxDeliveries: 1 } } as const;
+  const job = define('job', (flow) => withCleanup(flow.signal('go'), () => flow.step('charge', timeOut, options)));
+  const { board, workflows, reaches } = await openShop(context, { definitions: [job] });
+  await (await workflows.start(job, { id: 'paid', input: null })).signal('go');
+  const withdrawn = await workflows.start(job, { id: 'withdrawn', input: null });
+  await expect.poll(async () => (await withdrawn.describe())?.waits.length).toBe(1);
+  await withdrawn.cancel();
+  for (const id of ['paid', 'withdrawn']) await reaches('job', id, 'failed');
+  const page = await browser.open(context, board, '/workflows');
+  const dialog = page.locator('dialog');
+  const warning = dialog.getByText('new idempotency key: step "charge"');
+
+  for (const button of ['Retry all matches', 'Retry 2 selected']) {
+    await page.getByRole('button', { name: button }).click();
+    await dialog.getByText('Left out because they were cancelled: withdrawn.').waitFor();
+    await dialog.getByRole('button', { name: 'Retry 1 workflow' }).waitFor();
+    await warning.waitFor();
+    await page.keyboard.press('Escape');
+    await page.getByRole('checkbox').first().check();
+  }
+  await page.getByRole('link', { name: 'paid', exact: true }).click();
+  await page.getByRole('button', { name: 'Retry', exact: true }).click();
+  await warning.waitFor();
+  expect((await withdrawn.describe())?.retries).toBeUndefined();
+});
+
+test('a termination names the start that it drops, and can end the children', async (context) => {
+  const sync = defineWorkflow({
+    name: 'sync',
+    version: 1,
+    input: z.string(),
+    idReuse: 'after-end',
+    run: async (flow) => {
+      await flow.step('lock', () => 1, { compensate: () => poison('down') });
+      await flow.child('approval', 'never', { id: `child of ${flow.id}` });
+    },
+  });
+  const { board, workflows, reaches } = await openShop(context, { definitions: [sync], redact: [/secret/] });
+  for (const id of ['a', 'b', 'c']) await workflows.start(sync, { id, input: 'first' });
+  for (const id of ['a', 'b', 'c']) await reaches('approval', `child of ${id}`, 'running');
+  await workflows.start(sync, { id: 'a', input: 'second secret', ifRunning: 'replace' });
+  await workflows.terminate(sync, 'c');
+  await reaches('sync', 'a', 'stuck');
+  const page = await browser.open(context, board, '/workflows/sync/a');
+  const dialog = page.locator('dialog');
+  const visit = async (id: string) => {
+    await page.goto(page.url().replace(/.$/, id));
+    await page.getByRole('heading', { name: id, exact: true }).waitFor();
+  };
+
+  await page.getByRole('button', { name: 'Terminate' }).click();
+  await dialog.getByText('drops the accepted starts').waitFor();
+  await dialog.getByText('second [redacted]').waitFor();
+  await expectAccessible(page);
+  await page.keyboard.press('Escape');
+
+  await visit('b');
+  await showsStatus(page, 'running');
+  await page.getByRole('button', { name: 'Terminate' }).click();
+  await dialog.getByLabel('Also terminate its attached children').check();
+  await dialog.getByRole('button', { name: 'Terminate workflow' }).click();
+  await reaches('approval', 'child of b', 'terminated');
+
+  await visit('c');
+  await confirmAction(page, 'Stop children');
+  expect((await workflows.describe('approval', 'child of c'))?.status).toBe('terminated');
 });

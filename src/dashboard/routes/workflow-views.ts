@@ -60,6 +60,9 @@ export interface RelatedView extends RelatedRuns {
   readonly moreChildren: number;
 }
 
+/** The inputs of the accepted starts that wait for the end of a run. */
+export type WaitingStartsView = readonly ValuePreview[];
+
 export interface SpanRow extends Omit<Span, 'input' | 'value' | 'error' | 'heartbeat' | 'attempts'> {
   /** The start of the latest error, unless the span has succeeded since. */
   readonly error: string | undefined;

@@ -26,6 +26,7 @@ import {
   workflowView,
   type ScheduleView,
   type TimelineView,
+  type WaitingStartsView,
 } from './workflow-views.js';
 import { traceIdOf } from '../../operations/trace-id.js';
 import { listWorkflowRows, queryRoute, runFactsOf } from './run-facts.js';
@@ -165,16 +166,24 @@ function repairRoutes(operations: WorkflowOperations, { traceUrl }: DashboardCon
       const traceId = traceIdOf(context);
       return { traceId, url: traceId && traceUrl?.replaceAll('{traceId}', traceId) };
     }),
+    getRoute('workflows/waiting-starts', async (request): Promise<WaitingStartsView> => {
+      const [name, id] = [request.text('name'), request.text('id')];
+      const client = operations.clientFor(name);
+      const starts = await client.waitingStartsOf(await requireRecordOrOutline(client, { name, id }));
+      const redact = operations.redactRuleFor(name);
+      return Promise.all(starts.map(({ input }, i) => request.createPreview(`input-${i}`, input ?? null, redact)));
+    }),
     getRoute('workflows/repeats', async (request) => {
       const record = await requireWorkflowRecord(workflowHandleOf(operations, request));
       const kind = request.optionalText('action') === 'retry' ? 'retry' : 'fork';
-      const { text, saferStarts } = await describeRerun(operations.clientFor(record.name), record, {
+      const { text, newKeys, saferStarts } = await describeRerun(operations.clientFor(record.name), record, {
         kind,
         ...parseForkPoint(request),
       });
       const redact = operations.redactRuleFor(record.name);
       return {
         warning: text && previewText(text, redact),
+        newKeys: newKeys && previewText(newKeys, redact),
         saferStarts: saferStarts.map(({ at, step }) => ({ at, step: previewText(step, redact) })),
       };
     }),
