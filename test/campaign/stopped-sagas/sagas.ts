@@ -25,6 +25,7 @@ const Order = z.object({
   start: z.number(),
   lostAnswers: z.object({ deposit: z.number(), balance: z.number() }),
   failsOnce: z.boolean(),
+  cleanupFailsOnce: z.boolean(),
 });
 export type Order = z.infer<typeof Order>;
 export const orderContract = { name: 'order', version: 1, input: Order, idReuse: 'after-end' } as const;
@@ -35,9 +36,9 @@ const redelivery = { maxDeliveries: MAX_ATTEMPTS, backoff: fixedBackoff(seconds(
 type Sleep = (ms: number, signal?: AbortSignal) => Promise<void>;
 
 export function sagaRelease(provider: Provider): FleetRelease {
-  const failedOrders = new Set<string>();
+  const failedSteps = new Set<string>();
   return ({ sleep }) => ({
-    workflows: { store: memoryWorkflowStore(), definitions: defineSagas(provider, sleep, failedOrders) },
+    workflows: { store: memoryWorkflowStore(), definitions: defineSagas(provider, sleep, failedSteps) },
     handlers: [
       defineHandler({
         name: 'payments',
@@ -56,7 +57,7 @@ export function sagaRelease(provider: Provider): FleetRelease {
   });
 }
 
-function defineSagas(provider: Provider, sleep: Sleep, failedOrders: Set<string>) {
+function defineSagas(provider: Provider, sleep: Sleep, failedSteps: Set<string>) {
   /** An abort can come before or after the effect. */
   async function call(effect: () => boolean, { signal }: Pick<ExtendedStep, 'signal'>): Promise<void> {
     await sleep(seconds(1), signal);
@@ -64,6 +65,7 @@ function defineSagas(provider: Provider, sleep: Sleep, failedOrders: Set<string>
     await sleep(seconds(1), signal);
     if (!isAnswered) throw new Error('connection reset');
   }
+  const failOnce = (step: string) => failedSteps.has(step) || (failedSteps.add(step), poison(`cannot ${step}`));
   const compensate = {
     redelivery,
     run: (key: string, step: Pick<ExtendedStep, 'signal'>) => call(() => provider.refund(key), step),
@@ -87,7 +89,7 @@ function defineSagas(provider: Provider, sleep: Sleep, failedOrders: Set<string>
   });
   const order = defineWorkflow({
     ...orderContract,
-    async run(flow, { route, isParallel, isScoped, start, lostAnswers, failsOnce }) {
+    async run(flow, { route, isParallel, isScoped, start, lostAnswers, failsOnce, cleanupFailsOnce }) {
       const take = (step: keyof typeof lostAnswers) => {
         const input = { order: flow.id, start, step, lostAnswers: lostAnswers[step] };
         if (route === 'local' || step === 'deposit') return charge(flow, input);
@@ -102,16 +104,17 @@ function defineSagas(provider: Provider, sleep: Sleep, failedOrders: Set<string>
       };
       const pack = async () => {
         await flow.sleep('packing', seconds(3));
-        return flow.step(
-          'label',
-          () => !failsOnce || failedOrders.has(flow.id) || (failedOrders.add(flow.id), poison('no courier')),
-        );
+        return flow.step('label', () => !failsOnce || failOnce(`label ${flow.id}`));
       };
       const fulfil = async () =>
         isParallel
           ? flow.all([take('deposit'), take('balance'), pack()])
           : [await take('deposit'), await take('balance'), await pack()];
-      return isScoped ? flow.scope('fulfil', fulfil) : fulfil();
+      try {
+        return await (isScoped ? flow.scope('fulfil', fulfil) : fulfil());
+      } finally {
+        if (cleanupFailsOnce) await flow.step('unlock', () => failOnce(`unlock ${flow.id}`), { onCancel: 'finish' });
+      }
     },
   });
   return [order, pay];

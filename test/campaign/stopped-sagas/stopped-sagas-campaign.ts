@@ -11,13 +11,15 @@ import { storeWith } from '../../support/workflow/store-with.js';
 import type { Campaign } from '../campaign.js';
 import { judgeCharge, type ObservedRun, type Verdict } from './audit.js';
 import { Provider } from './provider.js';
+import { Repairs, repairCounts } from './repairs.js';
 import { MAX_ATTEMPTS, ROUTES, orderContract, sagaRelease, type Order } from './sagas.js';
 import { ABSENCE_SECONDS, unreliableService } from './unreliable-service.js';
 
 export const FAULTS = ['none', 'database', 'broker', 'crash', 'type pause'] as const;
-const ACTIONS = ['cancel', 'replace', 'pause', 'resume', 'terminate', 'retry'] as const;
+const ACTIONS = ['cancel', 'replace', 'pause', 'resume', 'terminate', 'terminate children', 'retry'] as const;
 const ORDERS = 30;
 const LAST_SECOND = 110;
+const PAUSES_BEFORE_BULK_RETRIES_MS = [seconds(45), seconds(70)];
 
 type Action = (typeof ACTIONS)[number];
 type Below = (limit: number) => number;
@@ -26,8 +28,9 @@ const LIKELY_AFTER: Readonly<Record<Action, readonly Action[]>> = {
   cancel: ['retry', 'terminate'],
   replace: ['cancel', 'replace', 'terminate'],
   pause: ['cancel', 'replace', 'terminate', 'resume'],
-  resume: ['cancel', 'replace', 'pause', 'terminate', 'terminate'],
-  terminate: ['retry'],
+  resume: ['cancel', 'replace', 'pause', 'terminate', 'terminate children'],
+  terminate: ['retry', 'retry', 'terminate children'],
+  'terminate children': ['retry'],
   retry: ['cancel', 'cancel', 'replace', 'terminate'],
 };
 
@@ -35,6 +38,11 @@ interface Script {
   readonly id: string;
   readonly order: Order;
   readonly actions: readonly { readonly second: number; readonly action: Action }[];
+}
+
+interface Operator {
+  readonly client: WorkflowClient;
+  readonly repairs: Repairs;
 }
 
 export const verdictCounts: Partial<Record<Verdict, number>> = {};
@@ -48,6 +56,7 @@ function generateScript(index: number, below: Below): Script {
     start: 0,
     lostAnswers: { deposit: lost(), balance: lost() },
     failsOnce: below(3) === 0,
+    cleanupFailsOnce: below(3) === 0,
   };
   const actions: Script['actions'][number][] = [];
   for (
@@ -57,15 +66,18 @@ function generateScript(index: number, below: Below): Script {
   ) {
     const likely = LIKELY_AFTER[actions.at(-1)?.action ?? 'resume'];
     const choices = below(4) === 0 ? ACTIONS : likely;
-    actions.push({ second, action: choices[below(choices.length)]! });
+    const endsChild = order.route === 'child' && actions.length === 0 && below(2) === 0;
+    actions.push({ second, action: endsChild ? 'terminate children' : choices[below(choices.length)]! });
   }
   return { id: `order-${index}`, order, actions };
 }
 
 /** The operator does not look first, so the state of the run or the outage may reject a call. */
-async function act(client: WorkflowClient, { id, order }: Script, action: Action, start: number): Promise<void> {
+async function act({ client, repairs }: Operator, { id, order }: Script, action: Action, start: number): Promise<void> {
   try {
     if (action === 'replace') await client.start('order', { id, input: { ...order, start }, ifRunning: 'replace' });
+    else if (action === 'retry') await repairs.retry(client, id);
+    else if (action === 'terminate children') await repairs.terminateWithChildren(client, id);
     else await client[action]('order', id);
   } catch (error) {
     if (!(error instanceof PulseworkError) || !/^(ILLEGAL_STATE|STORE_)/.test(error.code)) throw error;
@@ -120,7 +132,7 @@ function observeRuns() {
 
 async function play(
   fleet: TestFleet,
-  provider: Provider,
+  { provider, repairs }: { readonly provider: Provider; readonly repairs: Repairs },
   scripts: readonly Script[],
   seed: number,
   below: Below,
@@ -129,16 +141,16 @@ async function play(
   const crashing = await fleet.startService(unreliableService(provider, 'crashing service'));
   const client = await fleet.connectClient([defineWorkflow({ ...orderContract, run: async () => undefined })]);
   await Promise.all(scripts.map(({ id, order }) => client.start('order', { id, input: order })));
-  const calls: Promise<void>[] = [];
+  const calls = [repairs.retryAllRepeatedly(fleet, PAUSES_BEFORE_BULK_RETRIES_MS)];
   const at = (second: number, call: () => unknown): void =>
     void calls.push(sleep(fleet.clock, seconds(second) + 500 * below(2)).then(async () => void (await call())));
   for (const script of scripts)
     for (const [index, { second, action }] of script.actions.entries())
-      at(second, () => act(client, script, action, index + 1));
+      at(second, () => act({ client, repairs }, script, action, index + 1));
   const [faultSecond, faultMs] = [below(30), seconds(2 + below(40))];
   at(faultSecond, () => sleep(fleet.clock, faultMs).then(beginFault(fleet, FAULTS[seed % FAULTS.length]!)));
   for (const script of scripts.filter(({ actions }) => actions.some(({ action }) => action === 'pause')))
-    at(LAST_SECOND, () => act(client, script, 'resume', 0));
+    at(LAST_SECOND, () => act({ client, repairs }, script, 'resume', 0));
   for (let restart = 1; restart <= ORDERS / ROUTES.length + 3; restart++)
     at(restart * ABSENCE_SECONDS, () => restartIfDown(crashing));
   await fleet.run(Promise.all(calls));
@@ -160,7 +172,7 @@ function describeOrder(script: Script, runs: readonly ObservedRun[]): string {
 
 export const stoppedSagasCampaign: Campaign = {
   name: 'stopped-sagas',
-  says: 'cancels, replaces, pauses, terminates and retries sagas around outages; every charge is kept, refunded or named by its run',
+  says: 'cancels, replaces, pauses, terminates and retries sagas around outages; every charge is kept, refunded or named by its run, and no bulk retry revives a cancelled order',
   defaultRuns: 200,
   async run(seed) {
     const random = seeded(seed);
@@ -168,12 +180,13 @@ export const stoppedSagasCampaign: Campaign = {
     const scripts = Array.from({ length: ORDERS }, (_, index) => generateScript(index, below));
     const provider = new Provider();
     const { store, readAll } = observeRuns();
-    const fleet = await testFleet(sagaRelease(provider), { workflowStore: store, workers: 2 });
-    const playing = play(fleet, provider, scripts, seed, below).then(readAll);
+    const repairs = new Repairs(store);
+    const fleet = await testFleet(sagaRelease(provider), { workflowStore: repairs.store, workers: 2 });
+    const playing = play(fleet, { provider, repairs }, scripts, seed, below).then(readAll);
     await Promise.allSettled([playing]);
     await fleet.close();
     const runs = await playing;
-    return scripts.flatMap((script) => {
+    const violations = scripts.flatMap((script) => {
       const problems = runs
         .filter(({ record }) => (record.parent ?? record).id === script.id && !hasEnded(record.status))
         .map(({ record }) => `${record.id} is ${record.status}`);
@@ -185,9 +198,12 @@ export const stoppedSagasCampaign: Campaign = {
       }
       return problems.length === 0 ? [] : `${problems.join(', ')}: ${describeOrder(script, runs)}`;
     });
+    return [...violations, ...repairs.problems];
   },
   summary: () =>
     `charges: ${Object.entries(verdictCounts)
       .map(([verdict, count]) => `${count} ${verdict}`)
-      .join(', ')}`,
+      .join(
+        ', ',
+      )}; ${repairCounts.bulkRetries} bulk retries, ${repairCounts.leftOut} times a cancelled order left out, ${repairCounts.terminatedChildren} children terminated`,
 };
