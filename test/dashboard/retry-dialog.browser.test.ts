@@ -74,7 +74,7 @@ test('the retry dialogs name a step that gets a new key, and leave out a cancell
     await dialog.getByRole('button', { name: 'Retry 1 workflow' }).waitFor();
     await warning.waitFor();
     await page.keyboard.press('Escape');
-    await page.getByRole('checkbox').first().check();
+    await page.getByLabel('Select this page').check();
   }
   await page.getByRole('link', { name: 'paid', exact: true }).click();
   await page.getByRole('button', { name: 'Retry', exact: true }).click();
