@@ -36,7 +36,7 @@ test('the workflow view shows markup as text, resumes a stuck workflow and retri
   await page.getByLabel('Attempts').getByText(`busy ${MARKUP}`).waitFor();
   await expectAccessible(page);
   await page.keyboard.press('ArrowUp');
-  await link(`parcel of ${MARKUP}`).click();
+  await page.locator('dt:text-is("Child") + dd').getByText(`parcel of ${MARKUP}`).click();
   await showsStatus(page, 'completed');
   await link(MARKUP).click();
 

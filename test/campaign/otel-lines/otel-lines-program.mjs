@@ -52,6 +52,7 @@ const METRICS = {
   'pulsework.subscription.backlog': 0,
   'pulsework.subscription.degraded': 0,
   'pulsework.subscription.paused': 0,
+  'pulsework.wait.oldest_age': 0,
 };
 
 class CardDeclined extends Error {}
