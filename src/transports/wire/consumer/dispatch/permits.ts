@@ -5,6 +5,8 @@
 const MAX_PERMITS_PER_FLOW = 2 ** 31 - 1;
 /** Permits cannot be revoked, so a message that is retried forever must not keep adding spare ones. */
 const MAX_UNUSED_SPARE_PERMITS = 100;
+/** How far redeliveries of unchunked messages may exceed the prefetch. They all arrive in the receive queue. */
+const MAX_MESSAGES_ABOVE_TARGET = 100;
 
 export class Permits {
   /** Permits granted minus permits used. A large batch can make this negative. */
@@ -44,6 +46,11 @@ export class Permits {
    */
   takeSpare(): number {
     return this.#spareCount++ < MAX_UNUSED_SPARE_PERMITS ? 1 : 0;
+  }
+
+  /** How many extra permits may still be granted beyond a prefetch of `target`. */
+  roomAbove(target: number): number {
+    return target + MAX_MESSAGES_ABOVE_TARGET - this.#queuedMessageCount - this.#availableAtBroker;
   }
 
   /** Adopts the broker's own count. */

@@ -62,6 +62,20 @@ describe('a chunked message', () => {
     expect(await permitsForRedelivery(4)).toBe(2);
   });
 
+  it.each([120, 1])('does not lift the prefetch limit for small messages, redelivered %i at a time', async (count) => {
+    const { deliver, next, subscription, settled, granted } = await start({ type: 'shared', prefetch: 10 });
+    [0, 1, 2].forEach((index) => deliver(index, abc(index)));
+    await subscription.receive(never);
+    const ids = [];
+    for (let entryId = 3; entryId < 123; entryId++) ids.push((await next(entryId)).id);
+
+    while (ids.length > 0) await subscription.redeliver(ids.splice(0, count));
+    await settled();
+
+    // The prefetch, the permitted excess and at most one spare permit.
+    expect(granted() - 123).toBeOneOf([10 + 100, 10 + 100 + 1]);
+  });
+
   it('that is retried forever leaves at most 100 spare permits at the broker', async () => {
     const { deliver, subscription, settled, granted } = await start({ type: 'shared', prefetch: 100 });
     const retries = 110;
