@@ -1,34 +1,23 @@
 // The recipes for floods and shared limits in docs/guides/fairness.md, on three workers.
+import * as pulsework from 'pulsework';
 import { defineHandler, minutes, seconds, success, topic, waitUntimed, type Delivery } from 'pulsework';
+import * as decorators from 'pulsework/decorators';
 import { rateLimit } from 'pulsework/plugins';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { HANDLER_EVENTS } from './events.js';
+import { loadRecipe } from './runbook-commands.js';
 import { ids, running, startFleet } from './story.js';
 
 const mails = topic<string>('mails');
-const overflow = topic<string>('mails-overflow');
 
 it.each(HANDLER_EVENTS)('a flood moves aside and is sent in full through %s', async (_, event) => {
   const sent = new Set<string>();
-  const fleet = await startFleet(({ sleep, clock }) => {
-    const counts = new Map<string, number>();
-    const deliver = async ({ payload }: Delivery<string>) => (await sleep(200), sent.add(payload), success());
-    const sort = (delivery: Delivery<string>) => {
-      const tenant = delivery.properties['tenant'] ?? '';
-      const slot = `${tenant} ${Math.floor(clock.now() / 1000)}`;
-      counts.set(slot, (counts.get(slot) ?? 0) + 1);
-      return counts.get(slot)! <= 10
-        ? deliver(delivery)
-        : success(overflow.message(delivery.payload, { properties: { tenant } }));
-    };
-    return {
-      handlers: [
-        defineHandler({ name: 'sort', source: mails, subscription: 'mailer', publishes: [overflow], handle: sort }),
-        defineHandler({ name: 'deliver', source: overflow, subscription: 'mailer', concurrency: 12, handle: deliver }),
-      ],
-    };
+  const fleet = await startFleet(({ sleep }) => {
+    const send = (address: string) => sleep(200).then(() => void sent.add(address));
+    const { Mailer } = loadRecipe('fairness', 'mailer.ts', { send }) as { Mailer: new () => object };
+    return { handlers: [Mailer] };
   });
   const flood = ids('mail', 1000);
   await Promise.all(flood.map((id) => fleet.publish(mails, id, { properties: { tenant: 'large' } })));
@@ -75,6 +64,49 @@ it.each(HANDLER_EVENTS)('handlers and steps share a limit without a timeout thro
   await event(fleet);
   await fleet.advanceBy(minutes(3));
   expect(calls.size).toBe(40);
+});
+
+it.each([
+  ["the guide's concurrency", {}, 3 * 4],
+  ['a concurrency of 12', { concurrency: 12 }, 3 * 12],
+])('a paused handler with a shared limit makes up to one more call per slot, with %s', async (_, options, slots) => {
+  let turnMs = 0;
+  const updated: string[] = [];
+  const fleet = await startFleet(({ sleep, clock }) => {
+    class Pool {
+      on = () => this;
+      async query() {
+        turnMs = Math.max(clock.now(), turnMs + 500);
+        return { rows: [{ ms: turnMs - clock.now() }] };
+      }
+    }
+    const Subscribe = (source: never, own: object) => decorators.Subscribe(source, { ...own, ...options });
+    const modules: Record<string, unknown> = {
+      pg: { Pool },
+      pulsework,
+      'pulsework/decorators': { ...decorators, Subscribe },
+      'node:timers/promises': { setTimeout: sleep },
+    };
+    const declared = { require: (name: string) => modules[name], updateContact: (id: string) => updated.push(id) };
+    modules['./shared-limit.js'] = loadRecipe('fairness', 'shared-limit.ts', declared);
+    const { Crm } = loadRecipe('fairness', 'crm.ts', declared) as { Crm: new () => object };
+    return { handlers: [Crm] };
+  });
+  const contacts = ids('contact', 60);
+  for (const id of contacts) await fleet.publish(topic<string>('contacts'), id);
+  await fleet.advanceBy(1_200);
+  const subscriptions = fleet.workers.map(({ runtime }) => runtime.subscription('crm', 'contacts'));
+  const callsBeforePause = updated.length;
+
+  for (const subscription of subscriptions) subscription.pause();
+  await fleet.advanceBy(minutes(1));
+  const lateCalls = updated.length - callsBeforePause;
+  expect(lateCalls).toBeGreaterThan(slots / 2);
+  expect(lateCalls).toBeLessThanOrEqual(slots);
+
+  for (const subscription of subscriptions) subscription.resume();
+  await fleet.advanceBy(minutes(1));
+  expect(updated.toSorted()).toEqual(contacts);
 });
 
 it.each([
