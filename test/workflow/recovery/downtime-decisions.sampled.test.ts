@@ -17,7 +17,7 @@ import {
 } from './downtime-programs.js';
 
 const SEED = 1;
-const PROGRAM_COUNT = sampleSize(6, 60);
+const PROGRAM_COUNT = sampleSize(12, 60);
 const [FROM_MS, TO_MS] = [minutes(10), minutes(25)];
 /** Each program has ended by then, even if the downtime delayed it. */
 const END_MS = minutes(110);
