@@ -32,7 +32,7 @@ export function addForkAllCommand(group: Command, cli: Cli): void {
   const command = cli
     .addCommand(group, 'fork-all <name>', {
       description: 'run the completed workflows of a type again from a step, under new ids',
-      examples: ['pulsework workflows fork-all checkout --from charge --since 3h --until 1h --dry-run'],
+      examples: ['pulsework workflows fork-all ingest --from extract --since 3h --until 1h --dry-run'],
       destructive: true,
     })
     .requiredOption('--from <step>', 'the name of the first step to run again')

@@ -9,7 +9,7 @@ export const priced = topic('priced', { payload: Bill });
 export const unplugs = topic<string>('unplugs');
 
 export function chargingService(store: IdempotencyStore, idReuse?: 'after-end') {
-  const bugs = { mispricedIds: new Set<string>(), fee: 0 };
+  const bugs = { mispricedIds: new Set<string>() };
   /** What the bank has seen of each session, in order. */
   const bank: Record<string, string[]> = {};
   const book = (id: string, entry: string) => void (bank[id] ??= []).push(entry);
@@ -37,9 +37,8 @@ export function chargingService(store: IdempotencyStore, idReuse?: 'after-end') 
     ],
     async run(flow, { id, cents }) {
       await flow.step('hold', () => book(id, `hold ${cents}`), { compensate: () => book(id, `release ${cents}`) });
-      const fee = await flow.step('fee', () => bugs.fee);
       await flow.signal('unplugged');
-      await flow.step('capture', () => book(id, `capture ${cents + fee}`));
+      await flow.step('capture', () => book(id, `capture ${cents}`));
     },
   });
   return { bugs, bank, pricedIds, pricing, settle };

@@ -5,17 +5,19 @@ import { compileFunction } from 'node:vm';
 import { transformSync } from 'esbuild';
 import * as pulsework from 'pulsework';
 import * as decorators from 'pulsework/decorators';
+import * as workflow from 'pulsework/workflow';
+import * as zod from 'zod';
 
 const guide = (name: string) => readFileSync(new URL(`../../docs/guides/${name}.md`, import.meta.url), 'utf8');
 const blocksOf = (text: string, language: string) =>
   [...text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)\n\`\`\``, 'gms'))].map(([, code]) => code!);
 
-/** The commands of each section that has any, by its heading. */
+/** The commands of each section that has any, by its heading. An indented line continues a command. */
 export const INCIDENTS = new Map(
   guide('runbook')
     .split('\n## ')
     .map((section) => {
-      const commands = blocksOf(section, 'sh').flatMap((block) => block.replaceAll(/\\\n */g, '').split('\n'));
+      const commands = blocksOf(section, 'sh').flatMap((block) => block.replaceAll(/\\\n */g, '').split(/\n(?! )/));
       return [section.split('\n')[0]!, commands] as const;
     })
     .filter(([, commands]) => commands.length > 0),
@@ -31,7 +33,9 @@ export function loadRecipe(name: string, file: string, declared: object = {}): u
   const imports: Record<string, unknown> = {
     pulsework,
     'pulsework/decorators': decorators,
+    'pulsework/workflow': workflow,
     'node:timers/promises': timers,
+    zod,
   };
   const scope = { module: { exports: {} }, require: (specifier: string) => imports[specifier], ...declared };
   Reflect.apply(compileFunction(code, Object.keys(scope)), undefined, Object.values(scope));

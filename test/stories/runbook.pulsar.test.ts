@@ -1,6 +1,12 @@
 // Runs the commands of the runbook as they are printed, on Pulsar and PostgreSQL.
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createServer, type AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join as joinPath } from 'node:path';
+import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import pg from 'pg';
@@ -18,13 +24,14 @@ import {
 import { startApplication, type PulseworkConfig } from 'pulsework/operations';
 import { postgresEffects, postgresIdempotencyStore, postgresWorkflowStore } from 'pulsework/postgres';
 import { wire } from 'pulsework/wire';
-import { defineWorkflow, startOn, type WorkflowsOptions } from 'pulsework/workflow';
+import { defineWorkflow, signalOn, startOn, type WorkflowsOptions } from 'pulsework/workflow';
 import { afterAll, expect as assert, type TestContext } from 'vitest';
 import { z } from 'zod';
 import { startCli } from '../support/fixtures/run-cli.js';
 import { PostgresServer, postgresMissing } from '../support/servers/postgres/postgres-server.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
-import { RELEASED_AND_SETTLED, SETTLED, SETTLED_AGAIN, chargingService, sessions, unplugs } from './charging.js';
+import { billingService } from './billing.js';
+import { SETTLED, chargingService, priced, sessions, unplugs } from './charging.js';
 import { INCIDENTS, loadRecipe, sqlOf } from './runbook-commands.js';
 
 const WAIT = { timeout: 60_000 };
@@ -33,7 +40,7 @@ const indexed = topic<string>('indexed');
 
 const mails = topic<string>('mails');
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, at) => `s-${from + at}`);
-const each = (ids: readonly string[], entries: readonly string[]) => Object.fromEntries(ids.map((id) => [id, entries]));
+const each = <T>(ids: readonly string[], value: T) => Object.fromEntries(ids.map((id) => [id, value]));
 
 let postgres: Promise<PostgresServer> | undefined;
 afterAll(async () => (await postgres)?.stop());
@@ -82,6 +89,26 @@ class Site {
 
   readonly next = () => this.run(this.commands.shift()!);
 
+  /** Opens a real shell in an empty folder. Its `pulsework` passes each call to this process, which has the config. */
+  async openShell() {
+    const server = createServer((socket) =>
+      createInterface(socket).once('line', (line) => {
+        void this.start(line).done.then(({ code, stdout, stderr }) =>
+          socket.end(`${code}\n${code === 0 ? stdout : stderr}`),
+        );
+      }),
+    );
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const cwd = await mkdtemp(joinPath(tmpdir(), 'runbook-'));
+    this.#onFinished(() => rm(cwd, { recursive: true }).finally(() => server.close()));
+    const program = `#!/usr/bin/env bash
+exec 3<>/dev/tcp/127.0.0.1/${(server.address() as AddressInfo).port}
+echo "$*" >&3; read -r code <&3; cat <&3 >&$((code ? 2 : 1)); exit "$code"`;
+    await writeFile(joinPath(cwd, 'pulsework'), program, { mode: 0o755 });
+    const env = { PATH: `${cwd}:${process.env['PATH']}`, ...this.env };
+    return (line: string) => promisify(execFile)('bash', ['-o', 'pipefail', '-c', line], { cwd, env });
+  }
+
   /** A replay skips the messages that the workers have not acknowledged. */
   async backlog(): Promise<number> {
     const { PULSAR_ADMIN_URL: url, PULSEWORK_NAMESPACE: namespace } = this.env;
@@ -110,7 +137,7 @@ const playedHeadings: string[] = [];
 function incident(
   title: string,
   headings: readonly string[],
-  story: (site: Site, expect: TestContext['expect']) => Promise<void>,
+  story: (site: Site, expect: TestContext['expect'], skip: TestContext['skip']) => Promise<void>,
 ) {
   playedHeadings.push(...headings);
   test(title, { timeout: 240_000 }, async ({ pulsar, expect, skip, onTestFinished }) => {
@@ -135,7 +162,7 @@ function incident(
       onTestFinished,
     );
 
-    await story(site, expect);
+    await story(site, expect, skip);
 
     expect(site.commands).toEqual([]);
   });
@@ -277,23 +304,119 @@ incident(
   },
 );
 
+const CORRECT_CHARGES = 'Correct wrong charges';
+const CORRECT_WORKFLOWS = 'Correct the workflows that a bad release started';
+
+/** The orders cost different amounts, and no price is 999. */
+async function deployBilling(site: Site, orders: number, skip: TestContext['skip']) {
+  skip(spawnSync('jq', ['--version']).status !== 0, 'jq is not installed');
+  const ids = range(1, orders);
+  const owed = Object.fromEntries(ids.map((id, at) => [id, 1_200 + at]));
+  const { pricing, bugs: pricingBugs } = chargingService(postgresIdempotencyStore({ pool: site.pool }));
+  const billing = billingService(owed);
+  const { runtime } = await site.deploy([pricing], ...billing.definitions);
+  site.env['SINCE'] = new Date().toISOString();
+  const order = (id: string) =>
+    runtime.publisher(sessions).publish({ id, customer: id, cents: owed[id]! }, { key: id });
+  return {
+    ...billing,
+    ids,
+    owed,
+    pricingBugs,
+    shell: await site.openShell(),
+    placeOrders: () => Promise.all(ids.map(order)),
+    countOf: async (status: string) => Number(await site.run(`workflows list settle --status ${status} --count`)),
+  };
+}
+
 incident(
-  '20 of 20 mispriced workflows are corrected, and the 10 right ones run once',
-  ['Correct the workflows that a bad release started'],
+  'after a step charged wrong amounts in 300 finished workflows with children, each customer has paid what they owed, for one delivery',
+  [CORRECT_CHARGES],
+  async (site, expect, skip) => {
+    const { bugs, paid, deliveries, ids, owed, shell, placeOrders, countOf } = await deployBilling(site, 300, skip);
+    bugs.surchargeOf = (id) => (owed[id]! % 3 === 0 ? -200 : 900);
+    await placeOrders();
+    await expect.poll(() => countOf('completed'), WAIT).toBe(300);
+    expect(ids.filter((id) => paid[id] === owed[id])).toEqual([]);
+
+    for (const command of site.commands.splice(0, 3)) await shell(command);
+
+    const count = site.commands.shift()!;
+    await expect.poll(() => site.run(count), WAIT).toBe('300\n');
+    expect({ paid, deliveries }).toEqual({ paid: owed, deliveries: each(ids, 1) });
+  },
+);
+
+incident(
+  'after a bad release mishandled the last hour, each customer has paid what they owed, for one delivery',
+  [],
+  async (site, expect, skip) => {
+    const service = await deployBilling(site, 15, skip);
+    const { bugs, pricingBugs, paid, deliveries, ids, owed, shell, countOf } = service;
+    const [exportHistories, readAmounts, startCorrections, count] = INCIDENTS.get(CORRECT_CHARGES)!;
+    pricingBugs.mispricedIds = new Set(range(1, 10));
+    bugs.unpackableIds = new Set(range(1, 2));
+    await service.placeOrders();
+    await expect
+      .poll(async () => [await countOf('completed'), await countOf('failed'), await site.backlog()], WAIT)
+      .toEqual([13, 2, 0]);
+    pricingBugs.mispricedIds.clear();
+    bugs.unpackableIds.clear();
+    expect(paid).toMatchObject(each(range(1, 10), 999));
+
+    for (const command of INCIDENTS.get(CORRECT_WORKFLOWS)!.slice(0, 2)) await site.run(command);
+    for (const command of [exportHistories, readAmounts, startCorrections]) await shell(command!);
+    await expect.poll(() => site.run(count!), WAIT).toBe('13\n');
+    await site.run('workflows retry-all settle --yes');
+    await expect.poll(() => countOf('completed'), WAIT).toBe(15);
+    for (const command of [exportHistories, readAmounts]) await shell(command!);
+    await expect(shell(startCorrections!)).rejects.toThrow('already exists');
+
+    await expect.poll(() => site.run(count!), WAIT).toBe('15\n');
+    expect({ paid, deliveries }).toEqual({ paid: owed, deliveries: each(ids, 1) });
+  },
+);
+
+incident(
+  '20 of 20 mispriced quotes are corrected, and the 10 right ones run once',
+  [CORRECT_WORKFLOWS],
   async (site, expect) => {
-    const { bugs, bank, plug, unplug, countOf } = await deployCharging(site);
+    const approvals = topic<string>('approvals');
+    const changes: Record<string, string[]> = {};
+    const note = (id: string, change: string) => void (changes[id] ??= []).push(change);
+    const { bugs, pricing } = chargingService(postgresIdempotencyStore({ pool: site.pool }));
+    const quote = defineWorkflow({
+      name: 'quote',
+      version: 1,
+      input: z.object({ id: z.string(), customer: z.string(), cents: z.number() }),
+      triggers: [
+        startOn(priced, { id: ({ payload }) => payload.id }),
+        signalOn(approvals, { signal: 'approved', id: ({ payload }) => payload }),
+      ],
+      async run(flow, { id, cents }) {
+        await flow.step('save', () => note(id, `save ${cents}`), { compensate: () => note(id, 'withdraw') });
+        await flow.signal('approved');
+        await flow.step('approve', () => note(id, 'approve'));
+      },
+    });
+    const { runtime, workflows } = await site.deploy([pricing], quote);
+    const approve = (ids: string[]) =>
+      Promise.all(ids.map((id) => runtime.publisher(approvals).publish(id, { key: id })));
+    const completed = () => workflows.list({ name: 'quote', status: 'completed' });
     const [wrongOpen, wrong, right, rightOpen] = [range(1, 8), range(9, 20), range(21, 25), range(26, 30)];
     bugs.mispricedIds = new Set([...wrong, ...wrongOpen]);
-    await plug(range(1, 30));
-    await unplug([...wrong, ...right]);
-    await expect.poll(() => countOf('completed'), WAIT).toBe(17);
-    await expect.poll(() => Object.keys(bank), WAIT).toHaveLength(30);
+    await Promise.all(
+      range(1, 30).map((id) => runtime.publisher(sessions).publish({ id, customer: '7', cents: 100 }, { key: id })),
+    );
+    await approve([...wrong, ...right]);
+    await expect.poll(completed, WAIT).toHaveLength(17);
+    await expect.poll(() => Object.keys(changes), WAIT).toHaveLength(30);
     await expect.poll(() => site.backlog(), WAIT).toBe(0);
     bugs.mispricedIds.clear();
 
-    expect(await site.next()).toContain('pricing feeds the trigger "settle, from priced"');
+    expect(await site.next()).toContain('pricing feeds the trigger "quote, from priced"');
     expect(await site.next()).toMatch(
-      /30 starts ignored.*ignores 20 starts.*Next: .*settle:priced .*--newest --replace/s,
+      /30 starts ignored.*ignores 20 starts.*Next: .*quote:priced .*--newest --replace/s,
     );
     await expect.poll(() => site.backlog(), WAIT).toBe(0);
     const counts = '0 runs started, 20 runs replaced, 40 starts ignored, 12 signals needed';
@@ -302,13 +425,14 @@ incident(
     expect(replaced).toContain(counts);
     expect(await site.run(`${/^Next: (.*)/m.exec(replaced)![1]} --dry-run`)).toContain('Would replay 12 messages');
     expect(await site.next()).toContain('Replayed 12 of 12');
-    await unplug([...wrongOpen, ...rightOpen]);
+    await approve([...wrongOpen, ...rightOpen]);
 
-    await expect.poll(() => countOf('completed'), WAIT).toBe(30);
-    expect(bank).toEqual({
-      ...each(wrong, SETTLED_AGAIN),
-      ...each(wrongOpen, RELEASED_AND_SETTLED),
-      ...each([...right, ...rightOpen], SETTLED),
+    await expect.poll(completed, WAIT).toHaveLength(30);
+    const approved = ['save 100', 'approve'];
+    expect(changes).toEqual({
+      ...each(wrong, ['save 999', 'approve', ...approved]),
+      ...each(wrongOpen, ['save 999', 'withdraw', ...approved]),
+      ...each([...right, ...rightOpen], approved),
     });
   },
 );
@@ -338,24 +462,41 @@ incident('the command that an interrupted replay prints sends no mail twice', []
 });
 
 incident(
-  '20 of 20 workflows with a wrong fee capture the right amount, and later ones run once',
+  '20 of 20 workflows with garbled text index the right text, and later ones run once',
   ['Run a step again in finished workflows'],
   async (site, expect) => {
-    const { bugs, bank, plug, unplug, countOf } = await deployCharging(site);
-    const [wrong, right] = [range(1, 20), range(21, 25)];
-    bugs.fee = 900;
-    await Promise.all([plug(wrong), unplug(wrong)]);
-    await expect.poll(() => countOf('completed'), WAIT).toBe(20);
-    bugs.fee = 0;
+    const work: Record<string, string[]> = {};
+    const note = (id: string, entry: string) => void (work[id] ??= []).push(entry);
+    let text = 'garbled';
+    const ingest = defineWorkflow({
+      name: 'ingest',
+      version: 1,
+      input: z.string(),
+      async run(flow, id) {
+        await flow.step('store', () => note(id, 'store'));
+        const extracted = await flow.step('extract', () => text);
+        await flow.signal('reviewed');
+        await flow.step('index', () => note(id, extracted));
+      },
+    });
+    const { workflows } = await site.deploy([], ingest);
+    const upload = (ids: string[]) =>
+      Promise.all(ids.map((id) => workflows.signalWithStart('ingest', { id, input: id, signal: 'reviewed' })));
+    const completed = () => workflows.list({ name: 'ingest', status: 'completed' });
+    const ids = Array.from({ length: 25 }, (_, at) => `doc-${at}`);
+    const [wrong, right] = [ids.slice(0, 20), ids.slice(20)];
+    await upload(wrong);
+    await expect.poll(completed, WAIT).toHaveLength(20);
+    text = 'right';
     site.env['FIXED'] = new Date().toISOString();
-    expect(await site.next()).toContain('result of step "fee": 900');
-    await Promise.all([plug(right), unplug(right)]);
-    await expect.poll(() => countOf('completed'), WAIT).toBe(25);
+    expect(await site.next()).toContain('result of step "extract": "garbled"');
+    await upload(right);
+    await expect.poll(completed, WAIT).toHaveLength(25);
 
-    for (const text of ['20 workflows', 'Forked 20 workflows']) expect(await site.next()).toContain(text);
+    for (const output of ['20 workflows', 'Forked 20 workflows']) expect(await site.next()).toContain(output);
 
-    await expect.poll(() => countOf('completed'), WAIT).toBe(45);
-    expect(bank).toEqual({ ...each(wrong, ['hold 100', 'capture 1000', 'capture 100']), ...each(right, SETTLED) });
+    await expect.poll(completed, WAIT).toHaveLength(45);
+    expect(work).toEqual({ ...each(wrong, ['store', 'garbled', 'right']), ...each(right, ['store', 'right']) });
   },
 );
 
