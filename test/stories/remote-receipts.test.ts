@@ -1,5 +1,15 @@
 // A stopped run refunds a remote charge that has begun, as in docs/guides/stopping-workflows.md.
-import { defineHandler, fixedBackoff, minutes, poison, seconds, success, topic, type Delivery } from 'pulsework';
+import {
+  defineHandler,
+  dependencyDown,
+  fixedBackoff,
+  minutes,
+  poison,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+} from 'pulsework';
 import {
   defineWorkflow,
   remoteStep,
@@ -31,16 +41,18 @@ interface Shop {
   /** The service crashes after its first charge, unless this is set. */
   readonly firstReplyAfterMs?: number;
   readonly declines?: (attempt: number) => boolean;
+  readonly bank?: { readonly isDown: boolean };
 }
 
 /** Starts an order, and lets the service begin its charge. */
-async function shop({ run = charge, limits, kind = 'plain', firstReplyAfterMs, declines }: Shop = {}) {
+async function shop({ run = charge, limits, kind = 'plain', firstReplyAfterMs, declines, bank }: Shop = {}) {
   const [attempts, charged, refunded] = [[] as number[], new Set<string>(), [] as unknown[]];
   const definition = defineWorkflow({ name: 'order', version: 1, input: z.null(), ...limits, run });
   const fleet = await startFleet(running(definition), { workers: 1 });
   const service = await fleet.startService((process) => {
     async function handle(delivery: Delivery<string>) {
       const { idempotencyKey, attempt } = remoteStep(delivery)!;
+      if (bank?.isDown) return dependencyDown('bank');
       charged.add(idempotencyKey);
       if (attempts.push(attempt) === 1) {
         if (firstReplyAfterMs === undefined) await process.crash();
@@ -192,6 +204,16 @@ describe('a stopped run whose remote charge has begun', () => {
       await fleet.advanceBy(seconds(4));
 
       expect([await outcome(), abandonedKeys()]).toEqual([[status, 1, 0], [...charged]]);
+    });
+
+    it('leaves no request that the service executes after that period', async () => {
+      const bank = { isDown: true };
+      const { fleet, outcome } = await shop({ ...bounded(seconds(240)), bank, firstReplyAfterMs: 0 });
+      await fleet.advanceBy(seconds(267));
+      bank.isDown = false;
+      await fleet.advanceBy(minutes(10));
+
+      expect(await outcome()).toEqual([status, 0, 0]);
     });
   });
 });

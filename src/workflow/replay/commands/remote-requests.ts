@@ -34,15 +34,21 @@ export class RemoteRequests {
   }
 
   /** How long the request of an attempt is valid. Undefined if it never expires. */
-  get lifetimeMs(): number | undefined {
+  get #lifetimeMs(): number | undefined {
     const { kind, isCleanup, step } = this.#command;
     return kind === 'compensate' || isCleanup ? undefined : step.timeoutMs;
   }
 
-  /** A handler that reports an expiry too early has a wrong clock, and might take any lifetime for over. */
-  renewalLifetimeMs(expiredAttempt: number, nowMs: number): number | undefined {
-    const isEarly = this.#latest?.attempt === expiredAttempt && nowMs < (this.#latest.expiresMs ?? 0);
-    return isEarly ? undefined : this.#remainingAttemptsMs(0);
+  /**
+   * How long the next request is valid. Undefined if it never expires.
+   * @param expiredAttempt set for a renewal
+   * @param endMs when the run stops waiting for the step, or Infinity
+   */
+  nextLifetimeMs(expiredAttempt: number | undefined, nowMs: number, endMs: number): number | undefined {
+    // A handler that reports an expiry too early has a wrong clock, and might take any lifetime for over.
+    if (this.#latest?.attempt === expiredAttempt && nowMs < (this.#latest?.expiresMs ?? 0)) return undefined;
+    const usualMs = expiredAttempt === undefined ? this.#lifetimeMs : this.#remainingAttemptsMs(0);
+    return endMs === Infinity ? usualMs : Math.min(usualMs ?? Infinity, Math.max(0, endMs - nowMs));
   }
 
   /** Whether a renewal has been sent since the request of this attempt. */
@@ -83,8 +89,8 @@ export class RemoteRequests {
   #remainingAttemptsMs(failures: number): number | undefined {
     const { step, compensatesLateReply } = this.#command;
     const attempts = Math.max(1, step.policy.maxDeliveries - failures);
-    if (this.lifetimeMs === undefined || attempts > MAX_ATTEMPTS_WITH_EXPIRY) return undefined;
-    let totalMs = this.lifetimeMs * (attempts + Number(compensatesLateReply));
+    if (this.#lifetimeMs === undefined || attempts > MAX_ATTEMPTS_WITH_EXPIRY) return undefined;
+    let totalMs = this.#lifetimeMs * (attempts + Number(compensatesLateReply));
     try {
       for (let next = 1; next < attempts; next++) totalMs += redeliveryDelayMs(step.policy, failures + next, () => 0);
     } catch {

@@ -35,6 +35,13 @@ export interface PublishOutages {
   lastPublishOutage(topic: string): PublishOutage | undefined;
 }
 
+interface AttemptOptions {
+  readonly atMs: number;
+  /** Set for a renewal: the attempt whose request a handler has found expired. */
+  readonly expiredAttempt: number | undefined;
+  readonly graceEndMs: number;
+}
+
 /** Returns when a step starts its next attempt or repeats an unanswered request. */
 export function nextAttemptAtMs({ attempt, nextMs, startedMs = 0, context }: StepCommand): number {
   if (attempt.kind === 'stuck' || attempt.kind === 'overdue') return Infinity;
@@ -43,16 +50,13 @@ export function nextAttemptAtMs({ attempt, nextMs, startedMs = 0, context }: Ste
   return repeats ? startedMs + INITIAL_REQUEST_RESEND_DELAY_MS * 2 ** attempt.interruptions : Infinity;
 }
 
-/**
- * Builds the next attempt. Fails permanently if the message cannot be built or can never be sent.
- * @param expiredAttempt set for a renewal: the attempt whose request a handler has found expired
- */
+/** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */
 export async function buildRemoteStepAttempt(
   execution: Execution,
   command: StepCommand,
   { topic, input, message }: RemoteStepSpec,
   rows: OutboxRowBuilder,
-  { atMs, expiredAttempt }: { readonly atMs: number; readonly expiredAttempt: number | undefined },
+  { atMs, expiredAttempt, graceEndMs }: AttemptOptions,
 ): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
   const { name, id } = execution.record;
   const run = execution.has('addressesRuns') ? replyRunNumberOf(execution.record) : execution.record.run;
@@ -61,7 +65,8 @@ export async function buildRemoteStepAttempt(
   // A repeated request keeps its attempt number and message id, so that the handler can deduplicate it.
   const attempt = command.isSent && !isRenewal ? command.attempts : command.attempts + 1;
   const about = { name, id, run, at, step, attempt, idempotencyKey: idempotencyKeyOf(execution, at) };
-  const expiresAfterMs = isRenewal ? requests.renewalLifetimeMs(expiredAttempt, atMs) : requests.lifetimeMs;
+  // The end of a grace period ends a step that asks again, so nothing would compensate a later result.
+  const expiresAfterMs = requests.nextLifetimeMs(expiredAttempt, atMs, command.isAskingAgain ? graceEndMs : Infinity);
   const expiry = {
     ...(expiresAfterMs !== undefined && { expiresMs: atMs + expiresAfterMs }),
     ...(isRenewal && { isRenewal }),

@@ -5,6 +5,7 @@ import type { ChildCommand } from '../../replay/commands/child.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import { buildChildStart, type MessageDependencies } from '../commands/command-messages.js';
 import { buildRemoteStepAttempt, nextAttemptAtMs } from '../commands/remote-steps.js';
+import { stepGraceEndMs } from '../commands/workflow-timeout.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { RunRecorder } from './run-recorder.js';
 
@@ -58,6 +59,7 @@ export class CommandStarter {
     const attempt = await buildRemoteStepAttempt(recorder.execution, command, remote, rows, {
       atMs: clock.now(),
       expiredAttempt,
+      graceEndMs: stepGraceEndMs(recorder.execution, command),
     });
     // A test's stub replaces only a request that could be sent.
     if (attempt.entry.kind === 'attempt' && recorder.steps.hasStub(command)) {
