@@ -160,6 +160,28 @@ describe('a stopped run whose remote charge has begun', () => {
     expect([await outcome(), abandonedKeys()]).toEqual([['cancelled', 1, 0], []]);
   });
 
+  it.each([
+    ['a result', false, 1],
+    ['the failure of the last attempt', true, 0],
+  ])('delivers the cancellation and runs a finally block after %s', async (_, isDeclined, refundCount) => {
+    const cleaned: string[] = [];
+    const redelivery = { maxDeliveries: 2, backoff: fixedBackoff(seconds(10)) };
+    async function run(flow: FullFlow) {
+      try {
+        await charge(flow, { redelivery });
+      } finally {
+        await flow.step('clean up', () => cleaned.push(flow.id));
+      }
+    }
+    const { fleet, service, order, outcome } = await shop({ run, declines: () => isDeclined });
+    await order.cancel();
+    await fleet.advanceBy(seconds(130));
+    await service.restart();
+    await fleet.advanceBy(seconds(5));
+
+    expect([await outcome(), cleaned]).toEqual([['cancelled', 1, refundCount], ['a']]);
+  });
+
   it.each([0, 10])('refunds it if a retry of the terminated run is cancelled after %i s', async (second) => {
     const { fleet, service, order, outcome } = await shop();
     await order.terminate();

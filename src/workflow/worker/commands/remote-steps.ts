@@ -136,7 +136,8 @@ async function replyEntry(
   environment: TimeAndRandom,
 ): Promise<JournalEntry | undefined> {
   const { at, attempt, value } = done;
-  const isOverdue = command.attempt.kind === 'overdue' || (command.isAskingAgain && command.isUnanswered);
+  // The code of a step that asks again receives its cancellation, whatever the reply.
+  const isOverdue = command.attempt.kind === 'overdue' || command.isAskingAgain;
   const checked = done.error === undefined ? await execution.parse(command.resultSchema, value) : undefined;
   if (checked !== undefined && !('problem' in checked)) {
     if (isOverdue) return { ...overdueEndEntry(command, environment), ...lateResultOf(value, checked.parsed) };
