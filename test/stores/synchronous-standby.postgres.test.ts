@@ -15,7 +15,11 @@ import { databaseOf } from '../../src/ports/store-database.js';
 import { wakeUpChannelByStore } from '../../src/ports/wake-up-channel.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { PostgresServer, postgresMissing } from '../support/servers/postgres/postgres-server.js';
-import { PostgresPlace, type PostgresFixtures } from '../support/servers/postgres/postgres-test.js';
+import {
+  PostgresPlace,
+  test as testWithoutStandby,
+  type PostgresFixtures,
+} from '../support/servers/postgres/postgres-test.js';
 import { ReplicatedPostgres } from '../support/servers/postgres/replicated-postgres.js';
 
 const KEY = { name: 'job', id: 'a' };
@@ -91,6 +95,18 @@ async function openWorkflowStore(options: PostgresStoreOptions) {
   return store;
 }
 
+/** Makes the COMMIT of an effects transaction wait for a lock, as a deferred constraint can. */
+async function blockCommits({ pool, schema }: PostgresPlace) {
+  await pool.query(`CREATE TABLE ${schema}.gate (); GRANT SELECT ON ${schema}.gate TO PUBLIC;
+    CREATE FUNCTION ${schema}.pass() RETURNS trigger LANGUAGE plpgsql
+      AS 'BEGIN PERFORM FROM ${schema}.gate; RETURN NULL; END';
+    CREATE CONSTRAINT TRIGGER pass AFTER INSERT ON ${schema}.idempotency INITIALLY DEFERRED
+      FOR EACH ROW WHEN (NEW.key = 'slow' OR NEW.key = 'slow too') EXECUTE FUNCTION ${schema}.pass()`);
+  const holder = await pool.connect();
+  await holder.query(`BEGIN; LOCK TABLE ${schema}.gate`);
+  return () => holder.release(true);
+}
+
 const WRITES: Readonly<Record<string, (options: PostgresStoreOptions, key: string) => Promise<unknown>>> = {
   'an effects commit': async (options, key) => (await begin(postgresEffects(options), key)).commit(DONE),
   'an idempotency claim': (options, key) => postgresIdempotencyStore(options).claim(key, 'one', LEASE),
@@ -150,13 +166,48 @@ describe.for(ROUTES)('while the standby is away, through %s', (route) => {
   });
 });
 
+describe('a COMMIT that times out for another reason than the standby', () => {
+  const commit = WRITES['an effects commit']!;
+
+  testWithoutStandby('is cancelled on a server without a standby', async ({ postgres, skip }) => {
+    const { clock, options } = await connectWorker(postgres, skip);
+    const unblock = await blockCommits(postgres);
+    const outcome = outcomeOf(commit(options, 'slow'));
+    await postgres.waiting(1);
+    await clock.advanceBy(15_000);
+
+    expect(await outcome).toContain('no response');
+    await postgres.waiting(0);
+    unblock();
+  });
+
+  test.for(ROUTES)(
+    'stops other writes only once a pool of them waits, through %s',
+    async (route, { postgres, skip }) => {
+      const { options, removeStandby } = await connectWorker(postgres, skip, route, { query_timeout: 1_000, max: 2 });
+      await removeStandby();
+      const unblock = await blockCommits(postgres);
+
+      expect(await outcomeOf(commit(options, 'slow'))).toContain('no response');
+      expect(await outcomeOf(commit(options, 'quick'))).toBe('confirmed');
+      expect(await outcomeOf(commit(options, 'slow too'))).toContain('no response');
+      expect(await outcomeOf(commit(options, 'later'))).toContain('too many earlier commits');
+      unblock();
+    },
+  );
+});
+
 describe('when an effects handler times out', () => {
-  test('its slow update is cancelled', async ({ postgres, skip }) => {
-    const { options } = await connectWorker(postgres, skip);
+  test.for([
+    ['update', "UPDATE outbox SET reason = CASE WHEN true THEN 'commit' END"],
+    ['update with a comment', "UPDATE outbox SET reason = CASE WHEN true THEN 'a' -- always\n END WHERE true"],
+    ['DO block', 'DO $$ BEGIN IF true THEN DELETE FROM outbox; END IF; END; $$'],
+  ] as const)('its slow %s is cancelled', async ([, update], { postgres, skip }) => {
+    const settings = { options: `-c search_path=${postgres.schema}` };
+    const { options } = await connectWorker(postgres, skip, undefined, settings);
     const transaction = await begin(postgresEffects(options));
     const holder = await postgres.pool.connect();
     await holder.query(`BEGIN; LOCK TABLE ${postgres.schema}.outbox`);
-    const update = `UPDATE ${postgres.schema}.outbox SET reason = CASE WHEN true THEN 'commit' END`;
     const outcome = outcomeOf(transaction.tx.query(update));
     await postgres.waiting(1);
     transaction.abort?.();
@@ -169,6 +220,7 @@ describe('when an effects handler times out', () => {
   test.for([
     ['commit', ['commit']],
     ['END after a comment', ['/* traced */ END']],
+    ['END after a DO block', ['DO $$ BEGIN END $$; END WORK AND CHAIN -- done']],
     [
       'write outside the transaction',
       ['ROLLBACK', "INSERT INTO idempotency (key, owner, until) VALUES ('', '', now())"],

@@ -5,8 +5,8 @@
 import type { PostgresQuerier } from './postgres-client.js';
 import { isUnanswerable } from './postgres-errors.js';
 
-/** Matches at the start of a statement, also after a comment. */
-const COMMIT_PATTERN = /(^|;|\*\/|--.*\n)\s*(COMMIT|END)\b/i;
+/** Matches at the start of a statement, also after a comment. Most ends of a CASE or a DO block do not match. */
+const COMMIT_PATTERN = /(^|;|\*\/|--.*\n)\s*(COMMIT\b|END\b\s*($|WORK\b|TRANSACTION\b|AND\b|--|\/\*|;(?!\s*\$)))/i;
 const BEGIN_PATTERN = /^\s*BEGIN\b/i;
 const QUERY_PATTERN = /^\s*($|SELECT\b|WITH\b|-- pulsework heartbeat$)/i;
 const WRITE_PATTERN = /\b(INSERT|UPDATE|DELETE|MERGE)\b/i;
@@ -15,11 +15,11 @@ const OWN_STATEMENTS_SQL = `pg_catalog.pg_stat_activity
   WHERE usename = session_user AND datname = current_database() AND state = 'active'`;
 /**
  * The statement must be found, because a new connection may lead to a promoted standby. A pooler hides the process id.
- * The server truncates the text.
+ * The server truncates the text, and the text of a COMMIT identifies nothing.
  */
 const FIND_CANCELLABLE_SQL = `SELECT FROM ${OWN_STATEMENTS_SQL} AND current_setting('synchronous_standby_names') = ''
-  AND starts_with($1, query) AND (pid = $2 OR wait_event_type = 'Lock')`;
-const FIND_OLD_WRITES_SQL = `SELECT wait_event = 'SyncRep' OR query = 'COMMIT' AS is_committing FROM ${OWN_STATEMENTS_SQL}
+  AND starts_with($1, query) AND (pid = $2 OR wait_event_type = 'Lock' AND query <> 'COMMIT')`;
+const FIND_OLD_WRITES_SQL = `SELECT wait_event, query = 'COMMIT' AS is_commit FROM ${OWN_STATEMENTS_SQL}
   AND (backend_xid IS NOT NULL OR wait_event_type = 'Lock') AND query_start < now() - $1::float8 * interval '1 millisecond'`;
 
 /** False for any statement that is not recognised. */
@@ -27,13 +27,9 @@ export function isRead(sql: string): boolean {
   return QUERY_PATTERN.test(sql) && !WRITE_PATTERN.test(sql);
 }
 
-export function hasCommit(sql: string): boolean {
-  return COMMIT_PATTERN.test(sql);
-}
-
 /** A write outside a transaction commits by itself. */
 export function mayCommit(sql: string, isInTransaction: boolean): boolean {
-  return hasCommit(sql) || !(isInTransaction || BEGIN_PATTERN.test(sql) || isRead(sql));
+  return COMMIT_PATTERN.test(sql) || !(isInTransaction || BEGIN_PATTERN.test(sql) || isRead(sql));
 }
 
 /** Whether the statement runs on a server that has no synchronous standby. @param other a second connection */
@@ -43,8 +39,13 @@ export async function runsWithoutStandby(other: PostgresQuerier, sql: string, pr
 
 /** The writes of one pool whose connections were closed without a cancel request. Each keeps its server process. */
 export class AbandonedWrites {
+  readonly #maxSlowCommits: number;
   #count = 0;
   #endedCount = 0;
+
+  constructor(maxSlowCommits: number) {
+    this.#maxSlowCommits = maxSlowCommits;
+  }
 
   /** While this is true, each write needs a `check` and a transaction, in which it can be cancelled. */
   get mayBeRunning(): boolean {
@@ -57,7 +58,7 @@ export class AbandonedWrites {
 
   /**
    * Asks the server for the statements of this role that are older than `minAgeMs`.
-   * @throws Error if one of them is committing, because the next commit would be abandoned too
+   * @throws Error if one waits for the standby, as the next commit would too, or if too many commits are slow
    */
   async check(querier: PostgresQuerier, minAgeMs: number): Promise<void> {
     const count = this.#count;
@@ -66,7 +67,9 @@ export class AbandonedWrites {
       throw error;
     });
     if (rows.length === 0) this.#endedCount = Math.max(this.#endedCount, count);
-    if (rows.some((row) => row['is_committing'] === true))
+    if (rows.some((row) => row['wait_event'] === 'SyncRep'))
       throw new Error('an earlier commit still waiting on the server; check the synchronous standby');
+    if (rows.filter((row) => row['is_commit'] === true).length >= this.#maxSlowCommits)
+      throw new Error('too many earlier commits still running on the server; check pg_stat_activity');
   }
 }

@@ -26,6 +26,7 @@ const HUNG_CONNECT_CHECK_INTERVAL_MS = seconds(5);
 const CONNECT_TIMEOUT_MS = seconds(10);
 /** How long a write that timed out keeps its connection while the worker asks whether it may cancel it. */
 const STANDBY_CHECK_TIMEOUT_MS = seconds(2);
+const DEFAULT_POOL_SIZE = 10;
 /** `txid_status` does not know the id, so the server is a replica that never received the transaction. */
 const UNKNOWN_TRANSACTION_SQLSTATE = '22023';
 
@@ -38,13 +39,14 @@ class PoolState {
   readonly connectStartMsByClient: WeakMap<PostgresClient, number> = new WeakMap();
   /** Requests whose caller timed out. The pool cannot withdraw them, so later callers take them over. */
   readonly timedOutCheckouts: Set<{ caller: Deferred<PgClient> }> = new Set();
-  readonly abandonedWrites: AbandonedWrites = new AbandonedWrites();
+  readonly abandonedWrites: AbandonedWrites;
   /** Counts the suspected failovers. */
   failoverGeneration = 0;
   /** Questions about other connections run one at a time, so that they need only one extra connection. */
   lastQuestion: Promise<unknown> = Promise.resolve();
 
   constructor(pool: PgPool) {
+    this.abandonedWrites = new AbandonedWrites(pool.options?.max ?? DEFAULT_POOL_SIZE);
     if (pool.Client === undefined) return;
     pool.on?.('connect', (client) => this.failoverGenerationByClient.set(client, this.failoverGeneration));
     pool.on?.('acquire', ignoreErrorsUntilHandedOver);

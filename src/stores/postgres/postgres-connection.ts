@@ -4,7 +4,7 @@ import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { PollingLoop } from '../../core/base/timers.js';
 import type { Clock } from '../../ports/clock.js';
-import { hasCommit, mayCommit, type AbandonedWrites } from './commit-safety.js';
+import { mayCommit, type AbandonedWrites } from './commit-safety.js';
 import { cancelStatement, closeSocket, runningSql, type PgClient } from './pg-driver.js';
 import type { PostgresClient, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import { isConnectionError, isQueryTimeout, isReadOnlyServerError } from './postgres-errors.js';
@@ -260,7 +260,6 @@ export class PostgresConnection implements PostgresQuerier {
     const cancel = (): void => cancelStatement(this.client, this.#owner.clock, close);
     const sql = this.#committingSql();
     if (sql === undefined) cancel();
-    else if (hasCommit(sql)) close();
     else void this.#owner.runsWithoutStandby(this.client, sql).then((isSafe) => (isSafe ? cancel() : close()));
   }
 
