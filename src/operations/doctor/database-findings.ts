@@ -157,7 +157,7 @@ function* connectionLimitFindings({ scope, allowed, needed }: ConnectionLimit): 
   const setting = scope === 'server' ? 'max_connections' : `the CONNECTION LIMIT of the ${scope}`;
   const effect =
     scope === 'server'
-      ? 'the store does not listen for notifications, so wake-ups and results take longer'
+      ? 'wake-ups and results take longer, and a burst can fail with "too many clients"'
       : 'the store opens none beyond its pool, so busy steps can delay its lease renewals and run twice';
   const finding = createFinding(
     'pool',
