@@ -121,6 +121,20 @@ it('retry-all leaves out every failed run that was cancelled, and only --id sele
   });
 });
 
+it('fork-all names each failed run that was cancelled', async () => {
+  const { clock, workflows, run } = await open({
+    a: waitThenUnlock,
+    b: waitThenUnlock,
+    declined: (flow) => refuse(flow, 'unlock'),
+  });
+  for (const id of ['a', 'b']) await workflows.cancel('order', id);
+  await clock.advanceBy(100);
+  const { stdout, stderr } = await run('fork-all order --status failed --from unlock --dry-run');
+
+  expect(stdout).toContain('declined-fork');
+  expect(stderr.match(/"\w+" was cancelled/g)?.toSorted()).toEqual(['"a" was cancelled', '"b" was cancelled']);
+});
+
 it('retry-all selects a run that was cancelled before its last retry', async () => {
   const { clock, workflows, run } = await open({ a: waitThenUnlock });
   await workflows.cancel('order', 'a');
