@@ -474,6 +474,8 @@ export interface RunOrigin extends ReleasedRetryPlan {
   readonly chunks?: readonly EarlierChunks[] | undefined;
   /** A retry keeps its due time. Older workers ignore this, and sleep for the whole duration. */
   readonly sleep?: OpenSleep | undefined;
+  /** An ancestor runs other work again or waits for it, so no sleep of this run or its children keeps its due time. */
+  readonly restartsSleep?: true | undefined;
   /** Above every place in use. */
   readonly nextPlace: number;
   /** The number of leading turns or results that unchanged code is certain to request. */

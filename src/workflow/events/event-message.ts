@@ -85,6 +85,8 @@ export type EventMessage = {
         readonly retry?: 'resume' | 'restart' | undefined;
         /** With `resume`: the input is the one that first started the child, which may have continued with another. */
         readonly hasSameInput?: boolean | undefined;
+        /** With `resume`: the parent runs nothing else again and waits for nothing else, so a sleep keeps its due time. */
+        readonly keepsSleep?: boolean | undefined;
         /** With `retry`: runs of the parent that ended with `continueAsNew`. Their children are not started again. */
         readonly finishedRuns?: { readonly first: number; readonly last: number } | undefined;
         /** The parent waits for a confirmation of the start, and not for the result. */

@@ -337,6 +337,7 @@ async function restartChild(start: Start, deps: IntakeDependencies): Promise<boo
   const retried = buildRetriedWorkflow(resumes ? source : { record, journal: [], inbox: [] }, {
     seed,
     nowMs: deps.clock.now(),
+    restartsSleep: start.event.keepsSleep !== true,
     recordOverrides,
   });
   const rules = { capabilities: deps.records.capabilities, permitsIdReuse: isReusable, keepsAllSignals: true };

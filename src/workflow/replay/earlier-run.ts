@@ -28,6 +28,8 @@ export interface EarlierRun {
   owesResult?(command: Command): boolean;
   /** Returns the due time that a sleep keeps, if it does. Call it when the sleep is recorded. */
   dueMsOf?(command: Command): number | undefined;
+  /** Whether nothing before or beside the command runs again or is open, here or in an ancestor. */
+  isAlone?(command: Command): boolean;
   /** Returns the earlier child that the next command repeats, if any. */
   earlierChild(name: string, awaits: ChildWorkflowSpec['awaits']): EarlierChild | undefined;
 }

@@ -68,6 +68,7 @@ export class KeptTurns implements EarlierRun {
   readonly #branchByCommand: Map<Command, KeptTurn | undefined> = new Map();
   readonly #turns: readonly KeptTurn[];
   readonly #sleep: OpenSleep | undefined;
+  readonly #restartsSleep: boolean;
   /** Whether each tentative turn is kept, by key. */
   readonly #decisions: Map<number, boolean> = new Map();
   /** An operation that failed in the earlier run has a new result, so the code may now be reacting to that. */
@@ -79,11 +80,12 @@ export class KeptTurns implements EarlierRun {
   /** A branch that outlived the failure has changed path, so the failure does not explain why its work is unused. */
   #hasStrayed = false;
 
-  constructor({ turns = [], certain, sleep }: RunOrigin, host: EarlierRunHost) {
+  constructor({ turns = [], certain, sleep, restartsSleep }: RunOrigin, host: EarlierRunHost) {
     const [start, ...rest] = turns;
     this.#host = host;
     this.#turns = turns;
     this.#sleep = sleep;
+    this.#restartsSleep = restartsSleep === true;
     this.#branch = start;
     this.#undelivered = new Map(rest.map((turn) => [turn.key, turn]));
     this.#certainTurnsLeft = certain - 1;
@@ -184,10 +186,14 @@ export class KeptTurns implements EarlierRun {
     if (sleep === undefined || command.place !== sleep.place || !(command instanceof SleepCommand)) return undefined;
     const { until } = command.work;
     const isSame = typeof until === 'number' && sleep.startMs + until === sleep.dueMs && !command.isDeadline;
-    const isAlone = this.#host.commands.every(
+    return isSame && this.isAlone(command) ? sleep.dueMs : undefined;
+  }
+
+  isAlone(command: Command): boolean {
+    if (this.#restartsSleep || this.#hasNewResult) return false;
+    return this.#host.commands.every(
       (each) => each === command || each.state !== 'open' || this.#undeliveredTurnOf(each) !== undefined,
     );
-    return isSame && isAlone && !this.#hasNewResult ? sleep.dueMs : undefined;
   }
 
   earlierChild(name: string, awaits: ChildWorkflowSpec['awaits']): EarlierChild | undefined {

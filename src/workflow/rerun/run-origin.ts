@@ -35,6 +35,8 @@ export interface NextRunOptions {
   readonly from?: string | number | undefined;
   /** Whether a fork receives the signals that `from` drops. @default false */
   readonly withSignals?: boolean | undefined;
+  /** See `RunOrigin.restartsSleep`. @default false */
+  readonly restartsSleep?: boolean | undefined;
   /** Overrides fields of the new record. */
   readonly recordOverrides: Partial<RestoredWorkflow['record']>;
 }
@@ -152,7 +154,7 @@ function buildNextRunRecord(
 function buildFirstEntries(
   source: SourceRun,
   plan: RetryPlan,
-  { nowMs, from, recordOverrides }: NextRunOptions,
+  { nowMs, from, restartsSleep, recordOverrides }: NextRunOptions,
 ): JournalEntry[] {
   const { record, journal, inbox } = source;
   const isRecorded = new JournalFormat(journal).has('recordsDecisions');
@@ -163,8 +165,9 @@ function buildFirstEntries(
   const answers = [...plan.answers, ...(from === undefined ? rejections : [])];
   const input = findInputEntry(journal);
   const hasInput = input !== undefined || journal.some(isCommandEntry);
+  const origin = buildOrigin(source, { ...plan, turns }, isRecorded);
   return [
-    createNoteEntry(buildOrigin(source, { ...plan, turns }, isRecorded), nowMs),
+    createNoteEntry(restartsSleep === true ? { ...origin, sleep: undefined, restartsSleep } : origin, nowMs),
     ...formatMarkersForKeptKeys(turns, nowMs),
     ...(hasInput ? [createInputEntry(parsesAgain ? unrecorded(input?.parsed) : input?.parsed, nowMs)] : []),
     ...(answers.length > 0 ? [createNoteEntry({ kind: 'answers', answers, isCarried: true }, nowMs)] : []),

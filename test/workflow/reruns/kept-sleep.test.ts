@@ -14,7 +14,8 @@ async function stopOnDay29(period: Period, stop: 'cancel' | 'terminate' = 'cance
     await period(flow, today);
     await flow.step('renew', () => renewedOn.push(today()));
   });
-  const test = await testWorkflow([membership, define('period', (flow) => sleep30(flow))]);
+  const children = [define('period', (flow) => sleep30(flow)), define('plan', (flow) => flow.child('period', null))];
+  const test = await testWorkflow([membership, ...children]);
   onTestFinished(() => test.close());
   const startMs = test.clock.now();
   const today = (): number => Math.round((test.clock.now() - startMs) / days(1));
@@ -28,6 +29,7 @@ async function stopOnDay29(period: Period, stop: 'cancel' | 'terminate' = 'cance
 
 const bill = (flow: ExtendedFlow) => flow.step('bill', () => 1);
 const sleep30 = (flow: ExtendedFlow) => flow.sleep('period', days(30));
+const billWithRefund = (flow: ExtendedFlow) => flow.step('bill', () => 1, { compensate: () => 0 });
 const billAndSleep: Period = (flow) => bill(flow).then(() => sleep30(flow));
 
 const KEPT: Record<string, Period> = {
@@ -41,6 +43,7 @@ const KEPT: Record<string, Period> = {
   'is followed by a cleanup': (flow) =>
     withCleanup(sleep30(flow), () => flow.step('unlock', () => 1, { onCancel: 'finish' })),
   'belongs to a child': (flow) => flow.child('period', null),
+  'belongs to a grandchild that follows a step': (flow) => bill(flow).then(() => flow.child('plan', null)),
 };
 
 it.each(Object.entries(KEPT))('a retry keeps a sleep that %s', async (_, period) => {
@@ -51,9 +54,16 @@ it.each(Object.entries(KEPT))('a retry keeps a sleep that %s', async (_, period)
 });
 
 const RESTARTED: Record<string, Period> = {
-  'follows a refunded step': (flow) => flow.step('bill', () => 1, { compensate: () => 0 }).then(() => sleep30(flow)),
-  'began beside a refunded step': (flow) =>
-    Promise.all([sleep30(flow), flow.step('bill', () => 1, { compensate: () => 0 })]),
+  'follows a refunded step': (flow) => billWithRefund(flow).then(() => sleep30(flow)),
+  'began beside a refunded step': (flow) => Promise.all([sleep30(flow), billWithRefund(flow)]),
+  'belongs to a child that follows a refunded step': (flow) =>
+    billWithRefund(flow).then(() => flow.child('period', null)),
+  'belongs to a grandchild that follows a refunded step': (flow) =>
+    billWithRefund(flow).then(() => flow.child('plan', null)),
+  'belongs to a child beside a refunded step': (flow) =>
+    Promise.all([flow.child('period', null), billWithRefund(flow)]),
+  'belongs to a child that races a signal wait': (flow) =>
+    flow.race({ late: flow.child('period', null), paid: flow.signal('paid') }),
   'races an earlier signal wait': (flow) => flow.race({ paid: flow.signal('paid'), late: sleep30(flow) }),
   'races a later signal wait': (flow) => flow.race({ late: sleep30(flow), paid: flow.signal('paid') }),
   'races a wait from an earlier turn': async (flow) => {
@@ -95,6 +105,13 @@ it('a fork, and a retry with "from", restart the sleep', async () => {
   await renewalDay('b');
 
   expect(await renewalDay()).toBe('59,59');
+});
+
+it.each(['bill', 'period'])('a retry from "%s" restarts the sleep of a child', async (from) => {
+  const { test, renewalDay } = await stopOnDay29((flow) => bill(flow).then(() => flow.child('period', null)));
+  await test.retry('membership', 'a', { from });
+
+  expect(await renewalDay()).toBe('59');
 });
 
 it('a sleep that became due after its termination ends with the retry', async () => {

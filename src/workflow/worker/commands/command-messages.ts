@@ -146,6 +146,7 @@ async function buildOutboxRow(
       ...start,
       ...(version === undefined && { oldestVersion: child.version ?? 1 }),
       ...retryFieldsOf(execution, child),
+      ...(child.earlier && execution.resultsFromEarlierRun?.isAlone?.(command) === true && { keepsSleep: true }),
       idReuse: local?.idReuse,
       ...(child.awaits && { detached: true }),
     },
