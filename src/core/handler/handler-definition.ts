@@ -119,7 +119,11 @@ export interface HandlerOptions<Type extends HandlerType = SubscriptionType> {
   /** Settings of the Pulsar consumer, such as its name and priority. @default none */
   readonly consumer?: ConsumerOptions | undefined;
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
-  /** Timeout for one run, in milliseconds. On timeout, the signal aborts and the attempt fails. @default none */
+  /**
+   * Timeout for one run, in milliseconds. On timeout, the signal aborts and the attempt fails, unless the handler then
+   * reports an outage.
+   * @default none
+   */
   readonly timeoutMs?: number | undefined;
   /**
    * Milliseconds to wait for a timed-out run before abandoning it and freeing its slot.
