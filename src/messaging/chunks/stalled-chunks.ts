@@ -2,6 +2,9 @@
 //
 // On Shared, Pulsar 4.0.7 can skip chunks that it has read while no consumer had permits (apache/pulsar#25077). A
 // redelivery request does not bring them back. The broker reads them again only after the subscription's last consumer has left.
+//
+// With several consumers, it can also assign a last chunk to one that lacks the permits (apache/pulsar#25620). That chunk
+// blocks the subscription until the message's first chunk is dispatched again.
 import { evictOldest } from '../../core/base/bounded.js';
 import { seconds } from '../../core/base/options.js';
 import type { IncompleteMessage } from './incomplete-message.js';
