@@ -82,6 +82,40 @@ test('an accepted name does not cover another warning of the same kind', async (
   ]);
 });
 
+test('an accepted name does not cover a later change of the same timer', async () => {
+  const fleet = await busyInsurer();
+  const intended = claims({ pause1Ms: seconds(40) });
+  const accept = namesOf((await rehearsalOf(fleet, intended)).findings);
+  await fleet.deploy(intended);
+  await addClaims(fleet, 250);
+
+  const { ok, findings } = await rehearsalOf(fleet, claims({ pause1Ms: 40 }), { strict: true, accept });
+
+  expect(accept).toHaveLength(1);
+  expect(ok).toBe(false);
+  expect(findings).toMatchObject([{ message: expect.stringMatching(/for sleep "pause 1"$/) }]);
+});
+
+test('the name of a warning stays the same for a timer that depends on the run', async () => {
+  const releaseOf = (unitMs: number) =>
+    running(
+      defineWorkflow({
+        name: 'claim',
+        version: 1,
+        input: z.number(),
+        run: (flow: ExtendedFlow, cents) => flow.signal('approved').then(() => flow.sleep('pause', cents * unitMs)),
+      }),
+    );
+  const fleet = await startFleet(releaseOf(100), 1);
+  for (const cents of [100, 200]) await addClaims(fleet, cents);
+  const accept = namesOf((await rehearsalOf(fleet, releaseOf(1))).findings);
+
+  await addClaims(fleet, 300);
+
+  expect(accept).toHaveLength(1);
+  expect(await rehearsalOf(fleet, releaseOf(1), { strict: true, accept })).toMatchObject({ ok: true });
+});
+
 test('the name of a warning does not accept the same finding once it is an error', () => {
   const finding = { check: 'handlers', message: 'a route is gone', acceptName: 'billing@orders' } as const;
   const accept = namesOf([withAcceptance({ ...finding, status: 'warning' }, [])]);

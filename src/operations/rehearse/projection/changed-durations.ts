@@ -47,8 +47,9 @@ export function findChangedTimers(histories: readonly ReplayedHistory[]): Defini
     const late = group.filter(({ isTooShort }) => isTooShort);
     if (beforeMs === afterMs || (late.length === 0 && !differsGreatly(beforeMs, afterMs))) return [];
     const evidence = late.length === 0 ? '' : `, although it came later than that for ${counted(late.length, 'run')}`;
+    const isSameForAllRuns = group.every((each) => each.afterMs === afterMs);
     return {
-      kind: label,
+      kind: isSameForAllRuns ? `${label} ${afterMs}` : label,
       text: `would wait ${formatDuration(afterMs)} instead of ${formatDuration(beforeMs)} for ${label}${evidence}`,
       ids: late.length === 0 ? [id] : late.map((each) => each.id),
       fix: 'check the duration, which is in milliseconds',
