@@ -171,7 +171,7 @@ import { workflowStore } from './database.js';
 import { Shipping } from './shipping.js';
 
 test('a paid order is shipped, and an unknown currency is dead-lettered', async (t) => {
-  // Commit this file. The test fails if a step returns something else than waiting runs have stored.
+  // Commit this file. The test fails if a step returns a different value from the one that waiting runs hold.
   const stepResults = { file: 'step-results.json', test: t.name };
   // "strict" continues each workflow from its history after every step, as after a restart.
   const kit = await testRuntime({ ...config, strict: true, stepResults });
