@@ -56,7 +56,8 @@ export class WorkflowCountPoller {
       const none = missing.map((name) => ({ name, status: 'running', count: 0 }) as const);
       if (this.#isOpen) telemetry.count([...counts, ...none]);
     } catch (error) {
-      logger.warn('could not count unfinished workflows for metrics', { error: toError(error) });
+      // A shutdown may close the store during a long count.
+      if (this.#isOpen) logger.warn('could not count unfinished workflows for metrics', { error: toError(error) });
     }
     const tookMs = clock.now() - startedMs;
     this.#nextRefreshMs = Math.max(this.#nextRefreshMs, startedMs + tookMs * INTERVAL_TO_QUERY_TIME_RATIO);

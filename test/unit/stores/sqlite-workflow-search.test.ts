@@ -71,6 +71,25 @@ it('a long SQLite workflow search yields to the event loop', async () => {
   expect(hasYielded).toBe(true);
 });
 
+it('a long SQLite count of waits yields to the event loop, and counts each workflow once', async () => {
+  const workflow = { version: 1, seed: 'seed', attributes: {}, input: null };
+  const own = new Database(':memory:');
+  onTestFinished(() => void own.close());
+  const opened = sqliteWorkflowStore({ database: own });
+  await opened.open();
+  // Pages end among workflows with the same creation time.
+  await Promise.all(records.map(({ name, id, createdMs }) => opened.start({ name, id }, workflow, createdMs)));
+  let hasYielded = false;
+  setImmediate(() => (hasYielded = true));
+
+  const waiting = { worker: { count: 2_300, oldestMs: 5_000 }, limit: { count: 0, oldestMs: 0 } };
+  expect(await opened.count(['order'], FIRST_MS + 5_000)).toEqual([
+    { name: 'order', status: 'running', count: 2_300, waiting },
+  ]);
+  expect(hasYielded).toBe(true);
+  await opened.close();
+});
+
 it('a SQLite scan for no workflow names finds nothing due', async () => {
   expect(await store.due({ names: [], beforeMs: Number.MAX_SAFE_INTEGER, limit: 1 })).toEqual([]);
 });

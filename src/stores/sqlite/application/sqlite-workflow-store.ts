@@ -43,6 +43,7 @@ import type {
 } from '../../../ports/workflow-store.js';
 import { PolledWorkflowChanges } from '../../../ports/workflow-changes.js';
 import { toSeqRanges } from '../../../ports/partial-reads.js';
+import { sumCountedRows } from '../../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import { WRITE_LOCK_KEY } from '../../../ports/write-lock.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
@@ -242,8 +243,17 @@ export class SqliteWorkflowStore implements WorkflowStore {
     }
   }
 
-  count(names: readonly string[], nowMs?: number): Promise<readonly WorkflowCount[]> {
-    return this.#read((statements) => statements.countUnfinished(names, nowMs));
+  /** The waits need every unfinished row, so other work may run between the pages. */
+  async count(names: readonly string[], nowMs?: number): Promise<readonly WorkflowCount[]> {
+    if (nowMs === undefined) return this.#read((statements) => statements.countUnfinished(names));
+    const counted = [];
+    for (let fromMs = -Number.MAX_VALUE; ;) {
+      const { rows, nextMs } = await this.#read((statements) => statements.countWaiting(names, nowMs, fromMs));
+      counted.push(...rows);
+      if (nextMs === undefined) return sumCountedRows(counted, names, nowMs);
+      fromMs = nextMs;
+      await new Promise<void>((resolve) => this.#options.clock.nextTurn(resolve));
+    }
   }
 
   countAhead(record: WorkflowRecord): Promise<number> {

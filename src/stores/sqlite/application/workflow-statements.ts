@@ -44,11 +44,21 @@ export interface WorkflowRow {
 
 /** One row is faster to read than many, but a large journal would be in memory twice. */
 const MAX_JOINED_JOURNAL_BYTES = 256 * 1_024;
+/** Parsing this many states takes about 10 ms. */
+const COUNT_PAGE_SIZE = 1_000;
 const WORKFLOW_COLUMNS_SQL = 'number, state, wake_ms, epoch, owner, until_ms, write_version, last_epoch, was_released';
+const IS_UNFINISHED_SQL = "status IN ('running', 'blocked', 'stuck')";
 
 /** A field of `state`. Only a workflow that may be queued is parsed, and SQLite rejects deeply nested inputs. */
 function queuedFieldSql(path: string): string {
   return `CASE WHEN state GLOB '*"limiter":*' AND json_valid(state) THEN json_extract(state, '$.${path}') END`;
+}
+
+interface CountedPage {
+  /** For `sumCountedRows`. */
+  readonly rows: readonly Readonly<Record<string, unknown>>[];
+  /** The creation time at which the next page begins. */
+  readonly nextMs: number | undefined;
 }
 
 export class WorkflowStatements {
@@ -386,18 +396,28 @@ export class WorkflowStatements {
     return { rows: rows.map((row) => toWorkflowRecord(parseWorkflowRow(row))), nextCursor };
   }
 
-  /** Filters by status in SQL, so that the query can use the status index. */
-  countUnfinished(names: readonly string[], nowMs: number | undefined): readonly WorkflowCount[] {
-    const unfinished = `FROM pulsework_workflow
-      WHERE status IN ('running', 'blocked', 'stuck') AND name IN (SELECT value FROM json_each(?)) GROUP BY status, name`;
-    const storedNames = JSON.stringify(names.map(toStorableText));
-    // The index alone answers this, whereas the waits need every row.
-    const plainSql = `SELECT name, status, count(*) AS count ${unfinished}`;
-    if (nowMs === undefined) return sumCountedRows(this.#prepareCached(plainSql).all(storedNames), names, nowMs);
+  /** Filters by status in SQL, so that the status index alone answers the query. */
+  countUnfinished(names: readonly string[]): readonly WorkflowCount[] {
+    const sql = `SELECT name, status, count(*) AS count FROM pulsework_workflow WHERE ${IS_UNFINISHED_SQL} GROUP BY status, name`;
+    return sumCountedRows(this.#prepareCached(sql).all(), names, undefined);
+  }
+
+  /** Counts one page of the unfinished workflows that were created from `fromMs` on, with their waits. */
+  countWaiting(names: readonly string[], nowMs: number, fromMs: number): CountedPage {
+    const table = 'pulsework_workflow INDEXED BY pulsework_workflow_status';
+    const nextSql = `SELECT created_ms FROM ${table} WHERE status = 'running' AND created_ms > ?
+      ORDER BY created_ms LIMIT 1 OFFSET ${COUNT_PAGE_SIZE}`;
+    const nextMs = this.#prepareCached(nextSql).get(fromMs)?.['created_ms'] as number | undefined;
     const sql = `SELECT name, status, count(*) AS count,
       CASE WHEN wake_ms <= ? THEN 'worker' WHEN ${queuedFieldSql('waits[0].limiter')} IS NOT NULL THEN 'limit' END AS reason,
-      min(CASE WHEN wake_ms <= ? THEN wake_ms ELSE ${queuedFieldSql('runStartedMs')} END) AS since_ms ${unfinished}, reason`;
-    return sumCountedRows(this.#prepareCached(sql).all(nowMs, nowMs, storedNames), names, nowMs);
+      min(CASE WHEN wake_ms <= ? THEN wake_ms ELSE ${queuedFieldSql('runStartedMs')} END) AS since_ms
+      FROM ${table} WHERE ${IS_UNFINISHED_SQL} AND created_ms >= ? AND created_ms < ?
+        AND name IN (SELECT value FROM json_each(?)) GROUP BY status, name, reason`;
+    const storedNames = JSON.stringify(names.map(toStorableText));
+    return {
+      rows: this.#prepareCached(sql).all(nowMs, nowMs, fromMs, nextMs ?? Number.MAX_VALUE, storedNames),
+      nextMs,
+    };
   }
 
   countAhead({ name, id, waits: [wait], runStartedMs }: WorkflowRecord): number {
