@@ -8,7 +8,7 @@ import type { WorkflowFilter, WorkflowRecord } from '../ports/workflow-store.js'
 import type { WorkflowClient } from '../workflow/client/workflow-client.js';
 import { workflowNameOf } from '../workflow/define/definition.js';
 import { notRegisteredError } from '../workflow/define/workflow-errors.js';
-import { parsePositiveInteger } from './arguments.js';
+import { parsePositiveInteger, rejectRepeatedFilters } from './arguments.js';
 import type { Cli } from './cli.js';
 import { addFilterOptions, filterOf, type FilterFlags } from './workflow-bulk-driver.js';
 import { openStoreOnlyWorkflowClient } from './workflow-client.js';
@@ -32,6 +32,8 @@ export function addListCommand(group: Command, cli: Cli): void {
     ],
     connectsToBroker: false,
   });
+  // Scripts may repeat the other filters, whose last value counts.
+  rejectRepeatedFilters(command, ['id']);
   addFilterOptions(command, cli, WORKFLOW_STATUSES)
     .option('--limit <count>', 'the maximum number of workflows to list', parsePositiveInteger, DEFAULT_LIST_LIMIT)
     .option('--oldest', 'list the oldest first')

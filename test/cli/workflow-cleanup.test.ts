@@ -96,3 +96,12 @@ it('a dry run of `cancel` or `delete` checks the workflow and changes nothing', 
   expect(await ids()).toHaveLength(5);
   expect(await store.read({ name: 'job', id: 'old-waiting' })).toMatchObject({ inbox: [] });
 });
+
+it('`list` rejects a second --id, instead of ignoring the first', async () => {
+  const { run } = await open();
+
+  expect(await run('list job --id old-done --id new-done')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('--id is given more than once'),
+  });
+});
