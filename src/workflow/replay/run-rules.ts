@@ -19,11 +19,12 @@ export interface RunRules {
 
 type Host = EarlierRunHost & PatchHost & { readonly record: WorkflowRecord };
 
-export function currentRules(host: Host, journal: readonly JournalEntry[]): RunRules {
+/** @param replaysAfterStep whether the code may not have seen a recorded result yet, as in a blocked run */
+export function currentRules(host: Host, journal: readonly JournalEntry[], replaysAfterStep = false): RunRules {
   const { record, commands } = host;
   const origin = readRunOrigin(journal);
   const keptTurns = origin && new KeptTurns(origin, host);
-  const patches = new RecordedPatches(host, journal, record.status === 'blocked', keptTurns);
+  const patches = new RecordedPatches(host, journal, record.status === 'blocked' || replaysAfterStep, keptTurns);
   const hashed = new HashedValues(record);
   const randomValues =
     origin === undefined || origin.seeds.length === 0

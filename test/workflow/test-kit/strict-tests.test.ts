@@ -40,6 +40,12 @@ describe.each(Object.entries(KITS))('%s', (_, open) => {
     return await kit.workflows.describe('order', 'A-1');
   }
 
+  it('takes a patch that follows a step in a new run', async () => {
+    const patched = order((flow) => flow.step('price', () => 1).then(() => flow.patched('discount')));
+
+    expect(await run(patched, true)).toMatchObject({ result: true });
+  });
+
   it('loses a value that a step has set only in a strict test, also after the last step', async () => {
     const checkout = order(async (flow) => {
       let cents = 0;
@@ -155,4 +161,28 @@ describe.each(['testRuntime', 'testFleet'] as const)('%s', (name) => {
 
 it('testWorkflow rejects `strict` together with a weaker guard', async () => {
   await expect(testWorkflow(randomPayment, { strict: true, determinismGuard: 'off' })).rejects.toThrow('"strict"');
+});
+
+it('a strict fleet gives a patch to a run that is before it, and not to one that has passed it', async () => {
+  const release = (isPatched: (flow: ExtendedFlow) => boolean) =>
+    order(async (flow) => {
+      await flow.signal('begin');
+      await flow.step('price', () => 1);
+      const hasDiscount = isPatched(flow);
+      await flow.sleep('cool off', minutes(10));
+      return hasDiscount;
+    });
+  await using fleet = await testFleet(configOf(release(() => false)), { strict: true });
+  for (const id of ['passed', 'waiting']) await fleet.workflows.start('order', { id, input: null });
+  await fleet.workflows.signal('order', 'passed', 'begin', null);
+  await fleet.advanceBy(seconds(5));
+
+  await fleet.deploy(configOf(release((flow) => flow.patched('discount'))));
+  await fleet.workflows.signal('order', 'waiting', 'begin', null);
+  await fleet.advanceBy(minutes(11));
+
+  expect(await fleet.workflows.list({ name: 'order' })).toMatchObject([
+    { id: 'passed', result: false },
+    { id: 'waiting', result: true },
+  ]);
 });
