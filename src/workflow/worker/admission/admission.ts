@@ -38,6 +38,7 @@ export type AdmissionDependencies = HandoverDependencies &
   ReplayRunDependencies &
   StartDelayDependencies & {
     readonly historyLimits: HistoryLimits;
+    readonly leaseMs: number;
     readonly skippedRecords: SkippedRecords;
     readonly strandedMonitor: { takeStartupRetry(key: WorkflowKey): boolean };
   };
@@ -61,7 +62,7 @@ export class Admission {
   /** @param cached an execution that an earlier activation admitted, and that is still current */
   async admit(cached: Execution | undefined): Promise<AdmittedRun | Exit> {
     const leased = this.#leased;
-    const dueMs = cached === undefined ? dueSinceMs(leased, this.#journal) : Infinity;
+    const dueMs = cached === undefined ? dueSinceMs(leased, this.#journal, this.#deps.leaseMs) : Infinity;
     if (
       this.#deps.queuedCalls.mayExistFor(leased.record, dueMs) &&
       !(await awaitQueuedCalls(leased, this.#deps, dueMs))

@@ -6,11 +6,16 @@ import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 const INPUT_KINDS: readonly InboxItem['kind'][] = ['signal', 'update', 'child-ended', 'step-done'];
 
 /** Needs no replay, so it also counts a signal that the code does not await yet. */
-export function dueSinceMs({ record, inbox }: LeasedWorkflow, journal: readonly JournalEntry[]): number {
+export function dueSinceMs(
+  { record, inbox }: LeasedWorkflow,
+  journal: readonly JournalEntry[],
+  leaseMs: number,
+): number {
   const last = journal.at(-1);
   if (last === undefined) return record.runStartedMs;
-  const wasInterrupted = last.kind === 'attempt' && last.sent !== true;
-  if (wasInterrupted || record.waits.length === 0) return last.atMs;
+  // A step is not overdue while its worker may still hold the lease.
+  if (last.kind === 'attempt' && last.sent !== true) return last.atMs + leaseMs;
+  if (record.waits.length === 0) return last.atMs;
   let dueMs = Infinity;
   for (const { untilMs = Infinity } of record.waits) dueMs = Math.min(dueMs, untilMs);
   for (const item of inbox.items) if (INPUT_KINDS.includes(item.kind)) dueMs = Math.min(dueMs, inbox.confirmedMs(item));
