@@ -50,7 +50,8 @@ function worker(ancestors: Readonly<Record<string, Ancestor>>, outage: Outage = 
     queuedCalls: {
       mayExistFor: () => outage.hasQueuedCalls ?? false,
       check: async () => outage.barrierDelayMs,
-      lastOutageMs: zeroMs + (outage.endedMs ?? -Infinity),
+      // The start of the worker counts as the end of an outage.
+      lastOutageMs: zeroMs + (outage.endedMs ?? 0),
     },
     newest: () => (outage.isOtherService ? undefined : {}),
   } as never);
