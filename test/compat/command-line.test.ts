@@ -17,7 +17,9 @@ it.each(RELEASES.slice(1))(
     const breaks = Object.entries(released).flatMap(([line, before]) => {
       const now = current[line];
       if (now === undefined) return [`${line} is missing`];
-      const isAccepted = (word: string) => now.includes(word) || now.includes(word.replace('required ', ''));
+      // A required argument or flag may become optional.
+      const isAccepted = (word: string) =>
+        now.includes(word) || now.some((each) => word === `required ${each.replace(/ VALUE$/, '')}`);
       return [
         ...before.filter((word) => !isAccepted(word)).map((word) => `${line}: ${word} is missing`),
         ...now
