@@ -2,7 +2,6 @@
 // session settings, advisory locks, LISTEN and named prepared statements are unsafe. Detection changes no session state.
 import { releaseOnArrival, endsWithin } from '../../core/base/waits.js';
 import type { ConnectionSource } from './connection-source.js';
-import type { PgClient } from './pg-driver.js';
 import type { PostgresQuerier } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 
@@ -17,7 +16,7 @@ export type PoolerMode = 'none' | 'session' | 'transaction';
 export async function detectPoolerMode(source: ConnectionSource, first: PostgresConnection): Promise<PoolerMode> {
   const session = await readServerSessionId(first);
   // A pooler invents the process id that it sends at login.
-  if (session.startsWith(`${String((first.client as PgClient).processID)} `)) return 'none';
+  if (session.startsWith(`${String(first.client.processID)} `)) return 'none';
   const connecting = source.connectEvenIfPoolFull();
   connecting.catch(noop);
   try {
