@@ -180,7 +180,7 @@ export class KeptTurns implements EarlierRun {
     return this.#certainTurnsLeft > 0 || (hasEffect(turn) && command.compensate !== undefined);
   }
 
-  /** Corrected code may sleep for another duration, which starts anew. */
+  /** Corrected code may sleep for another duration, which then counts from now. */
   dueMsOf(command: Command): number | undefined {
     const sleep = this.#sleep;
     if (sleep === undefined || command.place !== sleep.place || !(command instanceof SleepCommand)) return undefined;
