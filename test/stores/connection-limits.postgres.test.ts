@@ -114,7 +114,9 @@ test('a store opens spare connections, but no listener, if the pools exceed `max
   expect(await store.get(KEY)).toBeUndefined();
   for (const client of held) client.release();
   await expect.poll(() => role.clock.advanceBy(1_000).then(role.listeners)).toBe(0);
-  expect(await role.poolFindings()).toMatchObject([{ message: expect.stringContaining('does not listen') as string }]);
+  expect(await role.poolFindings()).toMatchObject([
+    { message: expect.stringContaining('wake-ups and results take longer') as string },
+  ]);
 });
 
 test('doctor warns, without failing `--strict`, if a limit leaves no room for one worker', async ({ postgres }) => {
