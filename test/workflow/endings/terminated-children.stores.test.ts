@@ -106,17 +106,18 @@ inVirtualTime(
   },
 );
 
-it.skipIf(isPostgresRun()).each(['client', 'handle'])('the test kit terminates a family through a %s', async (via) => {
-  const test = await testWorkflow(createFamily().definitions);
-  const handle = await test.start('order', { id: 'a', input: null });
-  await test.settled();
-  await (via === 'handle'
-    ? handle.terminate({ children: true })
-    : test.workflows.terminate('order', 'a', { children: true }));
+if (!isPostgresRun())
+  it.each(['client', 'handle'])('the test kit terminates a family through a %s', async (via) => {
+    const test = await testWorkflow(createFamily().definitions);
+    const handle = await test.start('order', { id: 'a', input: null });
+    await test.settled();
+    await (via === 'handle'
+      ? handle.terminate({ children: true })
+      : test.workflows.terminate('order', 'a', { children: true }));
 
-  expect(await statusesOf(test.workflows)).toBe(ENDED);
-  await test.close();
-});
+    expect(await statusesOf(test.workflows)).toBe(ENDED);
+    await test.close();
+  });
 
 /** The child ignores its cancellation for five seconds, and then ships. */
 const late = define('late', (flow) =>
