@@ -18,7 +18,7 @@ const OUTAGE_MS = seconds(10);
 
 /** With transactions enabled, a broker remembers partial acknowledgements of a batch, which these cases do not expect. */
 const DIFFERS_WITH_TRANSACTIONS = /^(key-)?shared: acknowledged messages of a batch are not redelivered if/;
-/** The cases in which Pulsar 3.3 behaves differently from Pulsar 4. See docs/reference/interop.md. */
+/** The cases in which Pulsar 3.3 behaves differently from Pulsar 4. See test/transports/interop/README.md. */
 const DIFFERS_ON_3_3 = [
   /^key-shared: .*(draining|hash ring|without a key are spread|whose key moves)/,
   /^subscribing to a missing partition/,

@@ -1,5 +1,5 @@
 // Messages between this client and others, both ways: every part of a message, batches, codecs, delays, partitions, schemas.
-// See docs/reference/interop.md.
+// See README.md in this folder.
 import { describe, expect } from 'vitest';
 import type { EncodedMessage, ReceivedMessage } from '../../../src/core/message/message.js';
 import type { Subscription } from '../../../src/ports/transport.js';
@@ -316,7 +316,7 @@ describe('partition routing by key in the wire client', () => {
     const routed = await python.produce(pulsar.serviceUrl, other, messages, { routing: 'java' });
     expect(here).toEqual(routed.map(({ partition }) => partition));
     const unrouted = await python.produce(pulsar.serviceUrl, other, messages);
-    expect(here, 'Python now hashes like Java; update docs/reference/interop.md').not.toEqual(
+    expect(here, 'Python now hashes like Java; update docs/reference/message-formats.md').not.toEqual(
       unrouted.map(({ partition }) => partition),
     );
   });

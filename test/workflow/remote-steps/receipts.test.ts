@@ -47,7 +47,7 @@ it('publishes the documented receipt before the handler begins', async () => {
   const { fleet, log, status } = await startShop(compensated);
   await fleet.advanceBy(seconds(1));
 
-  const page = readFileSync('docs/reference/workflow-remote-steps.md', 'utf8');
+  const page = readFileSync('docs/reference/message-formats.md', 'utf8');
   const sample = /```json\n([^`]*hasBegun[^`]*)```/.exec(page)![1]!;
   const { run } = (log[0] as { payload: { run: number } }).payload;
   expect(log).toEqual([JSON.parse(sample.replaceAll('1288490188', String(run))), 'charge']);
