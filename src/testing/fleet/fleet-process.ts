@@ -33,7 +33,11 @@ export interface FleetProcess {
   readonly crash: () => Promise<never>;
 }
 
-/** A config that all workers share, or a function that creates one for each process. */
+/**
+ * A config that all workers share, or a function that creates one for each process. With a plain config, the workers
+ * share its plugins and container, and each calls its hooks. The fleet leaves out the `dashboard` and `healthEndpoint`
+ * plugins, unless the function creates them with `port: 0`.
+ */
 export type FleetRelease =
   | Omit<TestConfig, 'workflowStore'>
   | ((process: FleetProcess) => Omit<TestConfig, 'workflowStore'>);

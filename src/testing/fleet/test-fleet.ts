@@ -57,6 +57,9 @@ const DEPLOY_OPTIONS = {
 
 /**
  * Starts several workers of one release in virtual time, to test deploys, crashes and outages.
+ *
+ * Idle days pass quickly unless the config has `status`. A shutdown does not wait for real I/O, so an `onStop` hook
+ * with real I/O times out. A database outage affects neither attempt stores nor your own calls, such as `outbox.add`.
  * @throws ConfigurationError and PulseworkError, like `testRuntime`.
  * @example
  * await using fleet = await testFleet(releaseA);

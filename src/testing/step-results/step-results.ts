@@ -14,6 +14,10 @@ import { watchResults, type ObserveResult } from './watched-flow.js';
 /**
  * The JSON file that keeps the results of steps and children. Also pass the name of the test if several tests give a
  * workflow the same id and input.
+ *
+ * Tests can share the file, also in parallel. Entries are added and never removed. Copying or returning a part of a
+ * result reads it, but `in` and `Object.keys` do not. If a fixed value is mistaken for a random id or a recent time,
+ * write that value in the file.
  */
 export type StepResultsFile = string | { readonly file: string; readonly test: string };
 

@@ -44,6 +44,7 @@ export interface CrashScenario<Step = RunningStep> {
   readonly definitions: readonly DefinitionOrClass[];
   /** Creates the resolver of workflow and handler classes for each simulated process. @default `new Class()` */
   readonly resolve?: (() => HandlerResolver) | undefined;
+  /** Stubs that replace the named steps. @default none */
   readonly steps?: WorkflowStepStubs<Step> | undefined;
   /** Handlers to run alongside the workflows, such as step workers. Created for each process. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
