@@ -55,6 +55,14 @@ const REHEARSE_OPTIONS = {
  * Checks a new release against the stored workflows, the retained messages, the registered schemas and the running
  * workers. It runs no handler or step, and writes nothing. Workflow methods replay in this process, so only the
  * `pulsework rehearse` command survives one that loops without ever awaiting a `flow` call.
+ *
+ * Every unfinished run is replayed. The other checks use samples:
+ * - Up to 100 of each version's latest 1,000 completed runs, without retries, forks and histories above 1 MiB.
+ * - The latest 10,000 messages of a topic, to find a changed message.
+ * - The latest 200 acknowledged messages, to find changed ids and keys.
+ *
+ * Renamed fields are found only with a validator that reveals its fields, such as Zod 4 or Valibot. Plugins and
+ * `onStart` do not run. Without the admin API, the schema compatibility strategy is taken to be `FULL`.
  * @throws ConfigurationError listing every problem with the config; the reason of `signal`.
  * @example
  * const { ok, findings } = await rehearse(config, wireFromEnv(config.connection));
