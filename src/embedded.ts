@@ -28,6 +28,10 @@ export type { EmbeddedSubscription } from './transports/embedded/embedded-subscr
 
 /**
  * Creates a transport backed by an in-process broker, with transaction support.
+ *
+ * It ignores `compression`, `sendTimeoutMs`, `encryptWith`, `readCompacted`, `subscriptionProperties` and replication.
+ * With a durable store, it rejects `encryptWith`. To run several runtimes on one broker, create an `EmbeddedBroker`,
+ * pass it to each as `broker`, and close it last. Its methods also manage topics.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
  * const runtime = await Runtime.start({ transport: embedded(), handlers: [billing] });

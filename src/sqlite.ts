@@ -76,6 +76,9 @@ export function sqliteMetadataStore(options: SqliteMetadataStoreOptions): Metada
 /**
  * Persists an embedded broker in a SQLite file. Publishes and acknowledgements are synced to disk before they are
  * confirmed. A second process that opens the directory gets STORE_LOCKED. The lock is released on exit or crash.
+ *
+ * Redelivery counts and non-persistent topics do not survive a restart. Space is reused once every subscription has
+ * acknowledged most of a ledger, and a seek then skips the released messages.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
  * const transport = embedded({ store: sqliteStore({ dir: 'data' }) });

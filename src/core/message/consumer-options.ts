@@ -9,7 +9,12 @@ export interface ConsumerOptions {
   readonly priorityLevel?: number | undefined;
   /** Stored with the subscription, unless it already has properties. @default none */
   readonly subscriptionProperties?: Readonly<Record<string, string>> | undefined;
-  /** Reads only the latest message per key from the compacted part of a topic. Exclusive and Failover only. @default false */
+  /**
+   * Reads only the latest message per key from the compacted part of a topic. Exclusive and Failover only. With
+   * `concurrency` above 1, it implies `ordering: 'key'`. Without `ordering`, a retry is skipped once a newer value of
+   * its key has succeeded.
+   * @default false
+   */
   readonly readCompacted?: boolean | undefined;
   /** Replicates the subscription's position to the other clusters of the namespace. @default false */
   readonly replicateSubscriptionState?: boolean | undefined;

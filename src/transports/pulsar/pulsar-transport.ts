@@ -48,6 +48,19 @@ const PLAIN_ISSUER_WARNING =
 
 /**
  * Creates a transport on `pulsar-client`, an optional peer dependency. It loads and connects on first use.
+ *
+ * The connecting guide lists the limits that can lose or stall messages. These apply too:
+ * - `prefetch: 0` and ordered nacks are not supported. The default prefetch is at most 100, and never adapts.
+ * - An empty key arrives as no key, and a binary ordering key is cut at its first zero byte.
+ * - The keys and properties of a message are limited to 32 KiB in total.
+ * - The delivery times of other clients are honoured only on Shared and Key_Shared.
+ * - A nack adds at least 100 ms to the retry delay. A disconnect just after it can use up one extra attempt.
+ * - Retrying a chunked message on Shared or Key_Shared reconnects that partition's consumer.
+ * - A frozen broker can go unnoticed for a minute, and a reconnect can take as long.
+ * - Only the default limit of 50,000 unacknowledged messages per consumer is detected.
+ * - With your own `client`, connection errors and discarded entries appear only in that client's log.
+ * - The client creates the partitions of a topic again if it is deleted by force, so stop the workers first.
+ * - The process can outlive `drain()` by `operationTimeoutMs` if a producer or consumer is being opened.
  * @throws ConfigurationError if an option is invalid.
  * @example
  * const transport = pulsar({ serviceUrl: 'pulsar://localhost:6650' });

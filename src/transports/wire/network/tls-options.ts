@@ -12,11 +12,15 @@ export interface TlsOptions {
   readonly ca?: string | Buffer | readonly (string | Buffer)[] | undefined;
   /** The client certificate in PEM format, for mutual TLS. Requires its private `key`. */
   readonly cert?: string | Buffer | undefined;
+  /** The private key of `cert`, in PEM format. */
   readonly key?: string | Buffer | undefined;
-  /** Paths to use instead of `ca`, `cert` and `key`. The files are read again for each new connection. */
+  /** The path of `ca`. This file, `certFile` and `keyFile` are read again for each new connection. */
   readonly caFile?: string | undefined;
+  /** The path of `cert`. */
   readonly certFile?: string | undefined;
+  /** The path of `key`. */
   readonly keyFile?: string | undefined;
+  /** The passphrase of the private key. */
   readonly passphrase?: string | undefined;
   /** Whether the broker's certificate must match the host name. @default true */
   readonly verifyHostName?: boolean | undefined;
