@@ -37,6 +37,9 @@ import { WorkflowMetrics } from './workflow-metrics.js';
 /**
  * Creates tracing and metrics for one runtime. Register an OpenTelemetry SDK before starting the runtime. Without one,
  * it logs a warning and records nothing.
+ *
+ * Telemetry errors are logged and never affect messages. The attempts of a message are sibling spans. A message
+ * without a trace context keeps one trace only on one worker, unless its handler has `retryTopic`.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
  * const runtime = await Runtime.start({ transport, handlers, telemetry: openTelemetry() });
