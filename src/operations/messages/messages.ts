@@ -151,7 +151,14 @@ export class Messages {
     });
   }
 
-  /** Runs a handler in this process on retained messages. No subscription receives them again. */
+  /**
+   * Runs a handler in this process on retained messages. No subscription receives them again.
+   *
+   * A message keeps its id and publish time. Without `again`, `idempotent` publishes its recorded outputs again, with
+   * their original ids. With `again`, a trigger replaces an ended run and its history, whatever `idReuse` says. An
+   * unfinished run continues and makes the replay incomplete, so repeat the replay with its `replayId` later. With
+   * `newest`, a run that began after `until` is never replaced.
+   */
   replay(options: ReplayOptions): Promise<ReplayResult> {
     return this.replayWith([], options);
   }
