@@ -87,7 +87,7 @@ it.each<[string, string, object]>([
   ['options', 'deliveryPause', defaultsOf(DELIVERY_PAUSE_OPTIONS)],
   ['options', 'transactional', DEFAULT_TRANSACTIONAL_OPTIONS],
   ['options', 'Runtime.start', { ...runtimeDefaults, telemetry, attemptStore, outbox }],
-  ['transports', 'wire', DEFAULT_WIRE_OPTIONS],
+  ['../guides/connecting', 'Connection options', DEFAULT_WIRE_OPTIONS],
   ['workflows', 'Workflows.start', DEFAULT_WORKFLOWS_OPTIONS],
   ['wire-client', 'Publisher options', DEFAULT_WIRE_PUBLISHER],
   ['wire-client', 'Batching', DEFAULT_BATCHING],

@@ -24,17 +24,12 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     healthEndpoint: ['HealthEndpointOptions'],
   },
   'tables-and-broadcasts': { table: ['TableOptions'], 'Table health': ['TableHealth'] },
-  transports: {
-    wire: ['WireOptions'],
-    TLS: ['TlsOptions'],
-    Authentication: ['BasicAuthenticationOptions'],
-  },
   stores: {
     PostgreSQL: ['PostgresStoreOptions', 'PostgresAttemptOptions', 'PostgresOutboxOptions'],
     SQLite: ['SqliteTableOptions', 'SqliteAttemptOptions', 'SqliteUserDatabaseOptions'],
     File: ['FileAttemptStoreOptions'],
   },
-  telemetry: { Options: ['OpenTelemetryOptions'], consoleLogger: ['ConsoleLoggerOptions'] },
+  telemetry: { Options: ['OpenTelemetryOptions'] },
   workflows: {
     'Defining a workflow': ['WorkflowOptions'],
     'Workflows.start': ['WorkflowsOptions'],
@@ -58,11 +53,6 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
   },
   'workflow-steps': { Steps: ['StepOptions', 'StepPolicy', 'StepContext'] },
   'workflow-remote-steps': { 'Remote steps': ['RemoteStep', 'StepFailureOptions'] },
-  'workflow-testing': {
-    testWorkflow: ['TestWorkflowOptions'],
-    replayHistory: ['ReplayHistoryOptions'],
-    workflowCrashes: ['CrashScenario', 'CrashOptions'],
-  },
   'workflow-streams': { Reading: ['StreamOptions'] },
   'workflow-schedules': {
     'Schedule options': ['ScheduleOptions'],
@@ -74,8 +64,12 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     tailTopic: ['TailOptions'],
     provision: ['ProvisionOptions'],
   },
-  '../guides/client-options': { 'Consumer options': ['ConsumerOptions'], 'Producer options': ['ProducerOptions'] },
-  '../guides/dashboard': { Options: ['DashboardOptions', 'Dashboard'] },
+  '../guides/connecting': {
+    'Connection options': ['WireOptions'],
+    'Consumer options': ['ConsumerOptions'],
+    'Producer options': ['ProducerOptions'],
+  },
+  '../guides/dashboard': { Options: ['DashboardOptions'] },
   '../guides/nestjs': { 'Run a handler': ['PulseworkModuleOptions'] },
   '../guides/schemas': {
     'Choose a codec': ['KeyValueOptions'],
@@ -157,4 +151,21 @@ it('option types that the manual does not cover have a docstring on every option
 
   expect(exported).toContain('BrokerOptions');
   expect(bare).toEqual([]);
+});
+
+it.each([
+  'TlsOptions',
+  'BasicAuthenticationOptions',
+  'ConsoleLoggerOptions',
+  'TestWorkflowOptions',
+  'ReplayHistoryOptions',
+  'CrashScenario',
+  'CrashOptions',
+  'Dashboard',
+])('every member of %s has a docstring', (type) => {
+  const members = declarationsOf(type);
+  const bare = members.filter((member) => ts.getJSDocCommentsAndTags(member).length === 0);
+
+  expect(members).not.toEqual([]);
+  expect(bare.map(({ name }) => name?.getText())).toEqual([]);
 });

@@ -41,6 +41,7 @@ export type CrashEvent = { readonly afterMs: number; readonly workflow: Workflow
 
 /** A scenario to test. Create it anew for each run, so that side effects do not carry over. */
 export interface CrashScenario<Step = RunningStep> {
+  /** The workflows that each simulated process runs. */
   readonly definitions: readonly DefinitionOrClass[];
   /** Creates the resolver of workflow and handler classes for each simulated process. @default `new Class()` */
   readonly resolve?: (() => HandlerResolver) | undefined;
@@ -48,6 +49,7 @@ export interface CrashScenario<Step = RunningStep> {
   readonly steps?: WorkflowStepStubs<Step> | undefined;
   /** Handlers to run alongside the workflows, such as step workers. Created for each process. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
+  /** The starts, signals and cancellations to send, each at its `afterMs`. */
   readonly events: readonly CrashEvent[];
   /** The maximum time needed after the last event, including crash recovery. @default 10 minutes */
   readonly lastsMs?: number | undefined;
