@@ -1,4 +1,4 @@
-// The recipes of docs/guides/migrating-from-pulsar-client.md on three workers.
+// The migration from pulsar-client in docs/guides/coming-from.md on three workers.
 import { minutes, type SubscriptionType } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { expect, it } from 'vitest';
