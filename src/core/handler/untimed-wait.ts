@@ -13,6 +13,10 @@ type RunSignal = AbortSignal & { [UNTIMED_WAITS]?: () => UntimedWaits };
 /**
  * Awaits `wait`, and stops the timeouts of a handler run or step attempt meanwhile. Use it to wait for a turn at a
  * shared limit. It rejects with the signal's reason as soon as the signal aborts, as at the shutdown deadline.
+ *
+ * It stops `timeoutMs`, `ackTimeoutMs` and `heartbeatTimeoutMs`. The timeouts of workflows, scopes, remote steps and Pulsar
+ * transactions keep counting. The run keeps its concurrency slot, and its database transaction if it has `effects`. In a
+ * batch handler, a wait with any one delivery applies to the whole call.
  * @param run the delivery or the step, or any object with its `signal`
  * @example
  * await waitUntimed(delivery, limiter.nextTurn());
