@@ -1,5 +1,16 @@
 // The recipes of docs/guides/retries.md on three workers.
-import { defer, fixedBackoff, hours, minutes, on, poison, retryAfter, seconds, success } from 'pulsework';
+import {
+  defer,
+  dependencyDown,
+  fixedBackoff,
+  hours,
+  minutes,
+  on,
+  poison,
+  retryAfter,
+  seconds,
+  success,
+} from 'pulsework';
 import { memoryAttemptStore } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import { HANDLER_EVENTS } from './events.js';
@@ -149,4 +160,30 @@ it("the guide's handler for a client that throws only an abort error rides out a
   await fleet.advanceBy(minutes(3));
 
   expect([bank.charged.toSorted(), fleet.deadLetters(orders)]).toEqual([ORDERS, []]);
+});
+
+it('a release that returns poison frees the key of a message that always hangs', async () => {
+  const hanging = ORDERS[0]!;
+  const charged: string[] = [];
+  const options = { type: 'key-shared', ordering: 'key', timeoutMs: seconds(20) } as const;
+  const fleet = await startFleet(({ sleep }) =>
+    billing(
+      ({ signal }) =>
+        sleep(hours(1), signal).then(
+          () => success(),
+          () => dependencyDown('bank'),
+        ),
+      options,
+    ),
+  );
+  for (const id of ORDERS) await fleet.publish(orders, id, { key: 'account' });
+  await fleet.advanceBy(minutes(15));
+  expect(fleet.deadLetters(orders)).toEqual([]);
+
+  const charge = collectInto(charged);
+  await fleet.deploy(billing((order) => (order.payload === hanging ? poison('it hangs') : charge(order)), options));
+  await fleet.advanceBy(minutes(1));
+
+  expect(charged).toEqual(ORDERS.slice(1));
+  expect(fleet.deadLetters(orders)).toMatchObject([{ reason: 'it hangs' }]);
 });
