@@ -29,9 +29,11 @@ export interface PublishJsonOptions {
   readonly declaration?: Topic<never> | undefined;
   /** Whether to run the validator of `declaration`. @default true */
   readonly validate?: boolean | undefined;
+  /** The key of every message. */
   readonly key?: string | undefined;
   /** The field that holds each message's key, such as `customer.id`. */
   readonly keyField?: string | undefined;
+  /** The properties of every message. */
   readonly properties?: Readonly<Record<string, string>> | undefined;
   /** Whether input that is a JSON array has one message per element. @default true */
   readonly split?: boolean | undefined;
@@ -41,6 +43,7 @@ export interface PublishJsonOptions {
   readonly dryRun?: boolean | undefined;
   /** Stops before the next record. */
   readonly signal?: AbortSignal | undefined;
+  /** Receives the number of records so far. */
   readonly onProgress?: ((count: number) => void) | undefined;
 }
 

@@ -34,6 +34,9 @@ const NOT_A_DEAD_LETTER_TEXT =
 /**
  * The dead letters of an application. Each call streams the letters that exist when it begins, in bounded memory. Only one
  * call at a time can use a dead letter topic. Another waits for 60 s and then fails with CONSUMER_BUSY.
+ *
+ * A filtered redrive or purge moves some of the remaining letters to the end of their topic, because a broker cannot
+ * remember every acknowledgement. A moved letter keeps its id and failure time. A crash during a move can duplicate it.
  * @example
  * const letters = new DeadLetters({ transport, handlers: [chargeOrder] });
  * await letters.redrive({ cause: 'redeliveries-exhausted', ratePerSecond: 50 });
@@ -90,6 +93,7 @@ export class DeadLetters {
   /**
    * Returns the letters of an export to their dead letter topics, with their ids and failure times, which undoes a purge.
    * It skips letters that are still there, and stops at the first invalid line. Check `failure` in the result.
+   * It rejects a line whose `payload` was edited. To change a payload, pass it to `redrive`.
    */
   async import(options: DeadLetterImportOptions): Promise<DeadLetterImportResult> {
     return new LetterImport(this.#startPlan, this.#transport, options).run();
@@ -132,6 +136,10 @@ export class DeadLetters {
   /**
    * Delivers letters again, with new attempts. A letter is removed only after its replacement is confirmed, so the call can
    * be repeated after an error or a crash. If `signal` aborts, running handlers finish and the result is `interrupted`.
+   *
+   * The `handler` route starts and closes the telemetry and the plugins that have message hooks, so do not share those
+   * instances with a running worker. Call the config's `onStart` and `onStop` yourself. The `source` route skips a letter
+   * whose handler no longer reads the topic, and the `retry-topic` route one whose handler has another retry topic now.
    */
   async redrive(options: RedriveOptions = {}): Promise<DeadLetterResult> {
     checkQuery('redrive', options);

@@ -18,9 +18,11 @@ export interface DeadLetterQuery {
   readonly topic?: string | undefined;
   /** The subscription that retains the letters of `topic`. @default the handler's `deadLetterSubscription` */
   readonly subscription?: string | undefined;
+  /** The ids that `list` returns. */
   readonly ids?: readonly string[] | undefined;
   /** `null` selects the letters that have no handler. */
   readonly handler?: string | null | undefined;
+  /** Why the message was dead-lettered, such as `poison` or `undecodable`. */
   readonly cause?: string | undefined;
   /** The fingerprint of a group, or the `pulsework-fingerprint` property, which several groups may share. */
   readonly fingerprint?: string | undefined;
@@ -36,6 +38,7 @@ export interface DeadLetterQuery {
   readonly limit?: number | undefined;
   /** Ignores letters that arrived after the dry run that returned this snapshot. @default the start of the call */
   readonly snapshot?: DeadLetterSnapshot | undefined;
+  /** Cancels the call. */
   readonly signal?: AbortSignal | undefined;
   /** Called at most every 100 ms, and once at the end, even after an error. */
   readonly onProgress?: ((progress: DeadLetterProgress) => void) | undefined;
