@@ -26,6 +26,10 @@ const IMPORT_HINT_BY_SCHEMA_TYPE: Readonly<Record<string, string>> = {
 
 /**
  * Creates a codec that reads any topic. A message without a schema is read as JSON if possible, otherwise as bytes.
+ *
+ * AVRO is read as by `avroCodec`, JSON with every field that was written, PROTOBUF_NATIVE in Protobuf's JSON mapping and
+ * PROTOBUF as bytes. DATE, TIME and TIMESTAMP become a `Date`, and INSTANT and the LOCAL types an ISO 8601 string. To
+ * publish with a topic's latest schema, pass `await transport.schemaOf(name)` to the codec's `codecFor`.
  * @param formats the formats that need an optional package. JSON, KeyValue and primitive schemas are built in.
  * @example
  * const events = topic('events', { codec: autoCodec(avroFormat, protobufFormat) });

@@ -13,7 +13,9 @@ import {
 import { loadedFormatBySchemaType, createSchemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 
 /**
- * Creates a codec for Pulsar's AVRO schema from a validator or an Avro definition.
+ * Creates a codec for Pulsar's AVRO schema from a validator or an Avro definition. The schema is derived from the type that
+ * the validator accepts. A missing optional field is written as `null`. A logical type without a JavaScript form, and a
+ * timestamp that a `Date` cannot hold, are read as the underlying type.
  * @throws ConfigurationError if the definition is invalid or a field cannot be expressed in Avro.
  * @example
  * const orders = topic('orders', { payload: Order, codec: avroCodec(Order, { name: 'com.acme.Order' }) });

@@ -16,7 +16,8 @@ import { convertValue, type ValueBuilder } from './record-values.js';
 import { createSchemaCodec, type SchemaCodec, type SchemaFormat } from './schema-codec.js';
 
 /**
- * Creates a codec for Pulsar's JSON schema from a validator or an Avro definition.
+ * Creates a codec for Pulsar's JSON schema from a validator or an Avro definition. It reads only the declared fields. A
+ * timestamp without a zone is read as UTC, with one process warning.
  * @throws ConfigurationError if the definition is invalid or a field cannot be expressed in it.
  * @example
  * const orders = topic('orders', { payload: Order, codec: jsonSchemaCodec(Order, { name: 'com.acme.Order' }) });
