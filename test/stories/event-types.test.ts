@@ -24,6 +24,7 @@ import { Messages, rehearse } from 'pulsework/operations';
 import type { FleetProcess, FleetRelease, TestFleet } from 'pulsework/testing';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
+import { sectionOf } from '../architecture/markdown.js';
 import { HANDLER_EVENTS } from './events.js';
 import { receipts, withLetters } from './shop.js';
 import { ids, startFleet } from './story.js';
@@ -139,6 +140,27 @@ describe('add a type', () => {
       new Messages({ ...config, transport }).replay({ handler: 'orders', since: new Date(0) }),
     );
     expect(histories()).toEqual(['created,paid,refunded']);
+  });
+
+  it("the guide's replay refunds each order once, although new workers have refunded some", async () => {
+    const command = /^npx pulsework replay .*/m.exec(sectionOf('docs/guides/event-types.md', 'Add a type'))![0];
+    const { release, histories } = shop();
+    const store = memoryIdempotencyStore();
+    const key = ({ payload }: Delivery<Event>) => `${payload.type}/${payload.id}`;
+    const once = idempotent(events, { key, scope: 'ledger', store, ttlMs: days(1) });
+    const next = release(ALL_TYPES, { unmatched: 'skip', idempotent: once });
+    const fleet = await startFleet(release(OLD_TYPES, { unmatched: 'skip', idempotent: once }));
+    await fleet.deploy(next, { workers: 2 });
+    await send(fleet, ALL_TYPES);
+    expect(histories().toSorted()).toEqual(['created,paid', 'created,refunded,paid']);
+
+    await fleet.deploy(next);
+    const selection = { types: [/--type (\S+)/.exec(command)![1]!], again: command.includes('--again') };
+    await fleet.operate((config, transport) =>
+      new Messages({ ...config, transport }).replay({ handler: 'orders', since: new Date(0), ...selection }),
+    );
+
+    expect(histories().toSorted()).toEqual(['created,paid,refunded', 'created,refunded,paid']);
   });
 });
 
