@@ -125,6 +125,7 @@ export interface TableHealth {
   readonly invalidKeys: number;
   /** The estimated size, which `maxBytes` limits. */
   readonly bytes: number;
+  /** The table's memory limit. */
   readonly maxBytes: number;
   /** For how many milliseconds the table has been behind its topic. 0 while it keeps up. */
   readonly lagMs: number;

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/broadcasts.md on three workers.
+// The broadcasts of docs/guides/tables.md on three workers.
 import {
   defineHandler,
   minutes,

@@ -113,6 +113,9 @@ export class DeclaredTable implements Table {
 /**
  * Declares a table, which keeps the latest value of each key of a topic in every worker's memory. A tombstone deletes
  * its key. List the table in `tables` of the handlers that read it, or of the config.
+ *
+ * The topic must be a persistent classic topic. A message without a key is ignored, and iteration yields a binary key as
+ * base64. A handler that lists the table and consumes its topic waits up to 5 s until the table has applied its message.
  * @throws ConfigurationError if `topic` is not a topic or an option is invalid.
  * @example
  * const prices = table(topic('prices', { payload: z.number(), tombstones: true }));
