@@ -43,8 +43,8 @@ const RATE_LIMIT_OPTIONS = {
  * Creates a plugin that limits how many handler runs start per second.
  *
  * A waiting run occupies a `concurrency` slot, but the wait counts towards neither `timeoutMs` nor `ackTimeoutMs`. A pause
- * or the shutdown deadline stops a waiting run without counting an attempt. Each delivery of a batch needs a token, so a `burst` below
- * `maxMessages` can produce smaller batches.
+ * or the shutdown deadline stops a waiting run without counting an attempt. Each delivery of a batch needs a token, so a batch
+ * can start before it is full.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
  * const plugins = [rateLimit({ perSecond: 50 })];

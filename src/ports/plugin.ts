@@ -16,7 +16,7 @@ export interface Plugin {
   /**
    * Called on each attempt before the payload is decoded, except for workflow events. Returns the payload to decode, or
    * undefined to keep it. Plugins are called in reverse order, so that each can undo its `aroundPublish`. An error fails
-   * the attempt.
+   * the attempt, and `timeoutMs` and `onError` apply. The hook also runs for workflow triggers and for the values of tables.
    */
   onReceive?(received: ReceiveCall): Uint8Array | null | undefined | Promise<Uint8Array | null | undefined>;
   /** Wraps each run of a handler. Call `next` at most once; not calling it replaces the handler. */
@@ -37,7 +37,13 @@ export interface Plugin {
    * synchronous. An error fails the call or the attempt.
    */
   onCreate?(creation: Creation): Readonly<Record<string, string | undefined>> | undefined;
-  /** Wraps each publish, except to retry and dead letter topics. For an outbox message it runs in the relay. */
+  /**
+   * Wraps each publish, except to retry and dead letter topics. For an outbox message it runs in the relay.
+   *
+   * The hooks for the messages of one `success()` run together, and `next` waits for the earlier messages of its topic. It
+   * rejects with DELIVERY_PUT_OFF if the hook of an earlier message fails or takes too long. A hook that holds a lock
+   * around `next` should therefore take it before any other asynchronous work.
+   */
   aroundPublish?(message: PublishRequest, next: (message: PublishRequest) => Promise<void>): Promise<void>;
   /** Called after everything is open and before the first delivery. Throwing fails startup. */
   onStart?(runtime: RuntimeControl): void | Promise<void>;
