@@ -20,6 +20,7 @@ import { readJsonRecords, type JsonRecord } from './json-input.js';
 import { InputError, type ByteSource } from './text-lines.js';
 
 export interface PublishJsonOptions {
+  /** The caller closes it. */
   readonly transport: Transport;
   /** A short or full topic name. */
   readonly topic: string;

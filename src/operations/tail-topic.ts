@@ -12,6 +12,7 @@ import type { WireTransport } from '../transports/wire/wire-transport.js';
 import { loadAutoCodec } from './installed-codec.js';
 
 export interface TailOptions {
+  /** A `wire()` transport. The caller closes it. */
   readonly transport: WireTransport;
   /** A short or full topic name. All partitions are read. */
   readonly topic: string;

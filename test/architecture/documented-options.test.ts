@@ -23,7 +23,6 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     explain: ['ExplainOptions'],
     healthEndpoint: ['HealthEndpointOptions'],
   },
-  'tables-and-broadcasts': { table: ['TableOptions'], 'Table health': ['TableHealth'] },
   stores: {
     PostgreSQL: ['PostgresStoreOptions', 'PostgresAttemptOptions', 'PostgresOutboxOptions'],
     SQLite: ['SqliteTableOptions', 'SqliteAttemptOptions', 'SqliteUserDatabaseOptions'],
@@ -57,12 +56,6 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
   'workflow-schedules': {
     'Schedule options': ['ScheduleOptions'],
     'Trigger options': ['StartOnOptions', 'SignalOnOptions'],
-  },
-  operations: {
-    DeadLetters: ['DeadLettersOptions', 'DeadLetterQuery', 'PurgeOptions', 'RedriveOptions'],
-    publishJson: ['PublishJsonOptions'],
-    tailTopic: ['TailOptions'],
-    provision: ['ProvisionOptions'],
   },
   '../guides/connecting': {
     'Connection options': ['WireOptions'],
@@ -162,6 +155,15 @@ it.each([
   'CrashScenario',
   'CrashOptions',
   'Dashboard',
+  'TableOptions',
+  'TableHealth',
+  'DeadLettersOptions',
+  'DeadLetterQuery',
+  'PurgeOptions',
+  'RedriveOptions',
+  'PublishJsonOptions',
+  'TailOptions',
+  'ProvisionOptions',
 ])('every member of %s has a docstring', (type) => {
   const members = declarationsOf(type);
   const bare = members.filter((member) => ts.getJSDocCommentsAndTags(member).length === 0);
