@@ -1,6 +1,6 @@
 // A month-end closing. The parent starts a child workflow for each account and waits for all of them. It reports failed
 // accounts, and leaves the month open if most of them fail.
-import { topic } from 'pulsework';
+import { PulseworkError, topic } from 'pulsework';
 import { defineWorkflow, type StepOutcome } from 'pulsework/workflow';
 import { z } from 'zod';
 
@@ -47,7 +47,8 @@ export function monthClosing(books: Books) {
       const balances = await flow.all(
         accounts.map((account) =>
           flow.child(statement, { month, account }, { id: `${month}/${account}` }).catch((error: unknown) => {
-            if (flow.cancelled.aborted) throw error; // the parent was cancelled; the account did not fail
+            // Any other error, such as the cancellation of the parent, is not a failure of this account.
+            if (!(error instanceof PulseworkError) || error.code !== 'WORKFLOW_FAILED') throw error;
             failed.push(account);
             return 0;
           }),

@@ -16,7 +16,7 @@ import type { Rule } from './rule.js';
 
 const MESSAGE =
   'This `catch` also catches a cancellation, so a cancelled workflow continues. ' +
-  'Begin it with `if (flow.cancelled.aborted) throw error`, or rethrow every error that you do not expect.';
+  'Rethrow every error that you do not expect, such as any whose `code` is not `WORKFLOW_STEP_FAILED`.';
 
 /** The names of imported functions that are taken to rethrow. */
 const RETHROWING_NAME = /throw|assert|raise|reject|cancel|^(ensure|expect)/i;

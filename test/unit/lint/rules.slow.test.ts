@@ -30,7 +30,7 @@ it.each([
   ['`forEach` does not wait', 'Use a `for...of` loop'],
   ['`flow.uuid()` is called inside a step', 'Call it before the step'],
   ['`process.env.FEE` comes', '`await flow.step(name, () => process.env.FEE)`'],
-  ['This `catch`', 'if (flow.cancelled.aborted) throw error'],
+  ['This `catch`', 'whose `code` is not `WORKFLOW_STEP_FAILED`'],
 ])('the message that begins with "%s" says what to write instead', (start, advice) => {
   expect(problems.find(({ message }) => message.startsWith(start))?.message).toContain(advice);
 });
