@@ -94,7 +94,8 @@ export function patchFindings(usage: PatchUsage, workflow: string): RehearsalFin
       },
     ];
   if (patched > 0) {
-    const fix = 'once every worker has the patch, remove the condition and move the name to "patches.retired"';
+    const fix =
+      'once every worker has the patch and no older run will be retried, remove the condition and move the name to "patches.retired"';
     return [{ check, status: 'info', message: `${patch} can now be retired`, fix }];
   }
   const past = Object.entries(unrecordedByTurn).flatMap(([turn, runs]) =>

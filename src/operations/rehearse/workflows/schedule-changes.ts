@@ -55,7 +55,7 @@ export function scheduleChangeFindings(
       );
     return warning(
       `would be replaced by ${shown(successor.key.id)}, and both would tick during the rollout`,
-      'keep the id, or deploy between two ticks',
+      'keep the id; with a new one, a rollback can also repeat a tick',
     );
   });
 }
