@@ -293,7 +293,9 @@ export interface WriteAnswer {
 }
 
 export interface WorkflowFilter {
+  /** @default workflows of any name */
   readonly name?: string | undefined;
+  /** @default workflows with any status */
   readonly status?: WorkflowStatus | undefined;
   /** All of these attributes must match. */
   readonly attributes?: Readonly<Record<string, string>> | undefined;
@@ -305,6 +307,7 @@ export interface WorkflowFilter {
   readonly order?: 'oldest' | 'newest' | undefined;
   /** The last record of the previous page. */
   readonly after?: Pick<WorkflowRecord, 'createdMs' | 'name' | 'id'> | undefined;
+  /** The maximum number of records. `workflows.list` defaults to 100. */
   readonly limit: number;
 }
 

@@ -15,6 +15,7 @@ import type { ClientHost } from './client-host.js';
 export interface StartOptions<In = unknown> {
   /** A business id, such as an order id. Only one workflow can exist for each name and id. */
   readonly id: string;
+  /** Must match the workflow's `input` schema. */
   readonly input: In;
   /** Search attributes for `list`. @default none */
   readonly attributes?: Readonly<Record<string, string>> | undefined;
@@ -35,6 +36,7 @@ export interface StartOptions<In = unknown> {
 export interface SignalWithStartOptions<In = unknown, Name = string, Payload = unknown> extends StartOptions<In> {
   /** The name of the signal. */
   readonly signal: Name;
+  /** The payload of the signal. @default none */
   readonly payload?: Payload;
 }
 

@@ -63,7 +63,9 @@ export type StreamEvent<Chunk = unknown> = {
 
 /** Controls and inspects one workflow. Its successor is `ExtendedHandle`. @advanced */
 export interface WorkflowHandle<Out = unknown> {
+  /** The name of the workflow's definition. */
   readonly name: string;
+  /** The id with which the workflow was started. */
   readonly id: string;
   /**
    * Waits for the workflow's result. Keeps waiting while the store is down.

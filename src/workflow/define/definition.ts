@@ -31,6 +31,7 @@ export interface WorkflowOptions<
 > {
   /** A positive integer. Running workflows keep their version; new workflows use the highest one. */
   readonly version: number;
+  /** Schema for the input. The history records its output. */
   readonly input: I;
   /**
    * The patches that this code knows. A worker leaves a run with any other patch to the workers that know it.
@@ -310,6 +311,7 @@ export interface SignalOptions<S extends StandardSchemaV1 | undefined> {
 export interface ChildOptions {
   /** The child's workflow id. @default derived from the parent's name, id, run and command number */
   readonly id?: string | undefined;
+  /** Search attributes of the child. @default none */
   readonly attributes?: Readonly<Record<string, string>> | undefined;
 }
 
@@ -363,6 +365,7 @@ export interface ExternalWorkflow<W = string> {
 }
 
 export interface FailureOptions {
+  /** The original error. If a step threw it, a retry runs that step again. @default none */
   readonly cause?: unknown;
 }
 
@@ -428,7 +431,8 @@ export interface Flow {
   /** Sleeps durably and never wakes early. @param until a duration in milliseconds, or a date */
   sleep(name: string, until: number | Date): Promise<void>;
   /**
-   * Waits for the next unconsumed signal with this name, in arrival order. Returns `undefined` after `timeoutMs`.
+   * Waits for the next unconsumed signal with this name, in arrival order. Returns `undefined` after `timeoutMs`,
+   * and for a signal without a payload. A signal that fails its schema is dropped with a warning.
    *
    * @example
    * const approval = await flow.signal('approved', { payload: Approval, timeoutMs: days(2) });
@@ -444,7 +448,8 @@ export interface Flow {
   ): Promise<SignalPayload<S>>;
   /**
    * Starts a child workflow and waits for its result. Rejects with WORKFLOW_FAILED unless the child completes. If the
-   * parent fails or is cancelled, pending children are cancelled.
+   * parent fails or is cancelled, pending children are cancelled. A finished child in the same store outlives
+   * `retentionMs` until its parent completes, continues as new or expires.
    */
   child<W extends WorkflowReference>(
     workflow: W,
@@ -481,7 +486,8 @@ export interface Flow {
   failure(message: string, options?: FailureOptions): WorkflowError;
   /**
    * Restarts the workflow with new input and an empty journal. Unconsumed signals carry over; compensations do not. The
-   * promise never resolves, so `return` it. In a cancelled workflow it rejects with WORKFLOW_CANCELLED.
+   * promise never resolves, so `return` it. In a cancelled workflow it rejects with WORKFLOW_CANCELLED. The new run
+   * uses the highest version that accepts the input. If none does, the workflow is blocked.
    */
   continueAsNew(input: unknown): Promise<never>;
 }

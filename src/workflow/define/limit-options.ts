@@ -13,7 +13,11 @@ export interface WorkflowLimit {
 
 /** Limits across all workers. Workflows beyond them wait in a durable queue. */
 export interface WorkflowLimits<Input = unknown> extends WorkflowLimit {
-  /** Limits that apply separately to each key, such as a tenant. @default none */
+  /**
+   * Limits that apply separately to each key, such as a tenant. A key has up to 256 characters, and a workflow keeps
+   * the key under which it was queued. If `key` throws, the workflow is blocked.
+   * @default none
+   */
   readonly perKey?: (WorkflowLimit & { key(input: Input): string }) | undefined;
 }
 

@@ -17,7 +17,8 @@ export interface ScheduleOptions<In = unknown> {
   readonly attributes?: Readonly<Record<string, string>> | undefined;
   /**
    * What a tick does while a workflow of the schedule is unfinished: start anyway, start nothing, wait for its end, or cancel
-   * it and wait for its end.
+   * it and wait for its end. Up to 100 ticks can wait, and `catchUp` decides about the rest. Triggered, retried and forked
+   * workflows count as unfinished, but do not wait themselves.
    * @default 'allow'
    */
   readonly overlap?: (typeof OVERLAP_POLICIES)[number] | undefined;
