@@ -55,13 +55,12 @@ it.each(mistakes)('in a new project, $rule reports $title, and accepts the corre
   expect(rulesIn(`right-${index}.ts`)).toEqual([]);
 });
 
-it('the reference shows the rules and the oxlint version of a new project', () => {
-  const setup = sectionOf('docs/reference/lint-rules.md', 'oxlint');
+it('the workflow guide shows the rules and the oxlint version of a new project', () => {
+  const setup = sectionOf('docs/guides/workflows.md', 'Set up the lint rules');
   const shown = JSON.parse(/```json\n(.*?)```/s.exec(setup)?.[1] ?? '') as { rules: object };
   const { jsPlugins, rules } = JSON.parse(DEFAULT_TEMPLATE.settingsFiles['.oxlintrc.json']!) as Record<string, unknown>;
-  const explained = textOf('docs/reference/lint-rules.md').match(/(?<=^### `)[\w-]+/gm) ?? [];
 
   expect(shown).toEqual({ jsPlugins, rules });
-  expect(explained.map((rule) => `pulsework/${rule}`)).toEqual(Object.keys(shown.rules));
+  expect(new Set(mistakes.map(({ rule }) => `pulsework/${rule}`))).toEqual(new Set(Object.keys(shown.rules)));
   expect(setup).toContain(`oxlint@${DEFAULT_TEMPLATE.devDependencies['oxlint']}`);
 });
