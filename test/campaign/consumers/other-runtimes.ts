@@ -13,7 +13,9 @@ import { env, run } from '../../consumer/consumer-lab.js';
 import { PostgresServer } from '../../support/servers/postgres/postgres-server.js';
 
 const NEXT = 'node_modules/next/dist/bin/next';
-const GUIDE_SAMPLES = ['contracts', 'cancel-order', 'connection'].map((name) => `docs/guides/http-api/${name}.ts`);
+const GUIDE_SAMPLES = ['contracts', 'cancel-order', 'connection'].map(
+  (name) => `docs/guides/workflow-client/${name}.ts`,
+);
 
 type Check = (project: string, serviceUrl: string) => Promise<void>;
 
