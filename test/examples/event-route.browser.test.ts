@@ -64,7 +64,9 @@ it.for([
     if (url === undefined) return context.skip(NO_NGINX);
 
     await workflows.start(agent, { id: 'chat-1', input: 'Why?' });
-    const script = /```js\n(.*?)```/s.exec(sectionOf('docs/guides/ai-agent.md', 'Show the tokens in a browser'))?.[1];
+    const script = /```js\n(.*?)```/s.exec(
+      sectionOf('docs/guides/workflow-streams.md', 'Show the tokens in a browser'),
+    )?.[1];
     const page = await browser.newPage();
     onTestFinished(() => page.close());
     const body = `<p id="answer"></p><script>${script}</script>`;

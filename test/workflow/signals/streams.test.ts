@@ -1,4 +1,4 @@
-// The rules of docs/reference/workflow-streams.md, on one worker in virtual time.
+// The rules of docs/guides/workflow-streams.md, on one worker in virtual time.
 import { Runtime, defineHandler, seconds, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
