@@ -88,7 +88,7 @@ it.each<[string, string, object]>([
   ['options', 'transactional', DEFAULT_TRANSACTIONAL_OPTIONS],
   ['options', 'Runtime.start', { ...runtimeDefaults, telemetry, attemptStore, outbox }],
   ['../guides/connecting', 'Connection options', DEFAULT_WIRE_OPTIONS],
-  ['workflows', 'Workflows.start', DEFAULT_WORKFLOWS_OPTIONS],
+  ['../guides/workflow-operations', 'Worker options', DEFAULT_WORKFLOWS_OPTIONS],
   ['wire-client', 'Publisher options', DEFAULT_WIRE_PUBLISHER],
   ['wire-client', 'Batching', DEFAULT_BATCHING],
   ['wire-client', 'Consumer options', DEFAULT_WIRE_SUBSCRIPTION],

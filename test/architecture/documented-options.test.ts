@@ -29,34 +29,9 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     File: ['FileAttemptStoreOptions'],
   },
   telemetry: { Options: ['OpenTelemetryOptions'] },
-  workflows: {
-    'Defining a workflow': ['WorkflowOptions'],
-    'Workflows.start': ['WorkflowsOptions'],
-    'Controlling workflows': [
-      'StartOptions',
-      'ResultOptions',
-      'SignalSendOptions',
-      'WorkflowHandle',
-      'ForkOptions',
-      'RetryWorkflowOptions',
-      'SignalWithStartOptions',
-      'UpdateOptions',
-      'WorkflowClientOptions',
-    ],
-    'Listing workflows': ['WorkflowFilter'],
-    'Progress events': ['ProgressOptions'],
-  },
-  'workflow-flow': {
-    'The flow object': ['Flow', 'SignalOptions', 'FailureOptions', 'UpdateHandlerOptions'],
-    Children: ['ChildOptions'],
-  },
-  'workflow-steps': { Steps: ['StepOptions', 'StepPolicy', 'StepContext'] },
-  'workflow-remote-steps': { 'Remote steps': ['RemoteStep', 'StepFailureOptions'] },
-  'workflow-streams': { Reading: ['StreamOptions'] },
-  'workflow-schedules': {
-    'Schedule options': ['ScheduleOptions'],
-    'Trigger options': ['StartOnOptions', 'SignalOnOptions'],
-  },
+  '../guides/workflows': { 'Definition options': ['WorkflowOptions'] },
+  '../guides/workflow-steps': { 'Retries and timeouts': ['StepOptions', 'StepPolicy'] },
+  '../guides/workflow-operations': { 'Worker options': ['WorkflowsOptions'] },
   '../guides/connecting': {
     'Connection options': ['WireOptions'],
     'Consumer options': ['ConsumerOptions'],
@@ -164,10 +139,35 @@ it.each([
   'PublishJsonOptions',
   'TailOptions',
   'ProvisionOptions',
+  'StartOptions',
+  'ResultOptions',
+  'SignalSendOptions',
+  'WorkflowHandle',
+  'ForkOptions',
+  'RetryWorkflowOptions',
+  'SignalWithStartOptions',
+  'UpdateOptions',
+  'WorkflowClientOptions',
+  'WorkflowFilter',
+  'ProgressOptions',
+  'Flow',
+  'SignalOptions',
+  'FailureOptions',
+  'UpdateHandlerOptions',
+  'ChildOptions',
+  'StepContext',
+  'RemoteStep',
+  'StepFailureOptions',
+  'StreamOptions',
+  'ScheduleOptions',
+  'StartOnOptions',
+  'SignalOnOptions',
 ])('every member of %s has a docstring', (type) => {
   const members = declarationsOf(type);
-  const bare = members.filter((member) => ts.getJSDocCommentsAndTags(member).length === 0);
+  // The overloads of a method can share one docstring.
+  const described = members.filter((member) => ts.getJSDocCommentsAndTags(member).length > 0);
+  const names = new Set(described.map(({ name }) => name?.getText()));
 
   expect(members).not.toEqual([]);
-  expect(bare.map(({ name }) => name?.getText())).toEqual([]);
+  expect(members.map(({ name }) => name?.getText()).filter((name) => !names.has(name))).toEqual([]);
 });
