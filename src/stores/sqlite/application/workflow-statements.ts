@@ -48,11 +48,9 @@ const MAX_JOINED_JOURNAL_BYTES = 256 * 1_024;
 const COUNT_PAGE_SIZE = 1_000;
 const WORKFLOW_COLUMNS_SQL = 'number, state, wake_ms, epoch, owner, until_ms, write_version, last_epoch, was_released';
 const IS_UNFINISHED_SQL = "status IN ('running', 'blocked', 'stuck')";
-
-/** A field of `state`. Only a workflow that may be queued is parsed, and SQLite rejects deeply nested inputs. */
-function queuedFieldSql(path: string): string {
-  return `CASE WHEN state GLOB '*"limiter":*' AND json_valid(state) THEN json_extract(state, '$.${path}') END`;
-}
+/** Only a workflow that may be queued is parsed, and SQLite rejects deeply nested inputs. */
+const QUEUED_SINCE_SQL = `CASE WHEN state GLOB '*"limiter":*' AND json_valid(state)
+  AND json_extract(state, '$.waits[0].limiter') IS NOT NULL THEN json_extract(state, '$.runStartedMs') END`;
 
 interface CountedPage {
   /** For `sumCountedRows`. */
@@ -408,11 +406,14 @@ export class WorkflowStatements {
     const nextSql = `SELECT created_ms FROM ${table} WHERE status = 'running' AND created_ms > ?
       ORDER BY created_ms LIMIT 1 OFFSET ${COUNT_PAGE_SIZE}`;
     const nextMs = this.#prepareCached(nextSql).get(fromMs)?.['created_ms'] as number | undefined;
-    const sql = `SELECT name, status, count(*) AS count,
-      CASE WHEN wake_ms <= ? THEN 'worker' WHEN ${queuedFieldSql('waits[0].limiter')} IS NOT NULL THEN 'limit' END AS reason,
-      min(CASE WHEN wake_ms <= ? THEN wake_ms ELSE ${queuedFieldSql('runStartedMs')} END) AS since_ms
-      FROM ${table} WHERE ${IS_UNFINISHED_SQL} AND created_ms >= ? AND created_ms < ?
-        AND name IN (SELECT value FROM json_each(?)) GROUP BY status, name, reason`;
+    // Without MATERIALIZED, SQLite would examine each state twice.
+    const sql = `WITH page AS MATERIALIZED (
+        SELECT name, status, wake_ms <= ? AS is_due, CASE WHEN wake_ms <= ? THEN wake_ms ELSE ${QUEUED_SINCE_SQL} END AS since_ms
+        FROM ${table} WHERE ${IS_UNFINISHED_SQL} AND created_ms >= ? AND created_ms < ?
+          AND name IN (SELECT value FROM json_each(?)))
+      SELECT name, status, count(*) AS count, min(since_ms) AS since_ms,
+        CASE WHEN is_due THEN 'worker' WHEN page.since_ms IS NOT NULL THEN 'limit' END AS reason
+      FROM page GROUP BY status, name, reason`;
     const storedNames = JSON.stringify(names.map(toStorableText));
     return {
       rows: this.#prepareCached(sql).all(nowMs, nowMs, fromMs, nextMs ?? Number.MAX_VALUE, storedNames),
@@ -422,7 +423,8 @@ export class WorkflowStatements {
 
   countAhead({ name, id, waits: [wait], runStartedMs }: WorkflowRecord): number {
     const sql = `SELECT count(*) AS count FROM pulsework_workflow WHERE status = 'running' AND name = ? AND instr(state, ?)
-      AND (${queuedFieldSql('runStartedMs')}, number) < (?, (SELECT number FROM pulsework_workflow WHERE name = ? AND id = ?))`;
+      AND (CASE WHEN json_valid(state) THEN json_extract(state, '$.runStartedMs') END, number)
+        < (?, (SELECT number FROM pulsework_workflow WHERE name = ? AND id = ?))`;
     const [storedName, firstWait] = [toStorableText(name), `"waits":[${JSON.stringify(wait)}`];
     const row = this.#prepareCached(sql).get(storedName, firstWait, runStartedMs, storedName, toStorableText(id));
     return Number(row?.['count']);
