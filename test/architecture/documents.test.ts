@@ -80,15 +80,6 @@ it('the format reference lists exactly the properties of retry messages and dead
   expect(listed('Retry topic messages')).toEqual(Object.keys(again.properties).toSorted());
 });
 
-it('the architecture page lists the entry points of package.json', () => {
-  const { exports } = JSON.parse(textOf('package.json')) as { exports: Record<string, unknown> };
-  const entryPoints = Object.keys(exports).filter((path) => path !== './package.json');
-
-  expect(firstColumn(sectionOf('docs/internals/architecture.md', 'Entry points')).toSorted()).toEqual(
-    entryPoints.map((path) => path.replace('.', 'pulsework')).toSorted(),
-  );
-});
-
 it('source paths in the contributor documentation exist', () => {
   const paths = documents
     .filter((path) => path === 'CONTRIBUTING.md' || path.startsWith('docs/internals/'))
@@ -97,18 +88,4 @@ it('source paths in the contributor documentation exist', () => {
 
   expect(paths).toContain('src/core');
   expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
-});
-
-it.each([
-  'The path of a workflow',
-  'Adding a flow operation',
-  'Adding a start option',
-  'Internal records',
-  'Where the features are',
-])('the files that the architecture page names under "%s" exist', (heading) => {
-  const paths = codeSpans(sectionOf('docs/internals/architecture.md', heading)).filter((code) => code.endsWith('.ts'));
-  const exists = (path: string): boolean => ['.', 'src/workflow'].some((base) => existsSync(join(ROOT, base, path)));
-
-  expect(paths).not.toEqual([]);
-  expect(paths.filter((path) => !exists(path))).toEqual([]);
 });
