@@ -5,6 +5,7 @@ import process from 'node:process';
 import { build } from 'vitepress';
 import { resolveLinks } from './links.mjs';
 import { llmsText } from './llms-text.mjs';
+import { writeRedirects } from './redirects.mjs';
 import { ROOT, SITE, listPages, sitePathOf } from './sources.mjs';
 
 const PAGES = join(SITE, 'pages');
@@ -22,6 +23,7 @@ for (const page of listPages()) {
 
 if (problems.length === 0) {
   await build(SITE);
+  writeRedirects(join(SITE, 'dist'));
   writeFileSync(join(SITE, 'dist/llms.txt'), llmsText());
   for (const page of listPages()) cpSync(join(ROOT, page), join(SITE, 'dist', page));
 } else {

@@ -4,12 +4,12 @@ import { headingsOf, textOf } from './sources.mjs';
 
 export function llmsText() {
   const [title, summary] = textOf('README.md').split(/\r?\n\r?\n/);
-  const sections = sidebar().map((group) => `## ${group.text}\n\n${pagesOf(group).map(lineOf).join('\n')}`);
+  const sections = sidebar().map((group) => `## ${group.text}\n\n${group.items.map(pageOf).map(lineOf).join('\n')}`);
   return `${[title, `> ${summary}`, ...sections].join('\n\n')}\n`;
 }
 
-function pagesOf({ items, link }) {
-  return items?.flatMap(pagesOf) ?? [link.slice(1).replace(/index\.md$/, 'README.md')];
+function pageOf({ link }) {
+  return link.slice(1).replace(/index\.md$/, 'README.md');
 }
 
 /** A guide's headings name its tasks. */

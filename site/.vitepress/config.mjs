@@ -19,6 +19,7 @@ export default defineConfig({
   themeConfig: {
     nav: [
       { text: 'Tutorial', link: '/docs/getting-started' },
+      { text: 'Manual', link: '/docs/' },
       { text: 'Examples', link: '/examples/' },
       // TypeDoc writes these pages, so the site's router must not handle the link.
       { text: 'API reference', link: '/api/index.html', target: '_self' },
