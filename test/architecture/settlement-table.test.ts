@@ -1,4 +1,4 @@
-// Runs every cell of the table in docs/reference/settlement.md on the embedded broker.
+// Runs every cell of the table in docs/reference/guarantees.md on the embedded broker.
 import { expect, it } from 'vitest';
 import {
   defer,
@@ -147,7 +147,7 @@ function actionOf(seen: Observed): string {
   return seen.published > 0 ? 'publish, ack' : 'ack';
 }
 
-const rows = tableRows(sectionOf('docs/reference/settlement.md', 'Actions by outcome'));
+const rows = tableRows(sectionOf('docs/reference/guarantees.md', 'Actions by outcome'));
 
 function documentedAction(outcome: string, type: string, batch: boolean): string | undefined {
   const [, shared, exclusive, ordered] = rows.find(([name]) => name === outcome) ?? [];

@@ -1,5 +1,5 @@
 // A pure mapping from a handler's outcome to the settlement that the Settler performs. A test compares it with the
-// table in docs/reference/settlement.md.
+// table in docs/reference/guarantees.md.
 import { MAX_DURATION_MS, minutes, seconds } from '../base/options.js';
 import { supportsIndividualRedelivery, type Ordering, type SubscriptionType } from '../message/subscription-spec.js';
 import type { OutgoingMessage } from '../message/topic.js';
