@@ -278,3 +278,17 @@ test.for([
 
   await expect.poll(() => runs.filter((payload) => payload === 1).length, WAIT).toBe(count);
 });
+
+test('on Shared, an idle worker gets the delayed messages that a busy worker has no room for', async ({ pulsar }) => {
+  const { start, input } = await newNamespace(pulsar);
+  const { opened } = latch();
+  const handled = new Set<unknown>();
+  await start([handlerOf({ concurrency: 1, prefetch: 1 }, () => opened)]);
+  await start([handlerOf({}, ({ payload }) => (handled.add(payload), success()))]);
+
+  const deliverAt = new Date(Date.now() + 2_000);
+  await Promise.all(range(520).map((n) => input.publish(n, { key: `customer-${n % 30}`, deliverAt })));
+
+  // The busy worker runs one message, and may have prefetched another.
+  await expect.poll(() => handled.size, WAIT).toBeGreaterThanOrEqual(518);
+});
