@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { minutes, retryAfter, seconds, topic } from 'pulsework';
+import { minutes, retryAfter, seconds, topic, type PulseworkError } from 'pulsework';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, signalOn, type ExtendedFlow } from 'pulsework/workflow';
@@ -232,7 +232,7 @@ it.each([
     .result()
     .then(() => fleet.workflows.start(quote, { id: nextId, input: 2 }));
 
-  const answer = await fleet.run(first.result()).catch((error: { code: string }) => error.code);
+  const answer = await fleet.run(first.result()).catch((error: unknown) => (error as PulseworkError).code);
   await fleet.run(nextRequest);
 
   expect(answer).toBe(expected);

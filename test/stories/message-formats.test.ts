@@ -8,7 +8,7 @@ import { running, startFleet } from './story.js';
 
 const KEY = Buffer.alloc(32, 1);
 const workflowCodec = aesGcmCodec({ keys: { k1: KEY }, encryptWith: 'k1' });
-const events = topic<unknown>('pulsework-workflow-quote');
+const events = topic('pulsework-workflow-quote');
 const quote = defineWorkflow({
   name: 'quote',
   version: 1,
