@@ -89,10 +89,6 @@ it.each<[string, string, object]>([
   ['options', 'Runtime.start', { ...runtimeDefaults, telemetry, attemptStore, outbox }],
   ['../guides/connecting', 'Connection options', DEFAULT_WIRE_OPTIONS],
   ['../guides/workflow-operations', 'Worker options', DEFAULT_WORKFLOWS_OPTIONS],
-  ['wire-client', 'Publisher options', DEFAULT_WIRE_PUBLISHER],
-  ['wire-client', 'Batching', DEFAULT_BATCHING],
-  ['wire-client', 'Consumer options', DEFAULT_WIRE_SUBSCRIPTION],
-  ['wire-client', 'Building your own consumer', NEGATIVE_ACK_TRACKER_DEFAULTS],
 ])('%s.md documents the actual defaults under "%s"', (page, heading, defaults) => {
   expect(documentedDefaults(page, heading)).toMatchObject(defaults);
 });
@@ -101,6 +97,9 @@ it.each<[string, object]>([
   ['src/transports/pulsar/pulsar-options.ts', DEFAULT_PULSAR_OPTIONS],
   ['src/broker/base/broker-options.ts', DEFAULT_BROKER_OPTIONS],
   ['src/broker/transactions/coordinator-options.ts', DEFAULT_COORDINATOR_OPTIONS],
+  ['src/transports/wire/producer/publisher-options.ts', { ...DEFAULT_WIRE_PUBLISHER, ...DEFAULT_BATCHING }],
+  ['src/transports/wire/standalone/wire-consumer-options.ts', DEFAULT_WIRE_SUBSCRIPTION],
+  ['src/messaging/redelivery/negative-ack-options.ts', NEGATIVE_ACK_TRACKER_DEFAULTS],
 ])('the docstrings in %s state the actual defaults', (path, defaults) => {
   const tags = textOf(path).matchAll(/@default ([^\n*]*)\s*\*\/\s*readonly (\w+)\?/g);
   const stated = [...tags].map(([, text = '', name = '']) => [name, parseDefaultTag(text)]);

@@ -43,14 +43,7 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     'Choose a codec': ['KeyValueOptions'],
     'Derive the schema from a validator': ['DeriveOptions'],
   },
-  'wire-client': {
-    'Publisher options': ['WirePublisherOptions'],
-    Batching: ['BatchingOptions'],
-    'Consumer options': ['WireSubscribeOptions', 'WireConsumerOptions'],
-    Readers: ['WireReaderOptions'],
-    Transactions: ['TransactionOptions'],
-    'Building your own consumer': ['NegativeAckTrackerOptions', 'AckTimeoutTrackerOptions', 'OrderedAdmissionOptions'],
-  },
+  'wire-client': { Transactions: ['TransactionOptions'] },
 };
 
 const documented = Object.entries(SECTIONS).flatMap(([page, sections]) =>
@@ -162,6 +155,14 @@ it.each([
   'ScheduleOptions',
   'StartOnOptions',
   'SignalOnOptions',
+  'WirePublisherOptions',
+  'BatchingOptions',
+  'WireSubscribeOptions',
+  'WireConsumerOptions',
+  'WireReaderOptions',
+  'NegativeAckTrackerOptions',
+  'AckTimeoutTrackerOptions',
+  'OrderedAdmissionOptions',
 ])('every member of %s has a docstring', (type) => {
   const members = declarationsOf(type);
   // The overloads of a method can share one docstring.

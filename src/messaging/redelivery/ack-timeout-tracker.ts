@@ -17,6 +17,7 @@ export interface AckTimeoutTrackerOptions extends Pick<
   NegativeAckTrackerOptions,
   'redeliver' | 'random' | 'maxIdsPerRequest' | 'retryRequestMs' | 'onRequestFailed'
 > {
+  /** The source of time and timers, usually `systemClock`. */
   readonly clock: Pick<Clock, 'elapsedMs' | 'setTimer'>;
   /** Milliseconds that a message may stay unacknowledged, at least 1,000 as in the Java client. */
   readonly timeoutMs: number;

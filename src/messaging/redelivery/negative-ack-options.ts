@@ -7,6 +7,7 @@ import type { Clock } from '../../ports/clock.js';
 
 /** @advanced */
 export interface NegativeAckTrackerOptions {
+  /** The source of time and timers, usually `systemClock`. */
   readonly clock: Pick<Clock, 'now' | 'setTimer'> & Partial<Pick<Clock, 'elapsedMs'>>;
   /**
    * Requests redelivery of whole entries, with one id each. `batchIndex` is -1 if several messages of the entry

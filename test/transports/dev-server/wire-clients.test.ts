@@ -160,3 +160,14 @@ test('a compressed batch is split if it exceeds the size limit after decompressi
 
   expect(ids.map(({ batchSize }) => batchSize)).toEqual([2, 2, 2, 2]);
 });
+
+test('the development server offers no ordered negative acknowledgement', async () => {
+  const { serviceUrl } = await start();
+  const { client } = closedAfterTest(wire({ serviceUrl, experimentalOrderedNegativeAck: true }));
+  const options = { topics: [TOPIC], subscription: 's', type: 'key-shared' } as const;
+
+  await expect(client.subscribe({ ...options, orderedNegativeAck: 'required' })).rejects.toMatchObject({
+    code: 'NOT_SUPPORTED',
+  });
+  expect((await client.subscribe({ ...options, orderedNegativeAck: 'best-effort' })).topics()).toEqual([TOPIC]);
+});

@@ -101,6 +101,7 @@ export interface WireSubscribeOptions extends ConsumerOptions {
   readonly schema?: WireSchema | SchemaInfo | undefined;
   /** Metadata shown in the topic's statistics, such as your service version. @default none */
   readonly properties?: Readonly<Record<string, string>> | undefined;
+  /** The subscription's name. */
   readonly subscription: string;
   /** @default 'shared' */
   readonly type?: SubscriptionType | undefined;
@@ -146,7 +147,7 @@ export interface WireConsumerOptions extends WireSubscribeOptions {
   readonly deadLetterPolicy?: DeadLetterPolicy | undefined;
   /**
    * Key_Shared only. Makes the broker hold back later messages of a key until its failed message is acknowledged
-   * (PIP-493, an open proposal).
+   * (PIP-493, an open proposal). Neither Pulsar nor the broker of `pulsework dev` supports it.
    * - `best-effort`: on brokers without support, later messages can overtake the failed one.
    * - `required`: subscribing fails with NOT_SUPPORTED if any topic's broker lacks support. A topic that later moves to
    * such a broker is suspended.
