@@ -1,14 +1,16 @@
 // Describes an application as an AsyncAPI 3 document.
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../core/base/errors.js';
-import { textCodec, type Codec } from '../core/message/codec.js';
+import { jsonCodec, textCodec, type Codec } from '../core/message/codec.js';
 import { isScalableTopic, localName } from '../core/message/topic-name.js';
 import type { PayloadReader } from '../runtime/base/payload.js';
 import { explainRouting, formatRouteLines } from '../runtime/explain/routing.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
+import type { WorkflowOptions } from '../workflow/define/definition.js';
 import { planApplication } from './application-plan.js';
 import { resolveFullTopicName, type PulseworkConfig } from './config.js';
 import { resolveSelection } from './selection.js';
+import { workflowEventSchema } from './workflow-event-schema.js';
 import { WorkflowHandlers } from './workflow-handlers.js';
 
 type JsonObject = Record<string, unknown>;
@@ -16,6 +18,7 @@ type Channel = JsonObject & { readonly messages: JsonObject };
 
 /**
  * Creates an AsyncAPI 3.0 document with a channel for each source, declared output, retry topic and dead letter topic.
+ * The event topic of a workflow has the schemas of its input and signals.
  * @throws ConfigurationError listing every problem with the handlers.
  * @example
  * const text = JSON.stringify(asyncApiDocument(config, { title: 'Billing', version: '1.0.0' }));
@@ -24,13 +27,18 @@ export function asyncApiDocument(
   config: PulseworkConfig,
   info: { readonly title: string; readonly version: string },
 ): Record<string, unknown> {
-  const { plans, tables, topics } = planApplication(config);
+  const { plans, tables, topics, workflows } = planApplication(config);
   const document = new AsyncApiBuilder();
   for (const [topic, declared] of topics) document.declareTopic(topic, declared);
   for (const plan of plans) addHandler(document, plan);
   for (const { topic } of tables)
     document.addOperation('table', 'receive', topic, 'Keeps the latest value of each key in every worker.');
-  for (const { name, options } of new WorkflowHandlers(config.workflows).declaredWorkflows)
+  const { declaredWorkflows } = new WorkflowHandlers(config.workflows);
+  for (const [topic, name] of new Map(workflows.map((each) => [each.topic, each.name]))) {
+    const versions = declaredWorkflows.filter((each) => each.name === name).map(({ options }) => options);
+    document.describeEvents(topic, versions);
+  }
+  for (const { name, options } of declaredWorkflows)
     for (const output of options.publishes ?? []) {
       const topic = resolveFullTopicName(config, output.name);
       if (!topics.has(topic)) document.declareTopic(topic, output);
@@ -97,6 +105,16 @@ class AsyncApiBuilder {
     const payload = payloadSchemaFields(reader, `#/components/messages/${id}/payload`);
     this.messages.set(id, { name: id, contentType: contentTypeOf(reader.codec), ...payload });
     this.addSourceMessagesToChannel(topic, topic);
+  }
+
+  describeEvents(topic: string, versions: readonly WorkflowOptions[]): void {
+    const id = this.#channelId(topic);
+    const payload = workflowEventSchema(versions, (schema, path) => {
+      const fields = payloadSchemaFields({ schema, codec: jsonCodec }, `#/components/messages/${id}/payload/${path}`);
+      return fields['payload'] ?? fields;
+    });
+    const description = 'The events that other services may publish, with the workflow id as the message key.';
+    this.messages.set(id, { ...this.messages.get(id), description, payload });
   }
 
   /** Records that `topic` carries the messages of `source`. */

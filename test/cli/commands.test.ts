@@ -178,7 +178,8 @@ it('the AsyncAPI parser accepts the output of `explain --asyncapi`', async () =>
     defineHandler({ ...base, source: topic('orders', { payload: tree }), publishes: [other], retryTopic: true }),
     defineHandler({ ...base, name: 'audit all', subscription: 'audit', source: { pattern: /events-.*/ } }),
   ];
-  const config = { handlers, workflows: { store: memoryWorkflowStore(), definitions: [ship] } };
+  const sort = defineWorkflow({ name: 'sort', version: 1, input: tree, signals: { 'a/b': tree }, run: async () => '' });
+  const config = { handlers, workflows: { store: memoryWorkflowStore(), definitions: [ship, sort] } };
 
   const { document, diagnostics } = await new Parser().parse(
     (await runCli(['explain', '--asyncapi'], { config })).stdout,
