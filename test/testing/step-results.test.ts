@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { days, minutes } from 'pulsework';
+import { days, minutes, topic } from 'pulsework';
 import { testFleet, testRuntime, testWorkflow, type TestWorkflowOptions } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -124,6 +124,25 @@ describe('a changed result', () => {
     expect(await failureOf(2)).toContain(label);
   });
 
+  test('suggests naming the test only if it has no name', async () => {
+    const failureOf = async (options: Options) => {
+      await runTest(reading(1), options);
+      return runTest(reading(2), options).then(() => '', String);
+    };
+
+    expect(await failureOf({})).toMatch(/use "stepResults: { file, test }"\.$/);
+    expect(await failureOf({ stepResults: { file, test: 'pays' } })).toMatch(/"<any number>"\.$/);
+  });
+
+  test('is found in the input of a remote compensation', async () => {
+    const compensate = { topic: topic('refunds'), input: (result: { n: number }) => result.n, timeoutMs: 1_000 };
+    const failureOf = (n: number) =>
+      runTest((flow) => flow.step('load', () => ({ n }), { compensate }).then(() => failing(flow))).catch(String);
+
+    expect(await failureOf(1)).not.toContain('differs');
+    expect(await failureOf(2)).toContain('step load: n was 1, and is now 2');
+  });
+
   test('fails testRuntime and testFleet too', async () => {
     const releaseOf = (fee: number) => ({
       workflows: { store: memoryWorkflowStore(), definitions: [workflowOf(reading(fee))] },
@@ -166,6 +185,35 @@ describe('the file', () => {
     await expect(runTest(inSeconds, { id: randomUUID() })).rejects.toThrow('atMs was "<time in milliseconds>"');
   });
 
+  test('keeps the results of each run of a workflow that continues as new', async () => {
+    await runTest(async (flow) => ((await flow.step('load', () => flow.run)) === 1 ? flow.continueAsNew(1) : null), {
+      stepResults: { file, test: 'loops' },
+    });
+
+    expect(JSON.parse(saved())).toEqual({
+      'claim version 1, id c-1, test: loops': { 'step load': 1 },
+      'claim version 1, id c-1, run 2, test: loops': { 'step load': 2 },
+    });
+  });
+
+  test('numbers the results of workflows whose ids are random', async () => {
+    const results = ['first', 'second'];
+    const claim = workflowOf((flow) => flow.step('load', () => results.shift()));
+    await using kit = await testWorkflow(claim, { stepResults: file });
+    for (const id of [randomUUID(), randomUUID()]) {
+      await kit.start(claim, { id, input: 1 });
+      await kit.result(claim, id);
+    }
+
+    expect(Object.values(JSON.parse(saved()) as object)).toEqual([{ 'step load': 'first', 'step load (2)': 'second' }]);
+  });
+
+  test('is not created for a config without workflows', async () => {
+    await (await testRuntime({ handlers: [], stepResults: file })).close();
+
+    expect(existsSync(file)).toBe(false);
+  });
+
   test('is compared but never written if CI is set', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
     vi.stubEnv('CI', 'true');
@@ -193,8 +241,8 @@ describe('the file', () => {
     expect(saved()).toBe('<<<<<<< HEAD');
   });
 
-  test('must be named by a path', async () => {
-    const stepResults = true as never;
+  test.each([true, '', { file: 'results.json', test: '' }])('must be named by a path, unlike %j', async (given) => {
+    const stepResults = given as never;
 
     for (const start of [testWorkflow([], { stepResults }), testRuntime({ handlers: [], stepResults })])
       await expect(start).rejects.toThrow('"stepResults" must be a file path, or { file, test }');
