@@ -9,11 +9,14 @@ import {
   seconds,
   success,
   topic,
+  type Delivery,
+  type Subscription,
   type Transport,
 } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
+import { sleep } from '../../../src/core/base/waits.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 
 const orders = topic<string>('orders');
@@ -30,7 +33,11 @@ function shop() {
   const keep = (message: string) => void problems.push(message);
   const logger = { debug() {}, info: (message: string) => void logged.push(message), warn: keep, error: keep };
   /** The worker polls, as on a real broker. */
-  async function start(retryTopic: boolean, change: (inner: Transport) => Partial<Transport> = () => ({})) {
+  async function start(
+    retryTopic: boolean,
+    change: (inner: Transport) => Partial<Transport> = () => ({}),
+    options: object = {},
+  ) {
     const inner = embedded({ broker });
     const { backlogOf = inner.backlogOf.bind(inner), ...changes } = change(inner);
     const transport = transportWith(inner, {
@@ -44,6 +51,7 @@ function shop() {
       ...{ name: 'charge', source: orders, subscription: 'billing', retryTopic },
       handle: ({ payload, attempt }) =>
         retryTopic && attempt === 1 ? retryAfter(minutes(5)) : (charged.push(payload), success()),
+      ...options,
     });
     const runtime = await Runtime.start({ transport, clock, logger, handlers: [charge] });
     onTestFinished(async () => void (await runtime.close()));
@@ -116,4 +124,108 @@ it('a client that cannot see delayed retries lets go of an old retry topic after
   await clock.advanceBy(minutes(10));
 
   expect(consumerCount()).toBe(0);
+});
+
+/** Passes each attempt to subscribe to the old retry topic through `around`. */
+const aroundRetries =
+  (around: (subscribe: () => Promise<Subscription>) => Promise<Subscription>) =>
+  (inner: Transport): Partial<Transport> => ({
+    subscribe: (spec) => (spec.topics.includes(RETRIES) ? around(() => inner.subscribe(spec)) : inner.subscribe(spec)),
+  });
+
+const connectionLost = () => Promise.reject(new TransportError('CONNECTION_LOST', 'down', { retriable: true }));
+
+it('a Failover worker warns once about the retries that it cannot finish', async () => {
+  const { clock, start, leaveRetry, problems, consumerCount } = shop();
+  await leaveRetry('A');
+  await start(false, undefined, { type: 'failover' });
+  await clock.advanceBy(minutes(10));
+
+  expect([problems, consumerCount()]).toEqual([[expect.stringContaining('that no handler reads')], 0]);
+});
+
+it('a worker warns if it cannot subscribe to an old retry topic, and tries again', async () => {
+  const { clock, start, leaveRetry, charged, problems } = shop();
+  await leaveRetry('A');
+  let tries = 0;
+  await start(
+    false,
+    aroundRetries((subscribe) => (++tries === 1 ? connectionLost() : subscribe())),
+  );
+  await clock.advanceBy(minutes(6));
+
+  expect([charged, problems]).toEqual([['A'], [expect.stringContaining('that no handler reads')]]);
+});
+
+it.each(['succeeds', 'fails'])('a worker that stops before its subscription %s leaves no consumer', async (end) => {
+  const { clock, start, leaveRetry, problems, logged } = shop();
+  await leaveRetry('A');
+  const calls: string[] = [];
+  const opened = { close: async () => void calls.push('close') } as Subscription;
+  const runtime = await start(
+    false,
+    aroundRetries(() => sleep(clock, seconds(5)).then(() => (end === 'fails' ? connectionLost() : opened))),
+  );
+  await clock.advanceBy(seconds(1));
+  await Promise.all([runtime.close(), clock.advanceBy(seconds(10))]);
+
+  expect([calls, problems]).toEqual([end === 'fails' ? [] : ['close'], []]);
+  expect(logged.join()).not.toContain('finishing the retries');
+});
+
+it('a worker that stops during a lookup neither subscribes nor warns', async () => {
+  const { clock, start, problems } = shop();
+  let tries = 0;
+  const runtime = await start(false, (inner) => ({
+    ...aroundRetries((subscribe) => (tries++, subscribe()))(inner),
+    backlogOf: (name) => sleep(clock, seconds(5)).then(() => (name === RETRIES ? 1 : 0)),
+  }));
+  await Promise.all([runtime.close(), clock.advanceBy(seconds(10))]);
+
+  expect([tries, problems]).toEqual([0, []]);
+});
+
+it('a worker asks the broker before it trusts an empty backlog of its subscription', async () => {
+  const { clock, start, leaveRetry, charged, logged } = shop();
+  await leaveRetry('A');
+  await start(
+    false,
+    aroundRetries(async (subscribe) => Object.assign(await subscribe(), { backlog: () => 0 })),
+  );
+  await clock.advanceBy(minutes(7));
+
+  expect([charged, logged.filter((line) => line.includes('no longer consumes')).length]).toEqual([['A'], 1]);
+});
+
+it('a worker keeps an old retry topic while its message runs, even if the broker reports no backlog', async () => {
+  const { clock, start, leaveRetry, consumerCount } = shop();
+  await leaveRetry('A');
+  let hasBegun = false;
+  const handle = () => ((hasBegun = true), sleep(clock, minutes(5)).then(() => success()));
+  await start(
+    false,
+    (inner) => ({
+      ...aroundRetries(async (subscribe) => Object.assign(await subscribe(), { backlog: () => 0 }))(inner),
+      backlogOf: async (name, subscription) => (hasBegun ? 0 : inner.backlogOf!(name, subscription)),
+    }),
+    { handle, timeoutMs: hours(1) },
+  );
+  await clock.advanceBy(minutes(9));
+  expect([hasBegun, consumerCount()]).toEqual([true, 1]);
+  await clock.advanceBy(minutes(3));
+
+  expect(consumerCount()).toBe(0);
+});
+
+it('a worker lets go of an empty retry topic while a message of its source runs', async () => {
+  const { clock, start, leaveRetry, consumerCount } = shop();
+  await leaveRetry('A');
+  const handle = ({ payload }: Delivery) => sleep(clock, payload === 'B' ? minutes(8) : 1).then(() => success());
+  const runtime = await start(false, undefined, { handle, timeoutMs: hours(1), concurrency: 2 });
+  await runtime.publisher(orders).publish('B');
+  await clock.advanceBy(minutes(7));
+  const consumers = consumerCount();
+  await clock.advanceBy(minutes(2));
+
+  expect(consumers).toBe(0);
 });

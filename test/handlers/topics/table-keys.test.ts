@@ -91,6 +91,16 @@ describe('a Protobuf value that encodes to nothing', () => {
 
     expect(warningsOf(kit, 'no bytes')).toMatchObject([{ key: 'checkout' }]);
   });
+
+  it('differs from an empty JSON payload, which deletes its key without a warning', async () => {
+    const flags = table(topic('flags'));
+    const kit = await start({ handlers: [], tables: [flags] });
+    for (const key of ['checkout', 'search']) await kit.publish('flags', true, { key });
+    await kit.broker.publish('flags', { payload: Buffer.alloc(0), key: 'checkout', properties: {} });
+    await kit.settled();
+
+    expect([[...flags], warningsOf(kit, 'no bytes')]).toEqual([[['search', true]], []]);
+  });
 });
 
 it('a table warns once a minute while iterations omit an invalid key', async () => {

@@ -70,3 +70,25 @@ it('equal questions share a request only while it is pending', async () => {
   expect(await Promise.all([ask('a'), ask('a'), ask('b')])).toEqual([1, 1, 2]);
   expect(await ask('a')).toBe(3);
 });
+
+it('the longest pause can change while a check runs', async () => {
+  const clock = new FakeClock();
+  let maxPauseMs = 10;
+  const check = start(clock, { maxPauseMs: () => maxPauseMs });
+  await clock.advanceBy(25);
+  maxPauseMs = 20;
+  await clock.advanceBy(50);
+
+  expect(check.runs).toEqual([10, 20, 30, 50, 70]);
+});
+
+it('a check joins the run of a peer after half of its pause, unless it has finished', async () => {
+  const clock = new FakeClock();
+  const subject = { client: {}, name: 'topic' };
+  const [slow, finished] = [start(clock, { subject, minPauseMs: 20 }), start(clock, { subject })];
+  start(clock, { subject, maxPauseMs: 10 });
+  finished.result = 'finished';
+  await clock.advanceBy(35);
+
+  expect([slow.runs, finished.runs]).toEqual([[10, 30], [10]]);
+});
