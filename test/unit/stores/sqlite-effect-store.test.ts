@@ -76,6 +76,16 @@ describe.each(Object.entries(sqliteDrivers))(
       expect(answer.kind === 'busy' ? answer.remainingMs : 0).toBeLessThanOrEqual(TIMES.waitMs);
     });
 
+    it('reports that the handler has committed the transaction, and keeps its outcome', async () => {
+      const { database } = newPlace();
+      const { store, transaction } = await begunIn(database);
+      database.exec('COMMIT');
+      await transaction.commit(DONE);
+
+      expect(await transaction.wasCommittedByUser?.()).toBe(true);
+      expect(await store.begin('k', TIMES)).toEqual({ kind: 'recorded', outcome: DONE });
+    });
+
     it('waits at most waitMs for another writer, without blocking the event loop', async () => {
       const { database, connection, connect } = newPlace(['busy_timeout = 60000']);
       const store = sqliteEffects({ database });

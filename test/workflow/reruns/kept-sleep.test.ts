@@ -40,6 +40,8 @@ const KEPT: Record<string, Period> = {
     await flow.race({ never: flow.signal('never'), late: flow.sleep('late', days(90)), soon: flow.sleep('soon', 1) });
     await sleep30(flow);
   },
+  'began beside a step whose failure was handled': (flow) =>
+    Promise.all([sleep30(flow), flow.step('notify', () => poison('no address')).catch(() => undefined)]),
   'is followed by a cleanup': (flow) =>
     withCleanup(sleep30(flow), () => flow.step('unlock', () => 1, { onCancel: 'finish' })),
   'belongs to a child': (flow) => flow.child('period', null),

@@ -152,6 +152,22 @@ describe('a signal that arrives during the last step', () => {
     expect([batches, warnings]).toEqual([[[1], [2, 3, 4]], []]);
   });
 
+  it('passes only the collected signals on to the next run', async () => {
+    const run = async (flow: ExtendedFlow, work: Work) => {
+      const other = await flow.signal('other', { timeoutMs: 1 });
+      return work([other, await flow.collect('item', QUIET)]);
+    };
+    const { test, batches, send } = await started(run, { idReuse: 'after-end' });
+    await send([1], seconds(6));
+    await test.signal('job', 'a', 'other', 'for the first run');
+    await test.signalWithStart('job', { id: 'a', input: null, signal: 'item', payload: 2 });
+    await test.advanceBy(minutes(1));
+    expect(batches).toEqual([
+      [undefined, [1]],
+      [undefined, [2]],
+    ]);
+  });
+
   it('is collected if an idle timer has ended the loop', async () => {
     const { test, batches, send, result } = await started(async (flow, work) => {
       for (;;) {
