@@ -4,22 +4,12 @@ import { drizzle } from 'drizzle-orm/node-postgres';
 import type pg from 'pg';
 import { retry } from 'pulsework';
 import { postgresEffects, postgresWorkflowStore } from 'pulsework/postgres';
-import { sqliteEffects } from 'pulsework/sqlite';
 import type { ExtendedFlow } from 'pulsework/workflow';
-import { describe, expect, it, onTestFinished } from 'vitest';
-import type { EffectStore } from '../../../src/ports/effect-store.js';
-import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
-import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
-import { running, startFleet } from '../../stories/story.js';
+import { describe, expect } from 'vitest';
 import { test, type PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
 import { Fleet } from '../../support/workflow/every-store.js';
 import { define, gate } from '../../support/workflow/fleet-tools.js';
-
-interface Ledger {
-  readonly effects: EffectStore<object>;
-  debitAndCommit(tx: object): Promise<unknown>;
-  count(): Promise<number>;
-}
+import { sqliteLedger, type Ledger } from '../../support/workflow/sqlite-ledger.js';
 
 const redelivery = { backoff: () => 1 };
 const WARNING = 'has committed its own transaction';
@@ -36,18 +26,6 @@ async function postgresLedger({ pool, schema }: PostgresPlace): Promise<Ledger> 
   };
 }
 
-async function sqliteLedger(): Promise<Ledger> {
-  const database = new (await findSqliteDriver())(':memory:');
-  const connection = toSqliteConnection(database);
-  onTestFinished(() => connection.close());
-  connection.exec('CREATE TABLE ledger (cents int)');
-  return {
-    effects: sqliteEffects({ database }),
-    debitAndCommit: async () => connection.exec('INSERT INTO ledger VALUES (5); COMMIT'),
-    count: async () => connection.prepare('SELECT 1 FROM ledger').all().length,
-  };
-}
-
 /** @returns the result or the error's message, and whether the worker warned of a COMMIT */
 async function run({ pool, schema }: PostgresPlace, code: (flow: ExtendedFlow) => Promise<unknown>) {
   const fleet = new Fleet(() => postgresWorkflowStore({ pool, schema }));
@@ -59,17 +37,6 @@ async function run({ pool, schema }: PostgresPlace, code: (flow: ExtendedFlow) =
   });
   return [outcome, fleet.logs.some((line) => line.includes(WARNING))];
 }
-
-it('a test fleet reports the COMMIT of a step as a worker does', async () => {
-  const ledger = await sqliteLedger();
-  const debit = ({ tx }: { tx: object }) => ledger.debitAndCommit(tx).then(() => retry('busy'));
-  const fleet = await startFleet(
-    running(define('pay', (flow) => flow.step('debit', debit, { effects: ledger.effects }))),
-  );
-  const handle = await fleet.workflows.start('pay', { id: 'a', input: null });
-  await expect(handle.result({ timeoutMs: 10_000 })).rejects.toThrow(/own COMMIT.*retry/);
-  expect([await ledger.count(), fleet.logs.some(({ message }) => message.includes(WARNING))]).toEqual([1, true]);
-});
 
 describe.each([
   ['PostgreSQL', postgresLedger],

@@ -1,0 +1,24 @@
+// A table that a transactional step writes to with a COMMIT of its own.
+import { sqliteEffects } from 'pulsework/sqlite';
+import { onTestFinished } from 'vitest';
+import type { EffectStore } from '../../../src/ports/effect-store.js';
+import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
+import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+
+export interface Ledger {
+  readonly effects: EffectStore<object>;
+  debitAndCommit(tx: object): Promise<unknown>;
+  count(): Promise<number>;
+}
+
+export async function sqliteLedger(): Promise<Ledger> {
+  const database = new (await findSqliteDriver())(':memory:');
+  const connection = toSqliteConnection(database);
+  onTestFinished(() => connection.close());
+  connection.exec('CREATE TABLE ledger (cents int)');
+  return {
+    effects: sqliteEffects({ database }),
+    debitAndCommit: async () => connection.exec('INSERT INTO ledger VALUES (5); COMMIT'),
+    count: async () => connection.prepare('SELECT 1 FROM ledger').all().length,
+  };
+}
