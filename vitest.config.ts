@@ -18,8 +18,12 @@ const UNIT = `test/{unit,cli}/**/${WITHOUT_SUFFIX}`;
 const PACKED = 'test/{cli,operations,dashboard,stories}';
 const ANYWHERE = '{test,examples}';
 
+const POLL_TIMEOUT_MS = 60_000;
+
 /** Sampled tests run in full, and stories rehearse each deploy. */
 const IN_FULL: Options = { env: { PULSEWORK_FULL_SAMPLES: '1' } };
+/** Most conditions in the same process hold within a few milliseconds, and the default interval is 50 ms. */
+const WITHOUT_SERVERS: Options = { expect: { poll: { interval: 5, timeout: POLL_TIMEOUT_MS } } };
 const ON_POSTGRES: Options = { globalSetup: [at('./test/support/servers/postgres/global-setup.ts')] };
 const ON_PULSAR: Options = {
   globalSetup: [at('./test/support/servers/real-pulsar/global-setup.ts')],
@@ -91,8 +95,13 @@ export default defineConfig({
     // Tests in virtual time create short-lived objects at a high rate, so a larger young generation saves collections.
     execArgv: ['--max-semi-space-size=64'],
     projects: [
-      onSource('unit', [UNIT], []),
-      onSource('framework', [`${ANYWHERE}/**/${WITHOUT_SUFFIX}`, ...filesWithSuffixOf(ANYWHERE, 'framework')], [UNIT]),
+      onSource('unit', [UNIT], [], WITHOUT_SERVERS),
+      onSource(
+        'framework',
+        [`${ANYWHERE}/**/${WITHOUT_SUFFIX}`, ...filesWithSuffixOf(ANYWHERE, 'framework')],
+        [UNIT],
+        WITHOUT_SERVERS,
+      ),
       onSource('long', filesWithSuffixOf(ANYWHERE, 'long'), [`${PACKED}/**`], IN_FULL),
       onSource('toolchain', filesWithSuffixOf(ANYWHERE, 'toolchain'), [`${PACKED}/**`]),
       onSource('postgres', filesWithSuffixOf(ANYWHERE, 'postgres'), [`${PACKED}/**`], ON_POSTGRES),
@@ -117,7 +126,7 @@ export default defineConfig({
     // Only guards against hangs: tests on virtual time can be several times slower on a busy machine.
     testTimeout: 180_000,
     hookTimeout: 180_000,
-    expect: { poll: { timeout: 60_000 } },
+    expect: { poll: { timeout: POLL_TIMEOUT_MS } },
     env: { PULSEWORK_LOG_LEVEL: 'silent' },
     typecheck: { enabled: false },
   },

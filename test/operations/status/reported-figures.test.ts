@@ -11,6 +11,7 @@ import type { Overview } from '../../../src/operations/monitor/types.js';
 import { startFleet } from '../../stories/story.js';
 import { callApi } from '../../support/dashboard-api.js';
 import { DeadLetterWorld, listAll } from '../../support/fixtures/dead-letter-world.js';
+import { LeapingClock } from '../../support/workflow/leaping-clock.js';
 
 const PAY = { name: 'pay', source: 'orders', subscription: 'pay' };
 
@@ -26,14 +27,17 @@ it('the overview counts only the own letters of handlers that share a dead lette
     }),
   );
   const logger = consoleLogger({ level: 'silent' });
-  const runtime = await Runtime.start({ transport: embedded(), handlers, plugins: [plugin], logger });
+  const clock = new LeapingClock();
+  const runtime = await Runtime.start({ transport: embedded({ clock }), handlers, plugins: [plugin], logger });
   onTestFinished(async () => void (await runtime.close()));
   for (let n = 0; n < 5; n++) await runtime.publisher(topic('orders')).publish(n);
 
-  const counts = async () =>
-    Object.fromEntries(
-      (await callApi<Overview>(plugin, 'overview')).body.handlers.map((each) => [each.name, each.deadLetters]),
-    );
+  const counts = async () => {
+    // The dashboard reads the broker every three seconds.
+    clock.leap(500);
+    const { handlers: shown } = (await callApi<Overview>(plugin, 'overview')).body;
+    return Object.fromEntries(shown.map((each) => [each.name, each.deadLetters]));
+  };
 
   await expect.poll(counts, { timeout: 30_000 }).toEqual({ charge: 5, mail: 1, ship: 0 });
 });

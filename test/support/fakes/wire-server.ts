@@ -66,6 +66,8 @@ export class WireServer {
   static async start(script: Script = {}, identity?: ServerIdentity): Promise<WireServer> {
     const sockets = new Set<Socket>();
     const accept = (socket: Socket): void => {
+      // As on a real broker. Otherwise a second write waits 40 ms for the client's delayed TCP acknowledgement.
+      socket.setNoDelay(true);
       sockets.add(socket);
       socket.on('close', () => sockets.delete(socket));
       socket.on('error', () => undefined);

@@ -20,7 +20,8 @@ import { test } from '../servers/postgres/postgres-test.js';
 type WorkerOptions = Partial<WorkflowsOptions & Pick<RuntimeOptions, 'handlers' | 'transport'>>;
 
 /** `expect.poll` with a timeout that only guards against hangs. */
-export const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 60_000, interval: 20 });
+export const eventually = <T>(read: () => T) =>
+  expect.poll(read, { timeout: 60_000, interval: isPostgresRun() ? 20 : 2 });
 
 /** Workers that share one broker and one database. */
 export class Fleet {

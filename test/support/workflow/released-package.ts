@@ -1,6 +1,7 @@
 // Builds a released commit from this clone's history and loads it beside the current source.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
@@ -17,8 +18,13 @@ export const hasCommit = (release: Release) =>
   spawnSync('git', ['cat-file', '-e', release], { cwd: ROOT }).status === 0;
 export const hasRelease = hasCommit(RELEASE);
 
+const packages = new Map<Release, Promise<Package>>();
+
+/** A test worker builds each release once, for all of its files. */
 export function releasedPackage(release: Release = RELEASE): Promise<Package> {
-  return withReleasedBundle(release, async (url) => (await import(url)) as Package);
+  const loading = packages.get(release) ?? withReleasedBundle(release, async (url) => (await import(url)) as Package);
+  packages.set(release, loading);
+  return loading;
 }
 
 /** @param use receives the URL of a module that exports the `Package` and `wire`. The file is removed afterwards. */
@@ -27,15 +33,17 @@ export async function withReleasedBundle<T>(release: Release, use: (url: string)
   const cache = join(ROOT, 'node_modules', '.cache');
   mkdirSync(cache, { recursive: true });
   const dir = mkdtempSync(join(cache, 'pulsework-release-'));
+  // `npm test` keeps the temporary folder in memory.
+  const sources = mkdtempSync(join(tmpdir(), 'pulsework-release-'));
   try {
-    execFileSync('git', ['archive', '-o', join(dir, 'src.tar'), release, 'src'], { cwd: ROOT });
-    execFileSync('tar', ['xf', 'src.tar'], { cwd: dir });
+    execFileSync('git', ['archive', '-o', join(sources, 'src.tar'), release, 'src'], { cwd: ROOT });
+    execFileSync('tar', ['xf', 'src.tar'], { cwd: sources });
     const contents = ['index', 'postgres', 'sqlite', 'wire', 'workflow']
       .map((name) => `export * from './src/${name}.ts';`)
       .join('');
     const outfile = join(dir, 'release.mjs');
     await build({
-      stdin: { contents, resolveDir: dir },
+      stdin: { contents, resolveDir: sources },
       outfile,
       bundle: true,
       platform: 'node',
@@ -46,6 +54,6 @@ export async function withReleasedBundle<T>(release: Release, use: (url: string)
     });
     return await use(pathToFileURL(outfile).href);
   } finally {
-    rmSync(dir, { recursive: true, force: true });
+    for (const folder of [dir, sources]) rmSync(folder, { recursive: true, force: true });
   }
 }

@@ -5,19 +5,17 @@ import { FakeClock } from 'pulsework/testing';
 import * as workflow from 'pulsework/workflow';
 import { onTestFinished } from 'vitest';
 import type { Release as Commit } from '../../compat/stored-data.js';
-import { releasedPackage, type Package } from './released-package.js';
+import { releasedPackage } from './released-package.js';
 
 export const current = { ...core, ...workflow };
 export type Release = typeof current;
-const packages = new Map<Commit, Promise<Package>>();
 
 /** @param commit the earlier release, by default 1.1.0 */
 export async function twoReleases(
   definitionsOf: (release: Release) => workflow.WorkflowsOptions['definitions'],
   commit: Commit = 'e8249abd',
 ) {
-  if (!packages.has(commit)) packages.set(commit, releasedPackage(commit));
-  const old: Release = await packages.get(commit)!;
+  const old: Release = await releasedPackage(commit);
   const clock = new FakeClock();
   const zeroMs = clock.now();
   const broker = new EmbeddedBroker({ clock });

@@ -21,7 +21,8 @@ const checkout = defineWorkflow({
 });
 const START = { id: 'a', input: 'a' };
 
-it.each([
+// Each kit waits a real second before it advances its clock for a stalled call.
+it.concurrent.each([
   ['testWorkflow', () => testWorkflow(checkout)],
   ['testRuntime', () => testRuntime(running(checkout))],
 ])('a handle of %s answers a query, an update and a result that needs time', async (_, startKit) => {

@@ -5,12 +5,11 @@ import { FakeClock } from 'pulsework/testing';
 import * as workflow from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { hasCommit, releasedPackage, type Package } from '../../support/workflow/released-package.js';
+import { hasCommit, releasedPackage } from '../../support/workflow/released-package.js';
 
 const { minutes, seconds } = core;
 const current = { ...core, ...workflow };
 const KEY = { name: 'job', id: 'a' };
-let released: Promise<Package> | undefined;
 
 interface Case {
   /** Brings the run to format 5 within a minute. */
@@ -51,7 +50,7 @@ const CASES: Record<string, Case> = {
 };
 
 async function startInFormat5({ run, options, cancellations = 0 }: Case) {
-  const old = await (released ??= releasedPackage('e8249abd'));
+  const old = await releasedPackage('e8249abd');
   const clock = new FakeClock();
   const broker = new EmbeddedBroker({ clock });
   const store = workflow.memoryWorkflowStore();
@@ -158,7 +157,7 @@ describe.skipIf(!hasCommit('e8249abd')).each(Object.entries(CASES))('a run with 
 
 describe.skipIf(!hasCommit('e8249abd'))('a run with callbacks', () => {
   it('receives the answers and events that arrive while only release 1.1.0 runs, or both releases', async () => {
-    const old = await (released ??= releasedPackage('e8249abd'));
+    const old = await releasedPackage('e8249abd');
     const clock = new FakeClock();
     const broker = new EmbeddedBroker({ clock });
     const store = workflow.memoryWorkflowStore();

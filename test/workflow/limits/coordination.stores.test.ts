@@ -5,21 +5,22 @@ import { expect } from 'vitest';
 import { z } from 'zod';
 import { eventually, onEveryStore } from '../../support/workflow/every-store.js';
 import { define, gate } from '../../support/workflow/fleet-tools.js';
+import { inVirtualTime } from '../../support/workflow/virtual-fleet.js';
 
-onEveryStore('two workers start one workflow for each tick', async (fleet) => {
+inVirtualTime('two workers start one workflow for each tick', async (fleet) => {
   const report = define('report', async () => undefined);
   const workers = [await fleet.worker([report]), await fleet.worker([report])] as const;
-  for (const { workflows } of workers)
+  const startMs = fleet.clock.now();
+  for (const workflows of workers)
     await workflows.schedules.set(report, 's', { everyMs: seconds(1), input: new Date(5), catchUp: 'all' });
-  const [{ workflows }] = workers;
-  await eventually(async () => (await workflows.list({ status: 'completed' })).length).toBeGreaterThanOrEqual(2);
+  const [workflows] = workers;
+  await fleet.advanceBy(3_500);
   await workflows.schedules.pause(report, 's');
-  expect(await workers[1].workflows.schedules.list()).toMatchObject([{ id: 's', paused: true, input: new Date(5) }]);
-  // Starts that were due together can arrive in any order.
-  await eventually(async () => {
-    const ticks = (await workflows.list()).map((record) => Number(scheduledTime(record))).toSorted((a, b) => a - b);
-    return ticks.filter((tick, i) => tick !== Math.min(...ticks) + seconds(i));
-  }).toEqual([]);
+  await fleet.advanceBy(seconds(2));
+
+  expect(await workers[1].schedules.list()).toMatchObject([{ id: 's', paused: true, input: new Date(5) }]);
+  const runs = (await workflows.list()).map((record) => `${Number(scheduledTime(record)) - startMs} ${record.status}`);
+  expect(runs.toSorted()).toEqual(['1000 completed', '2000 completed', '3000 completed']);
 });
 
 onEveryStore('two workers share the limits of workflows that a topic starts', async (fleet) => {
@@ -50,7 +51,7 @@ onEveryStore('two workers share the limits of workflows that a topic starts', as
   await Promise.all(numbers.map((n) => runtime.publisher(jobs).publish(n, { key: String(n) })));
   const queued = async () => (await workflows.list({ limit: 200 })).filter(({ waits }) => waits[0]?.limiter);
   await eventually(() => running.size).toBe(10);
-  await expect.poll(queued, { timeout: 150_000, interval: 250 }).toHaveLength(105);
+  await expect.poll(queued, { timeout: 150_000, interval: 50 }).toHaveLength(105);
   open();
   expect(await Promise.all(numbers.map((n) => workflows.handle(job, String(n)).result()))).toEqual(numbers);
   expect(peak).toBe(10);

@@ -7,7 +7,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { SeededRandomValues } from '../../../src/workflow/values/seeded-values.js';
 import { LAST_RELEASE } from '../../compat/stored-data.js';
-import { hasCommit, releasedPackage, type Package } from '../../support/workflow/released-package.js';
+import { hasCommit, releasedPackage } from '../../support/workflow/released-package.js';
 
 const current = { ...core, ...workflow };
 const range = (length: number) => Array.from({ length }, (_, n) => n);
@@ -17,7 +17,6 @@ const KEYS_OF_ONE_LIMITER = range(20_000)
 const byKeys = (keys: number, concurrency: number) => ({
   perKey: { key: (n: number) => KEYS_OF_ONE_LIMITER[n % keys]!, concurrency },
 });
-let released: Promise<Package> | undefined;
 
 function createSite(limits: workflow.WorkflowLimits<number>) {
   const clock = new FakeClock();
@@ -95,7 +94,7 @@ it.for((['e8249abd', LAST_RELEASE] as const).flatMap((commit) => LIMITS.map((eac
 
 it('after a rollback to 1.1.0, the holders do not count towards the rate again', async ({ skip }) => {
   skip(!hasCommit('e8249abd'), 'this clone lacks the commit of release 1.1.0');
-  const old = await (released ??= releasedPackage('e8249abd'));
+  const old = await releasedPackage('e8249abd');
   const site = createSite({ concurrency: 100, rate: { limit: 10, perMs: core.minutes(1) } });
   await (await site.deploy(current)).start(range(60));
   await site.clock.advanceBy(core.minutes(8));
@@ -106,7 +105,7 @@ it('after a rollback to 1.1.0, the holders do not count towards the rate again',
 
 it('a workflow that lent its slot resumes although a limiter of 1.1.0 answered its new request', async ({ skip }) => {
   skip(!hasCommit('e8249abd'), 'this clone lacks the commit of release 1.1.0');
-  const old = await (released ??= releasedPackage('e8249abd'));
+  const old = await releasedPackage('e8249abd');
   const site = createSite({ concurrency: 1 });
   await (await site.deploy(current, 0, [1, 2])).start([0]);
   await (await site.deploy(current)).start([1]);
@@ -131,7 +130,7 @@ it('a workflow that lent its slot resumes although a limiter of 1.1.0 answered i
 
 it('workers of both releases share a limit exactly', async ({ skip }) => {
   skip(!hasCommit('e8249abd'), 'this clone lacks the commit of release 1.1.0');
-  const old = await (released ??= releasedPackage('e8249abd'));
+  const old = await releasedPackage('e8249abd');
   const site = createSite({ concurrency: 50 });
   const first = await site.deploy(current);
   await first.start(range(120));

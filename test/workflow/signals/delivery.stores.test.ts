@@ -8,6 +8,7 @@ import { z } from 'zod';
 import { eventually, onEveryStore } from '../../support/workflow/every-store.js';
 import { NO_SCANS, define, gate, publishEvent, withOutage } from '../../support/workflow/fleet-tools.js';
 import { storeWith } from '../../support/workflow/store-with.js';
+import { inVirtualTime } from '../../support/workflow/virtual-fleet.js';
 
 const IDS = Array.from({ length: 8 }, (_, n) => `w${n}`);
 const echo = define('echo', (flow) => flow.signal('go'));
@@ -30,16 +31,17 @@ onEveryStore('a query sees the start and the signals that preceded it, on any wo
   }
 });
 
-onEveryStore('signals keep their order across a store outage', async (fleet) => {
+inVirtualTime('signals keep their order across a store outage', async (fleet) => {
   const outage = withOutage(fleet.newStore());
-  const { workflows } = await fleet.worker([cart], { store: outage.store });
+  const workflows = await fleet.worker([cart], { store: outage.store });
   outage.isDown = true;
   const handle = await workflows.start(cart, { id: 'a', input: 0 });
   await handle.signal('add', 1);
   outage.isDown = false;
-  await handle.signal('add', 2);
+  const answer = handle.signal('add', 2).then(() => handle.query('items'));
+  await fleet.advanceBy(5_000);
 
-  expect(await handle.query('items')).toEqual([1, 2]);
+  expect(await answer).toEqual([1, 2]);
 });
 
 onEveryStore('result() sees another worker finish without a store scan, and survives a store outage', async (fleet) => {

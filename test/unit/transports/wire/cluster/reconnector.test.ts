@@ -26,10 +26,8 @@ async function nextWaitMs({ clock, subscribes, settled }: Awaited<ReturnType<typ
 
 it('a consumer that the broker closes immediately resubscribes with growing backoff', async () => {
   const started = await start({
-    SUBSCRIBE: ({ requestId, consumerId }, peer: Peer) => {
-      peer.send('SUCCESS', { requestId });
-      peer.send('CLOSE_CONSUMER', { consumerId, requestId: -1 });
-    },
+    // The first command of a consumer that has subscribed.
+    FLOW: ({ consumerId }, peer: Peer) => peer.send('CLOSE_CONSUMER', { consumerId, requestId: -1 }),
   });
 
   const waits: number[] = [];
@@ -63,4 +61,18 @@ it('the resubscribe backoff resets when a message arrives', async () => {
   }
 
   expect(waits).toEqual([75, 75, 75, 75]);
+});
+
+it('a consumer subscribes again if the broker closes it together with the answer to its first subscription', async () => {
+  let subscribes = 0;
+  const script: Script = {
+    SUBSCRIBE: ({ requestId, consumerId }, peer) => {
+      peer.send('SUCCESS', { requestId });
+      if (++subscribes === 1) peer.send('CLOSE_CONSUMER', { consumerId, requestId: -1 });
+    },
+  };
+  const { server } = await startSubscription({}, script, { reconnectMinMs: 1 });
+
+  await server.command('FLOW');
+  await expect.poll(() => subscribes).toBe(2);
 });
