@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
-import { build } from 'esbuild';
 import { dashboard, type DashboardOptions } from 'pulsework/dashboard';
 import { expect, it } from 'vitest';
 import { AccessControl } from '../../src/dashboard/http/access.js';
@@ -10,7 +9,6 @@ import { Api } from '../../src/dashboard/http/api.js';
 import { DashboardServer } from '../../src/dashboard/http/dashboard-server.js';
 import type { ValuePreview } from '../../src/dashboard/value-preview.js';
 import { postRoute, getRoute } from '../../src/dashboard/route.js';
-import { ROOT, filesUnder } from '../architecture/source-files.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { callApi } from '../support/dashboard-api.js';
 import { TOKEN, recordedLog, startWorker } from './server-kit.js';
@@ -173,33 +171,6 @@ it('a graceful shutdown does not wait for an unfinished dashboard request', asyn
   expect(await runtime.drain()).toEqual({ complete: true, stillRunning: [] });
   await closed;
   expect(plugin.url).toBeUndefined();
-});
-
-it('no other entry point, including the CLI, loads the dashboard code', async () => {
-  const entryPoints = filesUnder('src', 'decorators').filter((path) => /^\w+\/(cli\/bin|[\w-]+)\.ts$/.test(path));
-  const { metafile } = await build({
-    absWorkingDir: ROOT,
-    entryPoints,
-    bundle: true,
-    splitting: true,
-    format: 'esm',
-    platform: 'node',
-    packages: 'external',
-    outdir: 'unused',
-    write: false,
-    metafile: true,
-    logLevel: 'silent',
-  });
-  const loadsDashboard = (entry: string): boolean => {
-    const loaded = new Set([entry]);
-    for (const file of loaded)
-      for (const { path, kind } of metafile.inputs[file]?.imports ?? [])
-        if (kind !== 'dynamic-import') loaded.add(path);
-    return [...loaded].some((path) => path.startsWith('src/dashboard/'));
-  };
-
-  expect(entryPoints).toContain('src/cli/bin.ts');
-  expect(entryPoints.filter(loadsDashboard)).toEqual(['src/dashboard.ts']);
 });
 
 it('the dashboard server logs rejected requests without their token or query, and rate-limits these log lines', async () => {

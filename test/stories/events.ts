@@ -1,6 +1,7 @@
 // The events that can interrupt any work in flight: `it.each(EVENTS)('... through %s', async (_, event) => ...)`.
 import { days } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
+import { IS_FULL } from '../support/sample.js';
 import { outage } from './story.js';
 
 type Event = [name: string, happen: (fleet: TestFleet) => Promise<unknown>];
@@ -16,12 +17,17 @@ export async function stayDown(fleet: TestFleet, ms: number) {
   await fleet.scale(3);
 }
 
+/** `npm test` leaves these out, and the integration tests run every story through all events. */
+const MORE_HANDLER_EVENTS: Event[] = [
+  ['a shutdown that reaches its deadline', (fleet) => fleet.worker(1).stop({ deadlineMs: 100 })],
+  ['a broker outage', (fleet) => outage(fleet, fleet.isolateBroker())],
+];
+
 /** The events that can affect a handler without a store. */
 export const HANDLER_EVENTS: Event[] = [
   ['a rolling restart', (fleet) => fleet.restart()],
-  ['a shutdown that reaches its deadline', (fleet) => fleet.worker(1).stop({ deadlineMs: 100 })],
   ['a crash of all workers', crashAll],
-  ['a broker outage', (fleet) => outage(fleet, fleet.isolateBroker())],
+  ...(IS_FULL ? MORE_HANDLER_EVENTS : []),
 ];
 
 export const SHORT_EVENTS: Event[] = [

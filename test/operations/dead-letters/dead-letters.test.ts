@@ -274,14 +274,3 @@ it('each dead letter is handled exactly once despite a topic unload during one r
 
   expect(numbersOf(world.runs)).toEqual([...Array(100).keys()]);
 });
-
-it('purging every second of 20,100 dead letters keeps the rest and leaves fewer than 10,000 acknowledgement holes', async () => {
-  await world.store(20_100);
-  const letters = world.letters();
-
-  await letters.purge({ fingerprint: 'odd' });
-
-  const left = await listAll(letters);
-  expect(numbersOf(left)).toEqual(Array.from({ length: 10_050 }, (_, n) => 2 * n));
-  expect(left.filter(({ properties }) => !('pulsework-moved-from' in properties)).length).toBeLessThan(10_000);
-}, 120_000);

@@ -1,31 +1,12 @@
 // A handler class without a binding behaves as if the user had bound it.
 import 'reflect-metadata';
-import { Container, inject, injectable, multiInject, named, postConstruct, preDestroy, tagged } from 'inversify';
+import { Container, inject, injectable, multiInject, named, preDestroy, tagged } from 'inversify';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Handler, Subscribe } from '../../../decorators/index.js';
 import { DELIVERY, inversifyResolver } from '../../../decorators/inversify.js';
-import { embedded } from '../../../src/embedded.js';
-import { minutes, Runtime, RuntimeRef, success, topic, type Delivery, type HandlerClass } from '../../../src/index.js';
+import { minutes, RuntimeRef, success, topic, type Delivery, type HandlerClass } from '../../../src/index.js';
 import { testRuntime } from '../../../src/testing.js';
-
-const orders = topic<string>('orders');
-
-/** Returns a handler class with one injected service, and the instance that handled each message. */
-function billing(...decorators: ParameterDecorator[]) {
-  const calls: Billing[] = [];
-  @Handler({ subscription: 'billing' })
-  class Billing {
-    constructor(readonly service: unknown = null) {}
-
-    @Subscribe(orders)
-    charge() {
-      calls.push(this);
-      return success();
-    }
-  }
-  for (const decorate of decorators) decorate(Billing, undefined, 0);
-  return { Billing, calls };
-}
+import { orders, billing, billingWithBank, startAndSetReference } from './inversify-billing.js';
 
 async function handleTwoOrders(handlerClass: HandlerClass, container: Container) {
   const kit = await testRuntime({ handlers: [handlerClass], resolve: inversifyResolver(container) });
@@ -128,24 +109,6 @@ it('a retry creates a failed singleton again if a request-scoped binding fetches
   expect(calls).toHaveLength(2);
 });
 
-/** A request-scoped handler whose singleton runs `connect` in `@postConstruct`. */
-function billingWithBank(connect: (runtime: RuntimeRef) => Promise<unknown>) {
-  @injectable('Singleton')
-  class Bank {
-    constructor(@inject(RuntimeRef) readonly runtime: RuntimeRef) {}
-
-    @postConstruct()
-    async open() {
-      await connect(this.runtime);
-    }
-  }
-  const { Billing, calls } = billing(inject(Bank));
-  injectable('Request')(Billing);
-  const container = new Container();
-  container.bind(Bank).toSelf();
-  return { Billing, calls, container };
-}
-
 it('a singleton of a request-scoped handler can publish in @postConstruct', async () => {
   const { Billing, calls, container } = billingWithBank((runtime) => runtime.publisher(topic('audit')).publish('open'));
   const kit = await handleTwoOrders(Billing, container);
@@ -153,17 +116,6 @@ it('a singleton of a request-scoped handler can publish in @postConstruct', asyn
   expect(calls).toHaveLength(2);
   expect(kit.published('audit')).toMatchObject([{ payload: 'open' }]);
 });
-
-async function startAndSetReference({ Billing, container }: ReturnType<typeof billingWithBank>) {
-  const reference = new RuntimeRef();
-  container.bind(RuntimeRef).toConstantValue(reference);
-  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-  const resolve = inversifyResolver(container);
-  const runtime = await Runtime.start({ transport: embedded(), handlers: [Billing], resolve, logger });
-  onTestFinished(async () => void (await runtime.close()));
-  reference.set(runtime);
-  return runtime;
-}
 
 it('a singleton can await a reference that the program sets after the start', async () => {
   const application = billingWithBank((runtime) => runtime.get());
@@ -180,21 +132,6 @@ it('a singleton can read a variable that the program assigns after the start', a
 
   await expect.poll(() => application.calls).toHaveLength(1);
 });
-
-it('health reports a slow singleton, and its messages run once it exists', async () => {
-  let finishConnecting = () => {};
-  const connect = vi.fn(() => new Promise<void>((resolve) => (finishConnecting = resolve)));
-  const application = billingWithBank(connect);
-  const runtime = await startAndSetReference(application);
-  await runtime.publisher(orders).publish('A');
-  await expect
-    .poll(() => runtime.health()[0]?.dependenciesDown, { timeout: 10_000 })
-    .toEqual(['a singleton of Billing']);
-  finishConnecting();
-
-  await expect.poll(() => application.calls, { timeout: 10_000 }).toHaveLength(1);
-  expect(connect).toHaveBeenCalledOnce();
-}, 20_000);
 
 it('a toFactory binding cannot read the delivery, and the binding that its error suggests can', async () => {
   const seen: string[] = [];

@@ -1,31 +1,12 @@
 // Limits on concurrency and rate, in virtual time.
 import { minutes, seconds } from 'pulsework';
-import { testRuntime, testWorkflow, type WorkflowTest } from 'pulsework/testing';
+import { testRuntime, testWorkflow } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, workflowTimeline, type WorkflowLimits } from 'pulsework/workflow';
 import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
+import { begun, job, startAll } from './limited-job.js';
 
 const key = (id: string): string => id.slice(0, 1);
-
-/** Takes ten seconds in each run, or waits for a signal. */
-const job = (limits: WorkflowLimits<string> | undefined, { runs = 1, waits = false } = {}) =>
-  defineWorkflow({
-    name: 'job',
-    version: 1,
-    input: z.string(),
-    limits,
-    async run(flow, input) {
-      await flow.step('begin', () => undefined);
-      await (waits ? flow.signal('go') : flow.sleep('work', seconds(10)));
-      if (flow.run < runs) await flow.continueAsNew(`other ${input}`);
-    },
-  });
-
-async function startAll(test: WorkflowTest, ids: string): Promise<void> {
-  for (const id of ids.split(' ')) await test.start('job', { id, input: id });
-}
-
-const begun = (test: WorkflowTest): string => test.runs.map(({ id }) => id).join(' ');
 
 it.each<[WorkflowLimits<string>, number[]]>([
   [{ concurrency: 2 }, [0, 0, 10, 10, 20]],
@@ -42,16 +23,6 @@ it.each<[WorkflowLimits<string>, number[]]>([
   await test.result('job', 'b2');
   const records = await test.workflows.list();
   expect(records.map(({ createdMs, endedMs = 0 }) => (endedMs - createdMs) / 1_000 - 10)).toEqual(expected);
-});
-
-it('workflows queued by a concurrency limit start in their original order after a worker crash', async () => {
-  await using test = await testWorkflow(job({ concurrency: 1 }));
-  const ids = Array.from({ length: 230 }, (_, i) => i).join(' ');
-  await startAll(test, ids);
-  test.kill();
-  await test.restart();
-  await test.advanceBy(minutes(40));
-  expect(begun(test)).toBe(ids);
 });
 
 it('a workflow holds its concurrency slot across continueAsNew, and the timeline shows how long the next workflow waited', async () => {

@@ -1,27 +1,10 @@
 // Starting and signalling workflows from topics, in virtual time.
-import { hours, minutes, topic } from 'pulsework';
-import { testRuntime, testWorkflow, type WorkflowTest } from 'pulsework/testing';
+import { minutes } from 'pulsework';
+import { testRuntime, testWorkflow } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, signalOn, startOn, workflowTimeline } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-
-const items = topic('items', { payload: z.object({ user: z.string().optional(), item: z.string() }) });
-const cart = defineWorkflow({
-  name: 'cart',
-  version: 1,
-  input: z.object({ user: z.string().optional() }),
-  signals: { added: z.string().max(5) },
-  triggers: [
-    startOn(items, { id: ({ payload }) => payload.user, attributes: ({ payload }) => ({ first: payload.item }) }),
-    signalOn(items, { signal: 'added', id: ({ payload }) => payload.user, payload: ({ payload }) => payload.item }),
-  ],
-  run: async (flow, { user }) => [user, await flow.signal('added'), await flow.signal('added')],
-});
-
-async function add(test: WorkflowTest, user: string | undefined, item: string, properties = {}): Promise<void> {
-  await test.broker.publish('items', { payload: Buffer.from(JSON.stringify({ user, item })), key: 'k', properties });
-  await test.settled();
-}
+import { add, cart, items } from './cart.js';
 
 it('a topic trigger starts one workflow per id and sends it one signal per message, ignoring duplicate messages', async () => {
   await using test = await testWorkflow(cart);
@@ -54,21 +37,6 @@ it('a trigger logs a start that it ignores because the id exists, unless the mes
   for (const item of ['tea', 'milk']) await add(test, 'ann', item);
 
   expect(ignored).toMatchObject([{ workflow: 'greet', id: 'ann', topic: 'persistent://public/default/items' }]);
-});
-
-it('a topic trigger dead-letters invalid messages, and delivers valid messages in order after an hour-long store outage', async () => {
-  await using test = await testWorkflow(cart);
-  const restore = test.isolateStore();
-  await add(test, '', 'no id');
-  for (const item of ['tea', 'too long', 'milk']) await add(test, 'ann', item);
-  await test.advanceBy(hours(1));
-  restore();
-  await test.advanceBy(minutes(5));
-  expect(await test.result(cart, 'ann')).toEqual(['ann', 'tea', 'milk']);
-  expect(await test.published('items-pulsework-workflow-cart-DLQ')).toMatchObject([
-    { item: 'no id' },
-    { item: 'too long' },
-  ]);
 });
 
 it.each(['worker', 'store'])(

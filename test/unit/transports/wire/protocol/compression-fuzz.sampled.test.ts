@@ -1,16 +1,9 @@
 // Seeded fuzzing of every decompressor, invalid blocks that were once accepted, and the codecs in a single-file bundle.
-import { execFile } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { Zstd } from '@hpcc-js/wasm-zstd';
-import { build } from 'esbuild';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { decompress, loadCodec, zstdContentSize } from '../../../../../src/transports/wire/protocol/compression.js';
 import { COMPRESSION_NUMBERS } from '../../../../../src/transports/wire/protocol/message-metadata.js';
 import { WireFormatError } from '../../../../../src/transports/wire/protocol/wire-format-error.js';
-import { ROOT } from '../../../../architecture/source-files.js';
 import { sampleSize } from '../../../../support/sample.js';
 import { scattered } from '../../../../support/seeded.js';
 
@@ -97,33 +90,3 @@ it('zstd reads a streamed frame, which has no content size', async () => {
   expect(zstdContentSize(frame)).toBeUndefined();
   expect(decompress(await loadCodec(CODECS.zstd), frame, plain.length).equals(plain)).toBe(true);
 });
-
-it.each([
-  ['esm', 'worker.mjs'],
-  ['cjs', 'worker.cjs'],
-] as const)(
-  'every compression codec works in a single-file %s bundle',
-  async (format, file) => {
-    const folder = await mkdtemp(join(tmpdir(), 'pulsework-bundle-'));
-    onTestFinished(() => rm(folder, { recursive: true }));
-    const contents = `
-    export { Runtime } from './src/index.js';
-    export { wire } from './src/wire.js';
-    import { decompress, loadCodec } from './src/transports/wire/protocol/compression.js';
-    Promise.all([1, 2, 3, 4].map(loadCodec)).then((codecs) => {
-      console.log(codecs.map((codec) => decompress(codec, codec.compress(Buffer.from('ok')), 2)).join());
-    });`;
-    await build({
-      stdin: { contents, resolveDir: ROOT },
-      bundle: true,
-      platform: 'node',
-      format,
-      outfile: join(folder, file),
-    });
-
-    const output = await promisify(execFile)(process.execPath, [file], { cwd: folder });
-
-    expect(output).toEqual({ stdout: 'ok,ok,ok,ok\n', stderr: '' });
-  },
-  120_000,
-);

@@ -10,6 +10,7 @@ import { EmbeddedBroker, embedded, memoryMetadataStore, type EmbeddedTransport }
 import { deadLetterTopicName } from 'pulsework';
 import { describe, test } from 'vitest';
 import { STOCK_BROKER } from '../support/fixtures/stock-broker.js';
+import { IS_FULL } from '../support/sample.js';
 import { brokerControls } from './embedded-harness.js';
 import { readAll } from './read-all.js';
 
@@ -40,7 +41,9 @@ describe.each([
   ['default options', false],
   ["Pulsar's defaults", true],
 ])('the embedded transport with %s', (_, isStock) => {
-  for (const conformanceCase of conformanceCases) {
+  // In a sample the two brokers take turns, so each case still runs once.
+  const cases = conformanceCases.filter((_case, index) => IS_FULL || index % 2 === Number(isStock));
+  for (const conformanceCase of cases) {
     test(conformanceCase.description, async ({ skip }) => {
       const harness = embeddedHarness(isStock, conformanceCase.needs?.includes('deduplicate') === true);
       const { capabilities } = await harness.newTransport();
