@@ -112,3 +112,16 @@ it.each([
 ])('prints the details of a handler that does not run', (handler, lines) => {
   expect(printed({ handlers: [handler] }).slice(3)).toEqual(['charge:', ...lines]);
 });
+
+it.each([
+  [{ count: 1_200, oldestMs: 61_900 }, '1,200|1 min 1 s'],
+  [{ count: 5, isUpperBound: true }, 'up to 5|-'],
+  [{ count: 5, oldestMs: 1_000, isPaused: true }, '5|paused'],
+  [{ count: 0, oldestMs: 60_000 }, '-|1 min'],
+])('prints the wait %j as %s', (row, cells) => {
+  expect(printed({ waiting: [{ label: 'charge', reason: 'handler', ...row }] })).toEqual([
+    NO_WORKER,
+    'table',
+    `charge|the handler|${cells}`,
+  ]);
+});

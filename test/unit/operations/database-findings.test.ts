@@ -1,0 +1,45 @@
+// How `doctor` words the table sizes and connection limits of a database. The PostgreSQL tests read them from a server.
+import { expect, it } from 'vitest';
+import { databaseFindings } from '../../../src/operations/doctor/database-findings.js';
+import { STORE_DATABASE_KEY, type DatabaseInspection } from '../../../src/ports/store-database.js';
+
+async function findingsOf(facts: Partial<DatabaseInspection>, feature: 'workflows' | 'outbox' = 'workflows') {
+  const inspect = async () => ({ version: 16, clockSkewMs: 0, poolSize: 10, maxConnections: 100, ...facts });
+  const store = { [STORE_DATABASE_KEY]: { name: 'main', pool: {}, inspect } };
+  return databaseFindings({ [feature]: { store } }, []);
+}
+
+const problemsOf = async (...args: Parameters<typeof findingsOf>) =>
+  (await findingsOf(...args)).filter(({ status }) => status !== 'ok');
+
+it.each([
+  [[], []],
+  [['runs 48 MB', 'inbox 1 MB'], ['store "main": the tables and their indexes use: runs 48 MB, inbox 1 MB']],
+])('doctor notes the table sizes %j', async (tableSizes, notes) => {
+  const messages = (await findingsOf({ tableSizes })).map(({ message }) => message);
+
+  expect(messages.filter((message) => message.startsWith('store'))).toEqual(notes);
+});
+
+it.each([
+  ['server', /"too many clients"$/, 'max_connections'],
+  ['role', /can delay its lease renewals and run twice$/, 'the CONNECTION LIMIT of the role'],
+] as const)('too low a connection limit of the %s is an optional warning', async (scope, effect, setting) => {
+  expect(await problemsOf({ connectionLimit: { scope, allowed: 12, needed: 13 } })).toEqual([
+    {
+      check: 'pool',
+      status: 'warning',
+      message: expect.stringMatching(effect),
+      fix: `lower the "max" pool option, or raise ${setting} to allow 13 or more`,
+      isOptional: true,
+    },
+  ]);
+});
+
+it.each([
+  ['is not known', undefined, 'workflows'],
+  ['is just enough', { scope: 'role', allowed: 13, needed: 13 }, 'workflows'],
+  ['concerns no workflow store', { scope: 'role', allowed: 12, needed: 13 }, 'outbox'],
+] as const)('a connection limit that %s is no problem', async (_, connectionLimit, feature) => {
+  expect(await problemsOf({ connectionLimit }, feature)).toEqual([]);
+});
