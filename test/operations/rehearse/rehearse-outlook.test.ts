@@ -1,88 +1,23 @@
 // What a rehearsal predicts for the runs that wait, from the runs that have completed. Each case lists all its findings.
-import { hours, minutes, poison, seconds, topic } from 'pulsework';
-import type { TestFleet } from 'pulsework/testing';
-import { defineWorkflow, signalOn, type ExtendedFlow } from 'pulsework/workflow';
-import { describe, expect, test } from 'vitest';
+import { hours, minutes, poison, topic } from 'pulsework';
+import { signalOn } from 'pulsework/workflow';
+import { describe } from 'vitest';
 import { z } from 'zod';
-import { running } from '../../stories/story.js';
-import { rehearsalOf, startFleet } from './verdicts.js';
-
-/** A release reads fields that the stored values of an earlier one lack. */
-type Loose = number &
-  Record<'cents' | 'fee' | 'tip' | 'tax' | 'delayMs', number> & {
-    readonly rebate?: number;
-    readonly net: Loose;
-    readonly lines: readonly [Partial<Record<string, number>>];
-  };
-type Code = (flow: ExtendedFlow, input: Loose) => Promise<unknown>;
-type Release = Code | { readonly run: Code; readonly [option: string]: unknown };
-type Events = (fleet: TestFleet, id: string) => Promise<unknown>;
-
-interface Deploy {
-  readonly before: Release;
-  readonly after: Release;
-  /** What each run receives after its start. @default "done" receives the signal "go", and "open" nothing */
-  readonly runs?: Readonly<Record<string, Events>>;
-  readonly input?: unknown;
-  readonly findings: readonly RegExp[];
-}
-
-const receipts = topic('receipts');
-const child = defineWorkflow({ name: 'ship', version: 1, input: z.any(), run: async () => undefined });
-const nothing: Events = async () => undefined;
-const send =
-  (name: string, payload: unknown = true): Events =>
-  (fleet, id) =>
-    fleet.workflows.signal('order', id, name, payload);
-const inTurn =
-  (...all: Events[]): Events =>
-  async (fleet, id) => {
-    for (const events of all) await events(fleet, id);
-  };
-const wait =
-  (ms: number): Events =>
-  (fleet) =>
-    fleet.advanceBy(ms);
-const go = send('go');
-
-/** Code that waits for "go" and then continues. */
-const then =
-  (finish: (flow: ExtendedFlow, input: Loose, payload: Loose) => unknown): Code =>
-  async (flow, input) =>
-    finish(flow, input, (await flow.signal('go')) as Loose);
-/** Code that stores the result of the step "fee", and uses it after "go". */
-const withFee =
-  (fee: unknown, finish: (fee: Loose, flow: ExtendedFlow) => unknown): Code =>
-  async (flow) => {
-    const stored = await flow.step('fee', () => fee);
-    await flow.signal('go');
-    return finish(stored as Loose, flow);
-  };
-
-function configOf(release: Release) {
-  const options = typeof release === 'function' ? { run: release } : release;
-  return running(defineWorkflow({ name: 'order', version: 1, input: z.any(), ...options }), child);
-}
-
-async function check({ before, after, runs = { done: go, open: nothing }, input = { cents: 5 }, findings }: Deploy) {
-  const fleet = await startFleet(configOf(before), 1);
-  for (const [id, events] of Object.entries(runs)) {
-    await fleet.workflows.start('order', { id, input });
-    await fleet.advanceBy(10);
-    await events(fleet, id);
-    await fleet.advanceBy(10);
-  }
-  await fleet.advanceBy(seconds(1));
-  const report = await rehearsalOf(fleet, configOf(after));
-
-  expect(report.findings.map(({ status, message }) => `${status}: ${message}`)).toEqual(
-    findings.map((pattern): unknown => expect.stringMatching(pattern)),
-  );
-}
-
-function deploys(table: Readonly<Record<string, Deploy>>): void {
-  test.each(Object.entries(table))('%s', (_, deploy) => check(deploy));
-}
+import {
+  child,
+  deploys,
+  go,
+  inTurn,
+  nothing,
+  receipts,
+  send,
+  afterGo,
+  wait,
+  withFee,
+  type Code,
+  type Events,
+  type Loose,
+} from './outlook-cases.js';
 
 describe('harm', () => {
   const Receipt = z.object({ cents: z.number() });
@@ -92,32 +27,32 @@ describe('harm', () => {
 
   deploys({
     'a result that fails its schema is an error': {
-      before: then(() => ({ cents: 5 })),
-      after: { run: then(() => ({ cents: '5' })), result: Receipt },
+      before: afterGo(() => ({ cents: 5 })),
+      after: { run: afterGo(() => ({ cents: '5' })), result: Receipt },
       runs: { done: send('go', {}), open: nothing },
       findings: [/^error: 1 run of .* would later fail the schema of the result: .*cents/],
     },
     'a message that fails the schema of its topic is an error': {
-      before: then((flow) => flow.publish(checked, { cents: 5 })),
-      after: then((flow) => flow.publish(checked, { cents: '5' } as never)),
+      before: afterGo((flow) => flow.publish(checked, { cents: 5 })),
+      after: afterGo((flow) => flow.publish(checked, { cents: '5' } as never)),
       runs: { done: send('go', {}), open: nothing },
       findings: [/^error: 1 run of .* would later fail the schema of the message to "receipts"/],
     },
     'a tombstone needs no schema': {
-      before: then((flow) => flow.publish(checked, null as never, { key: 'a' })),
-      after: then((flow) => flow.publish(checked, null as never, { key: 'a' })),
+      before: afterGo((flow) => flow.publish(checked, null as never, { key: 'a' })),
+      after: afterGo((flow) => flow.publish(checked, null as never, { key: 'a' })),
       findings: [],
     },
     'an invalid input for the next run blocks': {
-      before: then(() => 1),
-      after: then((flow, { fee }) => flow.continueAsNew({ cents: fee * 2 })),
+      before: afterGo(() => 1),
+      after: afterGo((flow, { fee }) => flow.continueAsNew({ cents: fee * 2 })),
       findings: [
         /later block: the input of continueAsNew.* because the code reads "fee", which the stored input lacks$/,
       ],
     },
     'the input of a child is checked': {
-      before: then((flow, { cents }) => flow.child(child, `${cents} cents`)),
-      after: then((flow, { fee }) => flow.child(child, `${fee} cents`)),
+      before: afterGo((flow, { cents }) => flow.child(child, `${cents} cents`)),
+      after: afterGo((flow, { fee }) => flow.child(child, `${fee} cents`)),
       findings: [/later produce a string that contains "undefined" as the input of child "ship"/],
     },
     'an empty result of a step is only a suspect': {
@@ -151,13 +86,13 @@ describe('harm', () => {
       findings: [/^error: .* because the code reads "net", which the recorded value of step "fee" lacks$/],
     },
     'a field that only a later step lacks is no harm': {
-      before: then((flow) => flow.step('tax', () => ({})).then(() => 1)),
-      after: then(async (flow) => (await flow.step('tax', () => ({ cents: 1 }))).cents * 2),
+      before: afterGo((flow) => flow.step('tax', () => ({})).then(() => 1)),
+      after: afterGo(async (flow) => (await flow.step('tax', () => ({ cents: 1 }))).cents * 2),
       findings: [],
     },
     'harm that needs no later value is an error': {
-      before: then((flow) => flow.sleep('gap', 1).then(() => 1)),
-      after: then((flow) => flow.sleep('gap', 1).then(() => NaN)),
+      before: afterGo((flow) => flow.sleep('gap', 1).then(() => 1)),
+      after: afterGo((flow) => flow.sleep('gap', 1).then(() => NaN)),
       runs: { done: send('go', {}), open: nothing },
       findings: [returnsNaN],
     },
@@ -168,26 +103,26 @@ describe('harm', () => {
       findings: [returnsNaN],
     },
     'harm after a child that returned nothing is a warning': {
-      before: then((flow) => flow.child(child, null).then(() => 1)),
-      after: then((flow) => flow.child(child, null).then(() => NaN)),
+      before: afterGo((flow) => flow.child(child, null).then(() => 1)),
+      after: afterGo((flow) => flow.child(child, null).then(() => NaN)),
       runs: { done: send('go', {}), open: nothing },
       findings: [mayReturnNaN],
     },
     'harm after a step that failed is a warning': {
-      before: then((flow) => flow.step('pay', () => poison('declined')).catch(() => 1)),
-      after: then((flow) => flow.step('pay', () => poison('declined')).catch(() => NaN)),
+      before: afterGo((flow) => flow.step('pay', () => poison('declined')).catch(() => 1)),
+      after: afterGo((flow) => flow.step('pay', () => poison('declined')).catch(() => NaN)),
       runs: { done: send('go', {}), open: nothing },
       findings: [mayReturnNaN],
     },
     'harm after an added step is a warning': {
-      before: then(() => 1),
-      after: then((flow) => flow.step('added', () => 1).then(() => NaN)),
+      before: afterGo(() => 1),
+      after: afterGo((flow) => flow.step('added', () => 1).then(() => NaN)),
       runs: { done: send('go', {}), open: nothing },
       findings: [mayReturnNaN],
     },
     'what the code does with the result of an added step does not count': {
-      before: then(() => 'paid'),
-      after: then(async (flow) => {
+      before: afterGo(() => 'paid'),
+      after: afterGo(async (flow) => {
         const { tax } = await flow.step('added', () => ({ tax: 1 }));
         await flow.publish(receipts, tax > 0 ? NaN : 1);
         return 'refused';
@@ -195,16 +130,16 @@ describe('harm', () => {
       findings: [],
     },
     'a timer of NaN after an added step blocks': {
-      before: then(() => 1),
-      after: then(async (flow, { delayMs }) => {
+      before: afterGo(() => 1),
+      after: afterGo(async (flow, { delayMs }) => {
         await flow.step('added', () => 1);
         await flow.sleep('gap', delayMs * 2);
       }),
       findings: [/later block: .*NaN/],
     },
     'a new endless loop ends the projection': {
-      before: then(() => 1),
-      after: then(async (flow) => {
+      before: afterGo(() => 1),
+      after: afterGo(async (flow) => {
         for (;;) await flow.sleep('poll', minutes(1));
       }),
       findings: [],
@@ -215,14 +150,14 @@ describe('harm', () => {
       findings: [],
     },
     'a run without a completed run is continued as far as possible': {
-      before: then(() => 1),
-      after: then((_, { fee }) => fee * 2),
+      before: afterGo(() => 1),
+      after: afterGo((_, { fee }) => fee * 2),
       runs: { open: nothing },
       findings: [mayReturnNaN],
     },
     'a run without a completed run is not continued past the deadline of its scope or a condition': {
-      before: then(() => 1),
-      after: then(async (flow) => {
+      before: afterGo(() => 1),
+      after: afterGo(async (flow) => {
         await flow.scope('patience', () => flow.condition('paid', () => false), { timeoutMs: 5 }).catch(() => 0);
         return NaN;
       }),
@@ -230,14 +165,14 @@ describe('harm', () => {
       findings: [],
     },
     'an invalid flow call after the wait is an error': {
-      before: then(() => 1),
-      after: then((flow) => flow.step('pay', () => 1, { timeoutMs: -1 })),
+      before: afterGo(() => 1),
+      after: afterGo((flow) => flow.step('pay', () => 1, { timeoutMs: -1 })),
       runs: { done: send('go', {}), open: nothing },
       findings: [/^error: .* would later block/],
     },
     'the count is a lower bound if only a sample of the runs was examined': {
-      before: then(() => 1),
-      after: then((_, { fee }) => fee * 2),
+      before: afterGo(() => 1),
+      after: afterGo((_, { fee }) => fee * 2),
       runs: { done: go, ...Object.fromEntries(Array.from({ length: 11 }, (_, index) => [`open-${index}`, nothing])) },
       findings: [/at least 10 runs of .* later produce NaN/],
     },
@@ -309,7 +244,7 @@ describe('handlers of signals and updates', () => {
     },
     'a removed handler receives nothing': {
       before,
-      after: { ...before, run: then(() => 5) },
+      after: { ...before, run: afterGo(() => 5) },
       runs: { done: inTurn(add, go), open: nothing },
       findings: [],
     },
@@ -318,7 +253,7 @@ describe('handlers of signals and updates', () => {
 
 describe('changes', () => {
   const changes = (text: string) => new RegExp(`^warning: .* in 1 of 1 completed run the new code would ${text}$`);
-  const stepThen = (name: string, result: unknown) => then((flow) => flow.step(name, () => 1).then(() => result));
+  const stepThen = (name: string, result: unknown) => afterGo((flow) => flow.step(name, () => 1).then(() => result));
   const signals =
     (...names: string[]): Code =>
     async (flow) => {
@@ -330,22 +265,22 @@ describe('changes', () => {
     'wait for signal "settled" instead of signal "paid", so the senders must change too',
   );
   const shipping = (...inputs: number[]) =>
-    then(async (flow) => {
+    afterGo(async (flow) => {
       for (const input of inputs) await flow.child(child, input);
     });
 
   deploys({
     'a changed message is named, and so is its key': {
-      before: then((flow) => flow.publish(receipts, { cents: 5 }, { key: 'a' })),
-      after: then((flow) => flow.publish(receipts, { cents: 6 }, { key: 'b' })),
+      before: afterGo((flow) => flow.publish(receipts, { cents: 5 }, { key: 'a' })),
+      after: afterGo((flow) => flow.publish(receipts, { cents: 6 }, { key: 'b' })),
       findings: [
         changes('change the message to "receipts" from {"cents":5} to {"cents":6}'),
         changes('change the key of the message to "receipts" from "a" to "b"'),
       ],
     },
     'a message that gains a key is no change': {
-      before: then((flow) => flow.publish(receipts, 5)),
-      after: then((flow) => flow.publish(receipts, 5, { key: 'b' })),
+      before: afterGo((flow) => flow.publish(receipts, 5)),
+      after: afterGo((flow) => flow.publish(receipts, 5, { key: 'b' })),
       findings: [],
     },
     'a changed message that the waiting run has already sent is no change': {
@@ -359,8 +294,8 @@ describe('changes', () => {
       findings: [changes('change the input of child "ship" from 5 to 50')],
     },
     'a removed message is named': {
-      before: then((flow) => flow.publish(receipts, 5)),
-      after: then(() => undefined),
+      before: afterGo((flow) => flow.publish(receipts, 5)),
+      after: afterGo(() => undefined),
       findings: [changes('no longer publish .*receipts.*')],
     },
     'another outcome after a renamed step is named': {
@@ -377,8 +312,8 @@ describe('changes', () => {
       findings: [],
     },
     'an outcome that depends on the result of a renamed step is no change': {
-      before: then(async (flow) => ((await flow.step('pay', () => 'ok')) === 'ok' ? 'paid' : 'refused')),
-      after: then(async (flow) => ((await flow.step('charge', () => 'ok')) === 'ok' ? 'paid' : 'refused')),
+      before: afterGo(async (flow) => ((await flow.step('pay', () => 'ok')) === 'ok' ? 'paid' : 'refused')),
+      after: afterGo(async (flow) => ((await flow.step('charge', () => 'ok')) === 'ok' ? 'paid' : 'refused')),
       findings: [],
     },
     'a renamed signal is named': {
@@ -399,13 +334,13 @@ describe('changes', () => {
     },
     'a batch in place of a signal is no rename': {
       ...renamedSignal,
-      after: then((flow) => flow.collect('settled', { maxItems: 1 }).then(() => undefined)),
+      after: afterGo((flow) => flow.collect('settled', { maxItems: 1 }).then(() => undefined)),
       findings: [],
     },
   });
 
   const routing = (limit: number) =>
-    then((flow, _, cents) => flow.step(cents > limit ? 'review' : 'approve', () => undefined));
+    afterGo((flow, _, cents) => flow.step(cents > limit ? 'review' : 'approve', () => undefined));
   const amounts = { small: send('go', 5), middle: send('go', 50), large: send('go', 500), open: nothing };
   deploys({
     'a branch that another run took is named': {
@@ -415,23 +350,23 @@ describe('changes', () => {
       findings: [/in 1 of 3 completed runs the new code would go on to step "approve" instead of step "review"$/],
     },
     'a branch that ends the run is named': {
-      before: then((flow, _, cents) => (cents > 10 ? flow.step('review', () => undefined) : undefined)),
-      after: then((flow, _, cents) => (cents > 100 ? flow.step('review', () => undefined) : undefined)),
+      before: afterGo((flow, _, cents) => (cents > 10 ? flow.step('review', () => undefined) : undefined)),
+      after: afterGo((flow, _, cents) => (cents > 100 ? flow.step('review', () => undefined) : undefined)),
       runs: { middle: send('go', 50), small: send('go', 5), large: send('go', 500), open: nothing },
       findings: [/in 1 of 3 completed runs the new code would end instead of step "review"$/],
     },
     'a new branch is an edit': {
       before: routing(10),
-      after: then((flow, _, cents) => flow.step(cents > 10 ? 'audit' : 'approve', () => undefined)),
+      after: afterGo((flow, _, cents) => flow.step(cents > 10 ? 'audit' : 'approve', () => undefined)),
       runs: amounts,
       findings: [],
     },
     'a branch that depends on a field of a later step is no change': {
-      before: then(async (flow, _, cents) => {
+      before: afterGo(async (flow, _, cents) => {
         await flow.step('score', () => ({}));
         await flow.step(cents > 10 ? 'review' : 'approve', () => undefined);
       }),
-      after: then(async (flow, _, cents) => {
+      after: afterGo(async (flow, _, cents) => {
         const { isRisky } = await flow.step('score', () => ({ isRisky: cents > 10 }));
         await flow.step(isRisky ? 'review' : 'approve', () => undefined);
       }),
@@ -515,7 +450,7 @@ describe('durations', () => {
 });
 
 describe('schemas', () => {
-  const run = then(() => undefined);
+  const run = afterGo(() => undefined);
   const Lines = (line: z.ZodRawShape) => z.object({ lines: z.array(z.object(line)) });
   const [tax, tip] = [z.number().default(19), z.number().default(0)];
   const defaults = { before: { run, input: Lines({ tip, tax }) }, input: { lines: [{}] } };
@@ -538,8 +473,8 @@ describe('schemas', () => {
       findings: [/the input, which its schema now rejects/],
     },
     'a schema that rejects a signal is not named if the waiting run has already received that signal': {
-      before: { run: then((flow) => flow.signal('end')), signals: { go: z.any(), end: z.any() } },
-      after: { run: then((flow) => flow.signal('end')), signals: { go: z.string(), end: z.any() } },
+      before: { run: afterGo((flow) => flow.signal('end')), signals: { go: z.any(), end: z.any() } },
+      after: { run: afterGo((flow) => flow.signal('end')), signals: { go: z.string(), end: z.any() } },
       runs: { done: inTurn(go, send('end')), open: send('go', 'yes') },
       findings: [],
     },

@@ -1,7 +1,7 @@
 // The limits of the checks for topics that lose their producer or consumer. Each case lists all its findings.
 import { defineHandler, seconds, success, table, topic } from 'pulsework';
 import { memoryOutbox, type FleetRelease } from 'pulsework/testing';
-import { defineWorkflow, signalOn } from 'pulsework/workflow';
+import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { running } from '../../stories/story.js';
@@ -27,6 +27,18 @@ const signalledBy = (source: typeof pages, signal: string) =>
       run: async () => undefined,
     }),
   );
+const publishingWorkflow = (to: typeof html, publishes: (typeof html)[] = [to]) =>
+  running(
+    defineWorkflow({
+      name: 'site',
+      version: 1,
+      input: z.number(),
+      publishes,
+      triggers: [startOn(pages, { id: () => 'a' })],
+      run: (flow) => flow.publish(to, 1),
+    }),
+  );
+const unreported = { status: false };
 const outbox = { outbox: memoryOutbox() };
 const UNCONSUMED = /^warning: no handler would consume subscription/;
 
@@ -62,6 +74,51 @@ test.each(
       before: release([rendering(html)]),
       after: release([rendering(html, { name: 'draw' })]),
       findings: [/^warning: .*"render".*"draw"/],
+    },
+    'a producer gives up one of its topics': {
+      before: release([rendering(html, { publishes: [html, markup] })]),
+      after: release([rendering(markup)]),
+      findings: [/html has recent messages from handler "render", .* would publish to \S+markup$/],
+    },
+    'a producer declares only internal topics, and no worker reports its outputs': {
+      before: release([rendering(html)], unreported),
+      after: release([rendering(topic('html-DLQ'))], unreported),
+      findings: [],
+    },
+    'a producer stays beside another one that moves, and no worker reports its outputs': {
+      before: release([rendering(html), rendering(markup, { name: 'mark', subscription: 'mark' })], unreported),
+      after: release([rendering(html), rendering(topic('text'), { name: 'mark', subscription: 'mark' })], unreported),
+      findings: [/markup has recent messages from handler "mark"/],
+    },
+    'a workflow publishes to another topic': {
+      before: release([], publishingWorkflow(html)),
+      after: release([], publishingWorkflow(markup)),
+      findings: [/html has recent messages from workflow "site", .* would publish to \S+markup$/],
+    },
+    'a workflow no longer declares its topics': {
+      before: release([], publishingWorkflow(html)),
+      after: release([], publishingWorkflow(html, [])),
+      findings: [],
+    },
+    'a handler that has published without declaring it is renamed': {
+      before: release([rendering(html, { publishes: undefined })]),
+      after: release([rendering(html, { publishes: undefined, name: 'draw' })]),
+      findings: [/^warning: .*"render".*"draw"/],
+    },
+    'a handler is renamed, and no worker reports whether it has published': {
+      before: release([idle('index', 'pages')], unreported),
+      after: release([idle('search', 'pages', { subscription: 'index' })], unreported),
+      findings: [/^warning: renaming "index" to "search"/],
+    },
+    'a handler moves to a topic that stores no messages': {
+      before: release([idle('index', 'pages')]),
+      after: release([idle('index', 'non-persistent://public/default/drafts')]),
+      findings: [UNCONSUMED],
+    },
+    'a handler gives up a busy source, and keeps a quiet one': {
+      before: release([idle('index', 'pages', { source: [pages, html] })]),
+      after: release([idle('index', 'html')]),
+      findings: [UNCONSUMED],
     },
     'the outbox is removed': {
       before: release([], outbox),
@@ -112,4 +169,14 @@ test('a topic without recent messages may lose its producer', async () => {
   });
 
   expect(findings).toEqual([]);
+});
+
+test("the producers and broadcasts of another application are not the release's concern", async () => {
+  const fleet = await startFleet(release([]), 1);
+  const others = [rendering(html), idle('cache', 'pages', { type: 'broadcast' })];
+  await fleet.startService({ handlers: others, status: true, ...publishingWorkflow(markup) });
+  await fleet.publish(pages, 1);
+  await fleet.advanceBy(seconds(10));
+
+  expect((await rehearsalOf(fleet, release([]))).findings).toEqual([]);
 });
