@@ -1,5 +1,6 @@
 // What a replay reports about the workflows behind its handler, and which commands it suggests. Each case lists all notes.
 import { defineHandler, seconds, success, topic } from 'pulsework';
+import { Messages, type ReplayProgress } from 'pulsework/operations';
 import { memoryOutbox } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, signalOn, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it, vi } from 'vitest';
@@ -174,6 +175,38 @@ describe('a replay to a handler that feeds a trigger', () => {
     expect((await replay({ ...PRICING, key: 'k' })).nextCommands).toEqual(texts(toTrigger));
   });
 
+  it('suggests the key for the trigger if all outputs for its key share one', async () => {
+    const { price, publish, replay } = await shop();
+    await publish(orders, 'a', 'a');
+    price.cents = 90;
+
+    expect((await replay({ ...PRICING, key: 'k' })).nextCommands).toEqual(texts(/:bills .* --key a /));
+  });
+
+  it('counts a start that no worker has read yet as new', async () => {
+    const { fleet, price, publish, replay } = await shop();
+    price.cents = undefined;
+    await publish(orders, 'a');
+    price.cents = 100;
+    await fleet.scale(0);
+
+    expect(await replay(PRICING)).toMatchObject({ workflows: counts(1, 0, 0), notes: [], nextCommands: [] });
+  });
+
+  it("cannot count the workflows in a worker's memory, and says so", async () => {
+    const { fleet, publish } = await shop();
+    await publish(orders, 'a');
+    await fleet.advanceBy(seconds(1));
+
+    const { completed, notes } = await fleet.operate((config, transport) => {
+      const workflows = { ...config.workflows!, store: memoryWorkflowStore() };
+      return new Messages({ ...config, workflows, transport }).replay({ ...PRICING, since: new Date(0) });
+    });
+
+    expect(completed).toBe(1);
+    expect(notes.at(-1)).toBe('The effect on workflows is not known: the workflow store is in the memory of a worker');
+  });
+
   it('says that its counts are partial if it continues an interrupted replay', async () => {
     const { publish, replay } = await shop();
     await publish(orders, 'a', 'b');
@@ -247,6 +280,30 @@ describe('a replay to a trigger', () => {
       [/--replace/],
     ],
     [
+      'would replace a run only once without "newest"',
+      {},
+      { newest: false, dryRun: true },
+      counts(0, 1, 1),
+      [/ is ordered, /, /^Would replace 1 run/, /^If a workflow id has several starts/],
+      [/--again --newest --replay-id fix$/],
+    ],
+    [
+      'keeps a run without "again" and "newest"',
+      {},
+      { again: false, newest: false },
+      counts(0, 0, 2),
+      [/ is ordered, /, /^2 did not run, because their work is already recorded/],
+      [/--since \S+ --again --newest$/],
+    ],
+    [
+      'would ignore the start of a message that also signals an unfinished run',
+      { signalsOnBills: true, run: waitsForever },
+      { newest: false, dryRun: true },
+      counts(0, 0, 2),
+      [/ is ordered, /, /^If a workflow id has several starts/],
+      [/--again --newest --replay-id fix$/],
+    ],
+    [
       'cannot pick the start of a message that also signals',
       { signalsOnBills: true },
       {},
@@ -287,13 +344,84 @@ describe('a replay to a trigger', () => {
     });
   });
 
-  it('warns before it replaces a terminated run', async () => {
+  it.each([
+    ['terminate', 'terminated'],
+    ['cancel', 'cancelled'],
+  ] as const)('warns before it replaces a run that an operator chose to %s', async (verb, status) => {
     const { fleet, replay } = await outdated({ run: waitsForever });
-    await fleet.workflows.terminate('pay', 'a');
+    await fleet.workflows[verb]('pay', 'a');
 
     expect((await replay({ ...STARTS, dryRun: true })).notes).toContain(
-      'This includes 1 run of pay that had been terminated.',
+      `This includes 1 run of pay that had been ${status}.`,
     );
+  });
+
+  it('cancels nothing in a dry run with "replace"', async () => {
+    const { fleet, replay } = await outdated({ run: waitsForever });
+
+    await replay({ ...STARTS, replace: true, dryRun: true });
+
+    expect(await fleet.workflows.describe('pay', 'a')).toMatchObject({ status: 'running', input: bill('a', 999) });
+  });
+
+  it('announces each run that it replaces, but none that it starts', async () => {
+    const { fleet, publish, replay } = await outdated();
+    await publish(bills, bill('b'));
+    await fleet.workflows.handle('pay', 'b').delete();
+    const announced: unknown[] = [];
+    const onProgress = ({ replacing }: ReplayProgress): void => void (replacing && announced.push(replacing));
+
+    expect(await replay({ ...STARTS, onProgress })).toMatchObject({ workflows: counts(1, 1, 1) });
+    expect(announced).toEqual([{ name: 'pay', id: 'a' }]);
+  });
+
+  it('counts the start of a message that also signals', async () => {
+    const { publish, replay } = await shop({ signalsOnBills: true });
+    await publish(bills, bill('a'));
+
+    expect((await replay({ ...STARTS, newest: false })).workflows).toMatchObject({ runsReplaced: 1, startsIgnored: 0 });
+  });
+
+  it.each([
+    [false, /^Replaced 1 run/, []],
+    [true, /^Would replace 1 run/, [/--again --newest --replay-id fix$/]],
+  ])('does not mention several starts if an outdated run has one (dry run: %s)', async (dryRun, note, next) => {
+    const { fleet, publish, replay } = await shop();
+    await fleet.workflows.start('pay', { id: 'a', input: bill('a', 999) });
+    await publish(bills, bill('a'));
+
+    expect(await replay({ ...STARTS, newest: false, dryRun })).toMatchObject({
+      notes: texts(/ is ordered, /, note, differs),
+      nextCommands: texts(...next),
+    });
+  });
+
+  it('suggests no correction if the starts of a run all have its input', async () => {
+    const { publish, replay } = await shop();
+    await publish(bills, bill('a'), bill('a'));
+
+    expect(await replay({ ...STARTS, newest: false })).toMatchObject({
+      notes: texts(/ is ordered, /, replaced),
+      nextCommands: [],
+    });
+  });
+
+  it('sends a signal once, and counts none as an ignored start', async () => {
+    const { publish, replay } = await outdated({ run: (flow) => flow.signal('paid') });
+    await publish(payments, bill('a'), bill('unknown'));
+    await replay(STARTS);
+
+    expect(await replay(SIGNALS)).toMatchObject({ selected: 1, workflows: counts(0, 0, 0) });
+    expect(await replay(SIGNALS)).toMatchObject({ selected: 0 });
+  });
+
+  it('keeps the end of its range in the command that replaces an unfinished run', async () => {
+    const { fleet, replay } = await outdated({ run: waitsForever });
+    const until = new Date(fleet.clock.now());
+
+    expect((await replay({ ...STARTS, until })).nextCommands).toEqual([
+      expect.stringContaining(`--until ${until.toISOString()}`),
+    ]);
   });
 
   it('reports a message that its schema rejects', async () => {

@@ -181,3 +181,18 @@ describe('the newest start of a workflow', () => {
     expect(starts.haveInputsDiffered({ id: 'w' } as never)).toBe(haveDiffered);
   });
 });
+
+it('a replay of one event type reports a message whose type it cannot read', async () => {
+  const route = { name: 'index', source: 'events', subscription: 'search', when: { type: 'paid' } } as const;
+  const { fleet, replay } = await messagesOf({
+    handlers: [defineHandler({ ...route, unmatched: 'skip', deadLetter: 'skip', handle: () => success() })],
+  });
+  for (const type of ['paid', 'shipped']) await fleet.publish('events', { type });
+  await fleet.broker.publish('events', { payload: Buffer.from('{'), properties: {} });
+
+  expect(await replay({ ...INDEX, types: ['paid'] })).toMatchObject({
+    completed: 1,
+    skipped: 1,
+    notes: texts(/^Skipped messages that cannot be read as an event type/),
+  });
+});
