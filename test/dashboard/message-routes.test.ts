@@ -2,6 +2,7 @@
 import { days, defineHandler, minutes, success, topic, type Plugin } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
+import { memoryWorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import type { ReplayJob } from '../../src/dashboard/routes/messages.js';
 import type { WorkflowList, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
@@ -150,4 +151,43 @@ it('overlapping replays and redrives start a plugin once, and the last one drain
 
   expect(await call('onStart', 'onStart', 'onDrain', 'onClose')).toEqual(['start']);
   expect(await call('onDrain', 'onClose')).toEqual(['drain', 'close']);
+});
+
+it("a worker's dashboard replays to a trigger although the workflow store is in that worker's memory", async () => {
+  const { config } = chargingService();
+  const { board, open } = await startWithDashboard({
+    ...config,
+    workflows: { ...config.workflows, store: memoryWorkflowStore() },
+  });
+  await open('fine', 'waits for signal', priced);
+
+  await callApi(board, 'replay', { handler: 'pulsework-workflow-settle:priced', sinceMs: 1, newest: true });
+
+  await expect
+    .poll(async () => (await callApi<ReplayJob>(board, 'replay')).body, { interval: 5 })
+    .toMatchObject({ isRunning: false, isComplete: true, workflows: { runsStarted: 0, startsIgnored: 1 } });
+});
+
+it("a worker's dashboard does not replay to a handler that its `only` option leaves out", async () => {
+  const { board } = await startWithDashboard({ ...chargingService().config, only: ['settle'] });
+
+  await callApi(board, 'replay', { handler: 'pricing', sinceMs: 1 });
+
+  await expect
+    .poll(async () => (await callApi<ReplayJob>(board, 'replay')).body, { interval: 5 })
+    .toMatchObject({ isComplete: false, notes: [expect.stringContaining('the "only" option leaves the handler')] });
+});
+
+it.each([
+  ['term=a', ['1']],
+  ['term=&sinceMs=1', ['2', '1']],
+  ['untilMs=1', []],
+])('a search with %s finds the messages %j', async (query, payloads) => {
+  const { board, runtime, received } = await billing();
+  for (const [index, key] of ['a', 'b'].entries()) await runtime.publisher(orders).publish(index + 1, { key });
+  await expect.poll(() => received, { interval: 5 }).toHaveLength(2);
+
+  const { messages } = (await callApi<FindResult>(board, `messages?${query}`)).body;
+
+  expect(messages.map(({ payload }) => payload).toSorted()).toEqual(payloads.toSorted());
 });

@@ -8,6 +8,7 @@ import {
   fixedBackoff,
   hours,
   minutes,
+  poison,
   retry,
   retryAfter,
   seconds,
@@ -15,6 +16,7 @@ import {
   topic,
   type HandlerOptions,
 } from '../../../src/index.js';
+import { planApplication } from '../../../src/operations/application-plan.js';
 import { takeRemoteReadings } from '../../../src/operations/monitor/remote-readings.js';
 import { buildHandlerWaits } from '../../../src/operations/monitor/waiting.js';
 import { assessStatus } from '../../../src/operations/workers/status-assessment.js';
@@ -36,9 +38,10 @@ async function start(configure: (sleep: (ms: number) => Promise<void>) => Pulsew
   const watch = new WorkerStatusWatcher({ transport, clock, fullName: (name) => broker.fullName(name) });
   onTestFinished(() => watch.close().then(() => fleet.close()));
   const reported = () => buildStatusSummary(watch, []).handlers;
-  const status = async () => {
-    const readings = await fleet.run(takeRemoteReadings(config, [], transport));
-    return assessStatus(reported(), { ...readings, workers: watch.workers(), plans: [], outbox: undefined });
+  const status = async ({ knowsHandlers = false } = {}) => {
+    const plans = knowsHandlers ? planApplication(config).plans : [];
+    const readings = await fleet.run(takeRemoteReadings(config, plans, transport));
+    return assessStatus(reported(), { ...readings, workers: watch.workers(), plans, outbox: undefined });
   };
   return { fleet, watch, reported, status };
 }
@@ -258,4 +261,29 @@ it('a problem counts the workflows with a hanging step', async () => {
   await fleet.advanceBy(minutes(12));
 
   expect((await status()).problems).toMatchObject([{ title: 'scan: 4 workflows with a hanging step' }]);
+});
+
+it.each([
+  [20, 'scan: 20 failed workflows'],
+  [21, 'scan: at least 20 failed workflows'],
+])('%i failed workflows are reported as "%s"', async (count, title) => {
+  const { fleet, status } = await startScans(count, (flow) => Promise.reject(flow.failure('no paper')));
+  await fleet.advanceBy(seconds(1));
+
+  expect((await status()).problems).toMatchObject([{ title }]);
+});
+
+it("the dead letters of each handler are explained by that handler's own failure", async () => {
+  const failing = (name: string) =>
+    defineHandler({ name, source: mails, subscription: name, handle: () => poison(`${name} is closed`) });
+  const { fleet, status } = await start(() => ({ handlers: [failing('archive'), failing('mailer')] }));
+  await send(fleet, 1);
+  await fleet.advanceBy(seconds(6));
+
+  const { problems } = await status({ knowsHandlers: true });
+
+  expect(problems.filter(({ id }) => id.startsWith('dead-letters'))).toMatchObject([
+    { title: 'archive: 1 dead letter', cause: 'For example: archive is closed' },
+    { title: 'mailer: 1 dead letter', cause: 'For example: mailer is closed' },
+  ]);
 });

@@ -1,0 +1,94 @@
+// Which stored workflows the commands select, in which order, and what they say if there are too many.
+import { memoryWorkflowStore, type WorkflowRecord } from 'pulsework/workflow';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
+import { define } from '../support/workflow/fleet-tools.js';
+import { storeWith } from '../support/workflow/store-with.js';
+import { FIRST_MS, storedRecord } from '../support/workflow/stored-workflows.js';
+
+const definitions = [define('order', async () => undefined)];
+const orders = (count: number) =>
+  Array.from({ length: count }, (_, index) => storedRecord('order', index + 1, { attributes: { region: 'eu' } }));
+const timeOf = (number: number) => new Date(FIRST_MS + number).toISOString();
+
+let dev: DevBroker;
+
+beforeAll(async () => {
+  dev = await startDevBroker();
+});
+afterAll(() => dev.close());
+
+async function withRecords(records: readonly WorkflowRecord[], listsNewestFirst = true) {
+  const inner = memoryWorkflowStore();
+  await inner.open();
+  for (const record of records) await inner.restore!({ record, journal: [] });
+  const capabilities = { ...inner.capabilities, listsNewestFirst };
+  const store = storeWith(inner, { name: 'shared', capabilities, close: async () => undefined });
+  return async (line: string) => {
+    const result = await runCli(['workflows', ...line.split(' ')], {
+      env: { PULSAR_URL: dev.serviceUrl },
+      config: { workflows: { store, definitions } },
+    });
+    return { ...result, ids: result.stdout.match(/w-\d+/g) ?? [] };
+  };
+}
+
+it.each([
+  ['list', true, ['w-2', 'w-1'], ''],
+  ['list --oldest', true, ['w-1', 'w-2'], ''],
+  ['list --limit 2', true, ['w-2', 'w-1'], ''],
+  ['list --limit 1', true, ['w-2'], 'Showing the first 1; raise --limit to see more.\n'],
+  ['list', false, ['w-1', 'w-2'], 'This store lists the oldest workflows first.\n'],
+  ['list --oldest', false, ['w-1', 'w-2'], ''],
+])('`%s` on a store with listsNewestFirst: %s prints %j', async (line, listsNewestFirst, ids, stderr) => {
+  const run = await withRecords(orders(2), listsNewestFirst);
+
+  expect(await run(line)).toMatchObject({ code: 0, ids, stderr });
+});
+
+it.each([
+  ['its attribute', '--attribute region=eu', true],
+  ['another attribute', '--attribute region=us', false],
+  ['its start as --since', `--since ${timeOf(1)}`, true],
+  ['a later --since', `--since ${timeOf(2)}`, false],
+  ['its start as --until', `--until ${timeOf(1)}`, false],
+  ['a later --until', `--until ${timeOf(2)}`, true],
+])('`list --id` also applies a filter with %s', async (_, filter, isListed) => {
+  const run = await withRecords(orders(2));
+
+  expect(await run(`list --id w-1 ${filter}`)).toMatchObject({ code: 0, ids: isListed ? ['w-1'] : [] });
+});
+
+it('`delete-all` fails after 1,000 workflows and asks for a repeat, which deletes the rest', async () => {
+  const run = await withRecords(orders(1_001));
+  const deleteAll = () => run('delete-all order --attribute region=eu --yes');
+
+  expect(await deleteAll()).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/Deleted 1,000 workflows\.\n$/),
+    stderr: expect.stringContaining('More than 1000 workflows match. Run the command again'),
+  });
+  expect(await deleteAll()).toMatchObject({ code: 0, stdout: expect.stringMatching(/Deleted 1 workflow\.\n$/) });
+});
+
+it.each([
+  ['a workflow of another service', { name: 'other', id: 'p', run: 1 }, 0],
+  ['a workflow that is gone', { name: 'order', id: 'gone', run: 1 }, 0],
+  ['an earlier run of an unfinished workflow', { name: 'order', id: 'w-2', run: 1 }, 0],
+  ['the current run of an unfinished workflow', { name: 'order', id: 'w-2', run: 2 }, 1],
+])('`delete-all` on the child of %s deletes it unless that run may still need it', async (_, parent, code) => {
+  const run = await withRecords([
+    storedRecord('order', 1, { attributes: { region: 'eu' }, parent: { ...parent, at: 0 } }),
+    storedRecord('order', 2, { status: 'running', endedMs: undefined, run: 2 }),
+  ]);
+
+  expect(await run('delete-all order --attribute region=eu --yes')).toMatchObject({ code });
+  expect((await run('list --id w-1')).ids).toHaveLength(code);
+});
+
+it('`list` says so if nothing matches, and prints no table', async () => {
+  const run = await withRecords(orders(1));
+
+  expect(await run('list --status failed')).toMatchObject({ code: 0, stdout: '', stderr: 'No workflows found.\n' });
+});

@@ -1,0 +1,105 @@
+// The counts, waits and warnings that the dashboard shows for each type of workflow.
+import { poison } from 'pulsework';
+import { memoryWorkflowStore } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import type { Overview } from '../../src/operations/monitor/types.js';
+import type { StatusCount } from '../../src/operations/workflows/workflow-operations.js';
+import { callApi } from '../support/dashboard-api.js';
+import { openShop, type Shop } from '../support/workflow/dashboard-shop.js';
+import { define } from '../support/workflow/fleet-tools.js';
+import { queueingWorkflows } from '../support/workflow/queueing-service.js';
+import { storeWith } from '../support/workflow/store-with.js';
+
+const refund = define('refund', async (flow) => {
+  await flow.signal('approved');
+  await flow.step('pay', () => poison('no funds'));
+});
+const trip = define('trip', (flow) => flow.child('approval', 'booked', { id: 'booking' }));
+
+const waitsForSignal = ({ workflows }: Shop, name: string, id: string) =>
+  expect
+    .poll(async () => (await workflows.describe(name, id))?.waits, { interval: 5 })
+    .toMatchObject([{ command: 'signal' }]);
+
+it('the counts and waits of one type leave out the other types', async (context) => {
+  const shop = await openShop(context, { definitions: queueingWorkflows().workflows.definitions });
+  const { board, workflows } = shop;
+  await workflows.start('approval', { id: 'a', input: 'yes' });
+  for (const id of ['a', 'b', 'c']) await workflows.start('scan', { id, input: null });
+  for (const name of ['approval', 'scan']) await waitsForSignal(shop, name, 'a');
+  const unfinished = async (query: string) =>
+    (await callApi<StatusCount[]>(board, `workflows/counts${query}`)).body
+      .slice(0, 2)
+      .map(({ status, count, queued }) => [status, count, queued]);
+  const running = (count: number, queued?: number) => [
+    ['running', count, queued],
+    ['blocked', 0, undefined],
+  ];
+
+  await expect.poll(() => unfinished('')).toEqual(running(4, 2));
+  expect(await unfinished('?name=approval')).toEqual(running(1));
+  const { waiting } = (await callApi<Overview>(board, 'overview')).body;
+  expect(waiting.map(({ name, count, reason }) => `${name}: ${count} ${reason}`)).toEqual([
+    'approval: 1 event',
+    'scan: 2 limit',
+    'scan: 1 event',
+  ]);
+});
+
+it('the overview blames only the type that has failed, and a warning names the kind of rerun', async (context) => {
+  const { board, workflows } = await openShop(context, { definitions: [refund] });
+  const handle = await workflows.start('refund', { id: 'a', input: null });
+  await handle.signal('approved', true);
+  await expect(handle.result()).rejects.toThrow('no funds');
+  const repeats = async (query: string) => (await callApi(board, `workflows/repeats?name=refund&id=a&${query}`)).body;
+
+  expect((await callApi<Overview>(board, 'overview')).body.attention).toMatchObject([
+    { title: 'refund: 1 failed workflow', cause: expect.stringContaining('no funds') },
+  ]);
+  expect(await repeats('action=retry')).toEqual({ saferStarts: [] });
+  for (const action of ['retry', 'fork'])
+    expect(await repeats(`action=${action}&from=approved`)).toMatchObject({
+      warning: expect.stringContaining(`The ${action} would wait again for`),
+    });
+  expect((await callApi(board, 'workflows/related?name=refund&id=a')).body).toEqual({ moreChildren: 0 });
+});
+
+it.for([
+  [true, true],
+  ['true', true],
+  ['on', true],
+  [false, false],
+])('a termination with the field children: %j ends the child and logs that: %s', async ([children, isOn], context) => {
+  const shop = await openShop(context, { definitions: [trip] });
+  await shop.workflows.start('trip', { id: 'a', input: null });
+  await waitsForSignal(shop, 'approval', 'booking');
+
+  await callApi(shop.board, 'workflows/terminate', { name: 'trip', id: 'a', children });
+
+  expect((await shop.workflows.describe('approval', 'booking'))?.status === 'terminated').toBe(isOn);
+  expect(shop.logs.some((line) => line.includes('"children":'))).toBe(isOn);
+});
+
+it('the list says so if its store can only list the oldest workflows first', async (context) => {
+  const inner = memoryWorkflowStore();
+  const store = storeWith(inner, { capabilities: { ...inner.capabilities, listsNewestFirst: false } });
+  const { board, workflows } = await openShop(context, { store });
+  for (const id of ['a', 'b']) await (await workflows.start('parcel', { id, input: id })).result();
+
+  expect((await callApi(board, 'workflows?name=parcel')).body).toMatchObject({
+    order: 'oldest',
+    rows: [{ id: 'a' }, { id: 'b' }],
+  });
+});
+
+it('a waiting workflow has no failing step, and shows a pause of its own', async (context) => {
+  const shop = await openShop(context);
+  const target = { name: 'approval', id: 'a' };
+  await shop.workflows.start('approval', { id: 'a', input: 'yes' });
+  await waitsForSignal(shop, 'approval', 'a');
+  const view = async () => (await callApi(shop.board, 'workflows/show?name=approval&id=a')).body;
+
+  expect(await view()).not.toHaveProperty('hasFailingStep');
+  await callApi(shop.board, 'workflows/pause', target);
+  await expect.poll(view, { interval: 5 }).toMatchObject({ isPaused: true });
+});

@@ -1,0 +1,109 @@
+// What `doctor` says about the policies of a namespace, missing topics and routes.
+import { defineHandler, success, table, topic } from 'pulsework';
+import { diagnose } from 'pulsework/operations';
+import { defineWorkflow, memoryWorkflowStore, signalOn } from 'pulsework/workflow';
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { wireWithAdminApi } from '../../support/fakes/admin-api.js';
+import { texts } from '../messages/messages-kit.js';
+
+type Config = Parameters<typeof diagnose>[0];
+
+const handler = (options: object = {}) =>
+  defineHandler({ name: 'charge', source: 'orders', subscription: 'billing', handle: () => success(), ...options });
+
+/** Leaves out the line that says that the check has passed. */
+async function findingsOf(check: string, config: Config, namespace: object = {}, existingTopic?: string) {
+  const answers: Record<string, object> = {
+    'namespaces/public/default': namespace,
+    'brokers/configuration/runtime': {},
+  };
+  const transport = await wireWithAdminApi(({ path }) => (path in answers ? [200, answers[path]] : [404]));
+  if (existingTopic !== undefined)
+    await (await transport.publisher(`persistent://public/default/${existingTopic}`)).close();
+  return (await diagnose(config, transport))
+    .filter((each) => each.check === check && !/^(no policy|every topic|no codec) /.test(each.message))
+    .map(({ status, message }) => `${status}: ${message}`);
+}
+
+describe('retention', () => {
+  const charge = { handlers: [handler()] };
+  const broadcast = { handlers: [handler({ type: 'broadcast' })] };
+  const retained = { retention_policies: { retentionTimeInMinutes: 60 } };
+  const quota = (limit: object, policy = 'consumer_backlog_eviction') => ({
+    ...retained,
+    backlog_quota_map: { destination_storage: { limitSize: 0, limitTime: 0, policy, ...limit } },
+  });
+  const discards = [/^warning: the backlog quota of \S+orders discards/, /^warning: .*orders-billing-DLQ discards/];
+
+  it.each<[string, Config, object, RegExp[]]>([
+    ['a source without retention', charge, {}, [/^ok: "find" and "replay" need retention.* public\/default$/]],
+    ['a source with retention', charge, retained, []],
+    ['a broadcast without retention', broadcast, {}, [/^warning: .* the broadcast "charge" can miss messages/]],
+    ['a broadcast with retention', broadcast, retained, []],
+    ['a size quota that evicts', charge, quota({ limitSize: 1 }), discards],
+    ['an age quota that evicts', charge, quota({ limitTime: 1 }), discards],
+    ['a quota without a limit', charge, quota({}), []],
+    ['a quota that holds the producers', charge, quota({ limitSize: 1 }, 'producer_request_hold'), []],
+    [
+      'subscriptions that expire',
+      { ...charge, status: true },
+      { ...retained, subscription_expiration_time_minutes: 5 },
+      [/^error: the subscription that keeps the dead letters of .* after 5 min/, /^error: .* keeps the pauses of /],
+    ],
+    [
+      'a table that was not provisioned',
+      { tables: [table(topic('prices'))] },
+      {},
+      [/^error: table \S+prices has no compaction subscription/],
+    ],
+  ])('doctor judges %s', async (_, config, namespace, findings) => {
+    expect(await findingsOf('retention', config, namespace)).toEqual(texts(...findings));
+  });
+});
+
+it.each([
+  [undefined, 'ok'],
+  ['ordrs', 'warning'],
+])('a missing source is suspicious only in a namespace that has topics (%s)', async (existingTopic, status) => {
+  expect(await findingsOf('topics', { handlers: [handler()] }, {}, existingTopic)).toEqual(
+    texts(new RegExp(`^${status}: the source topic \\S+orders does not exist yet`)),
+  );
+});
+
+it('the trigger of an older workflow version is checked like any other while its topic can be created', async () => {
+  const version = (number: number, triggers: ReturnType<typeof signalOn>[]) =>
+    defineWorkflow({ name: 'pay', version: number, input: z.any(), triggers, run: async () => undefined });
+  const definitions = [version(1, [signalOn('legacy', { signal: 'paid', id: () => 'a' })]), version(2, [])];
+
+  expect(await findingsOf('topics', { workflows: { store: memoryWorkflowStore(), definitions } })).toEqual(
+    texts(/^ok: the source topic \S+legacy does not exist yet/),
+  );
+});
+
+it('a missing source is no finding if the application publishes to it', async () => {
+  const producer = handler({ name: 'take', source: 'carts', publishes: [topic('orders')] });
+
+  expect(await findingsOf('topics', { handlers: [handler(), producer] })).toEqual(texts(/source topic \S+carts does/));
+});
+
+it('a check that the role may not make is not reported as passed', async () => {
+  const transport = await wireWithAdminApi(() => [403]);
+
+  const findings = await diagnose({ handlers: [handler()] }, transport);
+
+  expect(findings.filter(({ check }) => check === 'retention')).toMatchObject([{ status: 'skipped' }]);
+  expect(findings).toContainEqual({ check: 'connection', status: 'ok', message: 'the brokers are reachable' });
+});
+
+const created = z.object({ type: z.literal('created') });
+
+it.each([
+  ['lists its types', created, /^warning: .* has a route for "paid", which its schema rejects$/],
+  ['allows any type', z.object({ type: z.string() }), /^ok: handler "charge" routes /],
+  ['lists a type and allows others', z.union([created, z.object({ type: z.string() })]), /^ok: .* routes /],
+])('doctor compares the routes with a schema that %s', async (_, payload, finding) => {
+  const handlers = [handler({ source: topic('orders', { payload }), when: { type: ['created', 'paid'] } })];
+
+  expect(await findingsOf('schemas', { handlers })).toEqual(texts(finding));
+});
