@@ -27,7 +27,7 @@ async function open({ own = {}, namespace = {}, namespaceThreshold, isSlow, reje
   const policies: Record<string, unknown> = { ...own };
   const pending = new Map<string, unknown>();
   function answer(request: AdminRequest): AdminAnswer {
-    const { method, path, body } = request;
+    const { method, path } = request;
     const [name, resource = '', query = ''] = path.split(/[/?]/);
     const status = rejects?.(request);
     if (status) return [status];
@@ -35,7 +35,9 @@ async function open({ own = {}, namespace = {}, namespaceThreshold, isSlow, reje
     if (name === 'namespaces') return [200, path.endsWith(THRESHOLD) ? namespaceThreshold : namespace];
     if (resource === 'partitions') return [200, { partitions: 0 }];
     if (resource === 'subscriptions') return [200, ['__compaction', 'billing']];
-    if (name !== 'prices') return [404];
+    return name === 'prices' ? answerPolicy(request, resource, query) : [404];
+  }
+  function answerPolicy({ method, body }: AdminRequest, resource: string, query: string): AdminAnswer {
     if (method === 'POST') {
       const quotas = { ...(policies[QUOTAS] as object), [query.replace(/.*=/, '')]: body };
       pending.set(...(resource === 'backlogQuota' ? ([QUOTAS, quotas] as const) : ([resource, body] as const)));
