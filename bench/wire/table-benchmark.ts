@@ -1,8 +1,9 @@
 // Loads a million keys from a real broker into a table and into the Java client's TableView, and compares the table's
 // heap with a plain Map of the same keys and values.
 import { z } from 'zod';
-import { Runtime, table, topic, type Logger } from '../../src/index.js';
-import { WireClient, wire } from '../../src/wire.js';
+import type { Logger } from '../../src/index.js';
+import { WireClient } from '../../src/wire.js';
+import { loadEntryPoint, onBothBuilds, type Build } from '../harness/builds.js';
 import { Stopwatch } from '../harness/stopwatch.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
 import { prepareBroker, requiredVariable } from './wire-broker.js';
@@ -23,13 +24,19 @@ const logger: Logger = { debug: ignore, info: ignore, warn: console.error, error
 export const tableBenchmark: Benchmark = {
   name: 'table',
   processes: 1,
-  rounds: 3,
+  // Single rounds vary by a fifth.
+  rounds: 7,
   prepare: async () => (await prepareBroker()) ?? (await fillTopic()),
   variants: [
     { name: JAVA, warmUpRounds: 1, measure: javaMeasure() },
-    { name: 'table', baseline: JAVA, warmUpRounds: 1, measure: () => withTable(timeSince(new Stopwatch())) },
+    ...onBothBuilds((build) => ({
+      name: 'table',
+      baseline: JAVA,
+      warmUpRounds: 1,
+      measure: () => withTable(build, startTiming),
+    })),
     { name: MAP, warmUpRounds: 0, measure: measureMapHeap },
-    { name: 'table heap', baseline: MAP, warmUpRounds: 0, measure: () => withTable(heapSince(heapBytes())) },
+    { name: 'table heap', baseline: MAP, warmUpRounds: 0, measure: () => withTable('this build', startCountingHeap) },
   ],
 };
 
@@ -59,7 +66,10 @@ function javaMeasure(): () => Promise<Measurement> {
 }
 
 /** Measures at the moment when handlers would start. */
-async function withTable(measure: () => Measurement): Promise<Measurement> {
+async function withTable(build: Build, startMeasuring: () => () => Measurement): Promise<Measurement> {
+  const { Runtime, table, topic } = await loadEntryPoint('index', build);
+  const { wire } = await loadEntryPoint('wire', build);
+  const measure = startMeasuring();
   const prices = table(topic(requiredVariable('PULSEWORK_BENCH_TABLE'), { payload: Price }));
   const transport = wire({ serviceUrl: requiredVariable('PULSEWORK_BENCH_URL') });
   const runtime = await Runtime.start({ transport, logger, handlers: [], tables: [prices] });
@@ -70,7 +80,7 @@ async function withTable(measure: () => Measurement): Promise<Measurement> {
 }
 
 async function measureMapHeap(): Promise<Measurement> {
-  const measure = heapSince(heapBytes());
+  const measure = startCountingHeap();
   const prices = new Map<string, unknown>();
   // A decoded key is a flat string, which is smaller than a concatenated one.
   for (let n = 0; n < KEYS; n++) prices.set(Buffer.from(keyOf(n)).toString(), JSON.parse(jsonOf(n)));
@@ -79,11 +89,13 @@ async function measureMapHeap(): Promise<Measurement> {
   return measurement;
 }
 
-function timeSince(stopwatch: Stopwatch): () => Measurement {
+function startTiming(): () => Measurement {
+  const stopwatch = new Stopwatch();
   return () => stopwatch.perMessage(KEYS);
 }
 
-function heapSince(bytes: number): () => Measurement {
+function startCountingHeap(): () => Measurement {
+  const bytes = heapBytes();
   return () => ({ 'bytes/key': (heapBytes() - bytes) / KEYS });
 }
 
