@@ -2,19 +2,22 @@
 import { compareMessageIds, type MessageId } from '../../core/message/message-id.js';
 
 export class AppliedPositions {
-  readonly #lastByTopic: Map<string, MessageId> = new Map();
+  /** Changed in place, so that each message of a load needs only one lookup. */
+  readonly #lastByTopic: Map<string, { id: MessageId }> = new Map();
   readonly #followedTopics: Set<string> = new Set();
   readonly #listeners: Set<() => void> = new Set();
 
   /** Records that the table has everything up to `id`. */
   advance(id: MessageId): void {
-    if (!this.includes(id)) this.#lastByTopic.set(id.topic, id);
+    const last = this.#lastByTopic.get(id.topic);
+    if (last === undefined) this.#lastByTopic.set(id.topic, { id });
+    else if (compareMessageIds(id, last.id) > 0) last.id = id;
     for (const listener of this.#listeners) listener();
   }
 
   includes(id: MessageId): boolean {
     const last = this.#lastByTopic.get(id.topic);
-    return last !== undefined && compareMessageIds(id, last) <= 0;
+    return last !== undefined && compareMessageIds(id, last.id) <= 0;
   }
 
   markFollowed(topic: string): void {
