@@ -4,7 +4,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { restartTimeoutsAfter } from '../../core/handler/start-wait.js';
 import { retry, success } from '../../core/outcome/outcome.js';
-import { readStepRequest } from '../../core/records/step-request.js';
+import { readStepRequest, type StepRequest } from '../../core/records/step-request.js';
 import type { Clock } from '../../ports/clock.js';
 import { tagErrorAsOutage } from '../base/publish-failure.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
@@ -27,10 +27,7 @@ interface Dependencies {
 export function withStepRequestChecks(handle: HandleDelivery, deps: Dependencies): HandleDelivery {
   const { plan, publishers, clock, logger } = deps;
   const listedTopics = plan.publishes && [...plan.publishes];
-  return (delivery) => {
-    if (listedTopics === undefined && !handlersThatRepliedToSteps.has(plan)) return handle(delivery);
-    const request = readStepRequest(delivery.properties);
-    if (request === undefined) return handle(delivery);
+  const handleRequest = (delivery: Delivery, request: StepRequest): unknown => {
     if (rejectedReplyTopicsOf(plan).has(request.replyTopic)) {
       const rule = `handler ${JSON.stringify(plan.name)} did not run, because it sends to topic ${JSON.stringify(request.replyTopic)}, which its "publishes" does not list; add it there`;
       return retry(new PulseworkError('PUBLISH_REFUSED', rule));
@@ -51,6 +48,12 @@ export function withStepRequestChecks(handle: HandleDelivery, deps: Dependencies
       deps,
     );
     return restartTimeoutsAfter(delivery, sending).then(handleUnlessExpired);
+  };
+  // This function has no closures, because V8 would allocate their variables for every message.
+  return (delivery) => {
+    if (listedTopics === undefined && !handlersThatRepliedToSteps.has(plan)) return handle(delivery);
+    const request = readStepRequest(delivery.properties);
+    return request === undefined ? handle(delivery) : handleRequest(delivery, request);
   };
 }
 
