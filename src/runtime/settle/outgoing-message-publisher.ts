@@ -110,11 +110,11 @@ export class OutgoingMessagePublisher {
     pending: PendingSettlement,
   ): PublishFailure | undefined | Promise<PublishFailure | undefined> {
     if (pending.publishes !== undefined) return undefined;
-    const encoded: (PendingPublish | Promise<PendingPublish>)[] = [];
+    let encoded: (PendingPublish | Promise<PendingPublish>)[];
     try {
-      for (const message of messages) encoded.push(this.#encodeOne(record, message, encoded.length, pending.observer));
+      // The array lives until the acknowledgement, and `push` would reserve room for 17 messages.
+      encoded = messages.map((message, index) => this.#encodeOne(record, message, index, pending.observer));
     } catch (error) {
-      for (const earlier of encoded) catchIfPromise(earlier);
       return toEncodingFailure(error);
     }
     if (encoded.some(isPromise)) return this.#awaitAsyncEncoding(encoded, pending);
@@ -160,8 +160,11 @@ export class OutgoingMessagePublisher {
     const topic = this.#resolveAllowedTopic(outgoing);
     const provenance = this.#buildProvenance(record, index);
     const encoded = encodeMessageSyncIfPossible(outgoing, this.#clock, provenance, this.#publishers.audience);
-    if (isPromise(encoded)) return encoded.then((message) => createPendingPublish(topic, message, run));
-    return createPendingPublish(topic, encoded, run);
+    if (!isPromise(encoded)) return createPendingPublish(topic, encoded, run);
+    const publish = encoded.then((message) => createPendingPublish(topic, message, run));
+    // If a later message of the outcome is invalid, this promise is never awaited.
+    catchIfPromise(publish);
+    return publish;
   }
 
   async #awaitAsyncEncoding(
