@@ -125,6 +125,14 @@ describe('a handler', () => {
     expect(unhandled).toEqual([]);
   });
 
+  it('with two invalid outgoing messages does not crash the process if the first schema is asynchronous', async () => {
+    const validate = async () => ({ issues: [{ message: 'is invalid' }] });
+    const late = topic('late', { payload: { '~standard': { version: 1, vendor: 'test', validate } } });
+    const outcome = () => success(late.message('first'), topic('early').message(undefined));
+
+    expect(await survive(outcome)).toEqual(SURVIVED);
+  });
+
   it('whose codec rejects asynchronously dead-letters the message as undecodable', async () => {
     const codec = { name: 'odd', encode: () => new Uint8Array(), decode: () => Promise.reject(new Error('late')) };
     const unhandled = await unhandledDuring(async () => {
