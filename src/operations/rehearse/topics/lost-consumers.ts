@@ -38,7 +38,7 @@ export async function lostConsumerFinding(
       // Without a consumer, the subscription may belong to another application.
       status: consumers.length > 0 ? 'error' : 'warning',
       message: `"${consumers[0]?.handler ?? subscription}" would move from ${topic}, which has recent messages, to ${move.topic}, which has none, so nothing would handle the messages that still arrive on the old topic`,
-      fix: 'consume both topics until the producers have moved and the old backlog is empty',
+      fix: 'consume both topics until the producers have moved, and the old backlog and its retry topic are empty',
       ...(consumers.length > 0 && { acceptName: acceptNameOf(move.plan.spec.subscription, topic) }),
     };
   if (consumers.length === 0) return undefined;
