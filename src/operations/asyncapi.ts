@@ -113,7 +113,7 @@ class AsyncApiBuilder {
       const fields = payloadSchemaFields({ schema, codec: jsonCodec }, `#/components/messages/${id}/payload/${path}`);
       return fields['payload'] ?? fields;
     });
-    const description = 'The events that other services may publish, with the workflow id as the message key.';
+    const description = 'The events of the workflow, with its id as the message key.';
     this.messages.set(id, { ...this.messages.get(id), description, payload });
   }
 

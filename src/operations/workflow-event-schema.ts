@@ -1,4 +1,4 @@
-// Describes, as JSON Schema, the events that other services may publish to a workflow's event topic.
+// Describes, as JSON Schema, the events on a workflow's event topic.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { START_OPTIONS_EVENT_FORMAT } from '../core/records/workflow-codec.js';
 import type { WorkflowOptions } from '../workflow/define/definition.js';
@@ -16,6 +16,8 @@ const START_FIELDS = {
   attributes: { type: 'object', additionalProperties: { type: 'string' } },
   options: { type: 'object', description: `Read only if "v" is ${START_OPTIONS_EVENT_FORMAT}.` },
 };
+const RESERVED_SIGNAL_FIELDS = { kind: { const: 'signal' }, name: { type: 'string', pattern: '^pulsework/' } };
+const ENCODED_FIELDS = { v: { const: 2 }, kind: NAME, encoded: { type: 'object' } };
 const STEP_REPLY = {
   type: 'object',
   properties: { run: INTEGER, at: INTEGER, attempt: INTEGER },
@@ -46,6 +48,9 @@ export function workflowEventSchema(versions: readonly WorkflowOptions[], descri
   }
   add('cancel, terminate or resume', { kind: { enum: ['cancel', 'terminate', 'resume'] } }, ['eventId']);
   add('reply to a remote step', { kind: { const: 'step-done' }, payload: STEP_REPLY }, ['eventId', 'payload']);
+  add('reserved for Pulsework: event', { kind: { enum: ['child-ended', 'result', 'restart'] } }, []);
+  add('reserved for Pulsework: signal', RESERVED_SIGNAL_FIELDS, ['name']);
+  add('event that a workflowCodec has encoded', ENCODED_FIELDS, ['encoded']);
   return { anyOf: events };
 }
 

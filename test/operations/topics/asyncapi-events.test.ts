@@ -1,5 +1,7 @@
 // The AsyncAPI document describes the events that other services publish to a workflow.
+import { aesGcmCodec } from 'pulsework';
 import { asyncApiDocument, type PulseworkConfig } from 'pulsework/operations';
+import { testFleet } from 'pulsework/testing';
 import { Signal, Workflow, defineWorkflow, memoryWorkflowStore, type WorkflowsOptions } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
@@ -45,12 +47,32 @@ it.each<[string, boolean, object]>([
   ['a signal without its optional payload', true, signal('nudged')],
   ['a signal with an invalid payload', false, signal('scanned', { dock: 'three' })],
   ['an undeclared signal', false, signal('other', 3)],
+  ["one of Pulsework's own signals", true, signal('pulsework/update/rename', {})],
   ['a cancellation', true, { kind: 'cancel', eventId: 'e' }],
   ['a cancellation without an event id', false, { kind: 'cancel' }],
   ['the reply to a remote step', true, { kind: 'step-done', eventId: 'e', payload: reply }],
   ['a reply without its address', false, { kind: 'step-done', eventId: 'e', payload: { value: 'paid' } }],
 ])('the schema of the event topic accepts %s: %s', (_, isValid, fields) => {
   expect(describes([formerDeliver, deliver], fields)).toBe(isValid);
+});
+
+it.each([
+  ['plain', undefined],
+  ['encrypted', aesGcmCodec({ keys: { k1: Buffer.alloc(32).toString('base64') }, encryptWith: 'k1' })],
+])('the %s events that a client publishes fit the document', async (_, workflowCodec) => {
+  const workflows = { store: memoryWorkflowStore(), definitions: [deliver] };
+  await using fleet = await testFleet({ workflowCodec, workflows }, { workers: 1 });
+  const client = await fleet.connectClient([deliver]);
+  await client.start(deliver, { id: 'A-1', input: { parcel: 'P-1' } });
+  const endOutage = fleet.isolateDatabase();
+  await client.start(deliver, { id: 'A-2', input: { parcel: 'P-2' } });
+  endOutage();
+
+  const { messages } = documentOf([deliver], { workflowCodec }).components;
+  const schema = z.fromJSONSchema(messages['pulsework-workflow-deliver']!.payload);
+  const events = fleet.published('pulsework-workflow-deliver').map(({ payload }) => payload);
+  expect(events).toMatchObject([{ kind: 'child-ended' }, { kind: 'start', v: workflowCodec ? 2 : 1 }]);
+  expect(events.filter((event) => !schema.safeParse(event).success)).toEqual([]);
 });
 
 it('a workflow that declares no signals accepts any signal', () => {
@@ -91,12 +113,9 @@ it('recursive schemas on a renamed topic refer to themselves', () => {
 
   const events = '#/components/messages/test-pulsework-workflow-sort/payload/anyOf';
   const treeAt = ($ref: string) => ({ properties: { children: { items: { allOf: [{ $ref }] } } } });
-  expect(document.components.messages['test-pulsework-workflow-sort']?.payload).toMatchObject({
-    anyOf: [
-      { properties: { input: treeAt(`${events}/0/properties/input`) } },
-      { properties: { payload: treeAt(`${events}/1/properties/payload`) } },
-      {},
-      {},
-    ],
-  });
+  const { anyOf } = document.components.messages['test-pulsework-workflow-sort']!.payload as { anyOf: unknown[] };
+  expect(anyOf.slice(0, 2)).toMatchObject([
+    { properties: { input: treeAt(`${events}/0/properties/input`) } },
+    { properties: { payload: treeAt(`${events}/1/properties/payload`) } },
+  ]);
 });
