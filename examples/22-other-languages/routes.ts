@@ -9,6 +9,11 @@ const STATUS_BY_CODE: Record<string, number> = {
   WORKFLOW_VALUE_INVALID: 422,
 };
 
+async function bodyOf(request: Request): Promise<unknown> {
+  const text = await request.text();
+  return text === '' ? undefined : JSON.parse(text);
+}
+
 export function workflowRoutes(workflows: WorkflowClient, contract: WorkflowContract) {
   async function state(id: string, waitMs: number): Promise<Response> {
     const handle = workflows.handle(contract, id);
@@ -24,14 +29,16 @@ export function workflowRoutes(workflows: WorkflowClient, contract: WorkflowCont
   return async (request: Request): Promise<Response> => {
     const url = new URL(request.url);
     const waitMs = Math.min(Number(url.searchParams.get('waitMs')) || 0, 30_000);
-    const options = { eventId: request.headers.get('idempotency-key') ?? undefined, requireRunning: true };
+    const eventId = request.headers.get('idempotency-key') ?? undefined;
+    const options = { eventId, requireRunning: true };
     try {
+      // The id is the second segment of the path, as in /orders/ID.
       const [id, action = '', name = ''] = url.pathname.split('/').slice(2).map(decodeURIComponent);
       if (!id) return new Response(null, { status: 404 });
       const route = `${request.method} ${action}`;
-      if (route === 'PUT ') await workflows.start(contract, { id, input: await request.json() });
+      if (route === 'PUT ') await workflows.start(contract, { id, input: await bodyOf(request), eventId });
       else if (route === 'POST cancel') await workflows.cancel(contract, id, options);
-      else if (route === 'POST signals') await workflows.signal(contract, id, name, await request.json(), options);
+      else if (route === 'POST signals') await workflows.signal(contract, id, name, await bodyOf(request), options);
       else if (route !== 'GET ') return new Response(null, { status: 405 });
       return await state(id, waitMs);
     } catch (error) {

@@ -2,6 +2,7 @@
 import { seconds } from 'pulsework';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
+import { z } from 'zod';
 import { order } from '../../examples/22-other-languages/order.js';
 import { workflowRoutes } from '../../examples/22-other-languages/routes.js';
 import { textOf } from '../architecture/source-files.js';
@@ -35,6 +36,33 @@ it('a signal that is retried with its idempotency key arrives once', async () =>
   expect(await pack('first')).toEqual([200, { id: 'a', status: 'running' }]);
   expect(await pack('second')).toEqual([200, { id: 'a', status: 'completed', result: ['first', 'second'] }]);
   expect([(await pack('second'))[0], (await pack('third'))[0]]).toEqual([200, 409]);
+});
+
+it('a signal needs no body if its schema allows that', async () => {
+  const { call } = await openApi();
+
+  expect((await call('POST', '/a/signals/cancelled'))[0]).toBe(200);
+  expect((await call('POST', '/a/signals/packed'))[0]).toBe(422);
+});
+
+it('a start without input that is retried with its idempotency key runs once under a reusable id', async () => {
+  let runs = 0;
+  const sync = defineWorkflow({
+    name: 'sync',
+    version: 1,
+    input: z.void(),
+    idReuse: 'after-end',
+    run: (flow) => flow.step('count', () => ++runs),
+  });
+  const fleet = await startFleet(running(sync));
+  const routes = workflowRoutes(await fleet.connectClient([sync]), sync);
+  async function start(key: string) {
+    const headers = { 'Idempotency-Key': key };
+    return (await routes(new Request('http://shop/syncs/a?waitMs=5000', { method: 'PUT', headers }))).json();
+  }
+
+  const answers = [await start('first'), await start('first'), await start('second')];
+  expect(answers).toMatchObject([{ result: 1 }, { result: 1 }, { result: 2 }]);
 });
 
 it('a request waits for at most 30 seconds', async () => {
