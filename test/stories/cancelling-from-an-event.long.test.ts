@@ -125,7 +125,17 @@ describe('the costs of the recipe', () => {
     expect(counts()).toEqual({ charged: 1, refunded: 1, shipped: 0 });
   });
 
-  it('a run that catches the error completes, and is still refunded', async () => {
+  it('a retry of that run charges and refunds the order again', async () => {
+    const { fleet, place, cancel, counts } = await openShop();
+    await place('a');
+    await cancel('a');
+    await fleet.workflows.retry(order, 'a');
+    await fleet.advanceBy(minutes(11));
+
+    expect(counts()).toEqual({ charged: 2, refunded: 2, shipped: 0 });
+  });
+
+  it('a run that catches the error completes, is still refunded, and cannot be retried', async () => {
     const catching = defineWorkflow({
       ...order,
       publishes: [shipments],
@@ -144,6 +154,7 @@ describe('the costs of the recipe', () => {
     await cancel('a');
 
     expect(await fleet.workflows.handle(catching, 'a').result()).toBe('cancelled');
+    await expect(fleet.workflows.retry(order, 'a')).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
     expect(counts()).toEqual({ charged: 1, refunded: 1, shipped: 0 });
   });
 
