@@ -1,6 +1,6 @@
 // The HTTP routes of docs/guides/other-languages.md, and the agreement of that guide with its example.
 import { seconds } from 'pulsework';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, workflowContract } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { order } from '../../examples/22-other-languages/order.js';
@@ -47,14 +47,9 @@ it('a signal needs no body if its schema allows that', async () => {
 
 it('a start without input that is retried with its idempotency key runs once under a reusable id', async () => {
   let runs = 0;
-  const sync = defineWorkflow({
-    name: 'sync',
-    version: 1,
-    input: z.void(),
-    idReuse: 'after-end',
-    run: (flow) => flow.step('count', () => ++runs),
-  });
-  const fleet = await startFleet(running(sync));
+  const sync = workflowContract({ name: 'sync', version: 1, input: z.void() });
+  const counting = defineWorkflow({ ...sync, idReuse: 'after-end', run: (flow) => flow.step('count', () => ++runs) });
+  const fleet = await startFleet(running(counting));
   const routes = workflowRoutes(await fleet.connectClient([sync]), sync);
   async function start(key: string) {
     const headers = { 'Idempotency-Key': key };
