@@ -29,10 +29,10 @@ describe('a failed run from before a patch', () => {
     await fleet.advanceBy(minutes(1));
     for (const list of lists) await fleet.deploy(release(list));
     shop.hasCourier = true;
-    async function retry() {
-      await fleet.workflows.retry('order', order.id);
+    async function retry(id = order.id) {
+      await fleet.workflows.retry('order', id);
       await fleet.advanceBy(minutes(1));
-      return [(await fleet.workflows.describe('order', order.id))?.status, shop.charges];
+      return [(await fleet.workflows.describe('order', id))?.status, shop.charges];
     }
     return { fleet, release, retry };
   }
@@ -51,6 +51,23 @@ describe('a failed run from before a patch', () => {
     await fleet.deploy(release('current'));
 
     expect(await retry()).toEqual(['completed', 1]);
+  });
+
+  it.each(['retry', 'fork'])('whose %s has blocked completes after the remedy that its error gives', async (action) => {
+    const { fleet, release, retry } = await failAndDeploy('current', 'retired');
+    const id = action === 'fork' ? 'A-2' : 'A-1';
+    const original = fleet.workflows.handle('order', 'A-1');
+    await (action === 'fork' ? original.fork({ id }) : original.retry());
+    await fleet.deploy(release('current'));
+    await fleet.advanceBy(minutes(11));
+
+    const { status, error } = (await fleet.workflows.describe('order', id))!;
+    expect(status).toBe('blocked');
+    expect(error?.message).toContain(
+      'if that patch was retired, deploy it again, then terminate the workflow and retry it',
+    );
+    await fleet.workflows.terminate('order', id);
+    expect(await retry(id)).toEqual(['completed', 1]);
   });
 });
 

@@ -153,7 +153,7 @@ export class KeptTurns implements EarlierRun {
     const next = this.#nextDelivery();
     if (next?.turn !== first && this.#certainTurnsLeft > 0) {
       this.#host.block(
-        `the earlier run has ${first.message?.kind === 'update' ? '' : 'a result for '}${describeTurn(first)}, but the code did not request it; guard the change with flow.patched()`,
+        `the earlier run has ${first.message?.kind === 'update' ? '' : 'a result for '}${describeTurn(first)}, but the code did not request it; guard the change with flow.patched(), or, if that patch was retired, deploy it again, then terminate the workflow and retry it`,
       );
       return undefined;
     }
