@@ -81,7 +81,7 @@ const deploys = [
 export const hiringRound: Round = {
   source: new URL('hiring.ts', import.meta.url),
   outputs: ['hires'],
-  advice: 'patch "salary-band" of "hiring" version 1 can now be retired',
+  advice: 'no unfinished run needs patch "salary-band" of "hiring" version 1',
   deploys,
   act(fleet, client, number, age) {
     const applicationId = `A${number}`;

@@ -135,7 +135,28 @@ describe('waiting runs', () => {
     expect(await findingsOf(fleet, after)).toMatchObject([{ status: 'info', count: 1, examples: ['a'] }]);
     await fleet.workflows.signal('ship', 'a', 'paid');
     await fleet.advanceBy(seconds(5));
-    expect(await findingsOf(fleet, after)).toMatchObject([{ message: expect.stringContaining('can now be retired') }]);
+    expect(await findingsOf(fleet, after)).toMatchObject([
+      { message: expect.stringMatching(/^no unfinished run needs patch "check"/) },
+    ]);
+  });
+
+  test('the advice to remove a version leaves room for its failed runs', async () => {
+    const first = ship(() => {
+      throw new Error('no courier');
+    });
+    const after = running(first, ship(steps('pack'), { version: 2 }));
+    const fleet = await startFleet(running(first));
+    await fleet.workflows.start('ship', { id: 'a', input: {} });
+    await fleet.deploy(after);
+    await fleet.workflows.start('ship', { id: 'b', input: {} });
+    await fleet.settled();
+    expect(await recordOf(fleet)).toMatchObject({ status: 'failed' });
+    expect(await findingsOf(fleet, after)).toMatchObject([
+      {
+        message: 'no unfinished run or schedule needs "ship" version 1',
+        fix: expect.stringContaining('none of its runs will be retried or forked'),
+      },
+    ]);
   });
 
   test('a waiting run does not fail a release if it is blocked already, or belongs to another service', async () => {

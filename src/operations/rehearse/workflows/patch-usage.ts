@@ -95,8 +95,8 @@ export function patchFindings(usage: PatchUsage, workflow: string): RehearsalFin
     ];
   if (patched > 0) {
     const fix =
-      'once every worker has the patch and no older run will be retried, remove the condition and move the name to "patches.retired"';
-    return [{ check, status: 'info', message: `${patch} can now be retired`, fix }];
+      'once every worker has the patch and no older run will be retried or forked, remove the condition and move the name to "patches.retired"';
+    return [{ check, status: 'info', message: `no unfinished run needs ${patch}`, fix }];
   }
   const past = Object.entries(unrecordedByTurn).flatMap(([turn, runs]) =>
     Number(turn) >= (recordedTurn ?? 0) ? runs : [],
@@ -112,7 +112,7 @@ export function patchFindings(usage: PatchUsage, workflow: string): RehearsalFin
       message: `${patch} is retired, but ${counted(count, 'run')} ${isCertain ? 'passed' : 'may have passed'} it unpatched and would switch to the patched code`,
       count,
       examples: past.flatMap(({ examples }) => examples).slice(0, MAX_EXAMPLES),
-      fix: 'keep the condition and the name in "patches.current" until these runs have ended',
+      fix: 'keep the condition and the name in "patches.current" until these runs have ended and will not be retried',
     },
   ];
 }

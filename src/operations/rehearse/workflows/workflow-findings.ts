@@ -155,10 +155,9 @@ export function workflowFindings(
       // Until a newer version has runs, the workers may still start this one.
       const isReplaced = used.some((each) => each.version > version && each.runs > 0);
       if (!isReplaced || used.some((each) => each.version === version)) return [];
-      const message = `no run or schedule needs ${describeWorkflow({ name, version })}`;
-      return [
-        { check: 'versions', status: 'info', message, fix: 'remove it once no client or parent passes its input' },
-      ];
+      const message = `no unfinished run or schedule needs ${describeWorkflow({ name, version })}`;
+      const fix = 'remove it once no client or parent passes its input, and none of its runs will be retried or forked';
+      return [{ check: 'versions', status: 'info', message, fix }];
     }),
   ];
 }
