@@ -22,7 +22,8 @@ A workflow's code is replayed from its history, and the replay skips finished st
 - Await each \`flow\` operation. Use \`flow.map\` or \`for...of\`, not \`forEach(async ...)\`.
 - Inside a step, call nothing on \`flow\` apart from \`flow.log\`.
 - A step can run more than once. Pass its \`idempotencyKey\` to the service that it calls.
-- A \`catch\` block must rethrow a cancellation.
+- A \`catch\` block must rethrow every error that it does not expect, because
+  cancellations and deadlines are errors too.
 - To add, remove, rename or reorder the steps of a deployed workflow, use \`flow.patched\`
   or a new \`version\`. Read \`node_modules/pulsework/docs/guides/workflow-versioning.md\`.
 - Test workflows with \`strict: true\` and \`stepResults\`, and commit \`step-results.json\`.
