@@ -51,7 +51,7 @@ export class ForwardingBacklogs {
     backlog.isFull = backlog.copies >= MAX_COPIES || backlog.bytes >= MAX_BYTES;
     if (backlog.isFull)
       deps.logger.warn(
-        'no more trigger messages are kept for a version without a worker; those that may be meant for it are dead-lettered, so redrive them once that version is deployed',
+        'no more trigger messages are kept for a version without a worker; those that may be meant for it are dead-lettered, so redrive them once that version is deployed, and pause the workflow type until then if a wait for them can time out',
         { record: name, version, count: backlog.copies },
       );
     return { isFull: backlog.isFull, unreadKeys: [] };
