@@ -11,7 +11,7 @@ import {
   topic,
   type PulseworkError,
 } from 'pulsework';
-import { memoryOutbox, type TestFleet } from 'pulsework/testing';
+import { memoryOutbox, type FleetProcess, type TestFleet } from 'pulsework/testing';
 import {
   defineWorkflow,
   remoteStep,
@@ -221,7 +221,7 @@ describe('a retry', () => {
 it('a fix inside the next step reaches a run that was paused during a step', async () => {
   const release =
     (cents: number) =>
-    ({ sleep }: { sleep(ms: number): Promise<void> }) =>
+    ({ sleep }: FleetProcess) =>
       running(
         order((flow) => flow.step('quote', () => sleep(seconds(20))).then(() => flow.step('charge', () => cents))),
       );
@@ -244,7 +244,7 @@ describe('a deploy in the middle of a map over ids', () => {
     const invoiced = new Set<string>();
     const release =
       (customers: string[], skipped?: string) =>
-      ({ sleep }: { sleep(ms: number): Promise<void> }) => {
+      ({ sleep }: FleetProcess) => {
         const invoice = (id: string) => sleep(seconds(20)).then(() => void (id === skipped || invoiced.add(id)));
         return running(order((flow) => flow.map('invoice', customers, invoice, { concurrency: 1 }).then(() => 'done')));
       };
@@ -322,7 +322,7 @@ it('an update around the end of a run is either shipped or rejected', async () =
     answers.push(
       update.then(
         () => [item],
-        (error: PulseworkError) => (isRejection(error) ? [] : [error.code]),
+        (error: unknown) => (isRejection(error as PulseworkError) ? [] : [error]),
       ),
     );
     await fleet.advanceBy(seconds(1));
