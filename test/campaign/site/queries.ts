@@ -1,5 +1,7 @@
 // Model-written queries, chosen without sight of the site, each with the pages that answer it.
-export const QUERIES: Readonly<Record<string, readonly string[]>> = {
+export type Queries = Readonly<Record<string, readonly string[]>>;
+
+export const QUERIES: Queries = {
   'getting started': ['docs/getting-started'],
   'retry failed message': ['docs/guides/retries'],
   'dead letter queue': ['docs/guides/dead-letters'],
@@ -7,7 +9,7 @@ export const QUERIES: Readonly<Record<string, readonly string[]>> = {
   'send signal to workflow': ['docs/guides/workflows', 'docs/guides/workflow-client'],
   'cancel workflow': ['docs/guides/stopping-workflows', 'docs/guides/workflows'],
   'unit test handler': ['docs/guides/testing'],
-  'delayed message': ['docs/guides/handlers', 'docs/guides/client-options'],
+  'delayed message': ['docs/guides/handlers', 'docs/guides/connecting'],
   'cron schedule': ['docs/guides/workflow-schedules'],
   'message ordering': ['docs/guides/ordering'],
   idempotency: ['docs/guides/idempotency'],
@@ -20,4 +22,38 @@ export const QUERIES: Readonly<Record<string, readonly string[]>> = {
   'child workflow': ['docs/guides/workflows'],
   'change running workflow code': ['docs/guides/workflow-versioning'],
   'request reply': ['docs/guides/workflow-client'],
+};
+
+/** For thirty tasks that were drawn from the guides of 1.3.0. */
+export const TASK_QUERIES: Queries = {
+  'publish from injected service': ['docs/guides/dependency-injection'],
+  'unit test workflow sleep': ['docs/guides/testing'],
+  'throttle handler per second': ['docs/guides/plugins', 'docs/guides/fairness'],
+  'avro union event types': ['docs/guides/event-types'],
+  'key stuck after timeout': ['docs/guides/ordering'],
+  'delete key compacted topic': ['docs/guides/tables', 'docs/guides/handlers'],
+  'install new project': ['docs/getting-started', 'index'],
+  'bulk insert messages': ['docs/guides/handlers'],
+  'consume unknown schema': ['docs/guides/schemas'],
+  'outbox message stuck': ['docs/guides/idempotency', 'docs/reference/cli'],
+  'transactions slow': ['docs/guides/transactions'],
+  'noisy tenant blocks others': ['docs/guides/fairness'],
+  'missing encryption key': ['docs/guides/personal-data'],
+  'undo steps on failure': ['docs/guides/workflows'],
+  'stream tokens from step': ['docs/guides/workflow-streams'],
+  'run schedule past dates': ['docs/guides/workflow-schedules'],
+  'change workflow concurrency limit': ['docs/guides/workflow-schedules'],
+  'flow.map change items': ['docs/guides/workflow-steps'],
+  'nightly cron job': ['docs/guides/workflow-schedules'],
+  'batch signals in workflow': ['docs/guides/workflow-callbacks'],
+  'delay workflow start': ['docs/guides/workflow-client'],
+  'restart workflow same id': ['docs/guides/workflow-client'],
+  'prometheus metrics setup': ['docs/guides/observability'],
+  'two apps embedded broker': ['docs/guides/connecting'],
+  'rerun step completed workflows': ['docs/guides/runbook'],
+  'disable handlers in API server': ['docs/guides/production'],
+  'on-call setup checklist': ['docs/guides/runbook'],
+  'workflows started with wrong input': ['docs/guides/runbook'],
+  'prevent compensation retries exhausted': ['docs/guides/runbook'],
+  'skip backoff retry now': ['docs/guides/runbook'],
 };

@@ -1,26 +1,29 @@
-// `site`: searches the built website in Chromium, and measures its samples in a window of 1,440 px.
-import { existsSync } from 'node:fs';
+// `site`: searches the built website in Chromium, measures its samples in a window of 1,440 px, and follows its redirects.
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { manualPages } from '../../architecture/markdown.js';
 import { NO_CHROMIUM, launchChromium } from '../../support/chromium.js';
 import { ROOT } from '../../support/repository-root.js';
 import type { Campaign } from '../campaign.js';
-import { QUERIES } from './queries.js';
+import { QUERIES, TASK_QUERIES, type Queries } from './queries.js';
 
 const DIST = join(ROOT, 'site/dist');
 /** No server listens there: the browser's requests are answered from `DIST`. */
 const ORIGIN = 'http://localhost';
-const MAX_MISSES = 3;
+const SEARCHES = [
+  { name: 'short queries', queries: QUERIES, maxMisses: 3 },
+  { name: 'queries for tasks', queries: TASK_QUERIES, maxMisses: 5 },
+];
 let browser: Browser | undefined;
-let summary = '';
+const results: string[] = [];
 
-async function findMisses(page: Page): Promise<string[]> {
+async function findMisses(page: Page, queries: Queries): Promise<string[]> {
   const misses: string[] = [];
   await page.goto(`${ORIGIN}/index.html`, { waitUntil: 'networkidle' });
   await page.click('.DocSearch-Button');
   const hits = page.locator('a.result');
-  for (const [query, answers] of Object.entries(QUERIES)) {
+  for (const [query, answers] of Object.entries(queries)) {
     await page.fill('#localsearch-input', '');
     await hits.first().waitFor({ state: 'detached' });
     await page.fill('#localsearch-input', query);
@@ -44,9 +47,23 @@ async function findScrollingSamples(page: Page): Promise<string[]> {
   return scrolling;
 }
 
+async function findBrokenRedirects(page: Page): Promise<string[]> {
+  const movedPages = JSON.parse(readFileSync(join(ROOT, 'site/moved-pages.json'), 'utf8')) as Record<string, string>;
+  const urlOf = (path: string): string => `${ORIGIN}/${path.replace('.md', '.html')}`;
+  const broken: string[] = [];
+  for (const [from, to] of Object.entries(movedPages)) {
+    await page.goto(urlOf(from), { waitUntil: 'commit' });
+    await page.locator('.vp-doc h1').waitFor();
+    const anchor = to.split('#')[1];
+    const hasAnchor = anchor === undefined || (await page.locator(`[id="${anchor}"]`).count()) > 0;
+    if (page.url() !== urlOf(to) || !hasAnchor) broken.push(`${from} does not lead to ${to}`);
+  }
+  return broken;
+}
+
 export const siteCampaign: Campaign = {
   name: 'site',
-  says: 'ordinary queries find their page among the first three hits, and no sample scrolls sideways',
+  says: 'ordinary queries find their page among the first three hits, no sample scrolls sideways, and removed pages redirect',
   defaultRuns: 1,
   runLimitMs: 600_000,
   async setUp() {
@@ -60,10 +77,14 @@ export const siteCampaign: Campaign = {
       const path = join(DIST, new URL(route.request().url()).pathname);
       return existsSync(path) ? route.fulfill({ path }) : route.abort();
     });
-    const misses = await findMisses(page);
-    summary = [`${misses.length} of ${Object.keys(QUERIES).length} queries missed`, ...misses].join('; ');
-    return [...(misses.length > MAX_MISSES ? misses : []), ...(await findScrollingSamples(page))];
+    const violations: string[] = [];
+    for (const { name, queries, maxMisses } of SEARCHES) {
+      const misses = await findMisses(page, queries);
+      results.push([`${misses.length} of ${Object.keys(queries).length} ${name} missed`, ...misses].join('; '));
+      if (misses.length > maxMisses) violations.push(...misses);
+    }
+    return [...violations, ...(await findScrollingSamples(page)), ...(await findBrokenRedirects(page))];
   },
-  summary: () => summary,
+  summary: () => results.join('\n'),
   tearDown: async () => browser?.close(),
 };
