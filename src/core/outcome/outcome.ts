@@ -231,7 +231,7 @@ export function outcomeProblem(outcome: Outcome): string | undefined {
 function outcomeArgumentProblem(outcome: Outcome): string | undefined {
   switch (outcome.kind) {
     case 'success':
-      return outcome.messages.every(isMessage)
+      return areMessages(outcome.messages)
         ? undefined
         : 'success() expects messages created by topic.message(...) as separate arguments, not as an array';
     case 'retry-after':
@@ -270,8 +270,10 @@ function describeMalformedOutcome({ kind }: { readonly kind?: unknown }): string
   return `an outcome must be created by a function such as success() or retry(), got an object of kind ${describeValue(kind)}`;
 }
 
-function isMessage(value: unknown): boolean {
-  return isTopic((value as Partial<OutgoingMessage> | null | undefined)?.topic);
+/** `every` would skip the holes of a sparse array. */
+function areMessages(values: readonly (Partial<OutgoingMessage> | null | undefined)[]): boolean {
+  for (const value of values) if (!isTopic(value?.topic)) return false;
+  return true;
 }
 
 function isValidDueTime(until: number | Date): boolean {
