@@ -66,14 +66,20 @@ class Search {
     }
   }
 
-  /** A mutant is caught only if the file fails with that mutant alone, so a flaky failure has to happen twice. */
   async #bisect(suite: Suite, file: string, mutants: readonly Mutant[]): Promise<void> {
     const middle = Math.ceil(mutants.length / 2);
     for (const half of [mutants.slice(0, middle), mutants.slice(middle)]) {
       if (half.length === 0 || !(await this.#fails(suite, file, half))) continue;
-      if (half.length === 1) this.caught.set(half[0]!, file);
+      if (half.length === 1) await this.#confirm(suite, file, half[0]!);
       else await this.#bisect(suite, file, half);
     }
+  }
+
+  /** The file has failed with this mutant alone, but it may be flaky, or its server may have gone down meanwhile. */
+  async #confirm(suite: Suite, file: string, mutant: Mutant): Promise<void> {
+    if (!(await this.#fails(suite, file, [mutant]))) return;
+    if (await this.#fails(suite, file, [])) this.brokenFiles.add(file);
+    else this.caught.set(mutant, file);
   }
 
   async #fails(suite: Suite, file: string, mutants: readonly Mutant[]): Promise<boolean> {

@@ -95,4 +95,21 @@ describe('the search for survivors', () => {
 
     expect(verdicts).toMatchObject({ caught: [], survivors: [cli, lint], brokenFiles: ['test/broken'] });
   });
+
+  it('counts no catch by a file that fails once by chance, after another mutant has failed it', async () => {
+    let runsAlone = 0;
+    const { survivors } = await search([cli, lint], {
+      'test/far': (mutants) => mutants.includes(cli) || (mutants.includes(lint) && ++runsAlone === 1),
+    });
+
+    expect(survivors).toEqual([lint]);
+  });
+
+  it('counts no catch by a file whose server goes down during the search', async () => {
+    let runCount = 0;
+    // The second run is the first one without a mutant.
+    const verdicts = await search([cli, lint], { 'test/far': () => ++runCount !== 2 });
+
+    expect(verdicts).toMatchObject({ caught: [], survivors: [cli, lint], brokenFiles: ['test/far'] });
+  });
 });
