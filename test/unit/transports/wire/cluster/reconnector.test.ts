@@ -36,6 +36,22 @@ it('a consumer that the broker closes immediately resubscribes with growing back
   expect(waits).toEqual([75, 150, 300, 600]);
 });
 
+it('the resubscribe backoff also grows if the broker closes the consumer together with each answer', async () => {
+  let subscribes = 0;
+  const started = await start({
+    SUBSCRIBE: ({ requestId, consumerId }, peer: Peer) => {
+      peer.send('SUCCESS', { requestId });
+      if (++subscribes > 1) peer.send('CLOSE_CONSUMER', { consumerId, requestId: -1 });
+    },
+  });
+  started.say('CLOSE_CONSUMER', { consumerId: started.consumerId, requestId: -1 });
+
+  const waits: number[] = [];
+  for (let round = 0; round < 4; round++) waits.push(await nextWaitMs(started));
+
+  expect(waits).toEqual([75, 150, 300, 600]);
+});
+
 it('the resubscribe backoff resets once the consumer stays connected longer than the last delay', async () => {
   const started = await start({});
   const { say, consumerId, clock } = started;
