@@ -5,7 +5,7 @@ import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js
 import { DeadLetterWorld } from '../support/fixtures/dead-letter-world.js';
 import { LetterDashboard, storeLetter } from '../support/fixtures/letter-dashboard.js';
 
-it('the letters of a group come with that group, and an unknown group has none', async () => {
+it('the response with the letters of a group describes that group, unless the group is unknown', async () => {
   const { broker } = embedded();
   const world = new DeadLetterWorld(() => embedded({ broker }));
   for (const [index, reason] of ['declined', 'expired', 'expired'].entries())

@@ -55,7 +55,7 @@ describe('after restoring the database', () => {
     { ttlMs: days(1), chargesOfEach: 1 },
     // SQLite expires records by the machine's clock, so virtual time does not count.
     { ttlMs: 1, chargesOfEach: 2 },
-  ])('a reset reaches finished orders: %j', async ({ ttlMs, chargesOfEach }) => {
+  ])('a cursor reset charges again only if the inbox has expired: %j', async ({ ttlMs, chargesOfEach }) => {
     const rows: string[] = [];
     const fleet = await startFleet({ handlers: [] });
     const store = sqliteEffects({ database: closedAfterTest(new Database(':memory:')), clock: fleet.clock });
@@ -193,7 +193,7 @@ it('a handler receives a tombstone as null, which the validator does not see', a
 it.each([
   { publishesAgain: true, quotes: ORDERS.length },
   { publishesAgain: false, quotes: 0 },
-])('a payload plugin is removed from a table whose backlog is empty: %j', async ({ publishesAgain, quotes }) => {
+])('without its payload plugin, a table reads only republished values: %j', async ({ publishesAgain, quotes }) => {
   const unzip: Plugin = {
     name: 'gzip',
     onReceive: ({ message: { payload, properties } }) => (properties['gzip'] ? gunzipSync(payload!) : undefined),
