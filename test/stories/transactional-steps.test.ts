@@ -235,6 +235,7 @@ describe('between the commit and the history', () => {
     expect(shop.ledger).toEqual(['debit ann']);
     await ann(fleet).resume();
     expect(await ann(fleet).result()).toBe('receipt 3');
+    expect(shop.ledger).toEqual(['debit ann', 'debit ann']);
   });
 });
 
