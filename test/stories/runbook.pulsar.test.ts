@@ -463,7 +463,7 @@ incident('the command that an interrupted replay prints sends no mail twice', []
 
 incident(
   '20 of 20 workflows with garbled text index the right text, and later ones run once',
-  ['Run a step again in finished workflows'],
+  ['Rerun a step in completed workflows'],
   async (site, expect) => {
     const work: Record<string, string[]> = {};
     const note = (id: string, entry: string) => void (work[id] ??= []).push(entry);

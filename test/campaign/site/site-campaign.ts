@@ -6,7 +6,7 @@ import { manualPages } from '../../architecture/markdown.js';
 import { NO_CHROMIUM, launchChromium } from '../../support/chromium.js';
 import { ROOT } from '../../support/repository-root.js';
 import type { Campaign } from '../campaign.js';
-import { QUERIES, TASK_QUERIES, type Queries } from './queries.js';
+import { MORE_TASK_QUERIES, QUERIES, TASK_QUERIES, type Queries } from './queries.js';
 
 const DIST = join(ROOT, 'site/dist');
 /** No server listens there: the browser's requests are answered from `DIST`. */
@@ -14,6 +14,7 @@ const ORIGIN = 'http://localhost';
 const SEARCHES = [
   { name: 'short queries', queries: QUERIES, maxMisses: 3 },
   { name: 'queries for tasks', queries: TASK_QUERIES, maxMisses: 5 },
+  { name: 'queries for more tasks', queries: MORE_TASK_QUERIES, maxMisses: 5 },
 ];
 let browser: Browser | undefined;
 const results: string[] = [];
