@@ -26,11 +26,7 @@ class BankUnavailable extends Error {}
 const once = () =>
   idempotent(orders, { key: ({ payload }) => payload, store: memoryIdempotencyStore(), ttlMs: days(7) });
 
-it.each([
-  { kind: 'free', hasLetters: false },
-  // The worker takes the recorded success of a duplicate as evidence that the bank is back.
-  { kind: 'duplicate', hasLetters: true },
-])('other orders keep arriving during an outage of two hours: %j', async ({ kind, hasLetters }) => {
+it.each(['free', 'duplicate'])('%s orders keep arriving during an outage of two hours', async (kind) => {
   const bank = { isDown: false, charged: [] as string[] };
   function charge(order: Delivery<string>) {
     if (order.payload.startsWith('free')) return skip('nothing to charge');
@@ -48,10 +44,8 @@ it.each([
   for (const id of others) await placeOrders(fleet, [id]).then(() => fleet.advanceBy(minutes(2)));
   bank.isDown = false;
   await fleet.advanceBy(minutes(10));
-  expect(fleet.deadLetters(orders).length > 0).toBe(hasLetters);
-  await withLetters(fleet, (letters) => letters.redrive());
 
-  expect(bank.charged.toSorted()).toEqual(ORDERS);
+  expect([bank.charged.toSorted(), fleet.deadLetters(orders)]).toEqual([ORDERS, []]);
 });
 
 it('a quota that answers 429 in every window dead-letters nothing, although other calls succeed', async () => {

@@ -138,9 +138,12 @@ export class HandlerInvoker {
   /** Outcomes from error rules are recorded too. A run that is interrupted before completing its work is not. */
   #withIdempotency(handle: HandleDelivery, guard: Idempotency | Effects): HandleDelivery {
     const ruled = (error: Error): Outcome | undefined => this.outcomeRules.matchErrorRule(error);
+    const onlyStore = [guard.store.name];
     return (delivery) => {
       const { record, run } = HandlerDelivery.recordAndRunOf(delivery);
+      record.reachedWithoutHandler = onlyStore;
       const work = async (): Promise<Outcome> => {
+        record.reachedWithoutHandler = undefined;
         let outcome: Outcome;
         try {
           outcome = this.outcomeRules.fromResult(await handle(delivery));

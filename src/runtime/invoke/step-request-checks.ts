@@ -38,6 +38,7 @@ export function withStepRequestChecks(handle: HandleDelivery, deps: Dependencies
       if (!isExpired()) return handle(delivery);
       const { handler, topic, originId } = delivery;
       logger.warn('remote step request skipped: its step has timed out', { handler, topic, messageId: originId });
+      HandlerDelivery.recordAndRunOf(delivery).record.reachedWithoutHandler = [];
       return success(request.createExpiryReply());
     };
     const message = isExpired() ? undefined : request.createReceipt(publishers.audience?.workflowCodec);

@@ -165,7 +165,7 @@ export class OutageController implements DependencyWatcher {
     if (down !== undefined) this.#mayProbeBeAtFault = !hasSteadyProbes(outcome);
     if (down === undefined && this.#concurrencyLimit < this.#options.maxInFlight)
       this.#setConcurrencyLimit(this.#concurrencyLimit * 2);
-    if (record === this.#trialDelivery) this.#endTrialDelivery(outcome);
+    if (record === this.#trialDelivery) this.#endTrialDelivery(record, outcome);
     if (record.probes > 0 && outcome.kind === 'success') this.#falseOutageDetector.clear();
     // A probe that fails only for its own key must not keep the other keys waiting.
     const isGeneralOutage = outcome.kind === 'dependency-down' && outcome.scope !== 'key';
@@ -240,14 +240,17 @@ export class OutageController implements DependencyWatcher {
     );
   }
 
-  #endTrialDelivery({ kind }: Outcome): void {
+  #endTrialDelivery({ reachedWithoutHandler: reached }: DeliveryRecord, { kind }: Outcome): void {
     this.#trialDelivery = undefined;
     // These messages may not have reached the dependency.
-    if (kind === 'skip' || kind === 'poison') this.#setFailedProbeCount(1);
+    if (kind === 'skip' || kind === 'poison' || (kind === 'success' && reached !== undefined))
+      this.#setFailedProbeCount(1);
     if (kind !== 'success') return;
-    for (const dependency of this.#listDownDependencies())
+    for (const dependency of this.#listDownDependencies()) {
+      if (reached?.includes(dependency) === false) continue;
       for (const watcher of this.#options.dependencies.watchersOf(dependency))
         watcher.onTrialDeliverySucceeded(dependency);
+    }
   }
 
   #setFailedProbeCount(count: number): void {

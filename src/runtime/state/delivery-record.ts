@@ -37,6 +37,8 @@ export type WaitState = Extract<DeliveryState, 'delayed' | 'retrying-settlement'
 export type RetryState = Pick<DeliveryRecord, 'history' | 'probes' | 'pending' | 'blockedBy'>;
 
 export class DeliveryRecord {
+  /** Set while the current run has not called the handler: the only dependencies that its success shows to be up. */
+  reachedWithoutHandler: readonly string[] | undefined;
   readonly #trustsBrokerRedeliveryCount: boolean;
   #message: ArrivedMessage;
   #state: DeliveryState = 'queued';
@@ -217,6 +219,7 @@ export class DeliveryRecord {
     this.#state = 'running';
     this.#runStartedMs = nowMs;
     this.#observer = undefined;
+    this.reachedWithoutHandler = undefined;
   }
 
   /** Excludes the wait for a batch or for the attempt store from the run's duration. */
