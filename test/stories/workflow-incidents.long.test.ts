@@ -577,7 +577,7 @@ describe('children', () => {
 describe('cleanup', () => {
   it.each([
     ['is held if the cancelled step has aborted', true, 3, 'stuck', ['cancelled', 0]],
-    ['is not held if the cancelled step has returned', false, 3, 'failed', ['failed', 1]],
+    ['is held if the cancelled step has returned', false, 3, 'stuck', ['cancelled', 0]],
     ['outlasts the outage with 1,000 attempts', false, 1_000, 'running', ['cancelled', 0]],
   ])('a cleanup that fails for a day %s', async (_, heedsSignal, maxDeliveries, duringOutage, expected) => {
     const cloud = { servers: 0, isUp: false };

@@ -21,6 +21,8 @@ export interface CommandContext extends Pick<JournalFormat, 'has'> {
   readonly workflow: { readonly options: { readonly onStepExhausted?: 'fail' | 'hold' | undefined } };
   readonly settlingRule: SettlingRule;
   /** False once the run is ending. */
+  readonly isMethodRunning: boolean;
+  /** Also false while the code has yet to receive a cancellation. */
   readonly acceptsUpdates: boolean;
   /** Applied to errors before they are recorded. */
   readonly redact: Redact | undefined;

@@ -245,7 +245,7 @@ export class Execution {
   get acceptsCancellation(): boolean {
     const { isRequested, isRepeatable } = this.#cancellation;
     if (!isRequested) return this.canBeStopped;
-    return isRepeatable && this.#lifecycle.state.phase === 'running' && this.settler.waitsToCancelAgain.length > 0;
+    return isRepeatable && this.isMethodRunning && this.settler.waitsToCancelAgain.length > 0;
   }
 
   get acceptsTimeout(): boolean {
@@ -304,9 +304,13 @@ export class Execution {
     return this.open.filter((command) => command === current);
   }
 
+  get isMethodRunning(): boolean {
+    return this.#lifecycle.state.phase === 'running';
+  }
+
   /** Whether updates and signals may start their handlers. */
   get acceptsUpdates(): boolean {
-    if (this.#lifecycle.state.phase !== 'running' || this.#cancellation.isPendingDelivery) return false;
+    if (!this.isMethodRunning || this.#cancellation.isPendingDelivery) return false;
     return !this.#cancellation.isRequested || !this.open.some(({ owesCancellation }) => owesCancellation);
   }
 

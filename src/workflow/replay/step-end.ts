@@ -152,7 +152,9 @@ export function attemptFailedEntry(
 function exhaustedStepEntry(command: StepCommand, error: unknown, atMs: number): JournalEntry {
   const { context, step, isCancelled, isRerunning, hasResult, stopReason } = command;
   const entry = permanentFailureEntry(command, error, atMs);
-  const isAwaited = context.acceptsUpdates && !isCancelled && stopReason === undefined;
+  // The code receives a pending cancellation only after its cleanup.
+  const canContinue = command.isCleanup ? context.isMethodRunning : context.acceptsUpdates;
+  const isAwaited = canContinue && !isCancelled && stopReason === undefined;
   const holds = isAwaited && (step.onExhausted ?? context.workflow.options.onStepExhausted) === 'hold';
   return entry.kind === 'failed' && (holds || (isRerunning && !hasResult)) ? { ...entry, kind: 'stuck' } : entry;
 }
