@@ -18,7 +18,8 @@ import type { Campaign } from '../campaign.js';
 import { createPlace, startServers, stopServers, type Place } from './servers.js';
 
 const WORKFLOWS = 100_000;
-const ROUNDS = 5;
+/** Single commands vary by a third. */
+const ROUNDS = 15;
 const MAX_RATIO = 2;
 const PROGRAM = 'dist/src/cli/bin.js';
 /** What this checkout must print, so that the time includes the counting. */
