@@ -43,7 +43,7 @@ import type {
 } from '../../../ports/workflow-store.js';
 import { PolledWorkflowChanges } from '../../../ports/workflow-changes.js';
 import { toSeqRanges } from '../../../ports/partial-reads.js';
-import { sumCountedRows } from '../../../ports/workflow-counts.js';
+import { sumCountedGroups, type CountedGroup } from '../../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import { WRITE_LOCK_KEY } from '../../../ports/write-lock.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
@@ -243,14 +243,23 @@ export class SqliteWorkflowStore implements WorkflowStore {
     }
   }
 
-  /** The waits need every unfinished row, so other work may run between the pages. */
+  /** The waits need every running row, so other work may run between the pages. */
   async count(names: readonly string[], nowMs?: number): Promise<readonly WorkflowCount[]> {
-    if (nowMs === undefined) return this.#read((statements) => statements.countUnfinished(names));
-    const counted = [];
+    const counts = await this.#read((statements) => statements.countUnfinished(names));
+    if (nowMs === undefined) return counts;
+    const groups: CountedGroup[] = [];
+    for (const count of counts)
+      if (count.status === 'running') groups.push(...(await this.#countWaiting(count.name, nowMs)));
+      else groups.push({ ...count, reason: undefined, sinceMs: nowMs });
+    return sumCountedGroups(groups, nowMs);
+  }
+
+  async #countWaiting(name: string, nowMs: number): Promise<readonly CountedGroup[]> {
+    const counted: CountedGroup[] = [];
     for (let fromMs = -Number.MAX_VALUE; ;) {
-      const { rows, nextMs } = await this.#read((statements) => statements.countWaiting(names, nowMs, fromMs));
-      counted.push(...rows);
-      if (nextMs === undefined) return sumCountedRows(counted, names, nowMs);
+      const { groups, nextMs } = await this.#read((statements) => statements.countWaiting(name, nowMs, fromMs));
+      counted.push(...groups);
+      if (nextMs === undefined) return counted;
       fromMs = nextMs;
       await new Promise<void>((resolve) => this.#options.clock.nextTurn(resolve));
     }

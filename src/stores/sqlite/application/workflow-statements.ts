@@ -3,7 +3,7 @@
 import { fromStorableText, toStorableText } from '../../../core/records/stored-text.js';
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import { readStreamPage } from '../../../ports/partial-reads.js';
-import { sumCountedRows } from '../../../ports/workflow-counts.js';
+import { WAIT_REASONS, sumCountedRows, type CountedGroup } from '../../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import type {
   DueQuestion,
@@ -49,12 +49,11 @@ const COUNT_PAGE_SIZE = 1_000;
 const WORKFLOW_COLUMNS_SQL = 'number, state, wake_ms, epoch, owner, until_ms, write_version, last_epoch, was_released';
 const IS_UNFINISHED_SQL = "status IN ('running', 'blocked', 'stuck')";
 /** Only a workflow that may be queued is parsed, and SQLite rejects deeply nested inputs. */
-const QUEUED_SINCE_SQL = `CASE WHEN state GLOB '*"limiter":*' AND json_valid(state)
+const QUEUED_SINCE_SQL = `CASE WHEN state GLOB '*limiter":*' AND json_valid(state)
   AND json_extract(state, '$.waits[0].limiter') IS NOT NULL THEN json_extract(state, '$.runStartedMs') END`;
 
 interface CountedPage {
-  /** For `sumCountedRows`. */
-  readonly rows: readonly Readonly<Record<string, unknown>>[];
+  readonly groups: readonly CountedGroup[];
   /** The creation time at which the next page begins. */
   readonly nextMs: number | undefined;
 }
@@ -400,25 +399,22 @@ export class WorkflowStatements {
     return sumCountedRows(this.#prepareCached(sql).all(), names, undefined);
   }
 
-  /** Counts one page of the unfinished workflows that were created from `fromMs` on, with their waits. */
-  countWaiting(names: readonly string[], nowMs: number, fromMs: number): CountedPage {
-    const table = 'pulsework_workflow INDEXED BY pulsework_workflow_status';
-    const nextSql = `SELECT created_ms FROM ${table} WHERE status = 'running' AND created_ms > ?
-      ORDER BY created_ms LIMIT 1 OFFSET ${COUNT_PAGE_SIZE}`;
-    const nextMs = this.#prepareCached(nextSql).get(fromMs)?.['created_ms'] as number | undefined;
-    // Without MATERIALIZED, SQLite would examine each state twice.
-    const sql = `WITH page AS MATERIALIZED (
-        SELECT name, status, wake_ms <= ? AS is_due, CASE WHEN wake_ms <= ? THEN wake_ms ELSE ${QUEUED_SINCE_SQL} END AS since_ms
-        FROM ${table} WHERE ${IS_UNFINISHED_SQL} AND created_ms >= ? AND created_ms < ?
-          AND name IN (SELECT value FROM json_each(?)))
-      SELECT name, status, count(*) AS count, min(since_ms) AS since_ms,
-        CASE WHEN is_due THEN 'worker' WHEN page.since_ms IS NOT NULL THEN 'limit' END AS reason
-      FROM page GROUP BY status, name, reason`;
-    const storedNames = JSON.stringify(names.map(toStorableText));
-    return {
-      rows: this.#prepareCached(sql).all(nowMs, nowMs, fromMs, nextMs ?? Number.MAX_VALUE, storedNames),
-      nextMs,
-    };
+  /** Counts one page of the running workflows that were created from `fromMs` on, with their waits. */
+  countWaiting(name: string, nowMs: number, fromMs: number): CountedPage {
+    const [running, storedName] = ["pulsework_workflow WHERE status = 'running' AND name = ?", toStorableText(name)];
+    const nextSql = `SELECT created_ms FROM ${running} AND created_ms > ? ORDER BY created_ms LIMIT 1 OFFSET ${COUNT_PAGE_SIZE}`;
+    const nextMs = this.#prepareCached(nextSql).get(storedName, fromMs)?.['created_ms'] as number | undefined;
+    // GROUP BY would sort the rows. Without the LIMIT, SQLite would examine each state once for each aggregate.
+    const sql = `SELECT count(*) - count(due_ms) - count(queued_ms) AS other_count,
+      count(due_ms) AS worker_count, min(due_ms) AS worker_ms, count(queued_ms) AS limit_count, min(queued_ms) AS limit_ms
+      FROM (SELECT iif(wake_ms <= ?, wake_ms, NULL) AS due_ms, iif(wake_ms <= ?, NULL, ${QUEUED_SINCE_SQL}) AS queued_ms
+        FROM ${running} AND created_ms >= ? AND created_ms < ? LIMIT -1)`;
+    const row = this.#prepareCached(sql).get(nowMs, nowMs, storedName, fromMs, nextMs ?? Number.MAX_VALUE);
+    const groups = [...WAIT_REASONS, undefined].map((reason): CountedGroup => {
+      const [count, sinceMs] = [row?.[`${reason ?? 'other'}_count`], row?.[`${reason ?? 'other'}_ms`]];
+      return { name, status: 'running', reason, count: Number(count), sinceMs: Number(sinceMs ?? nowMs) };
+    });
+    return { groups: groups.filter(({ count }) => count > 0), nextMs };
   }
 
   countAhead({ name, id, waits: [wait], runStartedMs }: WorkflowRecord): number {
