@@ -286,7 +286,7 @@ describe('a remote charge', () => {
     return { fleet, payments };
   }
 
-  it('whose dead letter has failed the order at once is not charged by a redrive', async () => {
+  it('a redrive does not charge an order that a dead letter has already failed', async () => {
     const { fleet, payments } = await openShop({ timeoutMs: minutes(30) });
     let isFixed = false;
     const handle = (delivery: Delivery) =>
@@ -303,7 +303,7 @@ describe('a remote charge', () => {
     expect([await outcomeOf(fleet), payments.size]).toEqual(['failed', 0]);
   });
 
-  it('that reruns is stuck while its crashed service stays down, and refunded after a resume', async () => {
+  it('a rerun is stuck while its crashed service stays down, and is refunded after a resume', async () => {
     const { fleet, payments } = await openShop({ onCancel: 'rerun' });
     const service = await fleet.startService(({ crash }) => {
       async function handle(delivery: Delivery) {

@@ -163,7 +163,7 @@ it.each([
 });
 
 describe('a retry', () => {
-  it('of all failed runs spares a withdrawn order that was deleted after ILLEGAL_STATE', async () => {
+  it('a bulk retry spares a withdrawn order that was deleted after ILLEGAL_STATE', async () => {
     const shipped: string[] = [];
     const release = (ship: (id: string) => unknown) => running(order((flow) => flow.step('ship', () => ship(flow.id))));
     const fleet = await startFleet(release(() => poison('no courier')));
@@ -257,7 +257,7 @@ describe('a deploy in the middle of a map over ids', () => {
     return { fleet, first, invoiced };
   }
 
-  it('that reorders them blocks the run, which skips nobody after a rollback', async () => {
+  it('reordering the ids blocks the run, which skips nobody after a rollback', async () => {
     const { fleet, first, invoiced } = await deployHalfway(CUSTOMERS.toReversed());
     expect(await outcomeOf(fleet)).toBe('blocked');
 
@@ -266,7 +266,7 @@ describe('a deploy in the middle of a map over ids', () => {
     expect([await outcomeOf(fleet), [...invoiced]]).toEqual(['done', CUSTOMERS]);
   });
 
-  it('that leaves one out inside the step invoices all others', async () => {
+  it('skipping one id inside the step invoices all others', async () => {
     const { fleet, invoiced } = await deployHalfway(CUSTOMERS, CUSTOMERS.at(-1));
 
     expect([await outcomeOf(fleet), [...invoiced]]).toEqual(['done', CUSTOMERS.slice(0, -1)]);
@@ -362,7 +362,7 @@ describe('a trigger', () => {
     expect(await outcomeOf(fleet)).toEqual(['payment-1']);
   });
 
-  it('that is added at the latest message skips retained orders, and misses none in a restart', async () => {
+  it('a trigger added at the latest message skips retained orders, and misses none in a restart', async () => {
     const placed = topic('orders', { payload: z.string() });
     const first = order(async () => 'shipped');
     const triggers = [startOn(placed, { id: ({ payload }) => payload, initialPosition: 'latest' })];

@@ -115,7 +115,7 @@ describe('continueAsNew', () => {
     expect(await endingAt(1)).toBe('completed in minute 0');
   });
 
-  it('that a cancellation has rejected ends the run as cancelled, although the code returns', async () => {
+  it('the run ends as cancelled if a cancellation rejects the call, although the code returns', async () => {
     const run: Code = (flow) => forever(flow).catch(() => flow.continueAsNew(null).catch(() => 'done'));
     const { endingAt } = await play(run, { 1: cancel });
 
@@ -220,7 +220,7 @@ it('a cancellation ends a loop that only publishes', async () => {
 describe("a stopped step with onCancel: 'rerun'", () => {
   const redelivery = { maxDeliveries: 2, backoff: fixedBackoff(minutes(3)) };
 
-  it('that is stuck gets no new attempts from the deadline of its scope', async () => {
+  it('a stuck step gets no new attempts from the deadline of its scope', async () => {
     const run: Code = (flow, { note }) => {
       const charge = () =>
         flow.step('charge', ({ attempt }) => (note(attempt), retry('busy')), { onCancel: 'rerun', redelivery });
