@@ -44,7 +44,7 @@ print(json.dumps(value), file=sys.stderr)`;
 /** @param language that of the payment service */
 export async function openShop(pulsar: SharedPulsar, connectionString: string, language: 'python' | 'java') {
   const schema = `shop_${randomUUID().slice(0, 8)}`;
-  const namespace = `examples/${schema}`;
+  const namespace = `public/${schema}`;
   const [python, worker, service] = await Promise.all([
     pythonWithClient(),
     bundledProgram('test/support/process/order-worker.ts'),

@@ -47,7 +47,7 @@ export class CutsPlace {
 }
 
 function newNamespace(name: string): string {
-  return `pulsework-campaign/${name}-${randomUUID()}`;
+  return `public/${name}-${randomUUID()}`;
 }
 
 /** Gives what did not hold. */

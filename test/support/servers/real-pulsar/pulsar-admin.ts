@@ -127,13 +127,8 @@ export class PulsarAdmin {
     return this.call('POST', `/${pathOf(topic)}/${name}`, value);
   }
 
-  /** @param namespace `tenant/namespace`; the tenant is made where it is missing. */
+  /** @param namespace `public/NAME`. Tests share that tenant, because Pulsar fails one of two calls that create a tenant at once. */
   async createNamespace(namespace: string): Promise<void> {
-    const [tenant = ''] = namespace.split('/');
-    const owner = { adminRoles: [], allowedClusters: ['standalone'] };
-    await this.call('PUT', `/tenants/${tenant}`, owner).catch((error: unknown) => {
-      if (!(error instanceof AdminCallError && error.status === 409)) throw error;
-    });
     await this.call('PUT', `/namespaces/${namespace}`);
   }
 
