@@ -2,7 +2,7 @@
 // The output ends with the line `N passed, N failed, N skipped`. CONTRIBUTING.md lists what each suite needs.
 import process from 'node:process';
 import { parseCLI, startVitest } from 'vitest/node';
-import { ROOT, TYPE_CHECK, runStep } from './step.mjs';
+import { ROOT, QUICK_TYPE_CHECK, runStep } from './step.mjs';
 import { SummaryReporter } from './summary-reporter.mjs';
 import { keepTempFilesInMemory } from './temp-in-memory.mjs';
 
@@ -18,7 +18,7 @@ const SUITES = {
 
 /** Parallel checkers repeat each other's work. One checker and fewer collections leave more time to the tests. */
 function checkTypesInBackground() {
-  return runStep('types', [...TYPE_CHECK, '--checkers', '1'], { env: { GOGC: '400' }, inBackground: true });
+  return runStep('types', [...QUICK_TYPE_CHECK, '--checkers', '1'], { env: { GOGC: '400' }, inBackground: true });
 }
 
 process.chdir(ROOT);

@@ -12,15 +12,20 @@ export const ROOT = fileURLToPath(new URL('..', import.meta.url));
 /** The compiler by its path: the package that tests read syntax trees with (`typescript-6`) has a `tsc` too. */
 const COMPILER = ['node', 'node_modules/typescript/bin/tsc'];
 
-/** The type check, type tests and examples included. What it found is kept, so that a second run is quick. */
-export const TYPE_CHECK = [
+/** What a check found is kept, so that a second run is quick. */
+const typeCheck = (config) => [
   ...COMPILER,
   '-p',
-  'tsconfig.json',
+  `${config}.json`,
   '--incremental',
   '--tsBuildInfoFile',
-  'types.tsbuildinfo',
+  `${config}.tsbuildinfo`,
 ];
+
+/** The type check of all code, tests and examples included. */
+export const TYPE_CHECK = typeCheck('tsconfig');
+/** The type check of the source and the type tests. */
+export const QUICK_TYPE_CHECK = typeCheck('tsconfig.quick');
 /** The browser code has its own project, so that server code cannot use DOM types. */
 export const UI_TYPE_CHECK = [...COMPILER, '-p', 'dashboard-ui'];
 export const EMIT = [...COMPILER, '-p', 'tsconfig.build.json', '--noCheck'];
