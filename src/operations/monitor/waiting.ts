@@ -18,10 +18,11 @@ export interface HandlerBacklog extends Pick<HandlerSummary, 'name' | 'label' | 
 export function computeStatusWithWaits(facts: StatusInputs): HandlerStatus {
   const { worker, sources } = facts;
   if (worker === undefined) return computeHandlerStatus(facts);
-  // The growth of the backlog stands in for the waits of workers that do not report them.
-  const reportsWaits = sources.every(({ health }) => health.oldestWaitMs !== undefined);
-  const status = computeHandlerStatus(reportsWaits ? { ...facts, history: [], reportedHistory: [] } : facts);
   const { oldestWaitMs = 0, oldestRunMs = 0, running } = worker.health;
+  // The growth of the backlog stands in for waits that a worker does not report, or cannot see behind its long runs.
+  const mayHideWaits = oldestRunMs >= LONG_WAIT_MS && oldestWaitMs < LONG_WAIT_MS;
+  const knowsWaits = !mayHideWaits && sources.every(({ health }) => health.oldestWaitMs !== undefined);
+  const status = computeHandlerStatus(knowsWaits ? { ...facts, history: [], reportedHistory: [] } : facts);
   if (status.level !== 'ok' || oldestWaitMs < LONG_WAIT_MS) return status;
   // The duration of a run tells a slow handler from a burst.
   const duration = `${worker.latency ? 'about' : 'at least'} ${formatDuration(Math.round(worker.latency?.p50Ms ?? oldestRunMs))}`;

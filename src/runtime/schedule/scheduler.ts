@@ -139,6 +139,7 @@ export class Scheduler {
   health(): SchedulerHealth {
     const { slots, plan, registry } = this.#options;
     const running = Math.min(slots.occupiedCount, plan.maxInFlight);
+    const waitedMs = registry.oldestWaitMs((record) => this.#keyQueues?.hasDelayedHead(record) === true);
     return {
       running,
       pendingSettlements: slots.inProgressCount - running,
@@ -147,7 +148,8 @@ export class Scheduler {
       waitingKeys: this.#keyQueues?.waitingKeyCount ?? 0,
       fullKey: this.limits.keyWithFullQueue,
       throttled: this.#readyDeliveries.throttledCount,
-      oldestWaitMs: registry.oldestWaitMs((record) => this.#keyQueues?.hasDelayedHead(record) === true),
+      // The time in which a batch fills is an intended delay.
+      oldestWaitMs: waitedMs && Math.max(0, waitedMs - (plan.batch?.maxWaitMs ?? 0)),
     };
   }
 

@@ -119,6 +119,37 @@ it.each<[string, HandlerOptions, string, object]>([
   expect(longestMs).toBeLessThan(seconds(5));
 });
 
+function startBatchMailer(runMs: number) {
+  return start((sleep) => ({
+    handlers: [
+      defineHandler({
+        ...{ name: 'mailer', source: mails, subscription: 'mailer', concurrency: 1 },
+        batch: { maxMessages: 5, maxWaitMs: minutes(2) },
+        handle: () => sleep(runMs).then(() => success()),
+      }),
+    ],
+  }));
+}
+
+it('the time in which a batch fills is not a wait', async () => {
+  const { fleet, status, reported } = await startBatchMailer(seconds(30));
+  await send(fleet, 3);
+
+  await fleet.advanceBy(seconds(135));
+
+  expect(reported()[0]?.figures?.health.running).toBeGreaterThan(0);
+  expect(await status()).toMatchObject({ waiting: [{ reason: 'handler', oldestMs: 0 }], problems: [] });
+});
+
+it('a batch handler falls behind once its messages have waited for a minute beyond `maxWaitMs`', async () => {
+  const { fleet, status } = await startBatchMailer(seconds(30));
+  await send(fleet, 150);
+
+  await fleet.advanceBy(seconds(225));
+
+  expect((await status()).problems).toMatchObject([{ title: 'mailer: falling behind' }]);
+});
+
 it('a paused handler has no age, and its messages wait from their publication once it resumes', async () => {
   const { fleet, status } = await startMailer();
   const controls = fleet.workers.map(({ runtime }) => runtime.subscription('mailer', 'mails'));
@@ -163,6 +194,20 @@ it('a growing backlog remains a problem while a worker reports no waits', async 
 
   expect(problemsWith()).toEqual([]);
   expect(problemsWith(workers)).toMatchObject([{ cause: expect.stringContaining('The backlog has grown') }]);
+});
+
+it('a growing backlog remains a problem while every run hangs, although no wait grows', async () => {
+  const { fleet, status } = await start((sleep) => {
+    const handle = () => sleep(minutes(2)).then(() => success());
+    return {
+      handlers: [defineHandler({ name: 'mailer', source: mails, subscription: 'mailer', concurrency: 1, handle })],
+    };
+  });
+  for (let round = 0; round < 9; round++) await send(fleet, 30).then(() => fleet.advanceBy(seconds(10)));
+  expect((await status()).problems).toMatchObject([{ cause: expect.stringContaining('The backlog has grown') }]);
+
+  for (let round = 0; round < 10; round++) await send(fleet, 30).then(() => fleet.advanceBy(seconds(10)));
+  expect((await status()).problems).toMatchObject([{ cause: expect.stringContaining('Messages wait up to') }]);
 });
 
 it('the statistics of the broker separate delayed messages and retries from those that could run', () => {
