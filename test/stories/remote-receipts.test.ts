@@ -150,6 +150,28 @@ describe('a stopped run whose remote charge has begun', () => {
     expect([await outcome(), abandonedKeys()]).toEqual([['cancelled', 1, 0], [...charged]]);
   });
 
+  it('has named the key if the step was held before the cancellation', async () => {
+    const { fleet, order, outcome, charged } = await shop({ run: (flow) => charge(flow, { onExhausted: 'hold' }) });
+    await fleet.advanceBy(minutes(6));
+    expect(await outcome()).toEqual(['stuck', 1, 0]);
+    await order.cancel();
+    await fleet.advanceBy(minutes(1));
+
+    const loggedKeys = fleet.logs.flatMap(({ fields }) => fields['idempotencyKey'] ?? []);
+    expect([await outcome(), loggedKeys]).toEqual([['cancelled', 1, 0], [...charged]]);
+  });
+
+  it('refunds it if the held step reruns on a cancellation', async () => {
+    const options = { onExhausted: 'hold', onCancel: 'rerun' };
+    const { fleet, service, order, outcome } = await shop({ run: (flow) => charge(flow, options) });
+    await fleet.advanceBy(minutes(6));
+    await order.cancel();
+    await service.restart();
+    await fleet.advanceBy(minutes(1));
+
+    expect(await outcome()).toEqual(['cancelled', 1, 1]);
+  });
+
   it('stops asking at a failure reply', async () => {
     const { fleet, service, order, outcome, abandonedKeys } = await shop({ declines: () => true });
     await order.cancel();

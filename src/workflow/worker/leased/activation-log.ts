@@ -42,7 +42,7 @@ export class ActivationLog {
   }
 
   /** Logs a failed attempt or step. Ignores other journal entries. */
-  logStepFailure(command: StepCommand, entry: JournalEntry): void {
+  logStepFailure(command: StepCommand, entry: JournalEntry, execution: Execution): void {
     if (entry.kind !== 'failed' && entry.kind !== 'attempt-failed' && entry.kind !== 'stuck') return;
     if (entry.error.code === 'WORKFLOW_CANCELLED' && command.isCancelled) return;
     if (command.stopReason !== undefined && entry.error.message === command.stopReason.message) return;
@@ -50,7 +50,10 @@ export class ActivationLog {
     const level = entry.kind === 'attempt-failed' ? 'warn' : 'error';
     const what = entry.kind === 'stuck' ? describeStuckStep(command, entry.error.code) : 'workflow step failed';
     const { at, attempts: attempt } = command;
-    this.#write(level, what, { step: describeCommand(command), at, attempt, reason: entry.error.message });
+    // A cancellation drops a held remote step without a compensation, although its service may have done the work.
+    const mayHaveEffect = entry.kind === 'stuck' && command.compensatesLateReply;
+    const key = mayHaveEffect && { idempotencyKey: idempotencyKeyOf(execution, at) };
+    this.#write(level, what, { step: describeCommand(command), at, attempt, reason: entry.error.message, ...key });
   }
 
   /** Warns if a result that a retry or fork reuses may depend on a compensated step. */

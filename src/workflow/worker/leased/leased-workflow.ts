@@ -116,7 +116,7 @@ export class LeasedWorkflow {
     const command = 'at' in entry ? execution.commands[entry.at] : undefined;
     if (command !== undefined && 'keptMs' in entry)
       this.log.warnIfReusingCompensatedResult(command, entry, execution.commands);
-    else if (isStep(command)) this.log.logStepFailure(command, entry);
+    else if (isStep(command)) this.log.logStepFailure(command, entry, execution);
     else if (entry.kind === 'command') this.log.warnOfRejection(entry);
     if (isStep(command)) this.#deps.trouble.onStepEntry(this.lease.key, command, entry);
     this.reporter.traceJournalEntry(entry, command);
