@@ -1,5 +1,5 @@
 // Why, and for how long, a worker holds timeouts because it is behind on a topic that sends signals.
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { defineHandler, minutes, seconds, success, topic, type Delivery, type Outcome } from '../../../../src/index.js';
 import { testRuntime } from '../../../../src/testing.js';
 import { readOthersLags } from '../../../../src/workflow/intake/shared-lags.js';
@@ -32,7 +32,7 @@ async function started() {
   await kit.settled();
   const publishedMs = clock.now();
   return {
-    ...{ kit, tracker, records, store, publishedMs },
+    ...{ kit, tracker, records, store, publishedMs, delivery: deliveries[0]! },
     report: (kind: Outcome['kind']) => tracker.onMessageHandled(deliveries[0]!, { kind } as Outcome, ['a']),
     reasons: async () => (await tracker.readLags()).map(({ reason }) => reason),
   };
@@ -92,4 +92,38 @@ it('a worker tries again soon if another worker is writing the shared lags', asy
   await kit.advanceBy(300);
 
   expect(await readOthersLags(records, reader)).toMatchObject([{ reason: 'paused' }]);
+});
+
+it('a deferred message is a lag, and a worker stops writing once it has none', async () => {
+  const { kit, store, report, reasons } = await started();
+  report('defer');
+  expect(await reasons()).toEqual(['forwarding']);
+  await kit.advanceBy(seconds(17));
+  const calls = [vi.spyOn(store, 'acquire'), vi.spyOn(store, 'get')];
+  await kit.advanceBy(seconds(5));
+
+  expect(calls.flatMap(({ mock }) => mock.calls.length)).toEqual([0, 0]);
+  expect(await reasons()).toEqual([]);
+});
+
+it('a worker tracks at most 1,000 retried messages, but every outage', async () => {
+  const { tracker, delivery, reasons } = await started();
+  const report = (n: number, kind: string) =>
+    tracker.onMessageHandled(
+      Object.defineProperty(delivery, 'originId', { value: `${n}`, configurable: true }),
+      { kind } as Outcome,
+      ['a'],
+    );
+  for (let n = 0; n <= 1_000; n++) report(n, 'retry');
+  report(1_001, 'dependency-down');
+
+  expect((await reasons()).slice(999)).toEqual(['retrying a message', 'store outage']);
+});
+
+it('a message that succeeds on a later attempt holds only the timeouts of its own workflows', async () => {
+  const { tracker, delivery, report } = await started();
+  Object.defineProperty(delivery, 'attempt', { value: 2 });
+  report('success');
+
+  expect(await tracker.readLags()).toMatchObject([{ reason: 'retrying a message', ids: ['a'] }]);
 });

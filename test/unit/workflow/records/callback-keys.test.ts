@@ -1,6 +1,6 @@
 // The log that brings the events of a topic together with the callbacks that have their key.
-import { expect, it } from 'vitest';
-import { days } from '../../../../src/index.js';
+import { expect, it, vi } from 'vitest';
+import { days, hours } from '../../../../src/index.js';
 import { createKeyLogController } from '../../../../src/workflow/intake/callback-key-controller.js';
 import { valueForVersion, type KeyEvent, type KeyLogEntry } from '../../../../src/workflow/records/callback-keys.js';
 import { recordKeyOf } from '../../../../src/workflow/records/record-kinds.js';
@@ -115,4 +115,83 @@ it('an event that arrives after its workflow has ended is reported, unless it re
     { notifiedIds: [], missedId: 'a' },
     { notifiedIds: [], missedId: undefined },
   ]);
+});
+
+it('the store buffers 100 events for a key that no callback has had, and the first callback sees them all', async () => {
+  const { add, records } = await waiting();
+  const answers = [];
+  for (let n = 0; n <= 100; n++) answers.push(await add(`e${n}`, 'new'));
+  const key = records.callbackKeys.of('job', 'new');
+
+  expect(answers.slice(99)).toEqual([{ notifiedIds: [], missedId: undefined }, 'full']);
+  expect([await key.addWaiter(SECOND), (await key.eventsFor(SECOND)).length]).toEqual([true, 100]);
+});
+
+it('a workflow that begins to wait after an event was taken does not receive it, whatever its callback is called', async () => {
+  const { key, add, offeredTo } = await waiting();
+  const [earlier, later] = [
+    { ...FIRST, id: 'earlier' },
+    { ...FIRST, id: 'later' },
+  ];
+  await key.addWaiter(earlier);
+  await add('e');
+  await key.take(event('e'), FIRST);
+
+  expect([await key.addWaiter(later), await offeredTo(later), await offeredTo(earlier)]).toEqual([false, [], ['e']]);
+});
+
+it('the copies of a message for two versions are both stored', async () => {
+  const { key, records } = await waiting();
+  for (const audience of [{ except: [2] }, { only: 2 }])
+    await records.callbackKeys.addEvent('job', 'k', { ...event('e'), audience });
+
+  expect((await key.eventsFor(FIRST)).map(({ audience }) => audience)).toEqual([{ except: [2] }, { only: 2 }]);
+});
+
+it.each([
+  [15, 0, 15],
+  [16, 59_999, 1],
+  [16, 60_000, 16],
+])('a log of %i entries that was read %i ms ago costs a read of %i', async (length, ageMs, count) => {
+  const { add, offeredTo, store, time } = await waiting();
+  for (let n = 1; n < length; n++) await add(`e${n}`);
+  time.nowMs += ageMs;
+  const inbox = vi.spyOn(store, 'inbox');
+
+  expect(await offeredTo(FIRST)).toHaveLength(length - 1);
+  expect(await inbox.mock.results[0]!.value).toHaveLength(count);
+});
+
+it.each([
+  [days(7) - 1, 3, days(7) - 1 + hours(1), 0],
+  [days(7), 0, undefined, 1],
+])(
+  'a cleanup after %i ms keeps %i entries, and warns only of an unread event',
+  async (nowMs, count, nextRunAt, warnings) => {
+    const { records, clock, time } = await memoryRecords();
+    const { logger, problems } = problemLog();
+    time.nowMs = nowMs;
+    const log: KeyLogEntry[] = [
+      { ...event('read'), source: 'read', atMs: 0 },
+      { kind: 'taken', eventId: 'read', ...FIRST, atMs: 0 },
+      { ...event('unread'), source: 'unread', atMs: 0 },
+    ];
+    const pass = await createKeyLogController(LOG, { records, clock: clock as never, logger })(null, log);
+
+    expect([pass.keptCommands?.length, pass.nextRunAt]).toEqual([count, nextRunAt]);
+    expect(problems().match(/source: '\w+'/g) ?? []).toEqual(Array(warnings).fill("source: 'unread'"));
+  },
+);
+
+it('an event is reported as missed only if it differs from the answer that the last callback took', async () => {
+  const { key, add, records } = await waiting();
+  await add('answer');
+  await key.take(event('answer'), FIRST);
+  await key.addWaiter(SECOND);
+  await records.callbackKeys.addEvent('job', 'k', { ...event('answer'), eventId: 'next' });
+  await records.callbackKeys.addEvent('job', 'k', { kind: 'event', eventId: 'empty' });
+  expect(await key.missedEvent('next')).toMatchObject({ eventId: 'next' });
+  await key.take({ ...event('answer'), eventId: 'next' }, SECOND);
+
+  expect(await key.missedEvent('empty')).toMatchObject({ eventId: 'empty' });
 });

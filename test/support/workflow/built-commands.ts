@@ -1,0 +1,41 @@
+// Commands without a run around them, for tests of the rules that depend only on their state.
+import type { StepSpec } from '../../../src/workflow/replay/command-specs.js';
+import type { CommandContext } from '../../../src/workflow/replay/command.js';
+import { StepCommand } from '../../../src/workflow/replay/commands/step.js';
+import { JournalFormat } from '../../../src/workflow/replay/journal-format.js';
+import { SettlingRule } from '../../../src/workflow/replay/settling-rule.js';
+import { createStepSpec } from '../../../src/workflow/replay/step-command.js';
+import { marker } from './built-runs.js';
+
+export function commandContext(format = 4): CommandContext & { readonly turn: number } {
+  const rules = new JournalFormat([marker({ format })]);
+  const host = { has: rules.has.bind(rules), turn: 1 };
+  return {
+    ...host,
+    record: { seed: 'seed' },
+    workflow: { options: {} },
+    settlingRule: new SettlingRule(host),
+    isMethodRunning: true,
+    acceptsUpdates: true,
+    redact: undefined,
+  };
+}
+
+export interface BuiltStep extends Partial<StepSpec> {
+  readonly kind?: 'step' | 'compensate';
+  readonly format?: number;
+}
+
+const SPEC = createStepSpec('charge', () => 1, {
+  redelivery: { maxDeliveries: 3, backoff: () => 10 },
+  compensate: () => 0,
+});
+
+export const COMPENSATED: BuiltStep = { compensate: SPEC.compensate };
+export const REMOTE: BuiltStep = { remote: {} as never, timeoutMs: 100 };
+
+/** The step has three attempts, with a backoff of 10 ms. */
+export function builtStep({ kind = 'step', format, ...spec }: BuiltStep = {}): StepCommand {
+  const step = { ...SPEC, compensate: undefined, ...spec };
+  return new StepCommand(0, 'charge', { command: kind, step }, commandContext(format));
+}

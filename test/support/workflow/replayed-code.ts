@@ -1,0 +1,25 @@
+// Runs workflow code against a journal, without a worker or a store.
+import type { ExtendedFlow } from '../../../src/workflow.js';
+import type { JournalEntry } from '../../../src/core/records/workflow-journal.js';
+import { systemGlobalGuard } from '../../../src/system/global-guard.js';
+import type { RunnableWorkflow } from '../../../src/workflow/define/runnable-workflow.js';
+import { Execution } from '../../../src/workflow/replay/execution.js';
+import { builtRun } from './built-runs.js';
+
+export type Code = (flow: ExtendedFlow) => Promise<unknown>;
+
+export async function replayed(code: Code, journal: readonly JournalEntry[], options: object = {}): Promise<Execution> {
+  const workflow = { name: 'job', options: { version: 1, ...options }, method: () => Promise.resolve(code) };
+  const { record } = builtRun('running', [], [], { input: null, runStartedMs: 0 });
+  const execution = new Execution(workflow as unknown as RunnableWorkflow, record, {
+    yieldToEventLoop: () => new Promise((resolve) => void setImmediate(resolve)),
+    promiseScope: systemGlobalGuard.createPromiseScope,
+  });
+  await execution.replay(journal);
+  return execution;
+}
+
+/** The problem, the ending, or the names of the open commands. */
+export function stateOf({ problem, ending, open }: Execution): string {
+  return problem?.message ?? ending?.kind ?? `waits for ${open.map(({ name }) => name).join(', ')}`;
+}

@@ -1,0 +1,89 @@
+// The rules of the small records and events that the engine stores for itself.
+import { expect, it } from 'vitest';
+import { UnmatchedTerminations } from '../../../../src/workflow/client/unmatched-terminations.js';
+import { findAddressedRun } from '../../../../src/workflow/intake/addressed-run.js';
+import { readOthersLags, writeLags } from '../../../../src/workflow/intake/shared-lags.js';
+import { nextTryMs } from '../../../../src/workflow/records/held-retries.js';
+import { decodeEvent } from '../../../../src/workflow/records/inbox-item.js';
+import { createQueryEnd, queryReplyOf } from '../../../../src/workflow/records/queries.js';
+import { createRecordWrite } from '../../../../src/workflow/records/stored-records.js';
+import { createTimeoutExtensionEvent } from '../../../../src/workflow/records/timeout-extension.js';
+import { createSeenIdEvent, startRequestId } from '../../../../src/workflow/records/waiting-starts.js';
+import { builtRun, marker, signalEvent } from '../../../support/workflow/built-runs.js';
+import { memoryRecords } from '../../../support/workflow/memory-records.js';
+
+const JOB = { name: 'job', id: 'a' };
+
+it('a schedule is live in the period of its announcement and in the next one', async () => {
+  const { records } = await memoryRecords();
+  const config = { id: 'daily', periodMs: 1_000 };
+  await records.scheduleConfigs.announce(config);
+  const answers = [999, 1_000, 2_999, 3_000].map((atMs) => records.scheduleConfigs.isLive(config, atMs));
+
+  expect(await Promise.all(answers)).toEqual([false, true, true, false]);
+});
+
+it('the lag of another worker ends at its expiry time', async () => {
+  const { records } = await memoryRecords();
+  const lag = { reason: 'paused', publishedMs: 0, sinceMs: 0, expiresAtMs: 50 } as const;
+  await writeLags(records, { workflow: 'job', owner: 'other', nowMs: 0 }, [lag]);
+  const lagsAt = (nowMs: number) => readOthersLags(records, { workflow: 'job', owner: 'me', nowMs });
+
+  expect([await lagsAt(49), await lagsAt(50)]).toMatchObject([[lag], []]);
+});
+
+it('a caller cannot extend a timeout with a signal that has the name of the internal event', () => {
+  const event = createTimeoutExtensionEvent({} as never, '1');
+
+  expect([event, { ...event, eventId: 'e' }].map((each) => decodeEvent(each).kind)).toEqual([
+    'timeout-extension',
+    'signal',
+  ]);
+});
+
+it('a held run is tried at its retry time and at the end of its grace period, and then no more', () => {
+  const times = [0, 10, 20].map((lastTryMs) => nextTryMs({ retryMs: 10, lastTryMs, lastTrySeq: 0 }, 20));
+
+  expect(times).toEqual([10, 20, undefined]);
+});
+
+it.each([{ value: 1 }, undefined])('a query that ends with %j gives its caller that reply', (reply) => {
+  expect(queryReplyOf({ ...builtRun('completed').record, ...createQueryEnd(reply), status: 'completed' })).toEqual(
+    reply,
+  );
+});
+
+it('a store without restore starts a workflow whose first events it cannot take', async () => {
+  const { records } = await memoryRecords({ restore: undefined });
+
+  expect(await records.runs.create(JOB, { version: 1, seed: 's', attributes: {} }, 0, [signalEvent('e')])).toBe(true);
+});
+
+it.each([
+  ['is missing', false, true],
+  ['has started meanwhile', true, false],
+])('a start withdraws a published termination only if its workflow is new: it %s', async (_, exists, isWithdrawn) => {
+  const { records, start } = await memoryRecords();
+  const terminations = new UnmatchedTerminations();
+  terminations.add(JOB, 'call');
+  if (exists) await start(JOB);
+  await terminations.withdraw(JOB, { records } as never);
+
+  expect(await records.receipts.has('call')).toBe(isWithdrawn);
+});
+
+it.each([
+  ['a start that it has rejected', 'new', true],
+  ['the start of an earlier run', 'earlier', false],
+])('a completed run whose id cannot be reused answers only its own handles: %s', async (_, eventId, isFound) => {
+  const { records, store, lease } = await memoryRecords();
+  await store.restore!(
+    builtRun('running', [marker()], [createSeenIdEvent(startRequestId('earlier'))], { createdMs: 0 }),
+  );
+  const write = createRecordWrite((await lease(JOB))!, 0, { change: { status: 'completed' } });
+  await store.write(JOB, { ...write, consumed: [1], keepsInbox: true });
+  const address = { requestId: startRequestId(eventId), requestMs: 1 };
+  const found = await findAddressedRun(JOB, address, { records, versions: () => [] } as never);
+
+  expect(found !== undefined).toBe(isFound);
+});

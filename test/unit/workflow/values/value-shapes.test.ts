@@ -1,0 +1,24 @@
+// Values whose shape differs from what a schema or an object literal would give.
+import { expect, it } from 'vitest';
+import { fromStoredValue, toStoredValue } from '../../../../src/workflow/define/plain-value.js';
+import { withStrippedFields } from '../../../../src/workflow/values/stripped-fields.js';
+import { findTransformedFields } from '../../../../src/workflow/values/transformed-fields.js';
+
+it('a list that a schema has made from an object stays as it is', () => {
+  expect(withStrippedFields([{ id: 1 }], { length: 1, 0: { other: 2 } })).toEqual([{ id: 1 }]);
+});
+
+it('a string that a schema has turned into an object is one transformed field', () => {
+  expect(findTransformedFields({ at: 'ab' }, { at: { day: 1 } })).toEqual([
+    { path: 'at', before: 'ab', after: { day: 1 } },
+  ]);
+});
+
+it('a field named __proto__ is stored as a field, and does not change the prototype', () => {
+  const json = '{"__proto__":{"isAdmin":true}}';
+  const value = fromStoredValue(toStoredValue({ at: new Date(0), body: JSON.parse(json) as unknown }, 'the input')) as {
+    body: object;
+  };
+
+  expect([JSON.stringify(value.body), 'isAdmin' in value.body]).toEqual([json, false]);
+});

@@ -1,0 +1,22 @@
+// A client checks a signal against every version that it knows, and the version of the run decides.
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { main } from '../../support/workflow/deploys.js';
+import { oneWorker } from '../../support/workflow/one-worker.js';
+
+const taking = (version: number, go: z.ZodType) => main((flow) => flow.signal('go'), { version, signals: { go } });
+const [OLD, NEW] = [taking(1, z.number()), taking(2, z.string())];
+
+it.each([
+  [7, 'completed'],
+  ['seven', 'does not match its schema'],
+  [true, 'signal "go": '],
+])('the payload %j for a running workflow of the older version has the outcome "%s"', async (payload, outcome) => {
+  const { fleet, store, start, outcomeOf } = await oneWorker([OLD]);
+  await start('main', 'a');
+  await fleet.stopWorkers();
+  const workflows = await fleet.worker([OLD, NEW], { store });
+  const error = await outcomeOf(workflows.signal('main', 'a', 'go', payload, { requireRunning: true }));
+
+  expect(error ?? (await workflows.describe('main', 'a'))?.status).toContain(outcome);
+});
