@@ -410,6 +410,10 @@ export class Execution {
     return (this.#applier.rules ??= currentRules(this, [])).randomValues;
   }
 
+  get hasHandlers(): boolean {
+    return this.signalHandlers.handlers.size + this.updates.handlers.size > 0;
+  }
+
   hasHandler(message: UpdateRequest | HandledSignal): boolean {
     if (message.kind === 'signal' && message.freedItem !== undefined) return this.maps.holdsSlot(message.freedItem);
     return (message.kind === 'update' ? this.updates : this.signalHandlers).handlers.has(message.name);

@@ -190,7 +190,8 @@ export class KeptTurns implements EarlierRun {
   }
 
   isAlone(command: Command): boolean {
-    if (this.#restartsSleep || this.#hasNewResult) return false;
+    // A sleep may be the time for sending signals or updates, which a stopped run could not receive.
+    if (this.#restartsSleep || this.#hasNewResult || this.#host.hasHandlers) return false;
     return this.#host.commands.every(
       (each) => each === command || each.state !== 'open' || this.#undeliveredTurnOf(each) !== undefined,
     );

@@ -1,8 +1,9 @@
 // A retry keeps the due time of the sleep in which its run was stopped, unless other work is open or runs again.
 import { days, poison } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import type { ExtendedFlow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
 import { define, withCleanup } from '../../support/workflow/fleet-tools.js';
 
 type Period = (flow: ExtendedFlow, today: () => number) => Promise<unknown>;
@@ -10,10 +11,12 @@ type Period = (flow: ExtendedFlow, today: () => number) => Promise<unknown>;
 /** Starts a membership on day 0, and stops it on day 29. */
 async function stopOnDay29(period: Period, stop: 'cancel' | 'terminate' = 'cancel') {
   const renewedOn: number[] = [];
-  const membership = define('membership', async (flow) => {
+  const run = async (flow: ExtendedFlow) => {
     await period(flow, today);
     await flow.step('renew', () => renewedOn.push(today()));
-  });
+  };
+  const updates = { bid: { input: z.number() } };
+  const membership = defineWorkflow({ name: 'membership', version: 1, input: z.any(), updates, run });
   const children = [define('period', (flow) => sleep30(flow)), define('plan', (flow) => flow.child('period', null))];
   const test = await testWorkflow([membership, ...children]);
   onTestFinished(() => test.close());
@@ -72,6 +75,18 @@ const RESTARTED: Record<string, Period> = {
     const paid = flow.signal('paid');
     await bill(flow);
     await flow.race({ paid, late: sleep30(flow) });
+  },
+  'leaves time for a signal handler': (flow) => {
+    flow.onSignal('object', () => undefined);
+    return sleep30(flow);
+  },
+  'leaves time for an update handler': (flow) => {
+    flow.onUpdate('bid', () => undefined);
+    return sleep30(flow);
+  },
+  'belongs to the child of a run with a signal handler': (flow) => {
+    flow.onSignal('object', () => undefined);
+    return flow.child('period', null);
   },
   'is the timeout of a wait': (flow) => flow.signal('paid', { timeoutMs: days(30) }),
   'is in a scope with a timeout': (flow) => flow.scope('term', () => sleep30(flow), { timeoutMs: days(40) }),
