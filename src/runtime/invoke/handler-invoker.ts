@@ -150,8 +150,8 @@ export class HandlerInvoker {
         } catch (error) {
           outcome = this.#outcomeOfError(run, error);
         }
-        if (run.interruption === undefined || ranToSuccessOrSkip(run, outcome) || isOutageAfterTimeout(run, outcome))
-          return outcome;
+        if (run.interruption === undefined || ranToSuccessOrSkip(run, outcome)) return outcome;
+        if (isOutageAfterTimeout(run, outcome, this.#options.plan)) return outcome;
         throw run.interruption;
       };
       return guard.around(delivery, work, { ...this.#options.idempotencyContextOf(record), run, ruled });
@@ -203,7 +203,8 @@ export class HandlerInvoker {
   #outcomeOfError(run: HandlerRun, thrown: unknown): Outcome {
     if (run.interruption === undefined) return this.outcomeRules.fromError(thrown);
     const error = toError(thrown);
-    return (run.hasTimedOutAlone ? this.outcomeRules.matchErrorRule(error, true) : undefined) ?? retry(error);
+    const ruled = this.outcomeRules.matchErrorRule(error, true);
+    return ruled !== undefined && isOutageAfterTimeout(run, ruled, this.#options.plan) ? ruled : retry(error);
   }
 }
 

@@ -14,7 +14,7 @@ import type { PendingCall, Publishers } from '../publish/publishers.js';
 import { findOutageCause, tagErrorAsOutage } from '../base/publish-failure.js';
 
 export interface RunTimeoutsOptions {
-  readonly plan: Pick<HandlerPlan, 'name' | 'abandonAfterMs'>;
+  readonly plan: Pick<HandlerPlan, 'name' | 'abandonAfterMs' | 'ordering'>;
   readonly timeoutMs: number;
   readonly publishers: Pick<Publishers, 'trackPendingCalls'>;
   readonly telemetry: TelemetryHost;
@@ -72,7 +72,8 @@ export class RunTimeouts {
       if (run.isTimeoutActive) deadline = this.#timeouts.add(onDue);
       void running.then((result) => {
         deadline?.remove();
-        if (!run.isInterruptedBy('HANDLER_TIMED_OUT') || isOutageAfterTimeout(run, result)) return resolve(result);
+        if (!run.isInterruptedBy('HANDLER_TIMED_OUT') || isOutageAfterTimeout(run, result, this.#options.plan))
+          return resolve(result);
         const error = typeof result === 'object' && result.kind === 'retry' ? result.failure.error : undefined;
         // A run that ends without an error got its receipt, so the topic was only slow.
         const topic = error && (stalledTopic ?? findOutageCause(error)?.topic);
@@ -121,9 +122,13 @@ export class RunTimeouts {
   }
 }
 
-/** A dependency that hangs shows itself only after the timeout, so that report counts like an earlier one. */
-export function isOutageAfterTimeout(run: HandlerRun, result: RunResult): boolean {
-  return run.hasTimedOutAlone && typeof result === 'object' && result.kind === 'dependency-down';
+/**
+ * A dependency that hangs shows itself only after the timeout, so that report counts like an earlier one. The message may
+ * be the cause, which only a trial with another message can show. A paused key or an ordered partition has no such trial.
+ */
+export function isOutageAfterTimeout(run: HandlerRun, result: RunResult, plan: Pick<HandlerPlan, 'ordering'>): boolean {
+  if (!run.hasTimedOutAlone || plan.ordering === 'partition') return false;
+  return typeof result === 'object' && result.kind === 'dependency-down' && result.scope !== 'key';
 }
 
 /** A plugin's timeout error is more specific. It may name a wait that preceded the handler. */

@@ -116,3 +116,19 @@ it.each([
   expect([state.calls.length, await deadLetterCount(world)]).toEqual([2, 1]);
   expect(rule).not.toHaveBeenCalled();
 });
+
+it.each([
+  ['partition', 'throws an outage error', throwing(new BankDown('aborted'))],
+  ['partition', 'returns dependencyDown', () => dependencyDown('bank')],
+  ['key', 'returns dependencyDown for the key', () => dependencyDown('bank', { scope: 'key' })],
+] as const)(
+  'a message that always hangs does not block its %s forever if the handler %s',
+  async (ordering, _, report) => {
+    const { world, state } = await start(report, { type: 'failover', ordering });
+    state.hangs = (order) => order === 'bad';
+    for (const order of ['bad', 'good']) await world.publish('orders', order, { key: 'account' });
+    await world.clock.advanceBy(minutes(3));
+
+    expect([state.charged, await deadLetterCount(world)]).toEqual([['good#1'], 1]);
+  },
+);
