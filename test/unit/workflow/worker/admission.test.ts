@@ -1,0 +1,254 @@
+// When a leased workflow may run its code, and how it is put aside if it may not.
+import { describe, expect, it, vi } from 'vitest';
+import { minutes } from '../../../../src/index.js';
+import { BARRIER_EVENT_ID_PREFIX } from '../../../../src/ports/workflow-state.js';
+import type { WorkflowStore } from '../../../../src/ports/workflow-store.js';
+import { createRecordWrite } from '../../../../src/workflow/records/stored-records.js';
+import { dueSinceMs } from '../../../../src/workflow/worker/admission/due-since.js';
+import { afterReplacedWrite } from '../../../../src/workflow/worker/exit/leave.js';
+import {
+  CANCEL,
+  KEY,
+  PAUSE,
+  RESUME,
+  TERMINATE,
+  activated,
+  forever,
+  ignore,
+  inboxOf,
+  manualWorker,
+  signal,
+  type Setup,
+} from '../../../support/workflow/manual-worker.js';
+
+const CHILD = { name: 'bill', id: 'b' };
+const TIMED = { options: { timeoutMs: minutes(1) } };
+
+const startChild = (store: WorkflowStore) =>
+  store.start(CHILD, { version: 1, seed: 'child', attributes: {}, parent: { ...KEY, run: 1, at: 0 } }, 0);
+
+async function endChild(store: WorkflowStore) {
+  const acquired = await store.acquire(CHILD, { owner: 'other', nowMs: 0, leaseMs: 1 });
+  await store.write(CHILD, createRecordWrite(acquired!, 0, { change: { status: 'cancelled' }, release: { seen: 0 } }));
+}
+
+describe('a run whose predecessor has left a child', () => {
+  async function successor(setup?: Setup, keys = [CHILD]) {
+    const worker = await manualWorker(forever, setup);
+    const left = { endedMs: 0, children: keys.map((key) => ({ key, hasFailed: false })) };
+    await worker.deliver({ kind: 'child-ended', eventId: `${BARRIER_EVENT_ID_PREFIX}children/1`, payload: { left } });
+    return { ...worker, hasBegun: async () => (await worker.history()).includes('command never') };
+  }
+
+  it.each([
+    [9_999, false],
+    [10_000, true],
+  ])('waits 10 s for a child that does not exist: at %i ms, it has begun: %s', async (ms, hasBegun) => {
+    const worker = await successor();
+
+    await worker.activate(ms);
+
+    expect(await worker.hasBegun()).toBe(hasBegun);
+  });
+
+  it('begins at once if the child has ended, and reads it once however often it was started', async () => {
+    const worker = await successor(TIMED, [CHILD, CHILD]);
+    await startChild(worker.memory).then(() => endChild(worker.memory));
+    const read = vi.spyOn(worker.memory, 'read');
+
+    await worker.activate(100);
+
+    const readCount = read.mock.calls.length;
+    expect([await worker.hasBegun(), readCount, worker.state.wakeMs]).toEqual([true, 1, minutes(1)]);
+  });
+
+  it.each<[string, Setup, number, number]>([
+    ['has a timeout', TIMED, 300, 1],
+    ['has no timeout', {}, 300, 0],
+    ['has waited for no time', TIMED, 0, 0],
+    ['has a version that this worker lacks', { ...TIMED, deps: { workflowFor: ignore } }, 300, 0],
+  ])('gets the wait added to its timeout only if that changes it: the run %s', async (_, setup, endMs, count) => {
+    const worker = await successor(setup);
+    await startChild(worker.memory);
+    await worker.activate();
+    await endChild(worker.memory);
+
+    await worker.activate(endMs);
+
+    expect(worker.countLogs('timeout extended')).toBe(count);
+  });
+
+  it('ends without running its code if it is cancelled meanwhile', async () => {
+    const worker = await successor();
+
+    await worker.send(CANCEL);
+
+    expect([await worker.status(), await worker.history()]).toEqual(['cancelled', ['ended']]);
+  });
+});
+
+describe('a run with a start time of 1,000 ms', () => {
+  const DELAYED = { record: { startAtMs: 1_000, runStartedMs: 1_000 } };
+
+  it.each([
+    [999, []],
+    [1_000, ['command never']],
+  ])('has at %i ms the history %j', async (ms, history) => {
+    const worker = await manualWorker(forever, DELAYED);
+
+    await worker.activate(ms);
+
+    expect(await worker.history()).toEqual(history);
+  });
+
+  it('never runs its code if it was cancelled before, even on a late worker', async () => {
+    const worker = await manualWorker(forever, DELAYED);
+    await worker.deliver(CANCEL);
+
+    await worker.activate(1_500);
+
+    expect([await worker.status(), await worker.history()]).toEqual(['cancelled', ['ended']]);
+  });
+});
+
+it.each<[number, object, string]>([
+  [100, {}, 'running'],
+  [101, {}, 'blocked'],
+  [101, { workflowFor: ignore }, 'blocked'],
+])(
+  'a journal of %i bytes that was not loaded blocks the run only above the limit of 100 bytes: %j',
+  async (omittedJournalBytes, deps, status) => {
+    const worker = await manualWorker(forever, { deps, limits: { maxLoadedBytes: 100, maxTriedBytes: 0 } });
+    worker.replaced.acquired = { omittedJournalBytes };
+
+    await worker.activate();
+
+    expect([await worker.status(), await worker.history()]).toEqual([status, []]);
+  },
+);
+
+it('a termination that arrives while a run is left to a newer release ends the run', async () => {
+  const worker = await manualWorker(forever, { format: 99 });
+  const release = worker.holdWrites();
+  await worker.activate();
+  await worker.send(TERMINATE);
+
+  await release();
+
+  expect(await worker.status()).toBe('terminated');
+});
+
+it('a termination that arrives while a pause is added to the timeout keeps the code from running', async () => {
+  const code = vi.fn(forever);
+  const worker = await manualWorker(code, TIMED);
+  await worker.deliver(PAUSE);
+  await worker.advanceTo(100);
+  await worker.deliver(RESUME);
+  const append = worker.memory.append.bind(worker.memory);
+  vi.spyOn(worker.memory, 'append').mockImplementationOnce((...call) =>
+    worker.deliver(TERMINATE).then(() => append(...call)),
+  );
+
+  await worker.activate();
+
+  expect([await worker.status(), code.mock.calls]).toEqual(['terminated', []]);
+});
+
+it('a run is due at once if its type is resumed while it is being parked', async () => {
+  let isPaused = true;
+  const pausedTypes = { has: () => isPaused, sinceMs: ignore, refresh: ignore };
+  const worker = await manualWorker(forever, { deps: { pausedTypes } });
+  const release = worker.holdWrites();
+  await worker.activate(100);
+  isPaused = false;
+  await worker.send(signal('other'));
+
+  await release();
+
+  expect(worker.state.wakeMs).toBe(100);
+});
+
+describe('a blocked run', () => {
+  it.each([
+    [signal('go'), 0],
+    [CANCEL, 1],
+  ])('that receives %j warns that it cannot be cancelled %i times', async (event, count) => {
+    const worker = await activated((flow) => flow.sleep('', 1));
+
+    await worker.send(event);
+
+    expect([await worker.status(), worker.countLogs('cannot be cancelled')]).toEqual(['blocked', count]);
+  });
+
+  it('that awaits something outside a step warns at its only automatic retry that no other follows', async () => {
+    const worker = await activated(() => new Promise(ignore));
+    expect([worker.countLogs('is not retried'), worker.state.wakeMs]).toEqual([0, minutes(10)]);
+
+    await worker.activate(minutes(10));
+
+    expect([worker.countLogs('is not retried'), worker.state.wakeMs]).toEqual([1, undefined]);
+  });
+});
+
+it.each([
+  ['has not begun', [], [], [], 5],
+  ['has a local attempt, whose worker may hold the lease', [{ kind: 'attempt', atMs: 10 }], [{}], [], 1_010],
+  ['awaits a reply until 300 ms', [{ kind: 'attempt', sent: true, atMs: 10 }], [{ untilMs: 300 }], [], 300],
+  ['was parked with a result', [{ kind: 'completed', atMs: 10 }], [], [], 10],
+  ['gets a signal at 200 ms', [{ kind: 'command', atMs: 10 }], [{ untilMs: 300 }], [signal('go', { atMs: 200 })], 200],
+  [
+    'gets a signal that was published at 100 ms',
+    [{ kind: 'command', atMs: 10 }],
+    [{}],
+    [{ ...signal('go'), atMs: 200, publishedMs: 100 }],
+    100,
+  ],
+  ['gets only a resume', [{ kind: 'command', atMs: 10 }], [{ untilMs: 300 }], [{ ...RESUME, atMs: 200 }], 300],
+])(
+  'a run has had work to do since the first time at which it could advance: it %s',
+  (_, journal, waits, events, dueMs) => {
+    const record = { runStartedMs: 5, waits } as never;
+
+    expect(dueSinceMs({ record, inbox: inboxOf(record, events) } as never, journal as never, 1_000)).toBe(dueMs);
+  },
+);
+
+it('a run of a paused type looks again after one lease, in case it has missed the resume, and then every ten minutes', async () => {
+  const pausedTypes = { has: () => true, sinceMs: ignore, refresh: ignore };
+  const worker = await activated(forever, { deps: { pausedTypes, leaseMs: 1_000 } });
+  expect(worker.state.wakeMs).toBe(1_000);
+
+  await worker.activate(1_000);
+
+  expect(worker.state.wakeMs).toBe(1_000 + minutes(10));
+});
+
+it.each([
+  ['blocked', '', 1],
+  ['running', 'nap', 0],
+])('the termination of a %s run warns of missing compensations only if it is blocked', async (_, name, count) => {
+  const worker = await activated((flow) => flow.sleep(name, 100));
+
+  await worker.send(TERMINATE);
+
+  expect([await worker.status(), worker.countLogs('not compensated')]).toEqual(['terminated', count]);
+});
+
+it.each([
+  ['blocked', [1, 0]],
+  ['terminated', [0, 1]],
+])(
+  'a run whose write was replaced by a small one, and that is now %s, is logged or reported as ended',
+  async (status, counts) => {
+    const [logUnwritable, onEnded] = [vi.fn(), vi.fn()];
+    const leased = { lease: { key: KEY }, log: { logUnwritable }, reporter: { onWritten: ignore } };
+
+    await afterReplacedWrite(
+      leased as never,
+      { change: { status } } as never,
+      { onEnded, onOutgoing: ignore } as never,
+    );
+
+    expect([logUnwritable.mock.calls.length, onEnded.mock.calls.length]).toEqual(counts);
+  },
+);

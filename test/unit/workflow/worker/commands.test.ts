@@ -1,0 +1,294 @@
+// The entries, messages and waits that a worker builds for remote steps, children and other commands.
+import { describe, expect, it, vi } from 'vitest';
+import { fixedBackoff } from '../../../../src/index.js';
+import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
+import type { ChildCommand } from '../../../../src/workflow/replay/commands/child.js';
+import type { StepCommand } from '../../../../src/workflow/replay/commands/step.js';
+import type { Execution } from '../../../../src/workflow/replay/execution.js';
+import { buildChildStart } from '../../../../src/workflow/worker/commands/command-messages.js';
+import { immediateResultEntry, outlivedStepEntry } from '../../../../src/workflow/worker/commands/command-results.js';
+import { childStartResendAtMs, describeWaits } from '../../../../src/workflow/worker/commands/due-times.js';
+import { freedSlotEntry } from '../../../../src/workflow/worker/commands/map-slots.js';
+import { effectOfReply, replyTimeoutEntry } from '../../../../src/workflow/worker/commands/remote-steps.js';
+import { ActivationLog } from '../../../../src/workflow/worker/leased/activation-log.js';
+import {
+  HAS_KEPT_RESULTS,
+  IS_BLOCKED,
+  KEY,
+  activated,
+  at,
+  begun,
+  ignore,
+  withState,
+  type Code,
+} from '../../../support/workflow/manual-worker.js';
+
+const error = { name: 'Error', message: 'declined' };
+const STOPPED = { stopReason: new Error('its scope was cancelled') };
+const KEPT_KEY = { key: 'kept', requests: [{ run: 77, at: 5 }] };
+
+describe('a remote step', () => {
+  const UNDONE = { timeoutMs: 1_000, compensate: ignore, redelivery: { maxDeliveries: 2, backoff: fixedBackoff(500) } };
+
+  /** Two steps have sent their first request. `step` is the first of them. */
+  async function sent(options: object = UNDONE, record: Partial<WorkflowRecord> = {}) {
+    const code: Code = (flow) =>
+      flow.all(['card', 'voucher'].map((input) => flow.step(input, { topic: 'charges', input }, options)));
+    const execution = await (await activated(code, { record })).replay();
+    const reply = (fields: object) => effectOfReply({ run: 1, at: 0, attempt: 1, ...fields }, execution, at(0));
+    return { step: execution.commands[0] as StepCommand, reply };
+  }
+
+  it.each([
+    ['that waits for its reply', UNDONE, {}, true],
+    ['that backs off after a timeout', UNDONE, { attempt: { kind: 'backing-off', isUnanswered: true } }, true],
+    ['that backs off after a failure', UNDONE, { attempt: { kind: 'backing-off', isUnanswered: false } }, false],
+    ['that was withdrawn', UNDONE, { state: 'withdrawn' }, false],
+    ['without a compensation', { timeoutMs: 1_000 }, {}, false],
+  ])('%s records a receipt only if it could compensate a late result', async (_, options, state, isRecorded) => {
+    const { step, reply } = await sent(options);
+    withState(step, state);
+
+    expect((await reply({ hasBegun: true })).entry !== undefined).toBe(isRecorded);
+  });
+
+  it.each([
+    ['that waits for its reply', {}, true],
+    ['that was cancelled', { isCancelled: true }, false],
+    ['that was cancelled, and asks again', { isCancelled: true, isAskingAgain: true }, true],
+    ['that was withdrawn', { state: 'withdrawn' }, false],
+  ])('%s renews an expired request only if it still needs the result', async (_, state, isRenewed) => {
+    const { step, reply } = await sent();
+    withState(step, state);
+
+    expect((await reply({ isExpired: true })).expiredStep === step).toBe(isRenewed);
+  });
+
+  it.each([
+    ['a result', {}, 'completed'],
+    ['a refusal', { error, retry: false }, 'failed'],
+    ['a failure that may be retried', { error }, undefined],
+    ['a refusal of that request alone', { error, retry: false, onlyFor: KEPT_KEY.key }, undefined],
+  ])('with a kept key takes only a final reply to the terminated run: %s', async (_, fields, kind) => {
+    const { step, reply } = await sent({}, { retries: 1 });
+    step.keptKey = KEPT_KEY;
+
+    expect((await reply({ run: 77, at: 5, ...fields })).entry?.kind).toBe(kind);
+  });
+
+  it('with a kept key leaves a reply to this run to the step that it names', async () => {
+    const { step, reply } = await sent({}, { retries: 1 });
+    step.keptKey = { ...KEPT_KEY, requests: [{ run: 1, at: 1 }] };
+
+    expect((await reply({ at: 1 })).entry).toMatchObject({ kind: 'completed', at: 1 });
+  });
+
+  it('ignores the failure of an earlier attempt, apart from taking back its receipt', async () => {
+    const { step, reply } = await sent();
+    step.onAttemptStarted({ kind: 'attempt', at: 0, attempt: 2, atMs: 0, sent: true });
+    expect((await reply({ error })).entry).toBeUndefined();
+
+    step.requests.onReceipt({ at: 0, attempt: 1 });
+
+    expect((await reply({ error })).entry).toMatchObject({ receipt: { at: 0, attempt: 1, isAnswered: true } });
+  });
+
+  it.each([
+    ['its handler has refused the request', {}, true],
+    ['its request was dead-lettered', { isAbandoned: true }, false],
+  ])('fails as refused only if it cannot have had an effect: %s', async (_, fields, isRefusal) => {
+    const { entry } = await (await sent()).reply({ error, retry: false, ...fields });
+
+    expect([entry?.kind, 'isRefusal' in entry!]).toEqual(['failed', isRefusal]);
+  });
+
+  it.each([
+    [1_999, { askingStep: 0 }],
+    [2_000, { kind: 'failed' }],
+  ])('with a receipt asks again only before its grace period ends at 2,000 ms: at %i ms', async (nowMs, entry) => {
+    const { step } = await sent();
+    step.requests.onReceipt({ at: 0, attempt: 1 });
+    step.onOverdue(1_000, 1_500);
+
+    expect(replyTimeoutEntry(step, at(nowMs), 2_000)).toMatchObject(entry);
+  });
+
+  it.each([
+    [{ hasBegun: true }, undefined],
+    [{ hasBegun: true, isCancelled: true }, true],
+    [{ hasBegun: true, isAskingAgain: true }, true],
+    [{ isCancelled: true }, undefined],
+  ])('in the state %j is shown as awaited for its compensation: %s', async (state, isAwaitedForCompensation) => {
+    const { step } = await sent();
+
+    expect(describeWaits([withState(step, state)], () => false)).toEqual([
+      { command: 'step', name: 'card', untilMs: 1_000, isAwaitedForCompensation },
+    ]);
+  });
+});
+
+describe('the start of a child', () => {
+  const child: Code = (flow) => flow.child('bill', null, { id: 'b' });
+  const rows = { buildEventRow: (_: string, event: object, messageId: string) => ({ ...event, messageId }) };
+  const startOf = (execution: Execution, state: object = {}) =>
+    buildChildStart(
+      execution,
+      withState(execution.commands[0] as ChildCommand, state),
+      rows as never,
+      { clock: { now: () => 0 }, newest: ignore } as never,
+    );
+
+  it.each([
+    ['a local child that is sent again', ['bill'], false, 2, 'workflow/main/a/1/0@seed/2'],
+    ['a local child that was deferred', ['bill'], true, 1, 'workflow/main/a/1/0@seed/1'],
+    ['the child of another service', [], false, 2, 'workflow/main/a/1/0@seed'],
+  ])(
+    'counts its attempts, and gets a new message id only for the store: %s',
+    async (_, names, isStartDeferred, attempt, messageId) => {
+      const start = await startOf(await begun(child, { deps: { names } }), { isStartDeferred });
+
+      expect(start).toMatchObject({ entry: { attempt }, outgoing: [{ messageId }] });
+    },
+  );
+
+  it.each([
+    ['is new', undefined, ['restart', undefined]],
+    ['had the same input', { hasSameInput: true }, ['resume', true]],
+    ['had an unknown input', {}, ['resume', undefined]],
+    ['had another input', { hasSameInput: false }, ['restart', undefined]],
+  ])('in a retry resumes the earlier child unless its input has changed: the child %s', async (_, earlier, fields) => {
+    const execution = withState(await begun(child, { record: { retries: 1 } }), { origin: {} });
+    withState((execution.commands[0] as ChildCommand).child, { earlier });
+
+    const { retry, hasSameInput } = (await startOf(execution)).outgoing[0] as unknown as Record<string, unknown>;
+
+    expect([retry, hasSameInput]).toEqual(fields);
+  });
+
+  it.each([
+    [1, Infinity],
+    [2, 60_000],
+  ])('in another service is repeated, in journal format %i, after %d ms', async (format, resendMs) => {
+    const execution = await begun(child, { format, deps: { names: [] } });
+
+    expect(childStartResendAtMs(execution.commands[0] as ChildCommand, execution)).toBe(resendMs);
+  });
+
+  it.each([
+    ['a workflow that was never retried', { run: 3, runOffset: 1 }, undefined, [undefined, undefined]],
+    ['a run that continues a retry', { run: 3, retries: 1 }, undefined, [undefined, undefined]],
+    ['a retry of the first run', { run: 2, retries: 1 }, { firstRun: 1 }, ['restart', undefined]],
+    ['a retry of the third run', { run: 4, retries: 1 }, { firstRun: 3 }, ['restart', { first: 1, last: 2 }]],
+    [
+      'the third run since a start over',
+      { run: 4, retries: 1, runOffset: 1 },
+      undefined,
+      ['restart', { first: 2, last: 3 }],
+    ],
+  ])('says which earlier children it may run again, in %s', async (_, record, origin, fields) => {
+    const { outgoing } = await startOf(withState(await begun(child, { record }), { origin }));
+    const { retry, finishedRuns } = outgoing[0] as unknown as Record<string, unknown>;
+
+    expect([retry, finishedRuns]).toEqual(fields);
+  });
+
+  it.each([
+    ['starts over', { retries: 1 }, { isStartDeferred: true }, ['start', 'skipped']],
+    ['was sent with its command', { retries: 1 }, {}, ['start']],
+    ['belongs to a fork', {}, { isStartDeferred: true }, ['start']],
+  ])(
+    'is followed by the signals that a retry has skipped only if the child starts over: it %s',
+    async (_, record, state, names) => {
+      const execution = await begun(
+        (flow, work) => {
+          const [started, bill] = [child(flow, work), flow.handle('bill', 'b')];
+          return flow.all([started, bill.signal('skipped', 1), bill.cancel(), bill.signal('new', 1)]);
+        },
+        { record },
+      );
+      for (const place of [1, 2]) execution.commands[place]!.place = place;
+
+      const { outgoing } = await startOf(withState(execution, { origin: {} }), state);
+
+      expect(outgoing).toMatchObject(names.map((name) => (name === 'start' ? { kind: name } : { name })));
+    },
+  );
+});
+
+describe('a command that its scope has stopped', () => {
+  const step: Code = (_, work) => work('charge');
+  const child: Code = (flow) => flow.child('bill', null);
+
+  it.each<[string, Code, object, boolean]>([
+    ['a new step', step, {}, true],
+    ['a step that has had an attempt', step, { attempts: 1 }, false],
+    ['a cleanup step', (_, work) => work('charge', { onCancel: 'finish' }), {}, false],
+    ['a step with a kept key', step, { keptKey: KEPT_KEY }, true],
+    ['a step that reruns, without a kept key', step, { isRerunning: true }, true],
+    ['a step that reruns with its kept key', step, { isRerunning: true, keptKey: KEPT_KEY }, false],
+    ['a step whose handler had begun', step, { keptKey: { ...KEPT_KEY, hasBegun: true } }, false],
+    ['a publish', (flow) => flow.publish('news', 1), {}, false],
+    ['a child that was started', child, {}, false],
+    ['a child that has yet to start', child, { isStartDeferred: true }, true],
+  ])('is skipped by a retry only if it can have had no effect: %s', async (_, code, state, isSkipped) => {
+    const execution = withState(await begun(code), { resultsFromEarlierRun: { nextEntry: ignore } });
+    withState(execution.commands[0]!, { ...STOPPED, ...state });
+
+    expect(immediateResultEntry(execution, 0)?.kind).toBe(isSkipped ? 'failed' : undefined);
+  });
+
+  it.each([
+    [
+      'running',
+      expect.objectContaining({
+        kind: 'failed',
+        error: expect.objectContaining({ message: STOPPED.stopReason.message }),
+      }),
+    ],
+    ['sent', undefined],
+  ])('ends after the grace period only if it would run again: its attempt is %s', async (kind, entry) => {
+    const execution = await begun(step);
+    withState(execution.commands[0]!, { ...STOPPED, hasOutlivedBoundedScope: true, attempt: { kind } });
+
+    expect(outlivedStepEntry(execution, 0)).toEqual(entry);
+  });
+});
+
+it.each([
+  ['a running workflow', 4, {}, {}, true],
+  ['an older journal', 3, {}, {}, false],
+  ['a blocked run', 4, IS_BLOCKED, {}, false],
+  ['a run that has yet to receive its cancellation', 4, { acceptsUpdates: false }, {}, false],
+  ['a retry that still has kept results', 4, HAS_KEPT_RESULTS, {}, false],
+  ['a stopped scope', 4, {}, STOPPED, false],
+  ['a backoff after a crash', 4, {}, { attempt: { kind: 'running', nextMs: 10_000 } }, false],
+])(
+  'a map item in a long backoff frees its slot only if the next item may start: in %s',
+  async (_, format, run, item, isFreed) => {
+    const execution = await begun((flow) => flow.map('call', [1, 2, 3], ignore, { concurrency: 2 }), { format });
+    await execution.apply({ kind: 'completed', at: 0, atMs: 0, value: 2 });
+    withState(execution.open[0]!, { attempt: { kind: 'backing-off', nextMs: 10_000 }, ...item });
+
+    expect(freedSlotEntry(withState(execution, run), 0) !== undefined).toBe(isFreed);
+  },
+);
+
+it.each([
+  ['a result just before the end of its wait', { late: {} }, 2_000, 0],
+  ['no reply, and is stopped before the end of its wait', {}, 1_999, 0],
+  ['no reply by the end of its wait', {}, 2_000, 1],
+])(
+  'the worker warns of an overdue remote step only if it has waited in vain: the step has %s',
+  async (_, fields, atMs, count) => {
+    const execution = await begun((flow) => flow.step('charge', { topic: 'charges', input: 1 }));
+    withState(execution.commands[0]!, { attempt: { kind: 'overdue', dueMs: 2_000 } });
+    const warn = vi.fn();
+
+    new ActivationLog(KEY, { warn } as never).warnIfReplyIsGivenUp(
+      { kind: 'failed', at: 0, atMs, error, ...fields },
+      execution,
+    );
+
+    expect(warn).toHaveBeenCalledTimes(count);
+  },
+);
