@@ -1,5 +1,5 @@
 // The routes of the Messages view, and those that lead from a workflow to its failing step and its message.
-import { days, defineHandler, minutes, success, topic, type Plugin } from 'pulsework';
+import { TransportError, days, defineHandler, minutes, success, topic, type Plugin } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import { memoryWorkflowStore } from 'pulsework/workflow';
@@ -9,6 +9,7 @@ import type { WorkflowList, WorkflowView } from '../../src/dashboard/routes/work
 import { withSharedLifecycle } from '../../src/operations/dead-letters/browsing/shared-application-options.js';
 import type { FindResult } from '../../src/operations/messages/types.js';
 import { callApi } from '../support/dashboard-api.js';
+import { transportWith } from '../support/fakes/transport-with.js';
 import { chargingService, priced, startWithDashboard } from './charging-service.js';
 import { recordedLog } from './server-kit.js';
 
@@ -190,4 +191,45 @@ it.each([
   const { messages } = (await callApi<FindResult>(board, `messages?${query}`)).body;
 
   expect(messages.map(({ payload }) => payload).toSorted()).toEqual(payloads.toSorted());
+});
+
+it('the session labels only the handlers whose names are not in the terms of the application', async () => {
+  const { board } = await startWithDashboard(chargingService().config);
+
+  expect((await callApi(board, 'session')).body).toMatchObject({
+    handlerLabels: [{ name: 'pulsework-workflow-settle:priced', label: 'settle, from priced' }],
+  });
+});
+
+it.each<[string, Plugin[]]>([
+  ['without', []],
+  ['with', [{ name: 'tenant', onCreate: () => ({ tenant: 'acme' }) }]],
+])('a publish %s plugins that loses its connection is reported as unconfirmed', async (_, plugins) => {
+  const handler = defineHandler({ name: 'charge', source: orders, subscription: 'billing', handle: () => success() });
+  const inner = embedded();
+  const lost = new TransportError('CONNECTION_LOST', 'the connection was lost', { retriable: true });
+  const transport = transportWith(inner, {
+    publisher: async (...args) =>
+      Object.assign(await inner.publisher(...args), { publish: () => Promise.reject(lost) }),
+  });
+  const { board } = await startWithDashboard({ handlers: [handler], plugins, logger: recordedLog().logger }, transport);
+
+  expect(
+    await callApi(board, 'messages/publish', { topic: 'persistent://public/default/orders', payload: '7' }),
+  ).toEqual({
+    status: 504,
+    body: { error: expect.stringMatching(/\(0 published, some unconfirmed\)$/) },
+  });
+});
+
+it("the publish form runs the worker's own plugins, without starting them again", async () => {
+  let starts = 0;
+  const { board } = await billing([{ name: 'tenant', onStart: () => void starts++, onCreate: () => ({}) }]);
+
+  const { status } = await callApi(board, 'messages/publish', {
+    topic: 'persistent://public/default/orders',
+    payload: '7',
+  });
+
+  expect([status, starts]).toEqual([200, 1]);
 });

@@ -280,3 +280,20 @@ test('watching results does not keep the loser of a race alive', async () => {
 
   expect(await runTest(code)).toEqual(await runTest(code, { stepResults: undefined }));
 });
+
+test('accepting changes leaves an unchanged value alone, although it would now get a placeholder', async () => {
+  const id = randomUUID();
+  await runTest(reading('first'));
+  writeFileSync(file, saved().replace('first', id));
+  vi.stubEnv('PULSEWORK_ACCEPT_STEP_RESULTS', '1');
+
+  await runTest(reading(id));
+
+  expect(saved()).toContain(id);
+});
+
+test('the option does not hide an invalid compensation', async () => {
+  const invalid: Code = (flow) => flow.step('load', () => 1, { compensate: 'undo' as never });
+
+  await expect(runTest(invalid)).rejects.toThrow(/compensate/);
+});

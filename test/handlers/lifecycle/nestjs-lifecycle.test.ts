@@ -10,7 +10,7 @@ import { Handler, Subscribe } from '../../../decorators/index.js';
 import { PulseworkModule, type PulseworkModuleOptions } from '../../../decorators/nestjs.js';
 import { deferred, sleep } from '../../../src/core/base/waits.js';
 import { embedded } from '../../../src/embedded.js';
-import { RuntimeRef, defineHandler, seconds, success, topic, type Plugin } from '../../../src/index.js';
+import { PulseworkError, RuntimeRef, defineHandler, seconds, success, topic, type Plugin } from '../../../src/index.js';
 import { WorkflowsRef, defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
@@ -279,4 +279,27 @@ it('a shutdown hook that waits for the runtime to close does not hang', async ()
   await whileTimePasses(app.close());
 
   expect(runtime.state).toBe('closed');
+});
+
+it('a start that fails for another reason than a busy subscription does not suggest "standby"', async () => {
+  const failWith = (error: Error) =>
+    startApp({}, { plugins: [{ name: 'vault', onStart: () => Promise.reject(error) }] }).catch(String);
+
+  for (const error of [new Error('locked'), new PulseworkError('NOT_ALLOWED', 'locked')])
+    expect(await failWith(error)).toMatch(/^(?!.*standby).*locked/s);
+});
+
+it('providers whose value is null or a string do not disturb the bootstrap', async () => {
+  const providers = [null, 'eu'].map((useValue, index) => ({ provide: `setting-${index}`, useValue }));
+  const app = await startApp({ providers });
+
+  expect((await app.get(RuntimeRef).get()).state).toBe('running');
+  await whileTimePasses(app.close());
+});
+
+it('two failed bootstrap hooks stop the runtime with one error line', async () => {
+  await expect(startApp({ providers: [FailingService, FailingModule] })).rejects.toBe(failure);
+  await world.clock.advanceBy(seconds(1));
+
+  expect(world.log.filter(({ level }) => level === 'error')).toHaveLength(1);
 });

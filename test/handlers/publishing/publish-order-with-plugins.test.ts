@@ -169,3 +169,29 @@ it('a later plugin sees the asynchronous context of its own message', async () =
 
   expect(seen).toEqual([0, 1, 2]);
 });
+
+it('hooks that keep giving way run together twice, and then one at a time', async () => {
+  const world = new TransactionalWorld();
+  const starts: string[] = [];
+  const startMs = world.clock.now();
+  const slowFirst: Plugin = {
+    name: 'slow-first',
+    async aroundPublish(request, next) {
+      const [n, second] = [numberOf(request), Math.floor((world.clock.now() - startMs) / 1_000)];
+      starts.push(`${n} at ${second}`);
+      // The oldest unsent message is the slow one of each try.
+      if (second === 6 * n) await sleep(world.clock, seconds(n < 2 ? 6 : 1));
+      await next(request);
+    },
+  };
+  const handler = defineHandler({
+    ...{ name: 'h', source: topic('in'), subscription: 's', transactional: { timeoutMs: seconds(60) } },
+    handle: () => success(...[0, 1, 2, 3].map((n) => out.message(n))),
+  });
+  await world.start({ handlers: [handler], plugins: [slowFirst] });
+  await world.publish('in', 1);
+  await world.clock.advanceBy(seconds(14));
+
+  expect((await world.read('out')).map(payloadOf)).toEqual([0, 1, 2, 3]);
+  expect(starts).toEqual(['0 at 0', '1 at 0', '2 at 0', '3 at 0', '1 at 6', '2 at 6', '3 at 6', '2 at 12', '3 at 13']);
+});

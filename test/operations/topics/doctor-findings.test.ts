@@ -1,8 +1,8 @@
 // What `doctor` says about the policies of a namespace, missing topics and routes.
-import { defineHandler, success, table, topic } from 'pulsework';
+import { TransportError, defineHandler, success, table, topic } from 'pulsework';
 import { diagnose } from 'pulsework/operations';
 import { defineWorkflow, memoryWorkflowStore, signalOn } from 'pulsework/workflow';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { wireWithAdminApi } from '../../support/fakes/admin-api.js';
 import { texts } from '../messages/messages-kit.js';
@@ -100,10 +100,46 @@ const created = z.object({ type: z.literal('created') });
 
 it.each([
   ['lists its types', created, /^warning: .* has a route for "paid", which its schema rejects$/],
+  ['describes no payload', z.null(), /^ok: handler "charge" routes /],
   ['allows any type', z.object({ type: z.string() }), /^ok: handler "charge" routes /],
   ['lists a type and allows others', z.union([created, z.object({ type: z.string() })]), /^ok: .* routes /],
 ])('doctor compares the routes with a schema that %s', async (_, payload, finding) => {
   const handlers = [handler({ source: topic('orders', { payload }), when: { type: ['created', 'paid'] } })];
 
   expect(await findingsOf('schemas', { handlers })).toEqual(texts(finding));
+});
+
+describe('a source topic that cannot be used', () => {
+  const version = (number: number, topics: string[]) =>
+    defineWorkflow({
+      ...{ name: 'pay', version: number, input: z.any(), run: async () => undefined },
+      triggers: topics.map((name) => signalOn(name, { signal: 'paid', id: () => 'a' })),
+    });
+  const refusal = (code: 'NOT_ALLOWED' | 'BROKER_ERROR') => () =>
+    Promise.reject(new TransportError(code, `legacy: ${code}`, { retriable: false }));
+  const missing = async () => true;
+  const retired = /^warning: \S+legacy is missing or forbidden, so workers start without the trigger/;
+
+  it.each([
+    ['is a warning if only an older version has its trigger', [], missing, retired],
+    ['is a warning if the role may not use it for that version', [], refusal('NOT_ALLOWED'), retired],
+    ['is an error if the broker fails', [], refusal('BROKER_ERROR'), /^error: legacy: BROKER_ERROR/],
+    ['is an error if the newest version has its trigger', ['legacy'], missing, /^error: .*legacy does not exist/],
+  ])('%s', async (_, newestTriggers, answer, finding) => {
+    const transport = await wireWithAdminApi(() => [404]);
+    vi.spyOn(transport, 'isTopicMissing').mockImplementation(async (name) => name.endsWith('/legacy') && answer());
+    const definitions = [version(1, ['legacy']), version(2, newestTriggers)];
+
+    const findings = await diagnose({ workflows: { store: memoryWorkflowStore(), definitions } }, transport);
+
+    expect(
+      findings.flatMap(({ check, status, message }) =>
+        check === 'topics' && message.includes('legacy') ? `${status}: ${message}` : [],
+      ),
+    ).toEqual(texts(finding));
+  });
+});
+
+it('a source that exists is no finding', async () => {
+  expect(await findingsOf('topics', { handlers: [handler()] }, {}, 'orders')).toEqual([]);
 });

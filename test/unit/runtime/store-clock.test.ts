@@ -94,3 +94,14 @@ it('a store whose time is not a number fails to open', async () => {
     'expected epoch milliseconds',
   );
 });
+
+it("the clock asks for the store's time every ten seconds, however often it is read", async () => {
+  const time = new FakeClock(0);
+  const askedAtMs: number[] = [];
+  const store = { name: 'db', now: async () => (askedAtMs.push(time.now()), time.now()) };
+  const clock = new StoreClock(store, time, consoleLogger({ level: 'silent' }));
+  await clock.sync();
+  for (let step = 0; step < 5; step++) await time.advanceBy(5_000).then(() => clock.now());
+
+  expect([...new Set(askedAtMs)]).toEqual([0, 10_000, 20_000]);
+});

@@ -22,3 +22,7 @@ it.each<[string, unknown]>([
 it('cloneData rejects a function', () => {
   expect(() => cloneData({ run: () => 1 })).toThrow('could not be cloned');
 });
+
+it('cloneData rejects a symbol', () => {
+  expect(() => cloneData({ kind: Symbol('kind') })).toThrow('could not be cloned');
+});

@@ -6,6 +6,11 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { createInitialState } from '../../../src/ports/workflow-state.js';
 import type { WorkflowEvent, WorkflowRecord, WorkflowStore } from '../../../src/ports/workflow-store.js';
 import { sqliteWorkflowStore } from '../../../src/sqlite.js';
+import {
+  createStepJournalEntry,
+  createWorkflowWrite,
+  startAndAcquireLease,
+} from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { memoryWorkflowStore } from '../../../src/workflow.js';
 import { toEarlyCancellation } from '../../../src/workflow/records/inbox-item.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
@@ -30,6 +35,39 @@ describe.each([
     await store.open();
     return store;
   }
+
+  it.each([
+    [{ journal: true, inbox: false }, [0, 1]],
+    [{ journal: false, inbox: true }, [1, 0]],
+  ])('leaves out the parts %j when it grants a lease', async (omits, lengths) => {
+    const store = await open();
+    const held = await startAndAcquireLease(store, KEY);
+    await store.write(KEY, createWorkflowWrite(held, { entries: [createStepJournalEntry(0)] }));
+    await store.append(KEY, signal('e'), { nowMs: 0, keepMs: 0 });
+
+    const acquired = await store.acquire(KEY, { owner: 'two', nowMs: 5_000, leaseMs: 1, omits });
+
+    expect([acquired?.journal.length, acquired?.inbox.length]).toEqual(lengths);
+  });
+
+  it('reports no last row for an empty journal, and the known events up to the given one', async () => {
+    const store = await open();
+    await store.start(KEY, NEW, 0);
+    for (const eventId of 'abc') await store.append(KEY, signal(eventId), { nowMs: 0, keepMs: 0 });
+    const [a, b = 0] = (await store.inbox(KEY, 0)).map(({ seq }) => seq);
+
+    const snapshot = await store.read(KEY, { since: { journalSeq: 0, inboxSeq: b } });
+
+    expect(snapshot?.positions).toEqual({ lastRowSeq: 0, lastRowLength: 0, inboxRanges: [[a, b]] });
+    expect(snapshot?.inbox.map(({ eventId }) => eventId)).toEqual(['b', 'c']);
+  });
+
+  it('counts a workflow as waiting for a worker from the moment when it is due', async () => {
+    const store = await open();
+    await store.start(KEY, NEW, 100);
+
+    expect(await store.count([KEY.name], 100)).toMatchObject([{ waiting: { worker: { count: 1 } } }]);
+  });
 
   it('gives a fork the buffered signals, but none that has expired, repeats an event or cancels a start', async () => {
     const store = await open();
@@ -67,4 +105,14 @@ describe.each([
 
     expect(await store.countAhead?.(records[3]!)).toBe(1);
   });
+});
+
+it('the SQLite store returns a journal that is exactly as large as the limit', async () => {
+  const store = closedAfterTest(onSqlite());
+  await store.open();
+  const entries = [createStepJournalEntry(0)];
+  await store.write(KEY, createWorkflowWrite(await startAndAcquireLease(store, KEY), { entries }));
+  const { omittedJournalBytes: bytes } = (await store.read(KEY, { maxJournalBytes: 1 }))!;
+
+  expect([bytes, (await store.read(KEY, { maxJournalBytes: bytes }))?.journal]).toEqual([expect.any(Number), entries]);
 });

@@ -235,7 +235,7 @@ describe('each message passed to a batch handler gets', () => {
     const unknown =
       'retry: handler "h": it returned 4 outcomes for 3 deliveries, so they cannot be matched to messages; return a single outcome or one per delivery';
     expect(outcomes).toEqual([unknown, unknown, unknown]);
-    expect(bench.errors).toHaveLength(1);
+    expect(bench.errors).toEqual([[expect.any(String), { handler: 'h', deliveries: 3, outcomes: 4 }]]);
   });
 
   it('a failure if its element is not an outcome, without an unhandled rejection', async () => {

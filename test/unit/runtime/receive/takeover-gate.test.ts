@@ -9,14 +9,20 @@ const TOPIC = 'persistent://public/default/in';
 
 interface Scenario {
   readonly hasStarted?: boolean;
+  readonly info?: (message: string) => void;
   /** Runs while the gate asks the broker, and returns the last acknowledged entry. */
   readonly lookUp?: (gate: TakeoverGate, count: number) => number;
 }
 
 /** Returns the position of the first message that the gate lets through. */
-async function firstAdmitted(ids: readonly Partial<MessageId>[], { hasStarted, lookUp = () => 0 }: Scenario = {}) {
+async function firstAdmitted(
+  ids: readonly Partial<MessageId>[],
+  { hasStarted, info = () => undefined, lookUp = () => 0 }: Scenario = {},
+) {
   const clock = new FakeClock();
-  const messages = ids.map((id) => ({ id: { topic: TOPIC, ledgerId: 1, entryId: 1, batchIndex: -1, ...id } }));
+  const messages = ids.map((id) => ({
+    id: { topic: TOPIC, ledgerId: 1, entryId: 1, partition: -1, batchIndex: -1, ...id },
+  }));
   const queue = [...messages];
   let lookups = 0;
   const gate: TakeoverGate = new TakeoverGate({
@@ -30,7 +36,7 @@ async function firstAdmitted(ids: readonly Partial<MessageId>[], { hasStarted, l
     connections: { isFromLostConnection: () => false },
     calls: { run: (_: string, call: () => unknown) => call() },
     clock,
-    logger: problemLog().logger,
+    logger: { ...problemLog().logger, info },
   } as unknown as TakeoverGateOptions);
   const [message] = await Promise.all([gate.receive(new AbortController().signal), clock.advanceBy(10)]);
   gate.close();
@@ -61,4 +67,21 @@ it('a message is left to its redelivery if the partition is lost during the look
   const lookUp = (gate: TakeoverGate, count: number) => (count === 1 && gate.connectionLost(TOPIC), 0);
 
   expect(await firstAdmitted([{}, {}], { lookUp })).toBe(1);
+});
+
+it('the first message of a producer batch is admitted at once', async () => {
+  expect(await firstAdmitted([{ batchIndex: 0 }])).toBe(0);
+});
+
+it('the last dropped message is admitted when it returns after the gap has closed', async () => {
+  const lookUp = (_: unknown, count: number) => (count === 1 ? 0 : 4);
+
+  expect(await firstAdmitted([{ entryId: 5 }, { entryId: 5 }], { lookUp })).toBe(1);
+});
+
+it('a waiting partition is logged once, however many messages are dropped', async () => {
+  const lines: string[] = [];
+  await firstAdmitted([{ entryId: 5 }, { entryId: 6 }, { entryId: 7 }], { info: (line) => void lines.push(line) });
+
+  expect(lines).toEqual([expect.stringContaining('the partition waits')]);
 });

@@ -237,3 +237,11 @@ it('all fairness option problems are reported together', () => {
     '"fairness" must be an object such as { maxConcurrent: 4 }, got 4',
   ]);
 });
+
+it('names only the tenants whose messages wait, as "fairness.by" returned them', () => {
+  const shares = fairness({ maxConcurrent: 1, by: ({ key }) => `Zürich ${key}` }, 2);
+  for (const name of ['a1', 'b1', 'b2', 'c1', 'c2', 'c3']) shares.enqueue(record(name, name[0]));
+
+  expect([...shares.nonEmptyQueues()].map(([name]) => name)).toEqual(['Zürich b', 'Zürich c']);
+  expect(shares.keyWithFullQueue).toBe('Zürich c');
+});

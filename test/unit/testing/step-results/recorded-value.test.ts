@@ -8,6 +8,7 @@ const NOW_MS = Date.UTC(2030, 5, 1);
 it.each([
   ['<undefined>', [undefined], [null, 0]],
   ['<any number>', [0, -1.5], ['1', undefined]],
+  ['<any string>', ['', 'a'], [1, null]],
   ['<time in milliseconds>', [1e11, NOW_MS], [NOW_MS / 1_000, String(NOW_MS)]],
   ['<time in seconds>', [1e9, NOW_MS / 1_000], [60, 1e11, NOW_MS, String(NOW_MS / 1_000)]],
 ])('%s accepts %j but not %j', (placeholder, accepted, rejected) => {
@@ -35,4 +36,14 @@ it('an object that became a Map differs as a whole', () => {
   const [before, after] = [{ a: 1 }, { $pulsework: 'Map', value: [['a', 1]] }];
 
   expect(findDifferences({ rows: before }, { rows: after })).toEqual([{ path: ['rows'], before, after }]);
+});
+
+it('a Map that became an object differs as a whole', () => {
+  const [before, after] = [{ $pulsework: 'Map', value: [['a', 1]] }, { a: 1 }];
+
+  expect(findDifferences(before, after)).toEqual([{ path: [], before, after }]);
+});
+
+it('undefined gets a placeholder, because JSON would drop it', () => {
+  expect(toRecorded(undefined, NOW_MS)).toBe('<undefined>');
 });

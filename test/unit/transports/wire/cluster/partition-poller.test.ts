@@ -100,3 +100,12 @@ describe('a publisher on a topic that gains partitions', () => {
     await passing(() => expect(publisher.topics()).toEqual([0, 1, 2, 3].map(partition)));
   });
 });
+
+it('a poll that finds no new partition logs no growth', async () => {
+  const { client, passing, server, lines } = await start();
+  await client.publisher(TOPIC);
+
+  await passing(() => expect(server.received.filter(({ name }) => name === 'PARTITIONED_METADATA')[2]).toBeDefined());
+
+  expect(lines.filter(({ text }) => text.includes('grew'))).toEqual([]);
+});

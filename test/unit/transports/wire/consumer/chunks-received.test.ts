@@ -598,3 +598,14 @@ it('ids with and without firstChunk identify the same message', () => {
 
   expect(sameMessageId(id, chunked)).toBe(true);
 });
+
+it('the redelivery of a chunked message gets a permit for each chunk, even if those exceed the prefetch', async () => {
+  const { deliver, subscription, server } = await startSubscription({ type: 'shared', prefetch: 1 });
+  const pieces = Array.from({ length: 150 }, () => 'x');
+  pieces.forEach((_, index) => deliver(index, chunk('u', pieces, index)));
+
+  await subscription.redeliver([(await subscription.receive(never))!.id]);
+
+  await server.command('REDELIVER_UNACKNOWLEDGED_MESSAGES');
+  expect(server.received.at(-2)).toMatchObject({ name: 'FLOW', body: { messagePermits: 151 } });
+});

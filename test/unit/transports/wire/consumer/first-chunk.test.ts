@@ -15,6 +15,8 @@ it.each([
   ['oox', undefined],
   ['oo0', undefined],
   ['xx012', { ledgerId: 7, entryId: 2 }],
+  ['012', { ledgerId: 7, entryId: 0 }],
+  ['ooo0x1x2', { ledgerId: 7, entryId: 3 }],
   ['ooooo0x1xx2', { ledgerId: 7, entryId: 2 }],
   ['xx0x1xx2', { ledgerId: 0, entryId: 0 }],
   ['23', { ledgerId: 0, entryId: 0 }],
@@ -24,4 +26,16 @@ it.each([
   const found = await findFirstChunk(last, async ({ entryId }) => toMetadata(ledger[entryId]!));
 
   expect(found).toEqual(expected && { ...expected, partition: -1 });
+});
+
+it('the search falls back to the oldest message if an earlier entry cannot be read', async () => {
+  const last = { ledgerId: 7, entryId: 9, partition: -1 };
+
+  const found = await findFirstChunk(last, async ({ entryId }) => (entryId === 9 ? toMetadata('2') : undefined));
+
+  expect(found).toEqual({ ledgerId: 0, entryId: 0, partition: -1 });
+});
+
+it('a last entry that cannot be read counts as a whole message', async () => {
+  expect(await findFirstChunk({ ledgerId: 7, entryId: 9, partition: -1 }, async () => undefined)).toBeUndefined();
 });

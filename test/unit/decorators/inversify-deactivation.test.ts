@@ -1,0 +1,20 @@
+// The errors of deactivation hooks, when the handlers' container is emptied.
+import { Container } from 'inversify';
+import { expect, it } from 'vitest';
+import { unbindEach } from '../../../decorators/inversify-versions.js';
+
+it.each([
+  [['db'], 'db is busy'],
+  [['db', 'cache'], 'several deactivation hooks failed: Error: db is busy; Error: cache is busy'],
+])('the failed hooks of %j are all reported', async (tokens, message) => {
+  const container = new Container();
+  for (const token of tokens) {
+    container
+      .bind(token)
+      .toConstantValue({})
+      .onDeactivation(() => Promise.reject(new Error(`${token} is busy`)));
+    container.get(token);
+  }
+
+  await expect(unbindEach(container, tokens)).rejects.toMatchObject({ message });
+});

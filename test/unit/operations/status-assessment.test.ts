@@ -1,0 +1,178 @@
+// How `pulsework status` combines the reports of workers with what it reads from the broker and the store.
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { embedded } from '../../../src/embedded.js';
+import { defineHandler, minutes, seconds, success } from '../../../src/index.js';
+import { planApplication } from '../../../src/operations/application-plan.js';
+import { handlerLabelOf, workflowOf } from '../../../src/operations/handler-labels.js';
+import { readOnce } from '../../../src/operations/monitor/cached-read.js';
+import { computeHandlerStatus } from '../../../src/operations/monitor/handler-status.js';
+import { takeRemoteReadings } from '../../../src/operations/monitor/remote-readings.js';
+import { computeStatusWithWaits } from '../../../src/operations/monitor/waiting.js';
+import { buildLongWaitItems, buildWorkflowStallItems } from '../../../src/operations/monitor/workflow-items.js';
+import { assessStatus } from '../../../src/operations/workers/status-assessment.js';
+import type { HandlerRow } from '../../../src/operations/workers/status-summary.js';
+import { listProblemGroups } from '../../../src/operations/workflows/problem-groups.js';
+import { handlerIdentityOf } from '../../../src/runtime/status/handler-identity.js';
+import { sqliteWorkflowStore } from '../../../src/sqlite.js';
+import { FakeClock } from '../../../src/testing.js';
+import { defineWorkflow, memoryWorkflowStore, startOn } from '../../../src/workflow.js';
+import { closedAfterTest } from '../../support/closed-after-test.js';
+
+const charge = defineHandler({ name: 'charge', source: 'orders', subscription: 'billing', handle: () => success() });
+const settle = defineWorkflow({
+  name: 'settle',
+  version: 1,
+  input: z.any(),
+  triggers: [startOn('priced', { id: () => 'a' })],
+  run: async () => undefined,
+});
+const NO_OUTCOMES = { succeeded: 0, skipped: 0, deferred: 0, retried: 0, failed: 0 };
+const figuresWith = (health: object, lastMinute: object = {}) => ({
+  health: { state: 'running', pausedBy: [], dependenciesDown: [], blocked: 0, running: 0, ...health },
+  lastMinute: { ...NO_OUTCOMES, ...lastMinute },
+  perSecond: NO_OUTCOMES,
+});
+const plansOfWorkflow = () =>
+  planApplication({ workflows: { store: memoryWorkflowStore(), definitions: [settle] } }).plans;
+
+describe('the status of a handler', () => {
+  function assess(status: object, subscription: object | undefined) {
+    const { plans } = planApplication({ handlers: [charge] });
+    const row = { ...handlerIdentityOf(plans[0]!), status, figures: figuresWith({}) };
+    const subscriptions = new Map(subscription && [['charge', subscription]]);
+    const inputs = { plans, subscriptions, workers: [], deadLetters: {}, workflows: {} };
+    const { handlers, problems } = assessStatus<HandlerRow>([row as never], inputs as never);
+    return [handlers[0]?.status.label, ...problems.map(({ title }) => title)];
+  }
+  const running = { level: 'ok', label: 'Running' };
+  const draining = { level: 'warning', label: 'Draining', cause: 'why' };
+
+  it.each([
+    ['is a problem that only the broker shows', running, { isBlocked: true }, 'Unacked limit', /unacked limit/i],
+    ['is a problem that only the workers show', draining, undefined, 'Draining', /draining/i],
+    ["is the workers' problem, with that of the broker below", draining, { isBlocked: true }, 'Draining', /unacked/i],
+  ])('%s', (_, reported, subscription, label, problem) => {
+    expect(assess(reported, subscription)).toEqual([label, expect.stringMatching(problem)]);
+  });
+
+  it('stays a more serious problem although messages have waited for long', () => {
+    const worker = figuresWith({ oldestWaitMs: minutes(5), dependenciesDown: ['db'] });
+
+    expect(computeStatusWithWaits({ worker, sources: [], history: [] } as never).label).toBe('Dependency down');
+  });
+
+  it.each([
+    ['declined', '1 of 1 run failed in the last minute. Error: declined'],
+    ['', '1 of 1 run failed in the last minute.'],
+  ])('names the latest error "%s" unless its text has expired', (reason, cause) => {
+    const worker = figuresWith({}, { failed: 1 });
+    const sources = [{ ...worker, recentFailures: [{ atMs: 0, reason }], blockedKeys: { rows: [] } }];
+
+    expect(computeHandlerStatus({ worker, sources, history: [] } as never).cause).toBe(cause);
+  });
+});
+
+it('the handlers of a workflow are labelled by their role', () => {
+  expect(plansOfWorkflow().map((plan) => [workflowOf(plan), handlerLabelOf(plan)])).toEqual(
+    expect.arrayContaining([
+      [{ name: 'settle', role: 'events' }, 'pulsework-workflow-settle'],
+      [{ name: 'settle', role: 'trigger' }, 'settle, from priced'],
+    ]),
+  );
+});
+
+it('the label of a trigger names a subscription of its own', () => {
+  const trigger = plansOfWorkflow().find((plan) => workflowOf(plan)?.role === 'trigger')!;
+
+  expect(handlerLabelOf({ ...trigger, spec: { ...trigger.spec, subscription: 'eu' } })).toBe(
+    'settle, from priced (eu)',
+  );
+});
+
+describe('the problems of workflows', () => {
+  it.each([
+    ['failing', 'error', true],
+    ['hanging', 'error', undefined],
+    ['paused', 'warning', undefined],
+  ])('have the right level and link for %s workflows', (problem, level, isFailing) => {
+    const stall = { kind: 'workflow', reason: 'why', workflows: { name: 'pay', problem, idHashes: ['a'] } };
+
+    const [item] = buildWorkflowStallItems([stall as never], [], String);
+
+    expect([item?.level, item?.target]).toEqual([
+      level,
+      { view: 'workflows', workflow: 'pay', status: 'running', isFailing },
+    ]);
+  });
+
+  it('do not include a long wait for a limit', () => {
+    expect(buildLongWaitItems({ name: 'pay', reason: 'limit', count: 1, oldestMs: minutes(5) } as never)).toEqual([]);
+  });
+
+  it('are counted with one search for each status, and show a redacted error if there is one', async () => {
+    let searches = 0;
+    const records = [
+      { name: 'pay', endedMs: 1, error: { message: 'card 4111 declined' } },
+      { name: 'ship', endedMs: 2 },
+    ];
+
+    const groups = await listProblemGroups({
+      workflowNames: ['pay', 'ship'],
+      redactRuleFor: () => [/\d{4}/],
+      search: async ({ status }) => (
+        searches++,
+        { records: status === 'failed' ? (records as never) : [], hasMore: false }
+      ),
+    });
+
+    expect([searches, ...groups.map(({ reason }) => reason)]).toEqual([3, 'card [redacted] declined', undefined]);
+  });
+});
+
+describe('the remote readings', () => {
+  function boundMember(target: object, name: PropertyKey): unknown {
+    const member: unknown = Reflect.get(target, name);
+    return typeof member === 'function' ? member.bind(target) : member;
+  }
+
+  it.each([
+    ['with', true, ['charge']],
+    ['without', false, []],
+  ])("count dead letters %s the broker's statistics", async (_, hasStatistics, handlersWithFigures) => {
+    const inner = closedAfterTest(embedded());
+    inner.broker.createSubscription('orders', 'billing');
+    inner.broker.createSubscription('orders-billing-DLQ', 'billing');
+    await inner.broker.publish('orders-billing-DLQ', { payload: Buffer.from('1'), properties: {} });
+    const transport = hasStatistics
+      ? inner
+      : new Proxy(inner, { get: (_, name) => (name === 'broker' ? undefined : boundMember(inner, name)) });
+    const config = { handlers: [charge] };
+
+    const readings = await takeRemoteReadings(config, planApplication(config).plans, transport);
+
+    expect(readings).toMatchObject({ brokerError: undefined, deadLetters: { value: [{ count: 1 }] } });
+    expect([...readings.subscriptions.keys()]).toEqual(handlersWithFigures);
+  });
+
+  it.each([
+    ["is in a worker's memory", memoryWorkflowStore],
+    ['does not exist yet', () => sqliteWorkflowStore({ path: join(tmpdir(), 'pulsework-missing', 'workflows.db') })],
+  ])('skip a workflow store that %s', async (_, createStore) => {
+    const config = { workflows: { store: createStore(), definitions: [settle] } };
+
+    const { workflows, workflowWaits } = await takeRemoteReadings(config, [], closedAfterTest(embedded()));
+
+    expect([workflows, workflowWaits]).toEqual([{ value: [] }, undefined]);
+  });
+
+  it('give up on a read after ten seconds', async () => {
+    const clock = new FakeClock();
+    const reading = readOnce(clock, new Promise((resolve) => clock.setTimer(seconds(11), () => resolve('late'))));
+    await clock.advanceBy(seconds(11));
+
+    expect(await reading).toEqual({ error: 'no answer within 10 s' });
+  });
+});

@@ -1,0 +1,57 @@
+// The idle sweep and the send timeout of shared producers, while a producer is still opening.
+import { expect, it } from 'vitest';
+import { deferred } from '../../../../src/core/base/waits.js';
+import { minutes, seconds } from '../../../../src/index.js';
+import { ProducerCache } from '../../../../src/runtime/publish/producer-cache.js';
+import { FakeClock } from '../../../../src/testing.js';
+
+const CALLS = { acquire: (_: string, open: () => unknown) => open(), run: (_: string, call: () => unknown) => call() };
+
+function createCache({ isAutoCreationOff = false, hasClock = true } = {}) {
+  const clock = new FakeClock();
+  const opening = deferred();
+  const events: string[] = [];
+  const publisher = { topic: 'out', close: async () => void events.push('closed') };
+  const transport = {
+    capabilities: {},
+    publisher: () => opening.promise.then(() => publisher),
+    isAutoCreationOff: async () => (events.push('asked'), isAutoCreationOff),
+  };
+  const cache = new ProducerCache(transport as never, CALLS as never, hasClock ? clock : undefined);
+  const send = (sendTimeoutMs?: number) =>
+    cache.withProducer(
+      { topic: 'out', producerOptions: { sendTimeoutMs }, schema: undefined, initialSubscription: undefined },
+      async () => 'sent',
+      String,
+    );
+  return { clock, opening, events, send };
+}
+
+it('a producer that takes long to open is closed only after it has opened and become idle', async () => {
+  const { clock, opening, events, send } = createCache();
+  const sending = send();
+  await clock.advanceBy(minutes(25));
+  expect(events).toEqual([]);
+
+  opening.resolve();
+  await clock.advanceBy(minutes(30));
+
+  expect([await sending, events, clock.pendingTimers]).toEqual(['sent', ['asked', 'closed'], []]);
+});
+
+it('a producer that keeps its topic alive needs no further sweep', async () => {
+  const { clock, opening, events, send } = createCache({ isAutoCreationOff: true });
+  opening.resolve();
+  await send();
+  await clock.advanceBy(minutes(21));
+
+  expect([events, clock.pendingTimers]).toEqual([['asked'], []]);
+});
+
+it('a cache without a clock waits for its producer whatever the send timeout', async () => {
+  const { opening, send } = createCache({ hasClock: false });
+  const sending = send(seconds(1));
+  opening.resolve();
+
+  expect(await sending).toBe('sent');
+});
