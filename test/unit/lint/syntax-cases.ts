@@ -2,6 +2,7 @@
 import { workflowWith } from '../../support/fixtures/lint-cases.js';
 
 const CLOCK = '// Reported by no-nondeterministic-call';
+const SETTING = '// Reported by no-environment-read';
 const SERVICE = '// Reported by no-service-call-outside-step';
 const MUTATION = '// Reported by no-mutation-in-step';
 const FLOATING = '// Reported by no-floating-operation';
@@ -251,5 +252,81 @@ export const SYNTAX_CASES: Readonly<Record<string, string>> = {
     `const read = () => flow.now();
     try { await read(flow); } catch {}`,
     `flow.onUpdate('a', async () => { try { await flow.signal('a'); } catch {} });`,
+  ),
+
+  'follows a setting through expressions, and lets a constructor keep one': workflowWith(
+    `log(rates[process.env.REGION]); ${SETTING}
+    log(IS_LIVE); ${SETTING}
+    log(IS_LOCAL); ${SETTING}
+    log(FEE); ${SETTING}
+    log(ADDRESS); ${SETTING}
+    log(IS_LARGE);`,
+    '',
+    `const IS_LIVE = limit && process.env.MODE === 'live';
+    const IS_LOCAL = !process.env.HOST;
+    const FEE = process.env.FREE ? 0 : 5;
+    const ADDRESS = \`https://\${process.env.HOST}\`;
+    const IS_LARGE = !limit || (db.size > 1 ? \`\${db.name}\` : 0);
+    @Workflow('refund') class Refund {
+      constructor() { this.url = process.env.URL; }
+      async run(flow) { await flow.step('a', () => fetch(this.url)); }
+    }`,
+  ),
+
+  'knows whose `this` a function has': workflowWith(
+    `await this.pay();
+    await flow.scope('a', async function () { await this.bank.check(); }.bind(order));
+    const { bank } = order;
+    await bank.check();
+    this[order.zone] = Date;
+    this[order.calendar].now();`,
+    `pay = async () => { await this.bank.charge(); }; ${SERVICE}`,
+    `const system = { start() { this.clock = Date; } };
+    const fixed = { read(flow: ExtendedFlow) { return this.clock.now(); } };`,
+  ),
+
+  'allows awaiting local functions, own objects and objects that hold flow': `
+    import { Workflow, type ExtendedFlow } from 'pulsework/workflow';
+    const total = async (cents) => cents;
+    let saga;
+    @Workflow('order') class Checkout {
+      constructor() { this.lock = new Lock(); }
+      async run(flow) {
+        await total(1);
+        await this.lock.acquire();
+        saga = new Saga(flow);
+        await saga.compensate();
+      }
+    }
+    class Steps {
+      constructor(private readonly flow: ExtendedFlow) {}
+      async wait() { await this.flow.sleep('a', await this.flow.now()); }
+    }`,
+
+  'follows a callback through a helper into its step': workflowWith(
+    `const step = (work) => flow.step('a', work);
+    await step(log);
+    await step(() => flow.uuid()); ${NESTED}
+    await this.map(flow, () => Date.now());
+    await flow.step('a', () => flow.scope('b', () => Date.now())); ${NESTED}
+    await limit(() => flow.sleep('a', order.dueMs - Date.now())); ${CLOCK}`,
+    `map(flow, work) { return flow.step('a', work); }`,
+    `function notify(flow: ExtendedFlow) { return fetch(flow.id); }
+    export function announce(flow: ExtendedFlow) { return flow.step('a', () => notify(flow)); }`,
+  ),
+
+  'reports a promise that an argument tests, or that forEach drops through an object': helpers(
+    `await flow.publish('a', flow.signal('a') ? 'yes' : 'no'); ${FLOATING}`,
+    `const saga = new Saga(flow);
+    order.lines.forEach(async (line) => { await saga.reserve(line); }); ${FLOATING}`,
+  ),
+
+  'allows a step to change an injected map, a client of the module and the rows of a service': workflowWith(
+    `await flow.step('a', () => this.cache.set(1, 2));
+    await flow.step('a', () => client.delete(1));
+    await flow.step('a', () => db.update('lines', order.lines, (row) => { row.isDone = true; }));
+    return [this.cache.size, client.name, order.lines];`,
+    '@inject(Cache) cache = new Map();',
+    'const client = await connect();',
   ),
 };
