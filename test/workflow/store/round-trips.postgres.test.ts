@@ -102,6 +102,60 @@ test('a quiet connection keeps its plans for a minute', async ({ postgres }) => 
   expect(query.mock.calls.filter(([text]) => text === 'DISCARD PLANS')).toHaveLength(1);
 });
 
+test('a start prepares its statements once, and plans them again after a minute', async ({ postgres }) => {
+  const { store, clock, client, query } = await openStore(postgres);
+  const prepared = async () =>
+    (await client.query<object>('SELECT name, prepare_time::text FROM pg_prepared_statements ORDER BY name')).rows;
+  await store.start(KEY, NEW, 0);
+  const first = await prepared();
+  await clock.advanceBy(61_000);
+  await store.start({ ...KEY, id: 'other' }, NEW, 0);
+
+  expect(first).toHaveLength(5);
+  expect(await prepared()).toEqual(first);
+  expect(query.mock.calls.filter(([text]) => text === 'DISCARD PLANS')).toHaveLength(1);
+});
+
+test('a relay looks for outgoing messages before it locks, unless its store has just written one', async ({
+  postgres,
+}) => {
+  const { store, client, query } = await openStore(postgres);
+  const { store: other } = await openStore(postgres);
+  const message = { topic: 'orders', payload: '', properties: {} };
+  const takeAfterWrite = async (writer: typeof store, id: string, messageIds: string[]) => {
+    const key = { ...KEY, id };
+    const outgoing = messageIds.map((messageId) => ({ messageId, message }));
+    await writer.write(key, createWorkflowWrite(await startAndAcquireLease(writer, key), { outgoing }));
+    query.mockClear();
+    const taken = await store.takeOutgoing({ owner: 'relay', nowMs: 0, leaseMs: 1_000, limit: 10 });
+    await other.sent(messageIds);
+    return [taken.length, ...query.mock.calls.map(([sql]) => (typeof sql === 'string' ? 'look' : 'lock'))];
+  };
+
+  expect(await takeAfterWrite(store, 'a', [])).toEqual([0, 'look']);
+  expect(await takeAfterWrite(store, 'b', ['own'])).toEqual([1, 'lock']);
+  expect(await takeAfterWrite(other, 'c', ['foreign'])).toEqual([1, 'look', 'lock']);
+  // The best plan for a claim depends on its values.
+  const claims = await client.query("SELECT FROM pg_prepared_statements WHERE statement LIKE 'WITH picked AS%'");
+  expect(claims.rows).toEqual([]);
+});
+
+test.for([
+  [256 * 1_024, 1],
+  [256 * 1_024 + 1, 2],
+  [undefined, 2],
+] as const)('two reads with a journal limit of %s bytes take %i statements', async ([limit, count], { postgres }) => {
+  const { store, query } = await openStore(postgres);
+  await store.start(KEY, NEW, 0);
+  query.mockClear();
+  const found = await Promise.all(
+    [KEY.id, 'unknown'].map((id) => store.read({ ...KEY, id }, { maxJournalBytes: limit })),
+  );
+
+  expect(found.map((snapshot) => snapshot?.record.id)).toEqual([KEY.id, undefined]);
+  expect(query).toHaveBeenCalledTimes(count);
+});
+
 test('identical reads share a statement, but not their objects', async ({ postgres }) => {
   const { store, query } = await openStore(postgres);
   await store.start(KEY, { ...NEW, input: [1] }, 0);

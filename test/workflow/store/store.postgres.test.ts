@@ -114,6 +114,27 @@ test('a new lease owner sees writes that committed while it waited for a row loc
   expect(await taken).toMatchObject({ journal: [ENTRY], writeVersion: 1, epoch: held.epoch + 1 });
 });
 
+test.for([true, false])(
+  'a new lease owner that waited for a row lock gets only the parts it asked for (journal: %s)',
+  async (wantsJournal, { postgres }) => {
+    const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
+    const held = await begunIn(one);
+    await one.append(KEY, { eventId: 'e', kind: 'signal', name: 'paid' }, { nowMs: 0, keepMs: 1_000 });
+    const goOn = await holdRows(postgres);
+    const written = one.write(KEY, writeOf(held, { entries: [ENTRY] }));
+    await postgres.waiting(1);
+    const omits = { journal: !wantsJournal, inbox: wantsJournal };
+    const taken = other.acquire(KEY, { owner: 'other', nowMs: 1_000, leaseMs: 1_000, omits });
+    await postgres.waiting(2);
+    await goOn();
+    await written;
+
+    expect(await taken).toMatchObject(
+      wantsJournal ? { journal: [ENTRY], inbox: [] } : { journal: [], inbox: [{ eventId: 'e' }] },
+    );
+  },
+);
+
 test('a workflow write fails with WORKFLOW_LEASE_LOST and stores nothing if another worker takes the lease while it waits', async ({
   postgres,
 }) => {
