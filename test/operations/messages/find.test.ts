@@ -1,7 +1,7 @@
 // Which messages and workflows `Messages.find` returns, and what it says about the rest.
-import { defineHandler, poison, success, topic } from 'pulsework';
+import { days, defineHandler, idempotent, memoryIdempotencyStore, poison, success, topic } from 'pulsework';
 import { defineWorkflow, startOn } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { running } from '../../stories/story.js';
 import { messagesOf, texts } from './messages-kit.js';
@@ -108,4 +108,92 @@ it.each([
   await expect(
     use<unknown>((messages) => messages[method]({ handler: 'orders', ...options } as never)),
   ).rejects.toThrow(problem);
+});
+
+it('eraseOutcomes names missing keys as one problem', async () => {
+  const { use } = await shop();
+
+  await expect(
+    use((messages) => messages.eraseOutcomes({ handler: 'orders', keys: undefined as never })),
+  ).rejects.toMatchObject({
+    problems: texts(/"keys" is missing/),
+  });
+});
+
+it.each([
+  ['memory', [/^The store is in memory/]],
+  ['shared', []],
+])('eraseOutcomes in a store named "%s" says whether other processes keep their records', async (name, notes) => {
+  const store = Object.assign(memoryIdempotencyStore(), { name });
+  const guard = idempotent({ key: () => 'a', store, ttlMs: days(1) });
+  const handler = defineHandler({
+    name: 'orders',
+    source: orders,
+    subscription: 'shop',
+    idempotent: guard,
+    handle: () => success(),
+  });
+  const { fleet, use } = await messagesOf({ handlers: [handler] });
+  await fleet.publish(orders, 'ok');
+
+  expect((await use((messages) => messages.eraseOutcomes({ handler: 'orders', keys: ['a'] }))).notes).toEqual(
+    texts(...notes),
+  );
+});
+
+it('a search without a match says how far back the topic reaches', async () => {
+  const { fleet, use } = await shop();
+  await fleet.publish(orders, 'ok', { key: 'k' });
+
+  expect((await use((messages) => messages.find('other', { topic: 'orders' }))).notes).toEqual(
+    texts(/orders begins at .* Retention may have removed earlier messages/),
+  );
+});
+
+it('the id of a replayed output finds the original output too', async () => {
+  const { fleet, use, replay } = await shop();
+  await fleet.publish(orders, 'a');
+  await replay({ handler: 'orders', again: true, replayId: 'fix' });
+  const [replayed] = (await use((messages) => messages.find(undefined, { topic: 'bills' }))).messages;
+
+  const { messages } = await use((each) => each.find(replayed!.properties['pulsework-message-id'], { topic: 'bills' }));
+
+  expect(messages.map(({ payload }) => payload)).toEqual(['a', 'a']);
+});
+
+it('an interrupted search does not call a message acknowledged, because it may have missed its dead letter', async () => {
+  const { fleet, use } = await shop();
+  await fleet.publish(orders, 'ok', { key: 'k' });
+  const stop = new AbortController();
+  await fleet.scale(0);
+  for (let n = 1; n < 1_000; n++) await fleet.broker.publish('orders', { payload: null, properties: {} });
+
+  const found = await use((each) =>
+    each.find('k', { topic: 'orders', signal: stop.signal, onProgress: () => stop.abort() }),
+  );
+
+  expect(found).toMatchObject({
+    isComplete: false,
+    messages: [{ handlers: [{ handler: 'orders', state: 'unknown' }] }],
+  });
+});
+
+it.each(['', 'x'.repeat(5_000)])('a term that cannot be a workflow id is not sought in the store', async (term) => {
+  const { use } = await shop();
+  const get = vi.fn(async () => undefined);
+
+  await use((messages) => messages.findWith({ definitions: [{ name: 'pay' } as never], get }, term, {}));
+
+  expect(get).not.toHaveBeenCalled();
+});
+
+it('the newest messages of a topic show their dead letters', async () => {
+  const { fleet, use } = await shop();
+  await fleet.publish(orders, 'bad');
+
+  const { messages } = await use((each) =>
+    each.newest({ definitions: [], get: async () => undefined }, { topic: 'orders' }),
+  );
+
+  expect(messages).toMatchObject([{ handlers: [{ state: 'dead-lettered' }] }]);
 });

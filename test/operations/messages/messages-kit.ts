@@ -1,9 +1,9 @@
 // Runs the functions of `Messages` against a test fleet.
-import { seconds } from 'pulsework';
+import { seconds, type Transport } from 'pulsework';
 import { Messages, type ReplayOptions } from 'pulsework/operations';
 import type { FleetRelease } from 'pulsework/testing';
 import type { WorkflowStore } from 'pulsework/workflow';
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import { startFleet } from '../../stories/story.js';
 
 export async function messagesOf(release: FleetRelease, workflowStore?: WorkflowStore) {
@@ -28,3 +28,19 @@ export async function messagesOf(release: FleetRelease, workflowStore?: Workflow
 /** Matches a list that has one text for each pattern, in this order. */
 export const texts = (...patterns: RegExp[]): unknown[] =>
   patterns.map((pattern): unknown => expect.stringMatching(pattern));
+
+/** The wire client marks an entry in this way if it cannot decompress or decrypt it. */
+export function markUnreadable(transport: Transport, payload: string): void {
+  const open = transport.reader!.bind(transport);
+  vi.spyOn(transport, 'reader').mockImplementation(async (...args) => {
+    const reader = await open(...args);
+    const read = reader.read.bind(reader);
+    vi.spyOn(reader, 'read').mockImplementation(async (signal) => {
+      const message = await read(signal);
+      return message && Buffer.from(message.payload!).toString() === payload
+        ? { ...message, unreadable: 'damaged' }
+        : message;
+    });
+    return reader;
+  });
+}

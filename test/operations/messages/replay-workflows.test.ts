@@ -1,77 +1,26 @@
 // What a replay reports about the workflows behind its handler, and which commands it suggests. Each case lists all notes.
-import { defineHandler, seconds, success, topic } from 'pulsework';
+import { seconds, topic } from 'pulsework';
 import { Messages, type ReplayProgress } from 'pulsework/operations';
-import { memoryOutbox } from 'pulsework/testing';
-import { defineWorkflow, memoryWorkflowStore, signalOn, startOn, type ExtendedFlow } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
 import { describe, expect, it, vi } from 'vitest';
-import { z } from 'zod';
 import { running } from '../../stories/story.js';
 import { messagesOf, texts } from './messages-kit.js';
-
-const Bill = z.object({ id: z.string(), cents: z.number() });
-const [orders, bills] = [topic<string>('orders'), topic('bills', { payload: Bill })];
-const payments = topic('payments', { payload: Bill });
-const PRICING = { handler: 'pricing', again: true, replayId: 'fix' };
-const STARTS = { handler: 'pulsework-workflow-pay:bills', again: true, newest: true, replayId: 'fix' };
-const SIGNALS = { ...STARTS, handler: 'pulsework-workflow-pay:payments' };
-
-interface Setup {
-  /** The topic to which the handler publishes. */
-  readonly output?: typeof bills;
-  readonly declaresOutput?: boolean;
-  readonly idReuse?: 'after-end';
-  readonly hasOutbox?: boolean;
-  /** The start trigger shares its topic with a signal trigger. */
-  readonly signalsOnBills?: boolean;
-  readonly run?: (flow: ExtendedFlow) => Promise<unknown>;
-}
-
-const idOf = ({ payload }: { readonly payload: { readonly id: string } }) =>
-  payload.id === 'ignored' ? undefined : payload.id;
-const waitsForever = (flow: ExtendedFlow) => flow.signal('never');
-
-async function shop({ output = bills, declaresOutput = true, hasOutbox, signalsOnBills, idReuse, run }: Setup = {}) {
-  const price = { cents: 100 as number | undefined };
-  const pricing = defineHandler({
-    name: 'pricing',
-    source: orders,
-    subscription: 'pricing',
-    ...(declaresOutput && { publishes: [output] }),
-    handle: ({ payload: id }) =>
-      price.cents === undefined ? success() : success(output.message({ id, cents: price.cents }, { key: id })),
-  });
-  const pay = defineWorkflow({
-    name: 'pay',
-    version: 1,
-    input: Bill,
-    idReuse,
-    updates: { tip: { input: z.number(), result: z.number() } },
-    triggers: [startOn(bills, { id: idOf }), signalOn(signalsOnBills ? bills : payments, { signal: 'paid', id: idOf })],
-    run: async (flow: ExtendedFlow) => run?.(flow),
-  });
-  const audit = defineWorkflow({
-    name: 'audit',
-    version: 1,
-    input: z.null(),
-    triggers: [signalOn(orders, { signal: 'paid', id: () => undefined })],
-    run: async () => undefined,
-  });
-  const outbox = hasOutbox ? { outbox: memoryOutbox() } : {};
-  const kit = await messagesOf({ handlers: [pricing], ...running(pay, audit), ...outbox });
-  async function publish<T>(to: Parameters<typeof kit.fleet.publish<T>>[0], ...payloads: T[]) {
-    for (const payload of payloads) await kit.fleet.publish(to, payload, { key: 'k' });
-    await kit.fleet.advanceBy(seconds(1));
-  }
-  return { ...kit, price, publish };
-}
-
-const counts = (runsStarted: number, runsReplaced: number, startsIgnored: number, signalsNeeded = 0) => ({
-  runsStarted,
-  runsReplaced,
-  startsIgnored,
-  signalsNeeded,
-});
-const bill = (id: string, cents = 100) => ({ id, cents });
+import {
+  Bill,
+  PRICING,
+  SIGNALS,
+  STARTS,
+  bill,
+  bills,
+  counts,
+  idOf,
+  orders,
+  outdated,
+  payments,
+  shop,
+  waitsForever,
+  type Setup,
+} from './replay-shop.js';
 
 describe('a replay to a handler that feeds a trigger', () => {
   const feeds = /^pricing feeds the trigger "pay, from bills" \S+ Existing workflows keep their old input [^.]*\.$/;
@@ -221,13 +170,6 @@ describe('a replay to a handler that feeds a trigger', () => {
 describe('a replay to a trigger', () => {
   const replaced = /^Replaced 1 run of pay\. A replacement deletes the history/;
   const differs = /^This includes 1 run of pay with a different input\.cents\.$/;
-
-  async function outdated(setup?: Setup) {
-    const world = await shop(setup);
-    await world.publish(bills, bill('a', 999));
-    await world.publish(bills, bill('a'));
-    return world;
-  }
 
   it.each<[string, Setup, object, object, RegExp[], RegExp[]]>([
     ['replaces an ended run', {}, {}, counts(0, 1, 1), [replaced, differs], []],

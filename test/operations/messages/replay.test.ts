@@ -1,11 +1,11 @@
 // What a replay to a handler delivers, what it skips, and how it can be continued.
-import { defineHandler, minutes, success, topic, type HandlerOptions, type Transport } from 'pulsework';
+import { defineHandler, minutes, success, topic, type HandlerOptions } from 'pulsework';
 import { Messages, type ReplayProgress } from 'pulsework/operations';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { formatReplayCommand } from '../../../src/operations/messages/replay/command-line.js';
 import { NewestStarts } from '../../../src/operations/messages/replay/newest-starts.js';
 import { ReplayPosition } from '../../../src/operations/messages/replay/position.js';
-import { messagesOf, texts } from './messages-kit.js';
+import { markUnreadable, messagesOf, texts } from './messages-kit.js';
 
 const orders = topic<string>('orders');
 const INDEX = { handler: 'index' };
@@ -54,22 +54,6 @@ it('a replay is incomplete if the source topic does not exist', async () => {
     notes: expect.arrayContaining(texts(/^index has no topic with retained messages/)),
   });
 });
-
-/** The wire client marks an entry in this way if it cannot decompress or decrypt it. */
-function markUnreadable(transport: Transport, payload: string): void {
-  const open = transport.reader!.bind(transport);
-  vi.spyOn(transport, 'reader').mockImplementation(async (...args) => {
-    const reader = await open(...args);
-    const read = reader.read.bind(reader);
-    vi.spyOn(reader, 'read').mockImplementation(async (signal) => {
-      const message = await read(signal);
-      return message && Buffer.from(message.payload!).toString() === payload
-        ? { ...message, unreadable: 'damaged' }
-        : message;
-    });
-    return reader;
-  });
-}
 
 it('a replay reports a message that it cannot read, and delivers the others', async () => {
   const { fleet, world, handled } = await search();

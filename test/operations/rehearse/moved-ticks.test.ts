@@ -2,6 +2,7 @@
 import { hours, minutes } from 'pulsework';
 import { expect, test } from 'vitest';
 import { describeMovedTick } from '../../../src/operations/rehearse/workflows/moved-ticks.js';
+import { scheduleChangeFindings } from '../../../src/operations/rehearse/workflows/schedule-changes.js';
 
 const at = (time: string) => Date.parse(`2030-03-10T${time}Z`);
 const CREATED_MS = Date.parse('2030-01-01T00:00Z');
@@ -19,6 +20,8 @@ test.each([
   ['0 23 * * *', '0 1 * * *', '00:10', TWICE],
   ['0 6 * * *', '0 6,18 * * *', '12:00', undefined],
   ['0 6,18 * * *', '0 18 * * *', '12:00', undefined],
+  ['0 0 * * *', '0 0,23 * * *', '12:00', undefined],
+  ['0 0,23 * * *', '0 23 * * *', '12:00', undefined],
   ['0 0 1 * *', '0 0 28 * *', '12:00', TWICE],
   ['0,30 * * * *', '10,40 * * * *', '12:05', TWICE],
   ['0,30 * * * *', '15,45 * * * *', '12:05', undefined],
@@ -44,4 +47,14 @@ test.each([
   const text = describeMovedTick({ cron: '0 6 * * *', createdMs }, { cron: '0 8 * * *' }, at(time));
 
   expect(text?.split(' if ')[0]).toBe(effect);
+});
+
+test.each([
+  ['0 6 31 2 *', '0 6 * * *'],
+  ['0 6 * * *', '0 6 31 2 *'],
+])('a move from "%s" to "%s" changes no interval, because one of them never ticks', (before, after) => {
+  const running = { workflow: 'report', id: 'daily', cron: before, createdMs: CREATED_MS };
+  const configured = { workflow: 'report', key: { id: 'daily' }, options: { cron: after } } as never;
+
+  expect(scheduleChangeFindings([running], [configured], at('12:00'), undefined)).toEqual([]);
 });

@@ -5,7 +5,7 @@ import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { running } from '../../stories/story.js';
-import { rehearsalOf, startFleet } from './verdicts.js';
+import { expectFindings, startFleet } from './verdicts.js';
 
 /** A release reads fields that the stored values of an earlier one lack. */
 export type Loose = number &
@@ -15,7 +15,7 @@ export type Loose = number &
     readonly lines: readonly [Partial<Record<string, number>>];
   };
 export type Code = (flow: ExtendedFlow, input: Loose) => Promise<unknown>;
-type Release = Code | { readonly run: Code; readonly [option: string]: unknown };
+export type Release = Code | { readonly run: Code; readonly [option: string]: unknown };
 export type Events = (fleet: TestFleet, id: string) => Promise<unknown>;
 
 interface Deploy {
@@ -32,7 +32,7 @@ interface Deploy {
 export const receipts = topic('receipts');
 export const child = defineWorkflow({ name: 'ship', version: 1, input: z.any(), run: async () => undefined });
 /** Continues as new once, with another input. */
-const relay = defineWorkflow({
+export const relay = defineWorkflow({
   name: 'relay',
   version: 1,
   input: z.number(),
@@ -83,11 +83,8 @@ async function check(deploy: Deploy) {
     await fleet.advanceBy(10);
   }
   await fleet.advanceBy(seconds(1));
-  const report = await rehearsalOf(fleet, configOf(after));
 
-  expect(report.findings.map(({ status, message }) => `${status}: ${message}`)).toEqual(
-    findings.map((pattern): unknown => expect.stringMatching(pattern)),
-  );
+  const report = await expectFindings(fleet, configOf(after), findings);
   if (examples !== undefined) expect(report.findings[0]?.examples).toEqual(examples);
 }
 

@@ -59,6 +59,16 @@ test.each<[string, () => PulseworkConfig['resolve']]>([
   ]);
 });
 
+test('a handler class may depend on the runtime in a release without workflows', async () => {
+  const fleet = await testFleet({ handlers: [] }, { workers: 1 });
+  onTestFinished(() => fleet.close());
+  const { handlers } = classes('Billing', 'scan');
+
+  expect(await fleet.operate(rehearse, { handlers, resolve: inversifyResolver(new Container()) })).toMatchObject({
+    ok: true,
+  });
+});
+
 test('a dependency without a binding fails the rehearsal, which creates no handler', async () => {
   let created = 0;
   @Handler({ subscription: 'mail' })

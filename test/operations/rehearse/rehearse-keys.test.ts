@@ -1,11 +1,11 @@
 // The limits of the checks that compare ids, keys, inputs and load with those of the running release.
 import { days, defineHandler, idempotent, memoryIdempotencyStore, minutes, seconds, success, topic } from 'pulsework';
-import type { FleetRelease, TestFleet } from 'pulsework/testing';
+import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, resolveOn, signalOn, startOn, type ExtendedFlow } from 'pulsework/workflow';
-import { describe, expect, test } from 'vitest';
+import { describe, test } from 'vitest';
 import { z } from 'zod';
 import { ids, running } from '../../stories/story.js';
-import { rehearsalOf, startFleet } from './verdicts.js';
+import { expectFindings, startFleet } from './verdicts.js';
 
 type Identify = (id: string) => string | undefined;
 
@@ -28,14 +28,6 @@ async function publish(fleet: TestFleet, to: typeof lent, payloads: readonly str
   }
 }
 
-async function expectFindings(fleet: TestFleet, release: FleetRelease, patterns: readonly RegExp[]) {
-  const { findings } = await rehearsalOf(fleet, release);
-
-  expect(findings.map(({ status, message }) => `${status}: ${message}`)).toEqual(
-    patterns.map((pattern): unknown => expect.stringMatching(pattern)),
-  );
-}
-
 describe('the triggers of a loan', () => {
   interface Triggers {
     readonly start?: Identify;
@@ -43,8 +35,9 @@ describe('the triggers of a loan', () => {
     readonly eventId?: Identify;
     readonly input?: (id: string) => unknown;
     readonly version?: number;
+    readonly signalsFrom?: typeof lent;
   }
-  const loan = ({ start = same, back, eventId, input = same, version = 1 }: Triggers = {}) =>
+  const loan = ({ start = same, back, eventId, input = same, version = 1, signalsFrom = returned }: Triggers = {}) =>
     defineWorkflow({
       name: 'loan',
       version,
@@ -52,7 +45,7 @@ describe('the triggers of a loan', () => {
       triggers: [
         startOn(lent, { id: ({ payload }) => start(payload), input: ({ payload }) => input(payload) }),
         ...Object.entries(back ? { back, noted: same } : {}).map(([signal, identify]) =>
-          signalOn(returned, {
+          signalOn(signalsFrom, {
             signal,
             id: ({ payload }) => identify(payload),
             ...(eventId && signal === 'back' && { eventId: ({ payload }) => eventId(payload)! }),
@@ -94,6 +87,13 @@ describe('the triggers of a loan', () => {
       ['a', 'b'],
       [/would change the input for 2 recent messages on .* from 1 to 2$/],
     ],
+    [
+      'the input loses a field',
+      { input: () => ({ days: 1, note: 'x' }) },
+      { input: () => ({ days: 1 }) },
+      ['a', 'b'],
+      [],
+    ],
     ['the input changes for an id that had two messages', { input: () => 1 }, { input: () => 2 }, ['a', 'b', 'b'], []],
     [
       'the input differs only for runs before the latest three',
@@ -107,6 +107,40 @@ describe('the triggers of a loan', () => {
     await publish(fleet, lent, messages, messages.includes('a') && messages.includes('new') ? seconds(40) : seconds(1));
 
     await expectFindings(fleet, running(loan(after)), findings);
+  });
+
+  test.each([
+    [seconds(59), [secondRun]],
+    [seconds(60), []],
+  ])('link a run to a newly accepted message only within a minute: %i ms later', async (gapMs, findings) => {
+    const fleet = await startFleet(running(loan({ start: only(/new/, () => undefined) })), 1);
+    await publish(fleet, lent, ['a', 'new'], 0);
+    await fleet.advanceBy(gapMs);
+    await publish(fleet, lent, ['old']);
+
+    await expectFindings(fleet, running(loan({ start: only(/old/, () => undefined) })), findings);
+  });
+
+  test('are not expected to have started a run for a message that still waits', async () => {
+    const fleet = await startFleet(running(loan()), 1);
+    await publish(fleet, lent, ['a', 'old']);
+    await fleet.scale(0);
+    await publish(fleet, lent, ['waiting', 'waiting too']);
+    const after = running(loan({ start: only(/old/, () => undefined) }));
+
+    await expectFindings(fleet, after, [NO_WORKER], { sample: 3 });
+  });
+
+  test.each<[string, Triggers, RegExp]>([
+    ['ids', { start: prefixed }, /^error: the start trigger .* would give 2 of 2 recent messages/],
+    ['inputs', { input: () => 2 }, /would change the input for 2 recent messages/],
+  ])('compare the %s of the starts alone if each message also signals', async (_, after, finding) => {
+    const release = (triggers: Triggers) =>
+      running(loan({ back: same, signalsFrom: lent, input: () => 1, ...triggers }));
+    const fleet = await startFleet(release({}), 1);
+    await publish(fleet, lent, ['a', 'b']);
+
+    await expectFindings(fleet, release(after), [finding]);
   });
 
   test('may give a new version another input', async () => {
@@ -134,6 +168,7 @@ describe('the triggers of a loan', () => {
       { back: prefixed, eventId: same },
       [/^error: .* 2 of 2 /],
     ],
+    ['all signals share one event id', { eventId: () => 'back' }, { eventId: () => 'back' }, []],
     ['the runs have received only other signals', { back: () => undefined }, { eventId: prefixed }, []],
   ])('are compared when %s', async (_, before, after, findings) => {
     const fleet = await startFleet(running(loan({ back: same, ...before })), 1);
@@ -169,6 +204,13 @@ describe('the trigger of a callback', () => {
     await publish(fleet, returned, ['a']);
 
     await expectFindings(fleet, running(...definitions), findings);
+  });
+
+  test('is not judged before any callback has had a key', async () => {
+    const fleet = await startFleet(running(loan(same)), 1);
+    await publish(fleet, returned, ['early']);
+
+    await expectFindings(fleet, running(loan(same)), []);
   });
 
   test('is not judged by messages that still wait', async () => {
@@ -213,6 +255,13 @@ describe('idempotency keys', () => {
     await expectFindings(fleet, release(only(changed, prefixed)), findings);
   });
 
+  test('are not expected for a new subscription that begins at the latest message', async () => {
+    const fleet = await startFleet({ handlers: [] }, 1);
+    await publish(fleet, lent, ['a']);
+
+    await expectFindings(fleet, fining()(same, { initialPosition: 'latest' }), [NO_WORKER]);
+  });
+
   test('are not expected for messages that still wait, but those need a key even with deadLetter "skip"', async () => {
     const release = fining();
     const fleet = await startFleet(release(same), 1);
@@ -220,6 +269,7 @@ describe('idempotency keys', () => {
     await publish(fleet, lent, ['a', 'b']);
 
     await expectFindings(fleet, release(same), [NO_WORKER]);
+    await expectFindings(fleet, release(same), [NO_WORKER], { sample: 1 });
     await expectFindings(fleet, release(throwing, { deadLetter: 'skip' }), [
       /^error: "fine" would reject 2 of 2 waiting messages .*: no branch$/,
       NO_WORKER,
@@ -291,5 +341,13 @@ describe('the schedules of the config', () => {
     ['is invalid', { cron: 'often' }, /^error: the workers would not start: /],
   ])('are compared if one %s', async (_, change, finding) => {
     await expectFindings(await startFleet(scheduling({}), 1), scheduling(change), [finding]);
+  });
+
+  test('are compared while the workers are stopped', async () => {
+    const fleet = await startFleet(scheduling({}), 1);
+    await fleet.advanceBy(seconds(1));
+    await fleet.scale(0);
+
+    await expectFindings(fleet, scheduling(), [/"nightly" .* is no longer in the config/, NO_WORKER]);
   });
 });

@@ -5,7 +5,7 @@ import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { running } from '../../stories/story.js';
-import { rehearsalOf, startFleet } from './verdicts.js';
+import { expectFindings, rehearsalOf, startFleet } from './verdicts.js';
 
 const [pages, html, markup] = [topic<number>('pages'), topic<number>('html'), topic<number>('markup')];
 const idle = (name: string, source: string, settings: object = {}) =>
@@ -152,11 +152,7 @@ test.each(
   await fleet.publish(pages, 1, { key: 'a' });
   await fleet.advanceBy(seconds(10));
 
-  const report = await rehearsalOf(fleet, after);
-
-  expect(report.findings.map(({ status, message }) => `${status}: ${message}`)).toEqual(
-    findings.map((pattern): unknown => expect.stringMatching(pattern)),
-  );
+  await expectFindings(fleet, after, findings);
 });
 
 test('a topic without recent messages may lose its producer', async () => {
@@ -171,10 +167,10 @@ test('a topic without recent messages may lose its producer', async () => {
   expect(findings).toEqual([]);
 });
 
-test("the producers and broadcasts of another application are not the release's concern", async () => {
+test("the producers, broadcasts and outbox of another application are not the release's concern", async () => {
   const fleet = await startFleet(release([]), 1);
   const others = [rendering(html), idle('cache', 'pages', { type: 'broadcast' })];
-  await fleet.startService({ handlers: others, status: true, ...publishingWorkflow(markup) });
+  await fleet.startService({ handlers: others, status: true, ...publishingWorkflow(markup), outbox: memoryOutbox() });
   await fleet.publish(pages, 1);
   await fleet.advanceBy(seconds(10));
 

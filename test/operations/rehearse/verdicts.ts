@@ -1,5 +1,5 @@
 // Rehearses a release against a test fleet.
-import { rehearse, type RehearseOptions } from 'pulsework/operations';
+import { rehearse, type Rehearsal, type RehearsalFinding, type RehearseOptions } from 'pulsework/operations';
 import { testFleet, type FleetRelease, type TestFleet } from 'pulsework/testing';
 import { expect, onTestFinished } from 'vitest';
 
@@ -13,9 +13,36 @@ export function rehearsalOf(fleet: TestFleet, release: FleetRelease, options?: R
   return fleet.operate((config, transport) => rehearse(config, transport, options), release);
 }
 
+export function expectTexts(findings: readonly RehearsalFinding[], patterns: readonly RegExp[]): void {
+  expect(findings.map(({ status, message }) => `${status}: ${message}`)).toEqual(
+    patterns.map((pattern): unknown => expect.stringMatching(pattern)),
+  );
+}
+
+/** A check that throws has no findings either, so it must not pass for a clean result. */
+function expectNoFailedCheck({ notChecked = [] }: Rehearsal): void {
+  const failed = /, because (?!that version has no completed run|they would block|"resolve" cannot list)/;
+  expect(notChecked.filter((text) => failed.test(text))).toEqual([]);
+}
+
+/** Expects exactly one finding for each pattern, in this order. */
+export async function expectFindings(
+  fleet: TestFleet,
+  release: FleetRelease,
+  patterns: readonly RegExp[],
+  options?: RehearseOptions,
+) {
+  const report = await rehearsalOf(fleet, release, options);
+  expectTexts(report.findings, patterns);
+  expectNoFailedCheck(report);
+  return report;
+}
+
 export async function verdictOf(fleet: TestFleet, release: FleetRelease, options?: RehearseOptions) {
   await fleet.settled();
-  const { ok, findings } = await rehearsalOf(fleet, release, options);
+  const report = await rehearsalOf(fleet, release, options);
+  expectNoFailedCheck(report);
+  const { ok, findings } = report;
   const text = findings.map(({ status, message }) => `${status}: ${message}`).join('\n');
   return { ok, text, accept: findings.flatMap(({ acceptName }) => acceptName ?? []) };
 }

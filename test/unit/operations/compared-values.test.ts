@@ -158,6 +158,12 @@ describe('a schema that may have renamed a field', () => {
 
   test.each<[string, z.ZodType, unknown[], string[], ((value: unknown) => unknown)?]>([
     ['at the top', Line, [{ discount: 1 }], renamed('')],
+    [
+      'that has the name of a built-in property',
+      Line,
+      [{ constructor: 1 }],
+      renamed('').map((text) => text.replace('discount', 'constructor')),
+    ],
     ['in the items of a list', z.object({ lines: z.array(Line) }), [{ lines: [{ discount: 1 }] }], renamed('lines.')],
     ['whose output is no object', Line, [{ discount: 1 }], renamed(''), () => undefined],
     ['beside an equal value', Line.extend({ id: z.number() }), [{ id: 1, discount: 1 }], renamed('')],
@@ -181,4 +187,16 @@ describe('a schema that may have renamed a field', () => {
 
     expect(usage.describeRenames()).toEqual(renames);
   });
+});
+
+test('a missing value is shown as "undefined"', () => {
+  expect(showPart([], undefined)).toBe('undefined');
+});
+
+test('a missing field is noticed inside the callback of an array method', () => {
+  const missing: string[] = [];
+  const onMissing = (path: string) => missing.push(path) < 0;
+  const lines = watchValue([{}], { boxes: false, onMissing }) as { cents?: number }[];
+
+  expect([lines.map(({ cents }) => cents), missing]).toEqual([[undefined], ['[].cents']]);
 });
