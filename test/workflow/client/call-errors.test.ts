@@ -1,7 +1,7 @@
 // What a caller learns when its argument is wrong, the store is down, or the workflow changes during the call.
 import { seconds } from 'pulsework';
 import { WorkflowClient, workflowContract, type ExtendedFlow, type Workflows } from 'pulsework/workflow';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { main } from '../../support/workflow/deploys.js';
 import { define } from '../../support/workflow/fleet-tools.js';
@@ -45,6 +45,44 @@ describe('result()', () => {
     expect(fleet.logs.join()).not.toContain('does not exist');
   });
 
+  it.each([
+    ['running', 'a', ''],
+    ['missing', 'none', ': it has not started; check its name and id'],
+    ['blocked', 'broken', ': it is blocked: .*a bug.*'],
+  ])('says at its timeout only what is unusual about a %s workflow', async (_, id, reason) => {
+    const { workflows, start, outcomeOf } = await oneWorker(
+      [main((flow) => (flow.id === 'broken' ? Promise.reject(new TypeError('a bug')) : flow.signal('go')))],
+      { scanIntervalMs: 100 },
+    );
+    for (const each of ['a', 'broken']) await start('main', each);
+
+    expect(await outcomeOf(workflows.handle('main', id).result({ timeoutMs: 500 }), 600)).toMatch(
+      new RegExp(`did not end within 500 ms${reason}$`),
+    );
+  });
+
+  it('rejects if the workflow is purged while it waits', async () => {
+    const { workflows, fleet, start, outcomeOf } = await oneWorker([waiter], { scanIntervalMs: 100 });
+    await start('main', 'a');
+    const result = workflows.handle('main', 'a').result({ timeoutMs: 900 }).catch(String);
+    await fleet.advanceBy(50);
+    await outcomeOf(workflows.purge('main', 'a'), seconds(1));
+
+    expect(await result).toContain('was purged');
+  });
+
+  it('sees an end that happens while it reads the workflow', async () => {
+    const { store, fleet, start } = await oneWorker([waiter]);
+    const handle = await start('main', 'a');
+    const running = await store.get({ name: 'main', id: 'a' });
+    vi.spyOn(store, 'get').mockImplementationOnce(() => fleet.pause(50).then(() => running));
+    const result = handle.result();
+    // `fleet.advanceBy` would wait for the slow read.
+    await Promise.all([handle.signal('go', 7), fleet.clock.advanceBy(100)]);
+
+    expect(await Promise.race([result, fleet.advanceBy(100)])).toBe(7);
+  });
+
   it("rejects a result that does not match the caller's schema of the same version", async () => {
     const { start, runtime, store, outcomeOf } = await oneWorker([define('count', async () => 'many')]);
     await start('count', 'a');
@@ -77,6 +115,17 @@ describe('a callback token', () => {
     expect(await outcomeOf(client.resolve(token, 1, { timeoutMs: 50 }))).toContain('the value may still be accepted');
   });
 
+  it('is gone if its workflow is deleted before a worker records the answer', async () => {
+    const { fleet, store, outcomeOf, token } = await opened();
+    await fleet.stopWorkers();
+    const client = await WorkflowClient.connect({ runtime: await fleet.runtime(), store, contracts: [waiter] });
+    const resolving = client.resolve(token, 1);
+    await fleet.advanceBy(100);
+    await outcomeOf(client.purge('main', 'a'));
+
+    expect(await outcomeOf(resolving, seconds(10))).toBe('gone');
+  });
+
   it('is gone once its workflow is deleted', async () => {
     const { workflows, outcomeOf, token } = await opened();
     await outcomeOf(workflows.purge('main', 'a'));
@@ -103,4 +152,43 @@ it('a signal that requires a running workflow is rejected during an outage if th
   expect(await outcomeOf(workflows.signal('main', 'a', 'go', 2, { requireRunning: true }))).toContain(
     'has already ended',
   );
+});
+
+it('a start with invalid input is rejected, and creates no workflow', async () => {
+  const { workflows, outcomeOf } = await oneWorker([main(async () => 1, { input: z.number().optional() })]);
+
+  expect(await outcomeOf(workflows.start('main', { id: 'a', input: 'one' }))).toContain('does not match the schema');
+  expect(await workflows.describe('main', 'a')).toBeUndefined();
+});
+
+it('a replacement is rejected if the definition never reuses an id', async () => {
+  const { workflows, outcomeOf } = await oneWorker([main(async () => 1, { idReuse: 'never' })]);
+
+  expect(await outcomeOf(workflows.start('main', { id: 'a', input: 1, ifRunning: 'replace' }))).toContain(
+    'set "idReuse"',
+  );
+});
+
+it.each([
+  ['once', []],
+  ['', ['cancel() ignores an "eventId" that is not a non-empty string']],
+])('a cancellation with the event id %j ends the workflow, with the warnings %j', async (eventId, warnings) => {
+  const { fleet, start, outcomeOf } = await oneWorker([waiter]);
+  const handle = await start('main', 'a');
+  await outcomeOf(handle.cancel({ eventId }));
+
+  expect([(await handle.describe())?.status, fleet.logs]).toEqual(['cancelled', warnings]);
+});
+
+it('a deletion succeeds if another caller purges the workflow while it waits for the termination', async () => {
+  const { fleet, store, start, outcomeOf } = await oneWorker([waiter]);
+  await start('main', 'a');
+  await fleet.stopWorkers();
+  const client = await WorkflowClient.connect({ runtime: await fleet.runtime(), store, contracts: [waiter] });
+  await outcomeOf(client.terminate('main', 'a'));
+  const deleting = client.delete('main', 'a');
+  await fleet.advanceBy(100);
+  await outcomeOf(client.purge('main', 'a'));
+
+  expect(await outcomeOf(deleting, seconds(11))).toBe(true);
 });

@@ -1,7 +1,7 @@
 // A termination with `children` ends no workflow outside the family that it was sent to.
-import { minutes, seconds } from 'pulsework';
-import type { Workflows } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import { PulseworkError, minutes, seconds } from 'pulsework';
+import { WorkflowClient, type Workflows } from 'pulsework/workflow';
+import { describe, expect, it } from 'vitest';
 import { main } from '../../support/workflow/deploys.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { oneWorker } from '../../support/workflow/one-worker.js';
@@ -63,4 +63,28 @@ it('a termination with children resolves for a workflow that does not exist', as
   const { workflows, outcomeOf } = await oneWorker([withRemoteChildren]);
 
   expect(await outcomeOf(workflows.terminate('main', 'none', { children: true }), seconds(1))).toBeUndefined();
+});
+
+describe('a termination that no worker applies', () => {
+  const PARCEL = { name: 'parcel', id: 'p' };
+  const definitions = [
+    define('order', (flow) => flow.child('parcel', null, { id: PARCEL.id })),
+    define('parcel', (flow) => flow.signal('never')),
+  ];
+
+  it.each([
+    ['STORE_UNREACHABLE', 'no worker has ended "order" "a" yet, no worker has ended "parcel" "p" yet'],
+    ['STORE_FORMAT_UNKNOWN', 'the child cannot be read'],
+  ] as const)('stores one event for a child whose status fails with %s, and reports "%s"', async (code, text) => {
+    const { fleet, store, start, outcomeOf } = await oneWorker(definitions);
+    await start('order', 'a');
+    await fleet.stopWorkers();
+    const client = await WorkflowClient.connect({ runtime: await fleet.runtime(), store, contracts: definitions });
+    const get = store.get.bind(store);
+    store.get = (key) =>
+      key.name === PARCEL.name ? Promise.reject(new PulseworkError(code, 'the child cannot be read')) : get(key);
+
+    expect(await outcomeOf(client.terminate('order', 'a', { children: true }), seconds(11))).toContain(text);
+    expect((await store.inbox(PARCEL, 0)).filter(({ kind }) => kind === 'terminate')).toHaveLength(1);
+  });
 });

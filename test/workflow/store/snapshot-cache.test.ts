@@ -1,6 +1,10 @@
 // The cache of long journals and inboxes, when another process has replaced, taken or deleted the workflow.
-import { memoryWorkflowStore } from 'pulsework/workflow';
-import { expect, it, vi } from 'vitest';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { sqliteWorkflowStore } from 'pulsework/sqlite';
+import { memoryWorkflowStore, type WorkflowStore } from 'pulsework/workflow';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { createInitialState } from '../../../src/ports/workflow-state.js';
 import { SnapshotCache, type SnapshotReader } from '../../../src/workflow/records/snapshot-cache.js';
 
@@ -13,10 +17,16 @@ interface History {
   readonly seed?: string;
   /** Marks the first entry, and all events. */
   readonly mark?: string;
+  readonly store?: WorkflowStore;
 }
 
-async function storeOf({ entries = 64, events = 16, seed = 'first', mark = 'old' }: History) {
-  const store = memoryWorkflowStore();
+async function storeOf({
+  entries = 64,
+  events = 16,
+  seed = 'first',
+  mark = 'old',
+  store = memoryWorkflowStore(),
+}: History) {
   await store.open();
   await store.restore!({
     record: createInitialState(KEY, { version: 1, seed, attributes: {} }, 0),
@@ -99,7 +109,18 @@ it('a lease is lost if the run is replaced between the acquisition and the read 
 });
 
 it('a journal above the limit of the reader is left out, although the cache has it', async () => {
-  const { store, cache } = await cached();
+  // The memory store ignores the limit.
+  const dir = mkdtempSync(join(tmpdir(), 'pulsework-snapshots-'));
+  const store = sqliteWorkflowStore({ path: join(dir, 'workflows.db') });
+  onTestFinished(() => store.close().finally(() => rmSync(dir, { recursive: true, force: true })));
+  const { cache } = await cached({ store });
+  const whole = (await store.read(KEY))!;
+  const { omittedJournalBytes } = (await store.read(KEY, { maxJournalBytes: 10 }))!;
+  const read = vi.spyOn(store, 'read');
 
-  expect(await cache.read(KEY, { maxJournalBytes: 10 })).toEqual(await store.read(KEY, { maxJournalBytes: 10 }));
+  expect(omittedJournalBytes).toBeGreaterThan(10);
+  expect(await cache.read(KEY, { maxJournalBytes: 10 })).toEqual({ ...whole, journal: [], omittedJournalBytes });
+  expect(await cache.read(KEY)).toEqual(whole);
+  // Each read has asked once, and only for the entries that follow the cached ones.
+  expect(read.mock.calls.map(([, limits]) => limits!.since!.journalSeq > 0)).toEqual([true, true]);
 });

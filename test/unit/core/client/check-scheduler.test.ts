@@ -92,3 +92,31 @@ it('a check joins the run of a peer after half of its pause, unless it has finis
 
   expect([slow.runs, finished.runs]).toEqual([[10, 30], [10]]);
 });
+
+it('a check that is woken during a slow run does not overlap with itself', async () => {
+  const clock = new FakeClock();
+  const runs: number[] = [];
+  const run = () =>
+    new Promise<CheckResult>((resolve) => {
+      runs.push(clock.elapsedMs() - EPOCH_MS);
+      clock.setTimer(50, () => resolve('finished'));
+    });
+  const check = start(clock, { run });
+  await clock.advanceBy(15);
+  check.wake();
+  await clock.advanceBy(200);
+
+  expect(runs).toEqual([10, 70]);
+});
+
+it('a new check still runs with its peer after another peer has closed', async () => {
+  const clock = new FakeClock();
+  const options = { subject: { client: {}, name: 'topic' }, minPauseMs: 40 };
+  start(clock, options);
+  start(clock, options).close();
+  await clock.advanceBy(10);
+  const late = start(clock, options);
+  await clock.advanceBy(75);
+
+  expect(late.runs).toEqual([40, 80]);
+});

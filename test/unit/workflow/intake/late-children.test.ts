@@ -20,6 +20,8 @@ const definitions = [
 it.each([
   ['a child that the parent has given up', 'a', { at: 1 }, true],
   ['a child whose result is recorded', 'a', { at: 0 }, false],
+  ['a child that only replies to a request', 'a', { at: 1, isReply: true }, false],
+  ['a child that has failed', 'a', { at: 1, error: { name: 'Error', message: 'no' } }, false],
   ['a detached child', 'a', { at: 2 }, false],
   ['a command that is no child', 'a', { at: 3 }, false],
   ['a child of an earlier workflow with this id', 'a', { at: 1, seed: 'earlier' }, false],

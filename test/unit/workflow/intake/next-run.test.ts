@@ -102,6 +102,14 @@ it('a signal with a start is one request for the next run', () => {
   expect(requestsForNextRun(run, 'after-end')).toMatchObject([{ eventId: 'a' }]);
 });
 
+it('a start does not wait for a next run if its workflow is deleted during the question', async () => {
+  const { store, records } = await memoryRecords();
+  await store.restore!(builtRun('running', [], [CANCEL, start('a')]));
+  store.read = async () => undefined;
+
+  expect(await awaitsNextRun(JOB, startRequestId('a'), { records } as never)).toBe(false);
+});
+
 describe('a new start after the end', () => {
   it('begins one run, although two workers try', async () => {
     const { deps, read, started } = await stored(builtRun('completed'));

@@ -1,6 +1,8 @@
 // What a limiter learns about, and does to, the workflows that hold its permits.
 import { expect, it, vi } from 'vitest';
 import { LimitedRuns } from '../../../../src/workflow/limits/limited-runs.js';
+import { hasNoRunningWorkflow } from '../../../../src/workflow/limits/start-order.js';
+import { recordKeyOf } from '../../../../src/workflow/records/record-kinds.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';
 import { storedRecord } from '../../../support/workflow/stored-workflows.js';
 
@@ -37,4 +39,12 @@ it('a page of waiters can be deleted again after a crash', async () => {
   for (let repeat = 0; repeat < 2; repeat++) await records.limiterPages.delete('p', WRITER);
 
   expect([await records.limiterPages.read('p'), write.mock.calls.length]).toEqual([[], 2]);
+});
+
+it('the order of starts is kept until no workflow of the type is running', async () => {
+  const { records, start, end } = await memoryRecords();
+  const isUnused = () => hasNoRunningWorkflow(recordKeyOf('arrivals', 'job', 'all'), { records } as never);
+  await start(JOB);
+
+  expect([await isUnused(), await end(JOB).then(isUnused)]).toEqual([false, true]);
 });

@@ -1,6 +1,6 @@
 // What the record of one run says about its children, its forks and its next run.
 import { describe, expect, it } from 'vitest';
-import { workflowKeyString } from '../../../../src/workflow/events/workflow-ids.js';
+import { isChosenChildId, workflowKeyString } from '../../../../src/workflow/events/workflow-ids.js';
 import { toCancellationExcerpt } from '../../../../src/workflow/records/cancellation-excerpt.js';
 import { outlivesRun } from '../../../../src/workflow/records/inbox-item.js';
 import {
@@ -86,4 +86,12 @@ it.each([
     { id: 'b', status },
     { id: 'deleted', status: 'gone' },
   ]);
+});
+
+it.each([
+  ['order/a/1/0', false],
+  ['invoice/2026/12/30', true],
+  ['order/a', true],
+])('the child id %s of an "order" counts as chosen by the code: %s', (id, isChosen) => {
+  expect(isChosenChildId(id, 'order')).toBe(isChosen);
 });

@@ -207,3 +207,43 @@ it('a remote step that was sent is not reported as kept from running', async () 
 
   expect([stateOf(execution), execution.newMarkers(0)]).toEqual(['cancelled', []]);
 });
+
+describe('a wait that has lost a race', () => {
+  const REST_IS_OVER = completed(1);
+  const afterRace =
+    (next: (flow: Parameters<Code>[0], go: Promise<unknown>) => Promise<unknown>): Code =>
+    async (flow) => {
+      const go = flow.signal('go');
+      await flow.race({ go, rest: flow.sleep('rest', 1) });
+      return next(flow, go);
+    };
+
+  it.each<[string, JournalEntry, string]>([
+    ['opens again while the run goes on', completed(3), 'waits for go, slow'],
+    ['stays closed once the run has failed', failed(3), 'waits for slow'],
+  ])('%s, if another branch awaits it', async (_, result, state) => {
+    const code = afterRace((flow, go) =>
+      Promise.all([work(flow).then(async () => await go), flow.step('other', () => 1), flow.step('slow', () => 1)]),
+    );
+    const execution = await after(code, REST_IS_OVER, attempted(2), attempted(3), attempted(4), result, completed(2));
+
+    expect(stateOf(execution)).toBe(state);
+  });
+
+  it.each<[string, JournalEntry[], string]>([
+    ['waits for its signal', [], 'waits for go'],
+    ['receives a cancellation that arrived during a step', [CANCELLED], 'cancelled'],
+  ])('%s when the code returns to it', async (_, entries, state) => {
+    const code = afterRace((flow, go) => work(flow).then(async () => await go));
+
+    expect(stateOf(await after(code, REST_IS_OVER, attempted(2), ...entries, completed(2)))).toBe(state);
+  });
+});
+
+it('a cancellation lets a cleanup map run all its items, and takes effect afterwards', async () => {
+  const code: Code = (flow) => flow.map('call', [0, 1], (n) => n, { concurrency: 1, onCancel: 'finish' });
+  const entries = [completed(0, { value: 1 }), attempted(1), CANCELLED, completed(1)];
+
+  expect(stateOf(await after(code, ...entries))).toBe('waits for call');
+  expect(stateOf(await after(code, ...entries, attempted(2), completed(2)))).toBe('cancelled');
+});
