@@ -22,3 +22,26 @@ it.each([
     expect(count).toBe(kept);
   },
 );
+
+it('the type with the fewest active workflows goes next, and the first type wins a tie', () => {
+  const queue = new ActivationQueue(100);
+  for (const [id, name] of Object.entries(['order', 'order', 'order', 'bill', 'bill']))
+    queue.add(id, { name, id }, false);
+
+  expect(Array.from({ length: 6 }, () => queue.take()?.key.name)).toEqual([
+    'order',
+    'bill',
+    'order',
+    'bill',
+    'order',
+    undefined,
+  ]);
+});
+
+it.each([false, true])('a slot says whether its workflow was queued for a termination: %s', (terminates) => {
+  const queue = new ActivationQueue(1);
+
+  queue.add('a', { name: 'order', id: 'a' }, terminates);
+
+  expect(queue.take()?.isTermination).toBe(terminates);
+});

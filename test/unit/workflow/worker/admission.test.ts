@@ -1,9 +1,11 @@
 // When a leased workflow may run its code, and how it is put aside if it may not.
 import { describe, expect, it, vi } from 'vitest';
+import { deferred } from '../../../../src/core/base/waits.js';
 import { minutes } from '../../../../src/index.js';
 import { BARRIER_EVENT_ID_PREFIX } from '../../../../src/ports/workflow-state.js';
 import type { WorkflowStore } from '../../../../src/ports/workflow-store.js';
 import { createRecordWrite } from '../../../../src/workflow/records/stored-records.js';
+import { Activation } from '../../../../src/workflow/worker/activation.js';
 import { dueSinceMs } from '../../../../src/workflow/worker/admission/due-since.js';
 import { afterReplacedWrite } from '../../../../src/workflow/worker/exit/leave.js';
 import {
@@ -18,6 +20,7 @@ import {
   inboxOf,
   manualWorker,
   signal,
+  type ManualWorker,
   type Setup,
 } from '../../../support/workflow/manual-worker.js';
 
@@ -76,6 +79,14 @@ describe('a run whose predecessor has left a child', () => {
     await worker.activate(endMs);
 
     expect(worker.countLogs('timeout extended')).toBe(count);
+  });
+
+  it('does not wait for the child once an older release has begun the run', async () => {
+    const worker = await successor({ format: 2 });
+
+    await worker.activate();
+
+    expect(await worker.hasBegun()).toBe(true);
   });
 
   it('ends without running its code if it is cancelled meanwhile', async () => {
@@ -252,3 +263,73 @@ it.each([
     expect([logUnwritable.mock.calls.length, onEnded.mock.calls.length]).toEqual(counts);
   },
 );
+
+it.each([
+  ['is live', false, ['a worker that knows its "perKey" limit']],
+  ['has stopped', true, ['never']],
+])(
+  'a worker without the key function leaves a new run to a release that has it, if that %s',
+  async (_, isSilent, waits) => {
+    const traits = [{ kind: 'limits', version: 1, type: {}, perKey: { concurrency: 1 }, isSilent }];
+    const presence = { traits, refreshIfOld: ignore };
+    const deps = { presenceOf: () => presence, newest: (): unknown => worker.workflow, wake: ignore };
+    const worker: ManualWorker = await manualWorker(forever, { deps });
+
+    await worker.activate();
+
+    expect((await worker.read()).record.waits.map(({ name }) => name)).toEqual(waits);
+  },
+);
+
+it('a run whose key function throws is blocked', async () => {
+  const perKey = { concurrency: 1, key: () => JSON.parse('{') as string };
+  const deps = { newest: (): unknown => worker.workflow, wake: ignore };
+  const worker: ManualWorker = await manualWorker(forever, { options: { limits: { perKey } }, deps });
+
+  await worker.activate();
+
+  expect([await worker.status(), await worker.history()]).toEqual(['blocked', []]);
+});
+
+describe('while the pauses and the live releases are being read', () => {
+  async function reading() {
+    const reads = { pauses: deferred(), releases: deferred() };
+    const pausedTypes = { has: () => false, sinceMs: ignore, refresh: () => reads.pauses.promise };
+    const presenceOf = () => ({ traits: [], refreshIfOld: () => reads.releases.promise });
+    return { reads, worker: await manualWorker(ignore, { deps: { pausedTypes, presenceOf } }) };
+  }
+
+  it.each([
+    ['pauses', 'releases'],
+    ['releases', 'pauses'],
+  ] as const)('a run that knows the %s waits for the %s', async (first, second) => {
+    const { reads, worker } = await reading();
+    reads[first].resolve();
+    await worker.activate();
+    expect(await worker.status()).toBe('running');
+
+    reads[second].resolve();
+    await worker.advanceTo();
+
+    expect(await worker.status()).toBe('completed');
+  });
+
+  it('a termination waits for neither', async () => {
+    const { worker } = await reading();
+    await worker.deliver(TERMINATE);
+
+    void new Activation(KEY, worker.deps as never).run(true);
+    await worker.advanceTo();
+
+    expect(await worker.status()).toBe('terminated');
+  });
+});
+
+it.each([
+  [500, 1_500],
+  [minutes(20), minutes(10)],
+])('a blocked run with a timeout of 1,000 ms and a grace period of %i ms is due at %i ms', async (graceMs, wakeMs) => {
+  const worker = await activated((flow) => flow.sleep('', 1), { options: { timeoutMs: 1_000, graceMs } });
+
+  expect([await worker.status(), worker.state.wakeMs]).toEqual(['blocked', wakeMs]);
+});

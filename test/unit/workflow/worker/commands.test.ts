@@ -9,7 +9,11 @@ import { buildChildStart } from '../../../../src/workflow/worker/commands/comman
 import { immediateResultEntry, outlivedStepEntry } from '../../../../src/workflow/worker/commands/command-results.js';
 import { childStartResendAtMs, describeWaits } from '../../../../src/workflow/worker/commands/due-times.js';
 import { freedSlotEntry } from '../../../../src/workflow/worker/commands/map-slots.js';
-import { effectOfReply, replyTimeoutEntry } from '../../../../src/workflow/worker/commands/remote-steps.js';
+import {
+  buildRemoteStepAttempt,
+  effectOfReply,
+  replyTimeoutEntry,
+} from '../../../../src/workflow/worker/commands/remote-steps.js';
 import { ActivationLog } from '../../../../src/workflow/worker/leased/activation-log.js';
 import {
   HAS_KEPT_RESULTS,
@@ -165,6 +169,21 @@ describe('the start of a child', () => {
     expect([retry, hasSameInput]).toEqual(fields);
   });
 
+  it.each<[string, Code, object]>([
+    ['is awaited', child, { oldestVersion: 1 }],
+    ['is detached', (flow) => flow.startChild('bill', null), { oldestVersion: 1, detached: true }],
+    ['is registered here', (flow) => flow.child('main', null), { version: 3 }],
+  ])('has only the fields that apply to a child that %s', async (_, code, fields) => {
+    const execution = withState(await begun(code), { resultsFromEarlierRun: { isAlone: () => true } });
+    const newest = (name: string) => (name === 'main' ? { options: { version: 3 } } : undefined);
+    const deps = { clock: { now: () => 0 }, newest };
+
+    const start = await buildChildStart(execution, execution.commands[0] as ChildCommand, rows as never, deps as never);
+
+    const { version, oldestVersion, detached, keepsSleep } = start.outgoing[0] as unknown as Record<string, unknown>;
+    expect({ version, oldestVersion, detached, keepsSleep }).toEqual(fields);
+  });
+
   it.each([
     [1, Infinity],
     [2, 60_000],
@@ -286,6 +305,79 @@ it.each([
 
     new ActivationLog(KEY, { warn } as never).warnIfReplyIsGivenUp(
       { kind: 'failed', at: 0, atMs, error, ...fields },
+      execution,
+    );
+
+    expect(warn).toHaveBeenCalledTimes(count);
+  },
+);
+
+it.each<[string, object, object, number | undefined, object]>([
+  ['has no timeout', {}, {}, undefined, {}],
+  ['has no compensation', { timeoutMs: 1_000 }, {}, undefined, { expiresMs: 1_200 }],
+  [
+    'has a compensation',
+    { timeoutMs: 1_000, compensate: ignore },
+    {},
+    undefined,
+    { expiresMs: 1_200, wantsReceipt: true },
+  ],
+  [
+    'asks again before its grace period ends',
+    { timeoutMs: 1_000 },
+    { isAskingAgain: true },
+    undefined,
+    { expiresMs: 500 },
+  ],
+  ['repeats its request', {}, { isSent: true, attempts: 1 }, undefined, {}],
+  ['renews its request', {}, { isSent: true, attempts: 1 }, 1, { attempt: 2, isRenewal: true }],
+])(
+  'a request at 200 ms has only the fields that its step needs: the step %s',
+  async (_, options, state, expiredAttempt, fields) => {
+    const once = { ...options, redelivery: { maxDeliveries: 1 } };
+    const execution = await begun((flow) => flow.step('charge', { topic: 'charges', input: 1 }, once));
+    const step = withState(execution.commands[0] as StepCommand, state);
+    const rows = {
+      replyTopicOf: () => 'replies',
+      buildMessageRow: (spec: { options: { properties: object } }) => spec.options.properties,
+    };
+    const times = { atMs: 200, expiredAttempt, graceEndMs: 500 };
+
+    const { entry, outgoing } = await buildRemoteStepAttempt(execution, step, step.step.remote!, rows as never, times);
+
+    const { wantsReceipt } = JSON.parse(Object.values(outgoing[0]!)[0] as string) as { wantsReceipt?: true };
+    expect({ ...entry, wantsReceipt }).toEqual({
+      kind: 'attempt',
+      at: 0,
+      attempt: 1,
+      atMs: 200,
+      sent: true,
+      ...fields,
+    });
+  },
+);
+
+it.each<[string, Code, number]>([
+  ['its child', (flow) => flow.child('bill', null), Infinity],
+  ['another workflow', (flow) => flow.handle('bill', 'b').result(), 60_000],
+])('in one service, a run polls for a result only if it is not the parent: it awaits %s', async (_, code, dueMs) => {
+  const worker = await activated(code, { deps: { names: ['bill'] } });
+
+  expect(worker.state.wakeMs ?? Infinity).toBe(dueMs);
+});
+
+it.each([
+  [true, 1],
+  [false, 0],
+])(
+  'a step that fails at the end of a grace period gets a warning only if it was asking again: %s',
+  async (isAskingAgain, count) => {
+    const execution = await begun((_, work) => work('charge'), { options: { timeoutMs: 100, graceMs: 100 } });
+    withState(execution.commands[0]!, { isAskingAgain });
+    const warn = vi.fn();
+
+    new ActivationLog(KEY, { warn } as never).warnIfReplyIsGivenUp(
+      { kind: 'failed', at: 0, atMs: 200, error },
       execution,
     );
 

@@ -376,3 +376,10 @@ it.each([
 ])('the later of a pause and a resume decides whether a workflow is paused: %j', (events, isPaused) => {
   expect(inboxOf(RECORD, events).isPaused).toBe(isPaused);
 });
+
+it('a termination stays in the inbox, where the last write of the run finds it', async () => {
+  const execution = await begun(forever);
+  const inbox = inboxOf(execution.record, [{ kind: 'terminate' }]);
+
+  expect([await inbox.takeNextApplicable(execution, at(0)), inbox.has('terminate')]).toEqual([undefined, true]);
+});

@@ -1,5 +1,6 @@
 // The order of kept results, met conditions, events and deadlines, for a worker and for a query.
 import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
 import { applyEventsToNextRun, applyPendingEvents } from '../../../../src/workflow/worker/dry-replay.js';
 import { ConditionsFirst } from '../../../../src/workflow/worker/inbox/conditions-first.js';
 import { inputBeforeStart, takeNextInput } from '../../../../src/workflow/worker/inbox/next-input.js';
@@ -203,4 +204,25 @@ it.each([
     isLeft,
     expect.stringContaining('has no query'),
   ]);
+});
+
+it('the input of a query is parsed by the version of the run that answers it', async () => {
+  const code: Code = async (flow) => {
+    flow.query('echo', (input: unknown) => input);
+    if (flow.run === 1) await flow.continueAsNew(null);
+    await flow.signal('go');
+    await flow.signal('never');
+  };
+  const worker = await manualWorker(code, {
+    options: { queries: { echo: { input: z.string(), result: z.string() } } },
+  });
+  const echo = { input: z.string().trim(), result: z.string() };
+  const newer = { ...worker.workflow, options: { ...worker.options, version: 2, queries: { echo } } };
+  const workflowFor = ({ version }: { version: number }) => (version === 2 ? newer : worker.workflow);
+  const deps = { ...worker.deps, versions: () => [newer, worker.workflow], workflowFor };
+  await worker.deliver(signal('go'));
+
+  const answer = await computeStoredQueryAnswer(deps, { key: KEY, name: 'echo', input: ' text ' });
+
+  expect(answer.value).toBe('text');
 });

@@ -1,9 +1,11 @@
 // What an activation does when events, results and timers meet, or arrive during one of its store calls.
 import { describe, expect, it, vi } from 'vitest';
 import { fixedBackoff } from '../../../../src/index.js';
+import { createOperatorEvent } from '../../../../src/workflow/records/inbox-item.js';
 import { ExecutionCache } from '../../../../src/workflow/worker/running/execution-cache.js';
 import {
   CANCEL,
+  KEY,
   PAUSE,
   TERMINATE,
   activated,
@@ -79,6 +81,15 @@ describe('a run that is blocked while a step runs', () => {
     await worker.activate();
 
     expect([worker.calls, worker.countLogs('workflow is blocked')]).toEqual([['inbox'], 1]);
+  });
+
+  it('stores the result of the step, although a cancellation is waiting', async () => {
+    const worker = await blocked();
+    await worker.send(CANCEL);
+
+    await worker.finish('charge');
+
+    expect([(await worker.history()).at(-1), await worker.status()]).toEqual(['completed charge', 'blocked']);
   });
 
   it('retries no other step', async () => {
@@ -454,4 +465,159 @@ describe('a transactional step', () => {
 
     expect(await worker.history()).toEqual([...CHARGING, 'attempt charge']);
   });
+});
+
+it('a met condition does not overtake the results of publishes that are already stored', async () => {
+  const worker = await activated((flow) => {
+    let count = 0;
+    const publish = (n: number) => flow.publish('news', n).then(() => (count += 1));
+    return flow.all([flow.condition('met', () => count > 0), ...Array.from({ length: 50 }, (_, n) => publish(n))]);
+  });
+
+  const results = (await worker.history()).filter((entry) => entry.startsWith('completed'));
+  expect([results.length, results.at(-1)]).toEqual([51, 'completed met']);
+});
+
+it('code that never waits receives a cancellation that arrives long after its 100th condition', async () => {
+  const worker: ManualWorker = await manualWorker(async (flow) => {
+    for (let round = 0; round < 190; round++) {
+      if (round === 110) void worker.deliver(CANCEL);
+      await flow.condition('met', () => true);
+    }
+  });
+
+  await worker.activate();
+
+  expect(await worker.status()).toBe('cancelled');
+});
+
+it('a cancellation comes after all the signals before it, however many they are', async () => {
+  const worker = await activated((flow) => (flow.onSignal('note', ignore), flow.signal('never')));
+
+  await worker.send(...Array.from({ length: 102 }, () => signal('note')), CANCEL);
+
+  expect((await worker.history()).indexOf('cancelled')).toBe(1 + 102);
+});
+
+it.each([
+  ['a signal', signal('note'), 1],
+  ['a request to retry now', createOperatorEvent('retry-now', 'now'), 2],
+])('only an operator ends a backoff early: after %s', async (_, event, attemptCount) => {
+  const worker = await activated((flow, work) => (flow.onSignal('note', ignore), work('charge', RETRY)));
+  await worker.fail('charge');
+
+  await worker.send(event);
+
+  expect((await worker.history()).filter((entry) => entry === 'attempt charge')).toHaveLength(attemptCount);
+});
+
+it.each<[string, Code, string]>([
+  ['a signal wait', (flow) => flow.signal('go', { timeoutMs: 100 }), 'payload'],
+  [
+    'a handler',
+    async (flow) => {
+      let received: unknown = 'nothing';
+      flow.onSignal('go', (payload) => void (received = payload));
+      await flow.sleep('nap', 100);
+      return received;
+    },
+    'payload',
+  ],
+  ['no sleep with its name', (flow) => flow.sleep('go', 100).then(() => 'nothing'), 'nothing'],
+  [
+    'no condition with its name',
+    (flow) => flow.condition('go', () => false, { timeoutMs: 100 }).then(() => 'nothing'),
+    'nothing',
+  ],
+])('a signal that arrives while a timer ends the run is received by %s', async (_, code, result) => {
+  const worker = await activated(code);
+  const write = worker.memory.write.bind(worker.memory);
+  const late = [signal('go', { payload: 'payload' })];
+  worker.memory.write = async (key, given) => {
+    if (given.change.status === 'completed') await worker.deliver(...late.splice(0));
+    return write(key, given);
+  };
+  await worker.activate(100);
+
+  if (result === 'payload') await worker.activate();
+
+  expect((await worker.read()).record.result).toBe(result);
+});
+
+it('a worker that is shutting down caches no execution', async () => {
+  const executions = new ExecutionCache(1);
+  const worker = await activated((flow, work) => work('charge').then(() => flow.signal('go')), {
+    deps: { executions },
+  });
+  worker.state.activation!.drain();
+
+  await worker.finish('charge');
+
+  expect([(await worker.history()).at(-1), executions.take(KEY)]).toEqual(['command go', undefined]);
+});
+
+it('a worker does not continue its cached execution after another worker has advanced the run', async () => {
+  const executions = new ExecutionCache(1);
+  const worker = await activated((flow) => flow.signal('first').then(() => flow.signal('second')), {
+    deps: { executions },
+  });
+  const stale = executions.take(KEY)!;
+  await worker.send(signal('first'));
+  executions.put(KEY, stale.execution, stale.known.writeVersion);
+
+  await worker.send(signal('second'));
+
+  expect(await worker.status()).toBe('completed');
+});
+
+it.each([
+  ['wraps its function', false, 1],
+  ['replaces its function', true, 0],
+])(
+  'a stubbed step opens its transaction only if the stub needs it: the stub %s',
+  async (_, replacesFunction, count) => {
+    const reserveConnection = vi.fn(() => new Promise(ignore));
+    const deps = {
+      effectStores: { ttlMs: 1_000, reserveConnection },
+      stubFor: () => Object.assign(() => 'stubbed', { replacesFunction }),
+    };
+
+    await activated((_flow, work) => work('charge', { effects: { name: 'orders', open: ignore, begin: ignore } }), {
+      deps,
+    });
+
+    expect(reserveConnection).toHaveBeenCalledTimes(count);
+  },
+);
+
+it('a run that recovers from a crash starts no retry before a cancellation that is waiting', async () => {
+  const worker = await activated((flow, work) => flow.all([work('charge', RETRY), work('ship')]));
+  await worker.fail('charge');
+  await worker.crash();
+  await worker.deliver(CANCEL);
+
+  await worker.activate(100);
+
+  expect((await worker.history()).filter((entry) => entry === 'attempt charge')).toHaveLength(1);
+});
+
+it('changed code blocks a run at once, although its step is backing off after crashes', async () => {
+  let isChanged = false;
+  const worker = await activated((flow, work) =>
+    flow.all([work('charge'), flow.sleep(isChanged ? 'other' : 'nap', 50_000)]),
+  );
+  for (let crashes = 0; crashes < 2; crashes++) await worker.crash().then(() => worker.activate());
+  isChanged = true;
+
+  await worker.activate();
+
+  expect(await worker.status()).toBe('blocked');
+});
+
+it('a workflow times out exactly at its deadline while a step runs', async () => {
+  const worker = await activated(chargeThenShip, { options: { timeoutMs: 100 } });
+
+  await worker.advanceTo(100);
+
+  expect(worker.step('charge').signal.aborted).toBe(true);
 });

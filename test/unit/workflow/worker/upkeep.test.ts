@@ -2,6 +2,8 @@
 import { describe, expect, it, vi } from 'vitest';
 import { days } from '../../../../src/index.js';
 import { FakeClock } from '../../../../src/testing.js';
+import { recordKeyOf } from '../../../../src/workflow/records/record-kinds.js';
+import { createTimeoutExtensionEvent } from '../../../../src/workflow/records/timeout-extension.js';
 import { ControllerActivation } from '../../../../src/workflow/worker/controller-activation.js';
 import { reportExpiredEvents } from '../../../../src/workflow/worker/expired-events.js';
 import { purgeExpiredWorkflows } from '../../../../src/workflow/worker/retention.js';
@@ -10,7 +12,7 @@ import { WorkflowCountPoller } from '../../../../src/workflow/worker/workflow-co
 import { StrandedWorkflowMonitor } from '../../../../src/workflow/worker/stranded-workflow-monitor.js';
 import { ActivationScheduler } from '../../../../src/workflow/worker/activation-scheduler.js';
 import { AncestorCancellations } from '../../../../src/workflow/worker/running/ancestor-cancellations.js';
-import { KEY, begun, ignore, inboxOf } from '../../../support/workflow/manual-worker.js';
+import { KEY, begun, ignore, inboxOf, withState } from '../../../support/workflow/manual-worker.js';
 
 const yieldToEventLoop = async (): Promise<void> => undefined;
 
@@ -73,9 +75,10 @@ it('retention deletes the children of a completed parent, but not those of a run
   expect(runs.deleteEnded.mock.calls).toEqual([[{ name: 'bill', id: 'expired' }]]);
 });
 
-describe('an unused controller that has been idle for a day', () => {
+describe('an unused controller', () => {
   interface Pass {
     readonly inbox?: readonly object[];
+    readonly record?: object;
     readonly nextRunAt?: number;
     readonly guardsLastWrite?: boolean;
     readonly canDelete?: boolean;
@@ -83,8 +86,10 @@ describe('an unused controller that has been idle for a day', () => {
   }
 
   it.each<[string, Pass, boolean]>([
-    ['has nothing to do', {}, true],
+    ['has had nothing to do for a day', {}, true],
     ['has just read a command', { inbox: [{ seq: 1, payload: {} }] }, false],
+    ['had a pass just under a day ago', { record: { runStartedMs: 1 } }, false],
+    ['was created by a release that expects it to stay', { record: { seed: 'controller' } }, false],
     ['has a further pass', { nextRunAt: days(2) }, false],
     ['gets a command during its last write', { isCommandedMeanwhile: true }, false],
     ['has a store that could lose such a command', { guardsLastWrite: false }, false],
@@ -93,7 +98,7 @@ describe('an unused controller that has been idle for a day', () => {
     const { inbox = [], nextRunAt, guardsLastWrite = true, canDelete = true, isCommandedMeanwhile = false } = pass;
     const deleteEnded = vi.fn();
     const leases = {
-      acquire: async () => ({ record: { seed: 'deletable controller', runStartedMs: 0 }, inbox }),
+      acquire: async () => ({ record: { seed: 'deletable controller', runStartedMs: 0, ...pass.record }, inbox }),
       write: async (_key: unknown, { unlessNewEvent = false }) => ({
         released: !(unlessNewEvent && isCommandedMeanwhile),
       }),
@@ -239,4 +244,70 @@ describe('a direct wake-up', () => {
 
     expect(receive).not.toHaveBeenCalled();
   });
+});
+
+it('a worker retries a blocked workflow at its start, and not with every scan', async () => {
+  const records = { quiet: { runs: { listBlocked: async () => [{ ...KEY, status: 'blocked' }] } } };
+  const wake = vi.fn();
+  const deps = { records, clock: new FakeClock(), ownNames: [], workflowFor: () => ({}), wake };
+  const monitor = new StrandedWorkflowMonitor(deps as never, {} as never);
+
+  await monitor.check();
+  await monitor.check();
+
+  expect([wake.mock.calls.length, monitor.takeStartupRetry(KEY)]).toEqual([1, false]);
+});
+
+it('retention tells apart two parents that have the same id', async () => {
+  const children = ['order', 'refund'].map((name) => ({ id: name, endedMs: 1, parent: { name, id: 'a', run: 1 } }));
+  const runs = {
+    outlinePages: ({ status }: { status: string }) => [status === 'completed' ? children : []],
+    getOutline: async ({ name, id }: typeof KEY) =>
+      name === 'bill' ? { endedMs: 1 } : { name, id, run: 1, status: name === 'order' ? 'completed' : 'running' },
+    purge: async () => 0,
+    deleteEnded: vi.fn(),
+  };
+
+  await purgeExpiredWorkflows('bill', { runs, nowMs: 200, endedBeforeMs: 100, yieldToEventLoop } as never);
+
+  expect(runs.deleteEnded.mock.calls).toEqual([[{ name: 'bill', id: 'order' }]]);
+});
+
+it.each<[string, object, object | undefined, number, boolean]>([
+  ['has reached its deadline', {}, undefined, 1_000, true],
+  ['was cancelled', { isCancelled: true }, undefined, 1_000, false],
+  ['has ended', { isOver: true }, undefined, 1_000, false],
+  ['got more time for a pause of its own', { timeoutExtensionMs: 200 }, {}, 500, false],
+  ['got more time for a halted child', { timeoutExtensionMs: 200 }, { hasHaltedChild: true }, 500, true],
+])(
+  'a parent reads its children only if they can move its deadline: it %s',
+  async (_, state, extension, nowMs, isDue) => {
+    const execution = withState(
+      await begun((flow) => flow.child('bill', null), { options: { timeoutMs: 1_000 } }),
+      state,
+    );
+    const stored = { totalMs: 200, countedUntilMs: 400, isHeld: false, ...extension };
+    const inbox = inboxOf(execution.record, extension ? [createTimeoutExtensionEvent(stored, 'id')] : []);
+
+    const children = new HaltedChildren(
+      { execution, leased: { record: execution.record, inbox } } as never,
+      {} as never,
+    );
+
+    expect(children.isCheckDue(nowMs)).toBe(isDue);
+  },
+);
+
+it.each([
+  ['callbackKey', 1],
+  ['limiter', 0],
+] as const)('an expired event of a %s record gets %i warnings', async (kind, count) => {
+  const runs = {
+    takeExpiredSignals: async () => [{ key: recordKeyOf(kind, 'main', 'a'), eventId: 'e', name: 'paid' }],
+  };
+  const warn = vi.fn();
+
+  await reportExpiredEvents({ runs, nowMs: 0 } as never, { warn } as never);
+
+  expect(warn).toHaveBeenCalledTimes(count);
 });

@@ -250,3 +250,22 @@ it.each<[string, Code, number]>([
 
   expect(nextDeadlineMs(withState(await worker.replay(), { acceptsTimeout: false, canBeStopped: true }))).toBe(warnMs);
 });
+
+it('a stuck compensation does not stop the timeout', async () => {
+  const execution = await begun((_, work) => work('charge'), { options });
+  withState(execution.commands[0]!, { kind: 'compensate', attempt: { kind: 'stuck' } });
+
+  expect(extensionForHold(execution, inboxOf(RECORD, []), 500)).toBeUndefined();
+});
+
+it.each<[string, object, TestEvent[], number]>([
+  ['is cancelled, and has no timeout', {}, [CANCEL], Infinity],
+  ['is not cancelled', options, [], Infinity],
+  ['is cancelled, and has a long grace period', { ...options, graceMs: 100_000 }, [CANCEL], 101_000],
+])('no warning of overdue code is due for a run that %s', async (_, given, events, dueMs) => {
+  const code: Code = (flow, work) => flow.sleep('nap', 5_000).catch(() => work('cleanup'));
+  const worker = await activated((flow, work) => flow.scope('all', async () => code(flow, work)), { options: given });
+  await worker.send(...events);
+
+  expect(nextDeadlineMs(withState(await worker.replay(), { acceptsTimeout: false, canBeStopped: true }))).toBe(dueMs);
+});
