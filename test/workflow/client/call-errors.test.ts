@@ -192,3 +192,14 @@ it('a deletion succeeds if another caller purges the workflow while it waits for
 
   expect(await outcomeOf(deleting, seconds(11))).toBe(true);
 });
+
+it('a retry does not wait for the child of another parent, whose id its own child could not get', async () => {
+  const { workflows, start, outcomeOf } = await oneWorker([
+    define('order', (flow) => flow.child('main', null, { id: 'shared' })),
+    waiter,
+  ]);
+  for (const id of ['owner', 'late']) await start('order', id);
+
+  expect(await outcomeOf(workflows.retry('order', 'late'))).toBeUndefined();
+  expect(await workflows.describe('order', 'late')).toMatchObject({ retries: 1 });
+});

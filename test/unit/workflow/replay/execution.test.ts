@@ -1,5 +1,7 @@
 // The state of workflow code after an exact sequence of journal entries.
 import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { WorkflowError, workflowContract } from '../../../../src/workflow.js';
 import type { JournalEntry, KeptTurn, RunOrigin } from '../../../../src/core/records/workflow-journal.js';
 import { EMPTY_RELEASED_PLAN } from '../../../../src/workflow/rerun/released-turns.js';
 import { attempted, completed, failed, issued, marker, retried } from '../../../support/workflow/built-runs.js';
@@ -246,4 +248,29 @@ it('a cancellation lets a cleanup map run all its items, and takes effect afterw
 
   expect(stateOf(await after(code, ...entries))).toBe('waits for call');
   expect(stateOf(await after(code, ...entries, attempted(2), completed(2)))).toBe('cancelled');
+});
+
+it('a history of an older format receives the result of a child without a check, as it first did', async () => {
+  const part = workflowContract({ name: 'part', version: 1, input: z.null(), result: z.number() });
+  const execution = await replayed(
+    (flow) => flow.child(part, null),
+    [marker({ format: 3 }), completed(0, { value: 'many' })],
+  );
+
+  expect(stateOf(execution)).toBe('completed');
+});
+
+it('a signal handler that throws a cancellation ends a run that nobody has cancelled', async () => {
+  const code: Code = (flow) => {
+    flow.onSignal('stop', () => Promise.reject(new WorkflowError('WORKFLOW_CANCELLED', 'stopped')));
+    return flow.signal('go');
+  };
+
+  expect(stateOf(await after(code, marker({ note: { kind: 'signal', name: 'stop' } })))).toBe('cancelled');
+});
+
+it('a step fails instead of being retried once the deadline of its scope has passed', async () => {
+  const code: Code = (flow) => flow.scope('term', () => refundable(flow), { timeoutMs: 9 });
+
+  expect(stateOf(await after(code, attempted(1), completed(0), retried(1)))).toBe('failed');
 });
