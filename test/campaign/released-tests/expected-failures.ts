@@ -10,4 +10,31 @@ export interface ExpectedFailure {
   readonly wrongResult: string;
 }
 
-export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [];
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
+  {
+    file: 'test/dashboard/overview-api.test.ts',
+    test: 'is "Falling behind" while the backlog keeps growing',
+    wrongResult: 'A handler that deferred its messages on purpose was reported as falling behind.',
+  },
+  {
+    file: 'test/operations/status/backlog-and-buffers.test.ts',
+    test: 'shows a backlog that grows, and later one that shrinks',
+    wrongResult: 'A shrinking backlog was no problem, although its messages had waited for almost two minutes.',
+  },
+  {
+    file: 'test/operations/rehearse/rehearse.test.ts',
+    test: 'a waiting run keeps a patch needed',
+    wrongResult:
+      'A rehearsal said that a patch could be retired, although the retry of a failed run may still need it.',
+  },
+  {
+    file: 'test/cli/rehearse.long.test.ts',
+    test: 'the deploy script of a new project',
+    wrongResult: 'A new project deployed a release although the rehearsal had warned that it would harm waiting runs.',
+  },
+  {
+    file: 'test/unit/runtime/batch/batch-runner.test.ts',
+    test: 'a failure if the returned array is too short',
+    wrongResult: 'The logged error did not say that a filtered list of outcomes acknowledges failed messages.',
+  },
+];

@@ -24,6 +24,7 @@ const SOURCE_CHECKS = [
   ['test/workflow/store/upkeep.stores.test.ts', 'a record can be removed while a worker holds its lease'],
   ['test/handlers/lifecycle/option-pairs.long.test.ts', 'every option declared in the source'],
   ['test/unit/broker/scale.long.test.ts', 'steps'],
+  ['test/unit/core/base/errors-across-bundles.test.ts', "the other copy's class"],
 ] as const;
 
 export function checksSource({ file, test }: { readonly file: string; readonly test: string }): boolean {
