@@ -79,7 +79,10 @@ it('`retry --dry-run` previews the fork of a completed workflow, but not its ret
     code: 0,
     stdout: '{"name":"order","id":"done","repeats":"Finished work that may run again (1): step \\"pack\\"."}\n',
   });
-  expect(await run('retry order done --dry-run')).toMatchObject({ code: 1 });
+  expect(await run('retry order done --dry-run')).toMatchObject({
+    code: 1,
+    stderr: 'error: a completed workflow cannot be retried\n',
+  });
 });
 
 it('`show` mentions no further children of a workflow that has none', async () => {
@@ -105,6 +108,9 @@ it('`retry` stops if the workflow is replaced while the operator reads the warni
 
   stdin.end('y\n');
 
-  expect((await command.done).code).toBe(1);
+  expect(await command.done).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('was replaced by a new workflow'),
+  });
   expect(await fleet.workflows.describe('video', 'v')).toMatchObject({ status: 'failed', run: 1 });
 });

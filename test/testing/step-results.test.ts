@@ -282,7 +282,7 @@ test('watching results does not keep the loser of a race alive', async () => {
 });
 
 test('accepting changes leaves an unchanged value alone, although it would now get a placeholder', async () => {
-  const id = randomUUID();
+  const id = '3f2b8c1e-7a4d-4e9b-9c60-5d1f0a8e2b47';
   await runTest(reading('first'));
   writeFileSync(file, saved().replace('first', id));
   vi.stubEnv('PULSEWORK_ACCEPT_STEP_RESULTS', '1');

@@ -170,7 +170,7 @@ it('a later plugin sees the asynchronous context of its own message', async () =
   expect(seen).toEqual([0, 1, 2]);
 });
 
-it('hooks that keep giving way run together twice, and then one at a time', async () => {
+it('slow hooks run together for two attempts, and then one at a time', async () => {
   const world = new TransactionalWorld();
   const starts: string[] = [];
   const startMs = world.clock.now();

@@ -155,8 +155,10 @@ it('the id of a replayed output finds the original output too', async () => {
   await fleet.publish(orders, 'a');
   await replay({ handler: 'orders', again: true, replayId: 'fix' });
   const [replayed] = (await use((messages) => messages.find(undefined, { topic: 'bills' }))).messages;
+  const id = replayed!.properties['pulsework-message-id'];
+  expect(id).toContain('/replay/fix');
 
-  const { messages } = await use((each) => each.find(replayed!.properties['pulsework-message-id'], { topic: 'bills' }));
+  const { messages } = await use((each) => each.find(id, { topic: 'bills' }));
 
   expect(messages.map(({ payload }) => payload)).toEqual(['a', 'a']);
 });
@@ -178,13 +180,17 @@ it('an interrupted search does not call a message acknowledged, because it may h
   });
 });
 
-it.each(['', 'x'.repeat(5_000)])('a term that cannot be a workflow id is not sought in the store', async (term) => {
+it.each([
+  [0, 0],
+  [1, 1],
+  [5_000, 0],
+])('a term is sought in the store only if it can be a workflow id: %i characters', async (length, lookups) => {
   const { use } = await shop();
   const get = vi.fn(async () => undefined);
 
-  await use((messages) => messages.findWith({ definitions: [{ name: 'pay' } as never], get }, term, {}));
+  await use((messages) => messages.findWith({ definitions: [{ name: 'pay' } as never], get }, 'x'.repeat(length), {}));
 
-  expect(get).not.toHaveBeenCalled();
+  expect(get).toHaveBeenCalledTimes(lookups);
 });
 
 it('the newest messages of a topic show their dead letters', async () => {

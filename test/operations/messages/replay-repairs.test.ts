@@ -235,7 +235,7 @@ describe('a replay to a handler that feeds a trigger', () => {
     ['is the first', {}, []],
     ['may be repeated with "again"', { again: true }, [/:bills/]],
     ['continues another one', { continues: true }, [/:bills/]],
-  ])('and runs no message suggests the trigger only if outputs may exist: it %s', async (_, kind, next) => {
+  ])('suggests the trigger after an empty range only if outputs may exist: it %s', async (_, kind, next) => {
     const { replay } = await shop();
     const { position } = await replay({ handler: 'pricing', signal: AbortSignal.abort() });
 

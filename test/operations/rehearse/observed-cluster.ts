@@ -8,6 +8,7 @@ import type { LiveSubscription, LiveSubscriptions } from '../../../src/operation
 import { TopicTraffic } from '../../../src/operations/rehearse/base/topic-traffic.js';
 import { WorkflowHandlers } from '../../../src/operations/workflow-handlers.js';
 import { planStart } from '../../../src/runtime/plan/start-checks.js';
+import { closedAfterTest } from '../../support/closed-after-test.js';
 
 export const full = (name: string) => `persistent://public/default/${name}`;
 
@@ -38,7 +39,7 @@ export interface Cluster {
 }
 
 export async function observe({ release = {}, messages = {}, outputs, live }: Cluster) {
-  const transport = embedded();
+  const transport = closedAfterTest(embedded());
   const { broker } = transport;
   for (const [name, ids] of Object.entries(messages))
     for (const id of ids)

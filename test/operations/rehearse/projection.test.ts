@@ -120,7 +120,7 @@ describe('without the events of another run', () => {
     expect([voidFrom, execution.commands.length]).toEqual([1, 2]);
   });
 
-  test('an error that follows the use of such a result is no harm', async () => {
+  test('an error that follows the use of an unknown result is no harm', async () => {
     const projection = await projectionOf(async (flow) => {
       if ((await flow.step('fee', () => ({ cents: 0 }))).cents > 0) throw new TypeError('not free');
     });

@@ -75,7 +75,7 @@ describe('the idempotency records of finished messages', () => {
 
   test.each<[string, Situation, RegExp[]]>([
     ['are expected until their period ends', { messages: [['a', TTL_MS - 1]] }, [noRecord]],
-    ['are not expected from then on', { messages: [['a', TTL_MS]] }, []],
+    ['are not expected once their period has ended', { messages: [['a', TTL_MS]] }, []],
     [
       'are sought in a shared store on any transport',
       { messages: [['a', 0]], store: { name: 'postgres' }, transport: 'wire' },
@@ -93,7 +93,7 @@ describe('the idempotency records of finished messages', () => {
       [/1 recent duplicate .* came later than that/],
     ],
     [
-      'do not if the duplicate came within the period',
+      'show no problem if the duplicate came within the period',
       {
         messages: [
           ['a', 3_000],
@@ -144,6 +144,7 @@ describe('the message that a completed run has sent', () => {
     return { found, topics: broker.topics() };
   }
   const ID = 'workflow/order/a/0';
+  const claimCheck = { name: 'claim-check', onReceive: () => Buffer.from('5') };
   const filler = (missingBytes: number) => ' '.repeat(4 * 1024 * 1024 - missingBytes);
   const before = (prefix: string, missingBytes: number) => ({
     ...Object.fromEntries(ids(prefix, 4).map((id, index) => [id, filler(index === 0 ? missingBytes : 0)])),
@@ -158,21 +159,17 @@ describe('the message that a completed run has sent', () => {
       { value: { id: 2 ** 53 } },
     ],
     ['is kept within the first 16 MB of the workflow', () => before('workflow/order/b', 1), { value: 5 }],
-    ['is unknown beyond them', () => before('workflow/order/b', 0), undefined],
+    ['is unknown beyond the first 16 MB of the workflow', () => before('workflow/order/b', 0), undefined],
     ['is kept after any amount from other producers', () => before('workflow/refund/b', 0), { value: 5 }],
   ])('%s', async (_, payloads, expected) => {
     expect((await find(payloads())).found).toEqual(expected);
   });
 
   test('is restored by the plugins', async () => {
-    const claimCheck = { name: 'claim-check', onReceive: () => Buffer.from('5') };
-
     expect((await find({ [ID]: '"reference"' }, [claimCheck])).found).toEqual({ value: 5 });
   });
 
   test('is unknown if the client cannot read it, whatever a plugin makes of its bytes', async () => {
-    const claimCheck = { name: 'claim-check', onReceive: () => Buffer.from('5') };
-
     expect((await find({ [ID]: '1' }, [claimCheck], '1')).found).toBeUndefined();
   });
 
@@ -181,10 +178,10 @@ describe('the message that a completed run has sent', () => {
   });
 });
 
-describe('the timeout of a signal, which was 100 ms,', () => {
-  const wait = { kind: 'command', at: 0, atMs: 0, command: 'signal', name: 'go', dueMs: 100 };
-  const arrival = (atMs: number, at = 0) => ({ kind: 'completed', at, atMs });
+const wait = { kind: 'command', at: 0, atMs: 0, command: 'signal', name: 'go', dueMs: 100 };
+const arrival = (atMs: number, at = 0) => ({ kind: 'completed', at, atMs });
 
+describe('the timeout of a signal, which was 100 ms,', () => {
   test.each<[string, number | undefined, object[], number]>([
     ['is too short at 50 ms for a signal that took 51 ms', 50, [arrival(51)], 1],
     ['is enough at 50 ms for a signal that took as long', 50, [arrival(50)], 0],
@@ -221,15 +218,15 @@ describe('the timeout of a signal, which was 100 ms,', () => {
       { text: expect.stringMatching(/^would wait 1 ?s instead of 100 ?ms/) },
     ]);
   });
+});
 
-  test.each([
-    [90, 0],
-    [89, 1],
-  ])('leaves a run of 90 ms, for which a workflow timeout of %i ms has %i risks', (timeoutMs, risks) => {
-    expect(findShortTimeout([snapshotOf([wait, arrival(90), { kind: 'ended', atMs: 500 }])], timeoutMs)).toHaveLength(
-      risks,
-    );
-  });
+test.each([
+  [90, 0],
+  [89, 1],
+])('a workflow timeout is too short only if a run took longer: %i ms for a run of 90 ms', (timeoutMs, risks) => {
+  expect(findShortTimeout([snapshotOf([wait, arrival(90), { kind: 'ended', atMs: 500 }])], timeoutMs)).toHaveLength(
+    risks,
+  );
 });
 
 test('a changed default names the runs that have the latest one, and passes over an input that is now rejected', async () => {
@@ -249,7 +246,7 @@ test('a changed default names the runs that have the latest one, and passes over
   ]);
 });
 
-test('a stored value does not fit a schema merely because that is optional', async () => {
+test('an optional schema still rejects a stored value of another type', async () => {
   expect(await findSchemaProblem({ source: 'the input', schema: z.string().optional(), value: 5 })).toMatch(/string/);
 });
 

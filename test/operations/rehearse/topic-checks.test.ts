@@ -121,7 +121,7 @@ test.each<[string, Cluster, boolean]>([
   ['the topics are not known', { live: { hasStatistics: false } }, true],
   ['there are too many topics to read', { live: { topics: ids('topic', 201).map(full) } }, true],
   ['none of 200 topics has a message from it', { live: { topics: ids('topic', 200).map(full) } }, false],
-])('whether a handler may have published if %s', async (_, cluster, expected) => {
+])('a handler counts as a producer unless a search rules that out: %s', async (_, cluster, expected) => {
   expect(await mayHavePublished('render', await observe({ outputs: { render: [] }, ...cluster }))).toBe(expected);
 });
 
@@ -134,7 +134,7 @@ test.each<[string, Cluster['live'], RegExp[]]>([
   ['has a subscription of another application', { all: [subscribed('checks', 'check')] }, []],
   ['cannot be seen without statistics', { hasStatistics: false }, []],
   ['may be among the topics that were not read', { unreadTopicCount: 1 }, []],
-])('a remote step whose topic %s', async (_, live, findings) => {
+])('a remote step is reported only if it certainly has no consumer: its topic %s', async (_, live, findings) => {
   expectTexts(unansweredStepFindings({ checks: 'the request' }, await observe({ live })), findings);
 });
 
@@ -182,7 +182,7 @@ describe('a busy topic that loses its consumer', () => {
     expect(await findingOf(subscribed('pages', 'index', 'index:pages'), release)).toMatchObject(move);
   });
 
-  test('is a warning without a name of its own if the moving subscription is idle', async () => {
+  test('is a warning without an `acceptName` if the moving subscription is idle', async () => {
     const finding = await findingOf(idle, moved);
 
     expect([finding?.status, finding?.acceptName]).toEqual(['warning', undefined]);

@@ -182,38 +182,26 @@ describe('a signal for a run that the replay id began', () => {
   });
 });
 
+/** Returns what a replay at the time 100 does with a message that has these fields. */
+async function selectionOf(fields: object) {
+  const { broker, inspection } = await observe({ release: { handlers: [handler('index', 'pages')] } });
+  const id = await broker.publish('pages', { payload: null, properties: {} });
+  Object.assign(inspection, { clock: new FakeClock(100) });
+  const options = { handler: 'index', since: new Date(0) };
+  const selector = new MessageSelector(inspection, options, () => undefined, undefined);
+  const [selection] = await selector.select({ id, properties: {}, ...fields } as never);
+  return selection;
+}
+
 it.each([
   [0, 'deliver'],
   [1, 'skip'],
 ])('without acknowledgements, a delayed message is replayed only if it is due: in %i ms', async (dueInMs, kind) => {
-  const { broker, inspection } = await observe({ release: { handlers: [handler('index', 'pages')] } });
-  const id = await broker.publish('pages', { payload: null, properties: {} });
-  Object.assign(inspection, { clock: { now: () => 100 } });
-  const selector = new MessageSelector(
-    inspection,
-    { handler: 'index', since: new Date(0) },
-    () => undefined,
-    undefined,
-  );
-
-  const [selection] = await selector.select({ id, properties: {}, deliverAtMs: 100 + dueInMs } as never);
-
-  expect(selection.kind).toBe(kind);
+  expect((await selectionOf({ deliverAtMs: 100 + dueInMs })).kind).toBe(kind);
 });
 
 it('a replay skips a message whose schema version was deleted', async () => {
-  const { broker, inspection } = await observe({ release: { handlers: [handler('index', 'pages')] } });
-  const id = await broker.publish('pages', { payload: null, properties: {} });
-  const selector = new MessageSelector(
-    inspection,
-    { handler: 'index', since: new Date(0) },
-    () => undefined,
-    undefined,
-  );
-
-  const [selection] = await selector.select({ id, properties: {}, schemaVersion: '7', connection: 1 } as never);
-
-  expect(selection).toEqual({ kind: 'skip', reason: 'cannot be read' });
+  expect(await selectionOf({ schemaVersion: '7', connection: 1 })).toEqual({ kind: 'skip', reason: 'cannot be read' });
 });
 
 it('a replay counts every replaced run, but lists only as many as it can compare', () => {

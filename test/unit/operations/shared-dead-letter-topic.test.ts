@@ -1,11 +1,12 @@
 // Each subscription of a shared dead letter topic has a copy of a letter that belongs to no handler. It is listed once.
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
 import { defineHandler, seconds, success } from '../../../src/index.js';
 import { LetterBrowser } from '../../../src/operations/dead-letters/browsing/letter-browser.js';
 import { LetterIndex } from '../../../src/operations/dead-letters/browsing/letter-index.js';
 import { planStart } from '../../../src/runtime/plan/start-checks.js';
 import { FakeClock } from '../../../src/testing.js';
+import { closedAfterTest } from '../../support/closed-after-test.js';
 
 const TOPIC = 'persistent://public/default/failed';
 
@@ -18,8 +19,7 @@ function createBrowser() {
   );
   for (const name of ['a', 'b', 'c']) broker.createSubscription(TOPIC, name);
   const plan = planStart({ transport, handlers });
-  const browser = new LetterBrowser(() => plan);
-  onTestFinished(() => browser.close());
+  const browser = closedAfterTest(new LetterBrowser(() => plan));
   async function run<T>(work: Promise<T>): Promise<T> {
     const state = { hasEnded: false };
     void Promise.allSettled([work]).then(() => (state.hasEnded = true));
@@ -162,7 +162,9 @@ describe('the index of one subscription', () => {
 });
 
 it('the list is not complete if the dead letter topics cannot be found', async () => {
-  const transport = Object.assign(embedded(), { listTopics: () => Promise.reject(new Error('no answer')) });
+  const transport = Object.assign(closedAfterTest(embedded()), {
+    listTopics: () => Promise.reject(new Error('no answer')),
+  });
   const handler = defineHandler({
     name: 'a',
     source: { pattern: /orders-.*/ },
@@ -170,8 +172,9 @@ it('the list is not complete if the dead letter topics cannot be found', async (
     handle: () => success(),
   });
   const plan = planStart({ transport, handlers: [handler] });
+  const browser = closedAfterTest(new LetterBrowser(() => plan));
 
-  expect((await new LetterBrowser(() => plan).listGroups(undefined, 0, 10)).status).toMatchObject({
+  expect((await browser.listGroups(undefined, 0, 10)).status).toMatchObject({
     isComplete: false,
     problems: ['Cannot list the dead letter topics: no answer'],
   });

@@ -1,7 +1,8 @@
 // How `pulsework status` combines the reports of workers with what it reads from the broker and the store.
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { embedded } from '../../../src/embedded.js';
 import { defineHandler, minutes, seconds, success } from '../../../src/index.js';
@@ -138,6 +139,12 @@ describe('the remote readings', () => {
     return typeof member === 'function' ? member.bind(target) : member;
   }
 
+  function storeInMissingFolder() {
+    const folder = mkdtempSync(join(tmpdir(), 'pulsework-status-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    return sqliteWorkflowStore({ path: join(folder, 'missing', 'workflows.db') });
+  }
+
   it.each([
     ['with', true, ['charge']],
     ['without', false, []],
@@ -159,7 +166,7 @@ describe('the remote readings', () => {
 
   it.each([
     ["is in a worker's memory", memoryWorkflowStore],
-    ['does not exist yet', () => sqliteWorkflowStore({ path: join(tmpdir(), 'pulsework-missing', 'workflows.db') })],
+    ['does not exist yet', storeInMissingFolder],
   ])('skip a workflow store that %s', async (_, createStore) => {
     const config = { workflows: { store: createStore(), definitions: [settle] } };
 

@@ -196,7 +196,7 @@ describe('the warning before a retry', () => {
   );
 });
 
-it('the details of a run list the results of its steps, but not those of its children or signals', async () => {
+it('the details of a run list the results of its steps, but not those of its children', async () => {
   const { fleet } = await withOrder(async (flow) => [await flow.child(part, 'done'), await flow.step('pack', () => 1)]);
 
   expect(runDetailsOf(await fleet.workflows.history('order', 'a'), []).stepResults).toEqual([

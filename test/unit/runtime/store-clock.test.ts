@@ -103,5 +103,5 @@ it("the clock asks for the store's time every ten seconds, however often it is r
   await clock.sync();
   for (let step = 0; step < 5; step++) await time.advanceBy(5_000).then(() => clock.now());
 
-  expect([...new Set(askedAtMs)]).toEqual([0, 10_000, 20_000]);
+  expect(askedAtMs).toEqual([0, 10_000, 20_000]);
 });

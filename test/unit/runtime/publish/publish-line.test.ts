@@ -37,7 +37,7 @@ describe('a line of messages', () => {
     expect([turns[3].leave(), clock.pendingTimers]).toEqual([false, []]);
   });
 
-  it('postpones all messages behind a hook that keeps the next one waiting for five seconds', async () => {
+  it('postpones a message after five seconds behind a slow hook, although a later one has left', async () => {
     const { clock, turns, states, next } = createLine();
     next(turns[1]);
     turns[3].leave();
@@ -102,7 +102,7 @@ describe('a hook that proceeds after another one gave way', () => {
     [1_001, 999, true],
     [1_000, 0, false],
     [5_000, 1_000, false],
-  ])('held up for %i ms and %i ms later, suggests a lock: %s', async (heldUpMs, handoverMs, expected) => {
+  ])('after waiting %i ms, and then %i ms more, suggests a lock: %s', async (heldUpMs, handoverMs, expected) => {
     expect((await afterHandover(heldUpMs, handoverMs)).locks.suspectsLock).toBe(expected);
   });
 

@@ -121,7 +121,7 @@ describe('a question on a second connection', () => {
     ['finds the statement', [{}], 1, true],
     ['does not find the statement', [], 1, false],
     ['lacks the process id', [{}], null, false],
-  ])('allows a cancel request only on evidence, when it %s', async (_, rows, processID, isSafe) => {
+  ])('allows a cancel request only if it finds the statement: it %s', async (_, rows, processID, isSafe) => {
     const server = new ScriptedServer();
     server.answer(FIND_CANCELLABLE, rows);
     const client = Object.assign(await server.pool.connect(), { processID });
@@ -142,9 +142,9 @@ describe('a question on a second connection', () => {
   });
 
   it.each([
-    ['a replica that never saw it', '22023', true],
-    ['any other error', '53200', false],
-  ])('about a transaction tells whether it has ended after %s', async (_, code, hasEnded) => {
+    ['is a replica that never saw it', '22023', true],
+    ['fails for another reason', '53200', false],
+  ])('takes a transaction as ended only if the server does not know it: the server %s', async (_, code, hasEnded) => {
     const server = new ScriptedServer();
     server.answer('txid_status', serverError(code));
 

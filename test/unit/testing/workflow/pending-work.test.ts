@@ -12,7 +12,7 @@ const order = (fields: object) => ({ name: 'order', id: 'a', version: 1, created
 const storeWith = (running: readonly object[], inbox: readonly object[] = []) =>
   ({ list: async () => running, inbox: async () => inbox }) as never;
 
-describe('at the time 100, a running workflow', () => {
+describe('at the time 100, a running workflow has a pending timer only if that is still ahead:', () => {
   it.each<[string, object, object[], boolean]>([
     ['has its timeout ahead', { timeoutMs: 101 }, [], true],
     ['has reached its timeout', { timeoutMs: 100 }, [], false],
@@ -23,12 +23,12 @@ describe('at the time 100, a running workflow', () => {
     ['is past its timeout, and wakes for another reason', { timeoutMs: 50, wakeMs: 101 }, [{ name: 'paid' }], false],
     ['has no timeout to extend', { wakeMs: 101 }, [EXTENSION], false],
     ['has a version that this worker lacks', { version: 2, timeoutMs: 101 }, [], false],
-  ])('that %s is judged by its timers', async (_, fields, inbox, hasTimer) => {
+  ])('it %s', async (_, fields, inbox, hasTimer) => {
     expect(await hasPendingTimer(storeWith([order(fields)], inbox), WORKFLOWS, 100)).toBe(hasTimer);
   });
 });
 
-describe('only the test can move on a workflow', () => {
+describe('a workflow waits only for input from the test', () => {
   const [signal, child] = [{ command: 'signal' }, { command: 'child' }];
   const childThat = (wait: object) => order({ id: 'c', parent: { name: 'order', id: 'a' }, waits: [wait] });
 
@@ -40,7 +40,7 @@ describe('only the test can move on a workflow', () => {
     ['has a timeout of its own', false, { waits: [signal], timeoutMs: 1 }, []],
     ['waits for a step', false, { waits: [{ command: 'step' }] }, []],
     ['waits for a child that has yet to start', false, { waits: [child] }, []],
-  ])('that %s: %s', async (_, expected, fields, running) => {
+  ])('if it %s: %s', async (_, expected, fields, running) => {
     expect(await waitsOnlyForInput(storeWith(running), WORKFLOWS, order(fields) as never)).toBe(expected);
   });
 });

@@ -13,7 +13,7 @@ import {
   startSubscription,
   textOf,
 } from '../../../../support/fakes/scripted-consumer.js';
-import { sectionOf } from '../../../../support/fakes/wire-server.js';
+import { sectionOf, type WireServer } from '../../../../support/fakes/wire-server.js';
 import { reconnected, start } from './wire-consumer-kit.js';
 
 /** Chunk `chunkId` of `pieces`, the message called `uuid`. */
@@ -34,6 +34,12 @@ const ABC = ['aa', 'bbb', 'c'] as const;
 const abc = (index: number, more?: Partial<MessageMetadata>, uuid = 'u'): Buffer => chunk(uuid, ABC, index, more);
 const entries = (ids: readonly { readonly entryId: number }[] | undefined) => ids?.map(({ entryId }) => entryId);
 
+/** Later commands may arrive in the same packet, so the request is not always the last command. */
+async function commandBeforeRedelivery(server: WireServer) {
+  const request = await server.command('REDELIVER_UNACKNOWLEDGED_MESSAGES');
+  return server.received[server.received.findIndex(({ body }) => body === request) - 1];
+}
+
 describe('a chunked message', () => {
   it('gets a permit for each chunk and a spare one before it is requested again on Shared', async () => {
     const { deliver, subscription, server } = await startSubscription();
@@ -41,8 +47,7 @@ describe('a chunked message', () => {
 
     await subscription.redeliver([(await subscription.receive(never))!.id]);
 
-    await server.command('REDELIVER_UNACKNOWLEDGED_MESSAGES');
-    expect(server.received.at(-2)).toMatchObject({ name: 'FLOW', body: { messagePermits: 4 } });
+    expect(await commandBeforeRedelivery(server)).toMatchObject({ name: 'FLOW', body: { messagePermits: 4 } });
   });
 
   it('makes later redeliveries of small messages get permits too', async () => {
@@ -600,12 +605,11 @@ it('ids with and without firstChunk identify the same message', () => {
 });
 
 it('the redelivery of a chunked message gets a permit for each chunk, even if those exceed the prefetch', async () => {
-  const { deliver, subscription, server } = await startSubscription({ type: 'shared', prefetch: 1 });
+  const { deliver, subscription, server } = await start({ type: 'shared', prefetch: 1 });
   const pieces = Array.from({ length: 150 }, () => 'x');
   pieces.forEach((_, index) => deliver(index, chunk('u', pieces, index)));
 
   await subscription.redeliver([(await subscription.receive(never))!.id]);
 
-  await server.command('REDELIVER_UNACKNOWLEDGED_MESSAGES');
-  expect(server.received.at(-2)).toMatchObject({ name: 'FLOW', body: { messagePermits: 151 } });
+  expect(await commandBeforeRedelivery(server)).toMatchObject({ name: 'FLOW', body: { messagePermits: 151 } });
 });
