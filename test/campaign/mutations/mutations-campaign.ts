@@ -15,7 +15,7 @@ import { VitestRuns } from './vitest-runs.js';
 
 const DEFAULT_COUNT = 30;
 const MAX_SURVIVING_SHARE = 1 / 4;
-const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 let candidates: readonly Mutant[] = [];
 let copy: CheckoutCopy | undefined;
@@ -33,10 +33,11 @@ export const mutationsCampaign: Campaign = {
     if (!/^([1-9]\d*)?$/.test(count)) return `--count needs a whole number of 1 or more, got "${count}"`;
     if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status !== 0)
       return `this clone does not contain commit ${commit}`;
-    const parts = filter.split(',');
+    // An empty text would select every file.
+    const parts = filter === '' ? [''] : filter.split(',').filter((part) => part !== '');
     candidates = changedMutants(ROOT, commit).filter(({ path }) => parts.some((part) => path.includes(part)));
     if (candidates.length === 0) return `no condition has changed since ${commit} in the selected files`;
-    for (const signal of SIGNALS) process.once(signal, stopBySignal);
+    for (const signal of SIGNALS) process.on(signal, stopBySignal);
     copy = new CheckoutCopy(ROOT);
     vitest = new VitestRuns(copy);
     return undefined;
@@ -67,5 +68,7 @@ function cleanUp(): void {
 /** Vitest has its own process group, which a Ctrl-C in the terminal does not reach. */
 function stopBySignal(signal: NodeJS.Signals): void {
   cleanUp();
+  // Only now, because npm forwards a second copy of the signal, which would end the cleanup halfway.
+  process.off(signal, stopBySignal);
   process.kill(process.pid, signal);
 }
