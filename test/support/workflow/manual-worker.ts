@@ -49,6 +49,8 @@ export const PAUSE: TestEvent = createOperatorEvent('pause', 'pause');
 /** The state of a retry that has yet to receive its kept results. */
 export const HAS_KEPT_RESULTS = { resultsFromEarlierRun: { isActive: true, nextEntry: () => undefined } };
 export const IS_BLOCKED = { problem: new Error('blocked') };
+/** The options of a step whose first failure holds the run. */
+export const HOLD = { onExhausted: 'hold', redelivery: { maxDeliveries: 1 } };
 
 const NEVER_MS = 2 ** 40;
 export const ignore = (): undefined => undefined;
@@ -202,6 +204,7 @@ export async function manualWorker(code: Code, setup: Setup = {}) {
     clock,
     memory,
     calls,
+    logs,
     replaced,
     options,
     workflow,

@@ -8,6 +8,8 @@ import { builtRun } from './built-runs.js';
 
 export type Code = (flow: ExtendedFlow) => Promise<unknown>;
 
+export const work: Code = (flow) => flow.step('work', () => 1);
+
 export async function replayed(code: Code, journal: readonly JournalEntry[], options: object = {}): Promise<Execution> {
   const workflow = { name: 'job', options: { version: 1, ...options }, method: () => Promise.resolve(code) };
   const { record } = builtRun('running', [], [], { input: null, runStartedMs: 0 });

@@ -9,6 +9,7 @@ import { oneWorker } from '../../support/workflow/one-worker.js';
 type Code = (flow: FullFlow) => Promise<unknown>;
 
 const step = (flow: FullFlow, name: string, options = {}) => flow.step(name, () => 1, options);
+const described = (kind: string, names: string[]) => names.map((name) => `${kind} "${name}"`);
 const ship: Code = (flow) => flow.step('ship', () => poison('down'));
 const shipAndRelease: Code = (flow) => withCleanup(ship(flow), () => step(flow, 'release'));
 
@@ -36,9 +37,11 @@ it.each([
   ['pack', ['pack', 'release'], []],
 ])('a retry from %s repeats %j, and suspects the cleanup %j', async (from, repeats, cleanup) => {
   const { preview } = await failedAfter((flow) => step(flow, 'lock').then(() => step(flow, 'pack')));
-  const described = (names: string[]) => names.map((name) => `step "${name}"`);
 
-  expect(await preview(from)).toMatchObject({ repeats: described(repeats), cleanup: described(cleanup) });
+  expect(await preview(from)).toMatchObject({
+    repeats: described('step', repeats),
+    cleanup: described('step', cleanup),
+  });
 });
 
 it('a retry that keeps no work has no cleanup to suspect', async () => {
@@ -108,18 +111,17 @@ describe('a fork from the first step', () => {
     [true, [], ['note', 'late']],
   ])('(with signals: %s) waits for %j, and has %j earlier than the original', async (withSignals, awaited, early) => {
     const { workflows } = await signalled();
-    const described = (names: string[]) => names.map((name) => `signal "${name}"`);
 
     expect(await workflows.previewRerun('main', 'a', { kind: 'fork', from: 'begin', withSignals })).toMatchObject({
-      awaited: described(awaited),
-      earlySignals: described(early),
+      awaited: described('signal', awaited),
+      earlySignals: described('signal', early),
     });
   });
 
   it.each([
-    ['is running', false, ['spare']],
-    ['has completed', true, []],
-  ])('receives the unread signals only of an original that needs them: it %s', async (_, hasEnded, names) => {
+    ['is running', false, true],
+    ['has completed', true, false],
+  ])('receives the unread signals only of an original that needs them: it %s', async (_, hasEnded, isReceived) => {
     const { workflows, store, outcomeOf } = await oneWorker([
       main((flow) => step(flow, 'begin').then(() => flow.signal('end'))),
     ]);
@@ -127,8 +129,8 @@ describe('a fork from the first step', () => {
     await outcomeOf(handle.signal('spare'));
     if (hasEnded) await outcomeOf(handle.signal('end'));
     await outcomeOf(workflows.fork('main', 'a', { id: 'b', from: 'begin', withSignals: true }));
-    const fork = await store.read({ name: 'main', id: 'b' });
+    const { inbox, journal } = (await store.read({ name: 'main', id: 'b' }))!;
 
-    expect(JSON.stringify([fork?.inbox, fork?.journal]).match(/spare/)?.slice(0, 1) ?? []).toEqual(names);
+    expect(JSON.stringify([inbox, journal]).includes('spare')).toBe(isReceived);
   });
 });

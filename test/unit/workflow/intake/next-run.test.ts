@@ -102,7 +102,7 @@ it('a signal with a start is one request for the next run', () => {
   expect(requestsForNextRun(run, 'after-end')).toMatchObject([{ eventId: 'a' }]);
 });
 
-it('a start does not wait for a next run if its workflow is deleted during the question', async () => {
+it('a start does not wait for a next run if its workflow is deleted during the check', async () => {
   const { store, records } = await memoryRecords();
   await store.restore!(builtRun('running', [], [CANCEL, start('a')]));
   store.read = async () => undefined;
@@ -147,11 +147,14 @@ it.each([
   ['has joined a run that goes on', [start('a')], undefined, false],
   ['has just begun its run', [start('a')], startRequestId('a'), true],
   ['has been consumed', [CANCEL], undefined, false],
-])('a start that %s is told whether its signals belong to the next run', async (_, events, startId, expected) => {
-  const { deps } = await stored(builtRun('running', [], events, startId === undefined ? {} : { startId }));
+])(
+  'the signals of a start belong to the next run only if the start begins that run: it %s',
+  async (_, events, startId, expected) => {
+    const { deps } = await stored(builtRun('running', [], events, startId === undefined ? {} : { startId }));
 
-  expect(await awaitsNextRun(JOB, startRequestId('a'), deps)).toBe(expected);
-});
+    expect(await awaitsNextRun(JOB, startRequestId('a'), deps)).toBe(expected);
+  },
+);
 
 describe('the unread signals of flow.collect', () => {
   const COLLECT = [issued(0, 'signal', 'item', { awaits: 'batch' }), issued(1, 'signal', 'x', { awaits: 'condition' })];
@@ -183,7 +186,7 @@ describe('the unread signals of flow.collect', () => {
       [item],
       [undefined],
     ],
-  ])('have the right input for a next run if %s', (_, status, end, signals, inputs) => {
+  ])('get the old input only if a next run will follow: %s', (_, status, end, signals, inputs) => {
     const run = builtRun(status, [...COLLECT, ...end], [], { input: 'old', startId: 'first' });
 
     expect(withStartsForCollected(signals, run).map(({ start }) => start?.input)).toEqual(inputs);

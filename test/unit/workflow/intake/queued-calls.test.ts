@@ -46,12 +46,15 @@ it.each([
   ['an event of another service', { pulseworkCallId: undefined }, 2_000, false],
   ['a termination', { kind: 'terminate' }, 2_000, false],
   ['a resumption', { kind: 'resume' }, 2_000, false],
-])('a worker learns from %s whether it has missed an outage', async (_, fields, ageMs, isOutage) => {
-  const { calls, clock } = await twoProcesses();
-  calls.onTopicEvent('job', { ...CALL, ...fields } as never, clock.now() - ageMs);
+])(
+  'a worker infers a missed outage only from a late call that would have been queued: %s',
+  async (_, fields, ageMs, isOutage) => {
+    const { calls, clock } = await twoProcesses();
+    calls.onTopicEvent('job', { ...CALL, ...fields } as never, clock.now() - ageMs);
 
-  expect(calls.mayExistFor(JOB)).toBe(isOutage);
-});
+    expect(calls.mayExistFor(JOB)).toBe(isOutage);
+  },
+);
 
 it('a late call from a known outage does not prolong that outage', async () => {
   const { calls, clock, recover } = await twoProcesses();
@@ -75,7 +78,10 @@ it('the start of a worker delays only the work that was due before it', async ()
   ]);
 });
 
-it.each(['calls', 'other'] as const)('the wait ends when "%s" receives the barrier', async (receiver) => {
+it.each([
+  ['the same process', 'calls'],
+  ['another process', 'other'],
+] as const)('the wait ends when %s receives the barrier', async (_, receiver) => {
   const world = await twoProcesses();
   await world.recover();
   expect(await world.check()).toBe(20);
@@ -101,20 +107,23 @@ it.each([
 it.each([
   ['the outage', 0, 1],
   ['after the outage', 1, 0],
-])('a worker that still stores events from %s decides whether the others wait', async (_, afterMs, count) => {
-  const { other, clock, store, recover, check, barriers } = await twoProcesses();
-  await Promise.all([recover(), recover(other)]);
-  const publishedMs = clock.now() + afterMs;
-  await clock.advanceBy(minutes(5));
-  const append = vi.spyOn(store, 'append');
-  for (let repeat = 0; repeat < 3; repeat++)
-    other.onTopicEvent('job', { ...CALL, pulseworkCallId: undefined }, publishedMs);
-  await clock.advanceBy(0);
-  expect(append).toHaveBeenCalledTimes(count);
-  await check();
+])(
+  'the other workers wait only while one still stores events from the outage: its events are from %s',
+  async (_, afterMs, count) => {
+    const { other, clock, store, recover, check, barriers } = await twoProcesses();
+    await Promise.all([recover(), recover(other)]);
+    const publishedMs = clock.now() + afterMs;
+    await clock.advanceBy(minutes(5));
+    const append = vi.spyOn(store, 'append');
+    for (let repeat = 0; repeat < 3; repeat++)
+      other.onTopicEvent('job', { ...CALL, pulseworkCallId: undefined }, publishedMs);
+    await clock.advanceBy(0);
+    expect(append).toHaveBeenCalledTimes(count);
+    await check();
 
-  expect(barriers).toHaveLength(count);
-});
+    expect(barriers).toHaveLength(count);
+  },
+);
 
 it('no barrier is sent while the store is still down', async () => {
   const { calls, store, barriers } = await twoProcesses();

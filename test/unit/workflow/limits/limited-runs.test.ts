@@ -12,16 +12,19 @@ const JOB = { name: 'job', id: 'a' };
 it.each([
   [true, 2],
   [false, 1],
-])('a sample of running workflows shows a deployed version (newest first: %s)', async (listsNewestFirst, version) => {
-  const { store, records, clock } = await memoryRecords({ capabilities: { listsNewestFirst } });
-  for (let n = 0; n < 100; n++) {
-    const record = storedRecord('job', n, { status: 'running', version: n < 50 ? 1 : 2 });
-    await store.restore!({ record, journal: [], inbox: [] });
-  }
-  const runs = new LimitedRuns('job', { records, clock, workflowFor: () => undefined } as never);
+])(
+  'a version counts as deployed only if the sample of running workflows has it (newest first: %s)',
+  async (listsNewestFirst, version) => {
+    const { store, records, clock } = await memoryRecords({ capabilities: { listsNewestFirst } });
+    for (let n = 0; n < 100; n++) {
+      const record = storedRecord('job', n, { status: 'running', version: n < 50 ? 1 : 2 });
+      await store.restore!({ record, journal: [], inbox: [] });
+    }
+    const runs = new LimitedRuns('job', { records, clock, workflowFor: () => undefined } as never);
 
-  expect([await runs.isDeployed(version), await runs.isDeployed(3 - version)]).toEqual([true, false]);
-});
+    expect([await runs.isDeployed(version), await runs.isDeployed(3 - version)]).toEqual([true, false]);
+  },
+);
 
 it('each revocation of a permit is stored, but none while the workflow is running', async () => {
   const { records, start, lease } = await memoryRecords();

@@ -183,7 +183,7 @@ it.each([
   },
 );
 
-it('an event is reported as missed only if it differs from the answer that the last callback took', async () => {
+it('an event counts as missed if it repeats an answer while a new callback waits, or if it has no value', async () => {
   const { key, add, records } = await waiting();
   await add('answer');
   await key.take(event('answer'), FIRST);

@@ -5,10 +5,9 @@ import { WorkflowError, workflowContract } from '../../../../src/workflow.js';
 import type { JournalEntry, KeptTurn, RunOrigin } from '../../../../src/core/records/workflow-journal.js';
 import { EMPTY_RELEASED_PLAN } from '../../../../src/workflow/rerun/released-turns.js';
 import { attempted, completed, failed, issued, marker, retried } from '../../../support/workflow/built-runs.js';
-import { replayed, stateOf, type Code } from '../../../support/workflow/replayed-code.js';
+import { replayed, stateOf, work, type Code } from '../../../support/workflow/replayed-code.js';
 
 const CANCELLED: JournalEntry = { kind: 'cancelled', atMs: 0, isRepeatable: true };
-const work: Code = (flow) => flow.step('work', () => 1);
 const refundable: Code = (flow) => flow.step('work', () => 1, { compensate: () => 0 });
 const afterCancellation =
   (next: Code): Code =>
@@ -16,11 +15,15 @@ const afterCancellation =
     flow.signal('go').catch(() => next(flow));
 const after = (code: Code, ...entries: JournalEntry[]) => replayed(code, [marker(), ...entries]);
 
-it.each<[Code, string]>([
-  [(flow) => flow.signal('go'), 'the workflow code has ended'],
-  [(flow) => Promise.all([flow.signal('go'), flow.signal('paid')]), 'the workflow code waits for something else'],
-])('a missing step is reported with what the code does instead (%#)', async (code, instead) => {
-  const waits = [issued(0, 'signal', 'go'), ...(instead.includes('waits') ? [issued(1, 'signal', 'paid')] : [])];
+it.each<[string, Code, string[]]>([
+  ['the workflow code has ended', (flow) => flow.signal('go'), ['go']],
+  [
+    'the workflow code waits for something else',
+    (flow) => Promise.all([flow.signal('go'), flow.signal('paid')]),
+    ['go', 'paid'],
+  ],
+])('the error for a missing step says that %s', async (instead, code, signals) => {
+  const waits = signals.map((name, at) => issued(at, 'signal', name));
   const execution = await after(code, ...waits, completed(0), issued(waits.length, 'step', 'work'));
 
   expect(stateOf(execution)).toContain(`the history has step "work", but ${instead}`);

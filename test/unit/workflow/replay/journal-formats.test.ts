@@ -4,13 +4,12 @@ import { z } from 'zod';
 import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
 import { annotate } from '../../../../src/workflow/replay/new-entries.js';
 import { attempted, completed, failed, issued, marker, retried } from '../../../support/workflow/built-runs.js';
-import { replayed, stateOf, type Code } from '../../../support/workflow/replayed-code.js';
+import { replayed, stateOf, work, type Code } from '../../../support/workflow/replayed-code.js';
 
 const CANCELLED: JournalEntry = { kind: 'cancelled', atMs: 0 };
 const RUNNING = [issued(0, 'step', 'work'), attempted(0)];
 const WAITING = [issued(0, 'signal', 'go')];
 const ignore = (): undefined => undefined;
-const work: Code = (flow) => flow.step('work', () => 1);
 
 /** Format 1 has no marker. */
 const inFormat = (format: number, entries: JournalEntry[]) =>

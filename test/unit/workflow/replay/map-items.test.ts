@@ -28,11 +28,14 @@ it.each<[string, unknown, unknown, number, RegExp | undefined]>([
   ['an object in a shorter list', { a: 1 }, { a: 1 }, 2, /has 3 items .* the code has 2/],
   ['an object that has become a string', { a: 1 }, 'x', 3, undefined],
   ['a string that has become an object', 'x', { a: 1 }, 3, undefined],
-])('a replay judges the result for %s', (_, before, after, itemCount, problem) => {
-  const found = findListChange(stepFor(after, itemCount), record(stepFor(before), completed(0)));
+])(
+  'a replay reports a changed list only if a result may belong to another item: %s',
+  (_, before, after, itemCount, problem) => {
+    const found = findListChange(stepFor(after, itemCount), record(stepFor(before), completed(0)));
 
-  expect(found).toEqual(problem && expect.stringMatching(problem));
-});
+    expect(found).toEqual(problem && expect.stringMatching(problem));
+  },
+);
 
 it('a retry may shorten the list, but not a replay, and not so that it keeps the result of another item', () => {
   const start = record(startOf(3), completed(0));
@@ -48,11 +51,14 @@ it.each<[string, unknown, unknown, string, boolean]>([
   ['another name', 'a.pdf', 'b.txt', 'b', false],
   ['a number', 1, 1, 'b', true],
   ['the id in a retry', 'a.pdf', 'a.pdf', 'a', true],
-])('a kept result belongs to an item with %s only if the item is the same', (_, before, after, id, isSame) => {
-  const kept = { ...record(stepFor(before), completed(0)), keptMs: 0 };
+])(
+  'a fork or retry keeps a result only for the same item, apart from the workflow id: the item has %s',
+  (_, before, after, id, isSame) => {
+    const kept = { ...record(stepFor(before), completed(0)), keptMs: 0 };
 
-  expect(findListChange(stepFor(after), record(stepFor(after), kept, id, 'a')) === undefined).toBe(isSame);
-});
+    expect(findListChange(stepFor(after), record(stepFor(after), kept, id, 'a')) === undefined).toBe(isSame);
+  },
+);
 
 it.each([
   ['failed', 'declined'],

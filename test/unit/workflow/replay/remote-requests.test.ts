@@ -39,7 +39,7 @@ it.each<[string, Event[], number]>([
   ['a renewal is unanswered', [renewal(1, 0), timedOut(100), sent(2, 110), timedOut(210), sent(3, 220)], 900],
   ['the renewal was answered', [renewal(1, 0), refused(100), sent(2, 110), timedOut(210), sent(3, 220)], 320],
   ['a renewal was followed by a crash', [refused(0), refused(0), renewal(3, 0), sent(4, 50)], 900],
-])('an attempt times out at the right time if %s', (_, events, dueMs) => {
+])('only the last attempt waits for an unanswered renewal to expire: %s', (_, events, dueMs) => {
   expect(stepAfter(events).dueMs).toBe(dueMs);
 });
 
@@ -65,27 +65,35 @@ it.each<[string, Event[], number]>([
 it.each([
   ['a timeout', timedOut(100), true],
   ['a failure', refused(100), false],
-])('after %s, the receipt of an attempt says whether its handler may still run', (_, end, hasBegun) => {
-  const step = stepAfter([sent(1, 0)]);
-  step.requests.onReceipt({ at: 0, attempt: 1 });
-  step.onAttemptFailed(end);
-  expect(step.hasBegun).toBe(hasBegun);
-  step.requests.onReceipt({ at: 0, attempt: 1, isAnswered: true });
+])(
+  'a handler that has sent a receipt may still run only until it answers: its attempt ends with %s',
+  (_, end, hasBegun) => {
+    const step = stepAfter([sent(1, 0)]);
+    step.requests.onReceipt({ at: 0, attempt: 1 });
+    step.onAttemptFailed(end);
+    expect(step.hasBegun).toBe(hasBegun);
+    step.requests.onReceipt({ at: 0, attempt: 1, isAnswered: true });
 
-  expect(step.hasBegun).toBe(false);
-});
+    expect(step.hasBegun).toBe(false);
+  },
+);
 
 it.each<[string, Event[], BuiltStep, boolean, number | undefined]>([
   ['timed out', [sent(1, 0, { expiresMs: 100 }), timedOut(100)], COMPENSATED, true, 200],
   ['was refused', [sent(1, 0), refused(100)], COMPENSATED, false, undefined],
   ['has no compensation', [sent(1, 0), timedOut(100)], {}, false, undefined],
   ['was never sent', [], COMPENSATED, false, undefined],
-  ['had begun before a retry', [], COMPENSATED, true, undefined],
-])('a stopped step that %s waits only for a reply that it must compensate', (title, events, options, waits, dueMs) => {
+])('a stopped step that %s waits only for a reply that it must compensate', (_, events, options, waits, dueMs) => {
   const step = stepAfter(events, options);
-  if (title.includes('retry')) step.keptKey = { key: 'k', requests: [], hasBegun: true };
 
   expect([step.expectLateReply(), step.dueMs]).toEqual([waits, dueMs]);
+});
+
+it('a stopped step whose handler had begun before a retry waits for its reply without a due time', () => {
+  const step = stepAfter([], COMPENSATED);
+  step.keptKey = { key: 'k', requests: [], hasBegun: true };
+
+  expect([step.expectLateReply(), step.dueMs]).toEqual([true, undefined]);
 });
 
 it('a stopped step asks again only after it has waited in vain for a handler that has begun', () => {

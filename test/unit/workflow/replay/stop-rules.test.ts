@@ -87,12 +87,12 @@ it('a run that returns awaits its steps and children, but not the result of anot
 });
 
 it.each([
-  ['a local step', {}, true],
-  ['a local step in format 3', { format: 3 }, true],
-  ['a remote step', REMOTE, true],
-  ['a remote step in format 3', { ...REMOTE, format: 3 }, false],
-  ['a rerun', RERUN, false],
-])('a stop decides whether %s has further attempts', (_, options, isCancelled) => {
+  ['a local step', true, {}],
+  ['a local step in format 3', true, { format: 3 }],
+  ['a remote step', true, REMOTE],
+  ['a remote step in format 3', false, { ...REMOTE, format: 3 }],
+  ['a rerun', false, RERUN],
+])('a stop cancels the further attempts of %s: %s', (_, isCancelled, options) => {
   const step = running(options);
   step.onStopped();
 
@@ -103,7 +103,7 @@ it.each([
   ['a rerun that holds the run', RERUN, undefined, 'ready'],
   ['a rerun whose commit is unknown', RERUN, 'STORE_COMMIT_UNKNOWN', 'stuck'],
   ['any other step that holds the run', COMPENSATED, undefined, 'stuck'],
-])('a stop decides whether %s is tried again', (_, options, code, state) => {
+])('a stop retries a stuck step only if it is a rerun that is safe to repeat: %s', (_, options, code, state) => {
   const step = running(options);
   step.onStuck({ ...DECLINED, code });
   step.onStopped();

@@ -22,17 +22,25 @@ it.each([
   ['has been queued for over 15 minutes', 'type', minutes(15) + 1, 1],
   ['began its latest run 15 minutes ago', 'type', minutes(15), 0],
   ['waits for something else', undefined, minutes(20), 0],
-])('an old workflow that %s decides whether its queue is reported', async (_, limiter, ageMs, count) => {
-  const { clock, stalls, monitor } = monitored();
-  const { store, records } = await memoryRecords();
-  await clock.advanceBy(minutes(5));
-  const waits = [{ command: 'signal', name: 'limit', limiter }] as const;
-  const record = storedRecord('job', 1, { status: 'running', createdMs: 0, runStartedMs: clock.now() - ageMs, waits });
-  await store.restore!({ record, journal: [], inbox: [] });
-  await monitor.checkQueues(['job'], 'oldest', records);
+])(
+  'a queue is reported only if a run has waited in it for over 15 minutes: an old workflow %s',
+  async (_, limiter, ageMs, count) => {
+    const { clock, stalls, monitor } = monitored();
+    const { store, records } = await memoryRecords();
+    await clock.advanceBy(minutes(5));
+    const waits = [{ command: 'signal', name: 'limit', limiter }] as const;
+    const record = storedRecord('job', 1, {
+      status: 'running',
+      createdMs: 0,
+      runStartedMs: clock.now() - ageMs,
+      waits,
+    });
+    await store.restore!({ record, journal: [], inbox: [] });
+    await monitor.checkQueues(['job'], 'oldest', records);
 
-  expect(stalls.size).toBe(count);
-});
+    expect(stalls.size).toBe(count);
+  },
+);
 
 it.each([
   [1_000, 0],

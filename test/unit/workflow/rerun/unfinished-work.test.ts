@@ -44,7 +44,7 @@ describe('the idempotency key of a step', () => {
   });
 
   it('depends on the seed, except in the first journal format', () => {
-    const keysIn = (format: number) => new Set(['x', 'y'].map((seed) => keyAfter([sent], format, { seed })?.key)).size;
+    const keysIn = (format: number) => new Set(['x', 'y'].map((seed) => keyAfter([sent], format, { seed })!.key)).size;
 
     expect([keysIn(1), keysIn(2)]).toEqual([1, 2]);
   });
@@ -64,7 +64,7 @@ describe('the idempotency key of a step', () => {
     ['has had its receipt taken back', [receipt(), receipt({ isAnswered: true })], undefined],
     ['runs beside a step that has failed', [receipt(), retried(1)], true],
     ['has a receipt for its second attempt', [retried(0), receipt({ attempt: 2 })], true],
-  ])('that %s says whether a handler may still run', (_, entries, hasBegun) => {
+  ])('that %s is marked as begun only if a handler may still run', (_, entries, hasBegun) => {
     expect(keyAfter([sent, ...entries])?.hasBegun).toBe(hasBegun);
   });
 
@@ -135,7 +135,7 @@ describe('the sleep that a retry continues', () => {
     ['is a retry that had passed it', [RETRY, sleep(0, { place: 7, dueMs: 50 }), completed(0)], undefined],
     ['is a retry that had corrected its duration', [RETRY, sleep(0, { place: 7 })], own(7)],
     ['is a retry that had taken another path', [RETRY, sleep(0)], own(0)],
-  ])('is found if the run %s', (_, journal, expected) => {
+  ])('is only one that was still open at the stop: the run %s', (_, journal, expected) => {
     expect(findOpenSleep({ journal }, placeOf)).toEqual(expected);
   });
 });

@@ -17,6 +17,6 @@ it.each<[string, unknown, unknown, string[]]>([
   ['an undeclared field in a list', { lines: [{}] }, { lines: [{ client: 'x' }] }, ['lines.0.client']],
   ['a string that replaces an object', { mode: {} }, { mode: 'x' }, ['mode']],
   ['a default in an instance', { id: 'a' }, { $instance: { fields: { id: 'a', mode: 'fast' } } }, []],
-])('%s is judged by where it comes from', (_, stored, value, paths) => {
+])('only an added string that may be a secret is reported: %s', (_, stored, value, paths) => {
   expect(findRecordedSecrets({ value }, stored, Order)).toEqual(paths);
 });

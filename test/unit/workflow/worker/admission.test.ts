@@ -122,13 +122,13 @@ describe('a run with a start time of 1,000 ms', () => {
   });
 });
 
-it.each<[number, object, string]>([
-  [100, {}, 'running'],
-  [101, {}, 'blocked'],
-  [101, { workflowFor: ignore }, 'blocked'],
+it.each<[number, string, object, string]>([
+  [100, 'has', {}, 'running'],
+  [101, 'has', {}, 'blocked'],
+  [101, 'lacks', { workflowFor: ignore }, 'blocked'],
 ])(
-  'a journal of %i bytes that was not loaded blocks the run only above the limit of 100 bytes: %j',
-  async (omittedJournalBytes, deps, status) => {
+  'a journal of %i bytes that was not loaded blocks the run only above the limit of 100 bytes, if the worker %s its version',
+  async (omittedJournalBytes, _, deps, status) => {
     const worker = await manualWorker(forever, { deps, limits: { maxLoadedBytes: 100, maxTriedBytes: 0 } });
     worker.replaced.acquired = { omittedJournalBytes };
 
@@ -181,9 +181,9 @@ it('a run is due at once if its type is resumed while it is being parked', async
 
 describe('a blocked run', () => {
   it.each([
-    [signal('go'), 0],
-    [CANCEL, 1],
-  ])('that receives %j warns that it cannot be cancelled %i times', async (event, count) => {
+    ['a signal', signal('go'), 0],
+    ['a cancellation', CANCEL, 1],
+  ])('warns that it cannot be cancelled only after a cancellation: it receives %s', async (_, event, count) => {
     const worker = await activated((flow) => flow.sleep('', 1));
 
     await worker.send(event);

@@ -15,6 +15,7 @@ import {
   replyTimeoutEntry,
 } from '../../../../src/workflow/worker/commands/remote-steps.js';
 import { ActivationLog } from '../../../../src/workflow/worker/leased/activation-log.js';
+import { DECLINED as error } from '../../../support/workflow/built-runs.js';
 import {
   HAS_KEPT_RESULTS,
   IS_BLOCKED,
@@ -27,7 +28,6 @@ import {
   type Code,
 } from '../../../support/workflow/manual-worker.js';
 
-const error = { name: 'Error', message: 'declined' };
 const STOPPED = { stopReason: new Error('its scope was cancelled') };
 const KEPT_KEY = { key: 'kept', requests: [{ run: 77, at: 5 }] };
 

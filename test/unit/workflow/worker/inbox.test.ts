@@ -175,11 +175,14 @@ describe('a cancellation', () => {
     ['signal', signal('go'), undefined],
     ['update', createUpdateEvent('add', 'update/1'), undefined],
     ['resume', RESUME, 2],
-  ])('behind a %s comes first only if it may overtake messages', (_, before, seq) => {
-    const inbox = inboxOf(RECORD, [before, CANCEL]);
+  ])(
+    'overtakes an earlier signal or update only if that is allowed, and any other event always: %s',
+    (_, before, seq) => {
+      const inbox = inboxOf(RECORD, [before, CANCEL]);
 
-    expect([false, true].map((overtakesMessages) => inbox.firstCancelSeq({ overtakesMessages }))).toEqual([seq, 2]);
-  });
+      expect([false, true].map((overtakesMessages) => inbox.firstCancelSeq({ overtakesMessages }))).toEqual([seq, 2]);
+    },
+  );
 });
 
 describe('the schema of a signal', () => {
@@ -192,11 +195,14 @@ describe('the schema of a signal', () => {
     ['another version had accepted the signal', declared, 2, 4, true],
     ['it belongs to a single wait', ofWait, 1, 4, true],
     ['each replay would parse the signal again', declared, 1, 3, true],
-  ])('now rejects a payload, and %s', async (_, schema, version, format, isDropped) => {
-    const execution = await begun(forever, { format, options: { signals: { go: declared, never: declared } } });
+  ])(
+    'drops a payload that it now rejects, unless the earlier acceptance still counts: %s',
+    async (_, schema, version, format, isDropped) => {
+      const execution = await begun(forever, { format, options: { signals: { go: declared, never: declared } } });
 
-    expect('problem' in (await parseSignal(accepted(version), schema, execution))).toBe(isDropped);
-  });
+      expect('problem' in (await parseSignal(accepted(version), schema, execution))).toBe(isDropped);
+    },
+  );
 
   it.each([
     ['its own trigger', { kind: 'signal', signal: 'go', topic: { schema: ofWait } }, ofWait, 1],
@@ -370,10 +376,10 @@ describe('the next run', () => {
 });
 
 it.each([
-  [[PAUSE], true],
-  [[PAUSE, RESUME], false],
-  [[RESUME, PAUSE], true],
-])('the later of a pause and a resume decides whether a workflow is paused: %j', (events, isPaused) => {
+  ['a pause', true, [PAUSE]],
+  ['a pause and a resume', false, [PAUSE, RESUME]],
+  ['a resume and a pause', true, [RESUME, PAUSE]],
+])('after %s, a workflow is paused: %s', (_, isPaused, events) => {
   expect(inboxOf(RECORD, events).isPaused).toBe(isPaused);
 });
 

@@ -55,11 +55,11 @@ describe('before its code starts', () => {
 
 describe('at a deadline of 100 ms', () => {
   it.each([
-    ['a signal from 99 ms comes first', 99, 'any', {}, 'event'],
-    ['a signal from 100 ms is too late', 100, 'any', {}, 'deadline'],
-    ['a caller that wants only a stop gets no signal', 99, 'stop', {}, 'deadline'],
-  ] as const)('%s', async (_, atMs, wanted, state, kind) => {
-    const execution = withState(await begun((flow) => flow.signal('go'), TIMED), state);
+    ['a signal from 99 ms comes first', 99, 'any', 'event'],
+    ['a signal from 100 ms is too late', 100, 'any', 'deadline'],
+    ['a caller that wants only a stop gets no signal', 99, 'stop', 'deadline'],
+  ] as const)('%s', async (_, atMs, wanted, kind) => {
+    const execution = await begun((flow) => flow.signal('go'), TIMED);
 
     expect(
       (await takeNextInput(execution, inboxOf(execution.record, [signal('go', { atMs })]), at(100), wanted))?.kind,

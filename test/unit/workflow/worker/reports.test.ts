@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { fixedBackoff, poison } from '../../../../src/index.js';
 import {
   CANCEL,
+  HOLD,
   KEY,
   PAUSE,
   TERMINATE,
@@ -15,7 +16,6 @@ import {
   type TestEvent,
 } from '../../../support/workflow/manual-worker.js';
 
-const HOLD = { onExhausted: 'hold', redelivery: { maxDeliveries: 1 } };
 const charge: Code = (_, work) => work('charge');
 const remote: Code = (flow) => flow.step('charge', { topic: 'charges', input: 1 });
 const childEnded = (end: object = {}): TestEvent => ({ kind: 'child-ended', payload: { run: 1, at: 0, ...end } });
@@ -57,13 +57,11 @@ describe('the log', () => {
       ['ended open operations'],
     ],
   ])('%s', async (_, code, events, lines) => {
-    const logged: string[] = [];
-    const log = (line: string): void => void logged.push(line);
-    const worker = await activated(code, { deps: { logger: { debug: ignore, info: log, warn: log, error: log } } });
+    const worker = await activated(code);
 
     if (events.length > 0) await worker.send(...events);
 
-    expect(logged).toEqual(lines.map((line): unknown => expect.stringContaining(line)));
+    expect(worker.logs).toEqual(lines.map((line): unknown => expect.stringContaining(line)));
   });
 
   it('lists no operations for a cancellation that came before the start', async () => {
@@ -86,10 +84,10 @@ describe('the log', () => {
     expect(worker.countLogs('stuck: a step has used up its attempts')).toBe(1);
   });
 
-  it('does not speak of a timeout if a run without one is blocked', async () => {
+  it('has only one line for a blocked run without a timeout', async () => {
     const worker = await activated((flow) => flow.sleep('', 1));
 
-    expect([worker.countLogs(''), worker.countLogs('is blocked')]).toEqual([1, 1]);
+    expect(worker.logs).toEqual([expect.stringContaining('is blocked')]);
   });
 
   it.each([
@@ -125,26 +123,23 @@ describe('the stored wait of a step', () => {
   });
 });
 
-it.each<[string, number | undefined, TestEvent[], number]>([
-  ['workflow', undefined, [PAUSE], 100],
-  ['workflow', 50, [PAUSE], 50],
-  ['type', 150, [], 150],
-])(
-  'a paused %s, in a type paused at %s ms, shows when the first pause began',
-  async (scope, typeMs, events, sinceMs) => {
-    const pausedTypes = { has: () => typeMs !== undefined, sinceMs: () => typeMs, refresh: ignore };
-    const worker = await manualWorker(forever, { deps: { pausedTypes } });
-    await worker.advanceTo(100);
-    await worker.deliver(...events);
+it.each<[string, string, number | undefined, TestEvent[], number]>([
+  ['the workflow', 'workflow', undefined, [PAUSE], 100],
+  ['the type, and then of the workflow', 'workflow', 50, [PAUSE], 50],
+  ['the type', 'type', 150, [], 150],
+])('after a pause of %s, the record shows when the first pause began', async (_, scope, typeMs, events, sinceMs) => {
+  const pausedTypes = { has: () => typeMs !== undefined, sinceMs: () => typeMs, refresh: ignore };
+  const worker = await manualWorker(forever, { deps: { pausedTypes } });
+  await worker.advanceTo(100);
+  await worker.deliver(...events);
 
-    await worker.activate(200);
+  await worker.activate(200);
 
-    expect((await worker.read()).record.error).toMatchObject({
-      message: `paused until the ${scope} is resumed`,
-      fields: { sinceMs },
-    });
-  },
-);
+  expect((await worker.read()).record.error).toMatchObject({
+    message: `paused until the ${scope} is resumed`,
+    fields: { sinceMs },
+  });
+});
 
 it('a listener hears that a run waits only once the worker has released it', async () => {
   const kinds: string[] = [];

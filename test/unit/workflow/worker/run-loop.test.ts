@@ -100,7 +100,10 @@ describe('a run that is blocked while a step runs', () => {
     expect((await worker.history()).at(-1)).toBe('attempt-failed ship');
   });
 
-  it.each([{}, STRICT])('stores the result of the step, and stays blocked: %j', async (setup) => {
+  it.each<[string, Setup]>([
+    ['on a worker', {}],
+    ['in a strict test', STRICT],
+  ])('stores the result of the step, and stays blocked %s', async (_, setup) => {
     const worker = await blocked(setup);
 
     await worker.finish('charge');
@@ -141,7 +144,7 @@ describe('a step that has crashed two workers', () => {
     return worker;
   }
 
-  it('is logged once for its backoff, even if another wait ends at the same time', async () => {
+  it('is logged once for its backoff, and again if the stored wait is a sleep with the same due time', async () => {
     const worker = await crashed();
     await worker.activate();
     expect(worker.countLogs('backing off')).toBe(1);
@@ -252,6 +255,7 @@ describe('code that never waits', () => {
     await release();
 
     expect(await worker.status()).toBe('cancelled');
+    expect(worker.calls.filter((call) => call === 'write').length).toBeGreaterThan(1);
   });
 });
 
@@ -339,7 +343,7 @@ describe('a child that is run 900 ms late', () => {
     );
   });
 
-  it('does not wait if it was blocked, and so not late through an outage', async () => {
+  it('does not wait if it is late because it was blocked', async () => {
     expect(await (await late(retrying, 2_000, [], { status: 'blocked' })).history()).toContain('completed charge');
   });
 
@@ -400,7 +404,7 @@ it.each<[string, Code, number]>([
 it.each<[string, (worker: ManualWorker) => unknown, number]>([
   ['nothing has changed', ignore, 1],
   ['the run has begun again with the same seed', ({ replaced }) => (replaced.record.runStartedMs = 1), 2],
-  ['another worker has written to the run', ({ replaced }) => (replaced.record.seed = 'other'), 2],
+  ['a run with another seed has taken the id', ({ replaced }) => (replaced.record.seed = 'other'), 2],
 ])('a worker continues its cached execution only if that is current: %s', async (_, change, replayCount) => {
   const code = vi.fn<Code>((flow) => flow.signal('go'));
   const worker = await activated(code, { deps: { executions: new ExecutionCache(1) } });
@@ -523,26 +527,29 @@ it.each<[string, Code, string]>([
     },
     'payload',
   ],
-  ['no sleep with its name', (flow) => flow.sleep('go', 100).then(() => 'nothing'), 'nothing'],
+  ['a sleep with its name', (flow) => flow.sleep('go', 100).then(() => 'nothing'), 'nothing'],
   [
-    'no condition with its name',
+    'a condition with its name',
     (flow) => flow.condition('go', () => false, { timeoutMs: 100 }).then(() => 'nothing'),
     'nothing',
   ],
-])('a signal that arrives while a timer ends the run is received by %s', async (_, code, result) => {
-  const worker = await activated(code);
-  const write = worker.memory.write.bind(worker.memory);
-  const late = [signal('go', { payload: 'payload' })];
-  worker.memory.write = async (key, given) => {
-    if (given.change.status === 'completed') await worker.deliver(...late.splice(0));
-    return write(key, given);
-  };
-  await worker.activate(100);
+])(
+  'a signal that arrives while a timer ends the run counts only if the code listens for it: the code has %s',
+  async (_, code, result) => {
+    const worker = await activated(code);
+    const write = worker.memory.write.bind(worker.memory);
+    const late = [signal('go', { payload: 'payload' })];
+    worker.memory.write = async (key, given) => {
+      if (given.change.status === 'completed') await worker.deliver(...late.splice(0));
+      return write(key, given);
+    };
+    await worker.activate(100);
 
-  if (result === 'payload') await worker.activate();
+    if (result === 'payload') await worker.activate();
 
-  expect((await worker.read()).record.result).toBe(result);
-});
+    expect((await worker.read()).record.result).toBe(result);
+  },
+);
 
 it('a worker that is shutting down caches no execution', async () => {
   const executions = new ExecutionCache(1);
@@ -607,9 +614,22 @@ it('changed code blocks a run at once, although its step is backing off after cr
     flow.all([work('charge'), flow.sleep(isChanged ? 'other' : 'nap', 50_000)]),
   );
   for (let crashes = 0; crashes < 2; crashes++) await worker.crash().then(() => worker.activate());
+  expect([await worker.status(), worker.countLogs('backing off')]).toEqual(['running', 1]);
   isChanged = true;
 
   await worker.activate();
+
+  expect(await worker.status()).toBe('blocked');
+});
+
+it('a bug that a cancellation reveals blocks a run at once, although its step is backing off after crashes', async () => {
+  const worker = await activated((flow, work) =>
+    flow.all([work('charge', { compensate: ignore }), flow.signal('go').catch(() => flow.sleep('', 1))]),
+  );
+  for (let crashes = 0; crashes < 2; crashes++) await worker.crash().then(() => worker.activate());
+  expect([await worker.status(), worker.countLogs('backing off')]).toEqual(['running', 1]);
+
+  await worker.send(CANCEL);
 
   expect(await worker.status()).toBe('blocked');
 });

@@ -148,7 +148,7 @@ describe('a retry', () => {
     [2 * MIB - 1, 0],
     [2 * MIB, 1],
   ])(
-    'stores the %i bytes that it has copied, and moves to a newer format, %i times before the next page',
+    "stores a step's copied chunks early, in a newer format, only from 2 MiB on: it has copied %i bytes",
     async (bytes, count) => {
       const run = await retried([pageOf(bytes), [chunk('last')]]);
 
@@ -165,13 +165,16 @@ describe('a retry', () => {
   it.each([
     [2 * MIB - 1, 0],
     [2 * MIB, 1],
-  ])('stores the %i bytes of one step %i times before it copies the next, in its old format', async (bytes, count) => {
-    const run = await retried([pageOf(bytes), [chunk('last', '1/1')]]);
+  ])(
+    'stores the chunks of one step before it copies the next, in its old format, only from 2 MiB on: %i bytes',
+    async (bytes, count) => {
+      const run = await retried([pageOf(bytes), [chunk('last', '1/1')]]);
 
-    await run.keep(0).then(() => run.keep(1));
+      await run.keep(0).then(() => run.keep(1));
 
-    expect([run.host.write.mock.calls.length, run.countNewFormatMarkers()]).toEqual([count, 0]);
-  });
+      expect([run.host.write.mock.calls.length, run.countNewFormatMarkers()]).toEqual([count, 0]);
+    },
+  );
 
   it('does not give a new step the chunks of the workflow code', async () => {
     const run = await retried([[chunk('of the code', '1/workflow')]], { step: undefined, place: undefined });

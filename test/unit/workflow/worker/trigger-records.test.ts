@@ -1,13 +1,12 @@
 // When a worker deletes the trigger record of a version that was rolled back.
 import { expect, it, vi } from 'vitest';
 import { days, hours } from '../../../../src/index.js';
-import type { WorkflowStore } from '../../../../src/ports/workflow-store.js';
 import { FakeClock } from '../../../../src/testing.js';
-import { memoryWorkflowStore } from '../../../../src/workflow.js';
 import { triggerControllersOf, triggerRecordKey } from '../../../../src/workflow/intake/trigger-forwarding.js';
 import { WorkflowRecords } from '../../../../src/workflow/records/workflow-records.js';
 import { StoreUpkeep } from '../../../../src/workflow/worker/store-upkeep.js';
 import { ignore } from '../../../support/workflow/manual-worker.js';
+import { memoryRecords } from '../../../support/workflow/memory-records.js';
 
 const RECORD = triggerRecordKey('main', 2);
 
@@ -17,9 +16,8 @@ it.each<[string, number, object, boolean]>([
   ['is in a store that cannot delete', hours(2), { delete: undefined }, false],
   ['was not deleted by the store', hours(2), { delete: async () => false }, false],
 ])('a forwarded message is reported as deleted only if it is: its version %s', async (_, nowMs, methods, isDeleted) => {
-  const [clock, memory, warn] = [new FakeClock(0), memoryWorkflowStore(), vi.fn()];
-  await memory.open();
-  const store: WorkflowStore = Object.assign(memory, methods);
+  const [clock, warn] = [new FakeClock(0), vi.fn()];
+  const { store } = await memoryRecords(methods);
   const records = WorkflowRecords.of(store, { clock });
   const controllers = triggerControllersOf(records);
   await controllers.registerForVersion(RECORD, 2, { fingerprints: {}, idFunctions: {} });
@@ -42,5 +40,5 @@ it.each<[string, number, object, boolean]>([
   expect(warn.mock.calls).toEqual(
     isDeleted ? [[expect.stringContaining('messages deleted'), { workflow: 'main', version: 2, count: 1 }]] : [],
   );
-  expect((await memory.get(RECORD)) === undefined).toBe(isDeleted);
+  expect((await store.get(RECORD)) === undefined).toBe(isDeleted);
 });

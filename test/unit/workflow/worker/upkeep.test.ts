@@ -1,6 +1,7 @@
 // The background work of a worker, at its limits and in races with other workers.
 import { describe, expect, it, vi } from 'vitest';
 import { days } from '../../../../src/index.js';
+import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
 import { FakeClock } from '../../../../src/testing.js';
 import { recordKeyOf } from '../../../../src/workflow/records/record-kinds.js';
 import { createTimeoutExtensionEvent } from '../../../../src/workflow/records/timeout-extension.js';
@@ -13,20 +14,46 @@ import { StrandedWorkflowMonitor } from '../../../../src/workflow/worker/strande
 import { ActivationScheduler } from '../../../../src/workflow/worker/activation-scheduler.js';
 import { AncestorCancellations } from '../../../../src/workflow/worker/running/ancestor-cancellations.js';
 import { KEY, begun, ignore, inboxOf, withState } from '../../../support/workflow/manual-worker.js';
+import { memoryRecords } from '../../../support/workflow/memory-records.js';
+import { storedRecord } from '../../../support/workflow/stored-workflows.js';
 
 const yieldToEventLoop = async (): Promise<void> => undefined;
 
+/** The workflows are created in this order. Each is a "bill" that completed at 10 ms, unless its fields differ. */
+async function storeOf(...workflows: Partial<WorkflowRecord>[]) {
+  const { store, records } = await memoryRecords();
+  const restore = (fields: Partial<WorkflowRecord>, n = 0) => {
+    const record = storedRecord('bill', n, { createdMs: n, runStartedMs: n, endedMs: 10, ...fields });
+    return store.restore!({ record, journal: [], inbox: [] });
+  };
+  for (const [n, fields] of workflows.entries()) await restore(fields, n);
+  return {
+    store,
+    records,
+    restore,
+    /** @returns the ids of the remaining bills */
+    purgeBills: async () => {
+      await purgeExpiredWorkflows('bill', { runs: records.runs, nowMs: 200, endedBeforeMs: 100, yieldToEventLoop });
+      return (await records.runs.listOutlines({ name: 'bill', limit: 10 })).map(({ id }) => id).toSorted();
+    },
+  };
+}
+
+const RUNNING = { status: 'running', endedMs: undefined } as const;
+const BLOCKED = { ...KEY, status: 'blocked', endedMs: undefined } as const;
+const childOf = (id: string, name: string, parentId: string) => ({ id, parent: { name, id: parentId, run: 1, at: 0 } });
+
 it.each([
-  [100, { name: 'order', id: 'a' }],
-  [1, undefined],
-])('each of %i + 1 expired signals is reported, with the workflow %j', async (count, key) => {
-  const expired = Array.from({ length: count + 1 }, (_, i) => ({ key, eventId: `paid/${i}`, name: 'paid' }));
+  [101, 'fill more than a page', { name: 'order', id: 'a' }],
+  [2, 'name no workflow', undefined],
+])('each of %i expired signals is reported, although they %s', async (count, _, key) => {
+  const expired = Array.from({ length: count }, (_, i) => ({ key, eventId: `paid/${i}`, name: 'paid' }));
   const runs = { takeExpiredSignals: async (_: number, limit: number) => expired.splice(0, limit) };
   const warn = vi.fn();
 
   await reportExpiredEvents({ runs, nowMs: 0, yieldToEventLoop } as never, { warn } as never);
 
-  expect(warn).toHaveBeenCalledTimes(count + 1);
+  expect(warn).toHaveBeenCalledTimes(count);
 });
 
 it.each([
@@ -54,25 +81,22 @@ it.each([
 );
 
 it('retention deletes the children of a completed parent, but not those of a running one or a new run with their id', async () => {
-  const childOf = (id: string, parent: string) => ({ id, endedMs: 1, parent: { name: 'order', id: parent, run: 1 } });
-  const children = [childOf('kept', 'running'), childOf('expired', 'completed'), childOf('reused', 'completed')];
-  const outlines: Record<string, object> = {
-    running: { name: 'order', id: 'running', status: 'running', run: 1 },
-    completed: { name: 'order', id: 'completed', status: 'completed', run: 1 },
-    kept: { endedMs: 1 },
-    expired: { endedMs: 1 },
-    reused: { endedMs: 200 },
-  };
-  const runs = {
-    outlinePages: ({ status }: { status: string }) => [status === 'completed' ? children : []],
-    getOutline: async ({ id }: { id: string }) => outlines[id],
-    purge: async () => 0,
-    deleteEnded: vi.fn(),
-  };
+  const { store, restore, purgeBills } = await storeOf(
+    { name: 'order', id: 'running', ...RUNNING },
+    { name: 'order', id: 'completed' },
+    childOf('kept', 'order', 'running'),
+    childOf('expired', 'order', 'completed'),
+    childOf('reused', 'order', 'completed'),
+  );
+  // A new run takes the id after retention has listed the old one.
+  const get = store.get.bind(store);
+  vi.spyOn(store, 'get').mockImplementation(async (key) => {
+    if (key.id === 'reused') await store.delete!(key).then(() => restore({ id: key.id, endedMs: 200 }));
+    return get(key);
+  });
 
-  await purgeExpiredWorkflows('bill', { runs, nowMs: 200, endedBeforeMs: 100, yieldToEventLoop } as never);
-
-  expect(runs.deleteEnded.mock.calls).toEqual([[{ name: 'bill', id: 'expired' }]]);
+  expect(await purgeBills()).toEqual(['kept', 'reused']);
+  expect(await get({ name: 'bill', id: 'reused' })).toMatchObject({ endedMs: 200 });
 });
 
 describe('an unused controller', () => {
@@ -152,9 +176,7 @@ describe('a parent with a deadline at 1,000 ms', () => {
 });
 
 it('a starting worker retries only the blocked workflows whose version it has', async () => {
-  const records = {
-    quiet: { runs: { listBlocked: async () => [1, 2].map((version) => ({ ...KEY, id: `v${version}`, version })) } },
-  };
+  const { records } = await storeOf(...[1, 2].map((version) => ({ ...BLOCKED, id: `v${version}`, version })));
   const wake = vi.fn();
   const workflowFor = ({ version }: { version: number }) => (version === 2 ? {} : undefined);
 
@@ -236,7 +258,7 @@ describe('a direct wake-up', () => {
     },
   );
 
-  it('is not awaited by a worker that was stopped before it started', () => {
+  it('is not received by a worker that was stopped before it started', () => {
     const { scheduler, receive } = scheduling(false, true);
     scheduler.abandon();
 
@@ -247,7 +269,7 @@ describe('a direct wake-up', () => {
 });
 
 it('a worker retries a blocked workflow at its start, and not with every scan', async () => {
-  const records = { quiet: { runs: { listBlocked: async () => [{ ...KEY, status: 'blocked' }] } } };
+  const { records } = await storeOf(BLOCKED);
   const wake = vi.fn();
   const deps = { records, clock: new FakeClock(), ownNames: [], workflowFor: () => ({}), wake };
   const monitor = new StrandedWorkflowMonitor(deps as never, {} as never);
@@ -259,18 +281,14 @@ it('a worker retries a blocked workflow at its start, and not with every scan', 
 });
 
 it('retention tells apart two parents that have the same id', async () => {
-  const children = ['order', 'refund'].map((name) => ({ id: name, endedMs: 1, parent: { name, id: 'a', run: 1 } }));
-  const runs = {
-    outlinePages: ({ status }: { status: string }) => [status === 'completed' ? children : []],
-    getOutline: async ({ name, id }: typeof KEY) =>
-      name === 'bill' ? { endedMs: 1 } : { name, id, run: 1, status: name === 'order' ? 'completed' : 'running' },
-    purge: async () => 0,
-    deleteEnded: vi.fn(),
-  };
+  const { purgeBills } = await storeOf(
+    { name: 'order', id: 'a' },
+    { name: 'refund', id: 'a', ...RUNNING },
+    childOf('of the order', 'order', 'a'),
+    childOf('of the refund', 'refund', 'a'),
+  );
 
-  await purgeExpiredWorkflows('bill', { runs, nowMs: 200, endedBeforeMs: 100, yieldToEventLoop } as never);
-
-  expect(runs.deleteEnded.mock.calls).toEqual([[{ name: 'bill', id: 'order' }]]);
+  expect(await purgeBills()).toEqual(['of the refund']);
 });
 
 it.each<[string, object, object | undefined, number, boolean]>([

@@ -16,6 +16,7 @@ import {
 } from '../../../../src/workflow/worker/inbox/timeout-extensions.js';
 import {
   CANCEL,
+  HOLD,
   IS_BLOCKED,
   PAUSE,
   RESUME,
@@ -31,7 +32,6 @@ import {
 
 const options = { timeoutMs: 1_000 };
 const RECORD = { createdMs: 0, runStartedMs: 0, waits: [] } as unknown as WorkflowRecord;
-const HOLD = { onExhausted: 'hold', redelivery: { maxDeliveries: 1 } };
 
 it.each([
   [500, 200],
@@ -203,12 +203,15 @@ describe('a worker that reads a timely signal only at 1,400 ms', () => {
     [undefined, 1_800],
     [402, 1_401],
     [401, undefined],
-  ])('leaves half of a grace period of %s ms for the cleanup', async (graceMs, endMs) => {
-    const worker = await late((_, work) => work('ship'));
-    Object.assign(worker.options, { graceMs });
+  ])(
+    'leaves half of any grace period for the cleanup: with graceMs %s, the time to catch up ends at %s',
+    async (graceMs, endMs) => {
+      const worker = await late((_, work) => work('ship'));
+      Object.assign(worker.options, { graceMs });
 
-    expect(catchUpEndMs(await worker.replay())).toBe(endMs);
-  });
+      expect(catchUpEndMs(await worker.replay())).toBe(endMs);
+    },
+  );
 
   it('gives no such time to the cleanup after the timeout', async () => {
     const worker = await late((flow, work) => flow.sleep('nap', 900).catch(() => work('cleanup')));
@@ -262,7 +265,7 @@ it.each<[string, object, TestEvent[], number]>([
   ['is cancelled, and has no timeout', {}, [CANCEL], Infinity],
   ['is not cancelled', options, [], Infinity],
   ['is cancelled, and has a long grace period', { ...options, graceMs: 100_000 }, [CANCEL], 101_000],
-])('no warning of overdue code is due for a run that %s', async (_, given, events, dueMs) => {
+])('the next deadline is not a warning of overdue code if the run %s', async (_, given, events, dueMs) => {
   const code: Code = (flow, work) => flow.sleep('nap', 5_000).catch(() => work('cleanup'));
   const worker = await activated((flow, work) => flow.scope('all', async () => code(flow, work)), { options: given });
   await worker.send(...events);
