@@ -3,6 +3,7 @@ import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { Runtime, defineHandler, success, table, topic, type Logger, type RuntimeOptions } from 'pulsework';
 import { diagnose, provision, rehearse } from 'pulsework/operations';
 import { WireClient, wire } from 'pulsework/wire';
+import { FakeClock } from 'pulsework/testing';
 import { expect, onTestFinished } from 'vitest';
 import { encodeSend } from '../../../src/transports/wire/protocol/frames.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
@@ -137,12 +138,15 @@ test('a table goes on after an unload without loading again', async ({ pulsar })
   await pulsar.admin.createSubscription(name, '__compaction');
   const write = await openWriter(pulsar, name);
   const prices = table(topic<number>(name));
-  const { runtime, logged } = await startWorker(pulsar, { tables: [prices] });
+  // In real time, the table also loads again if a busy broker sends nothing for a second after the reconnect.
+  const clock = new FakeClock();
+  const { runtime, logged } = await startWorker(pulsar, { tables: [prices], clock });
   await write('tea', 1);
   await expect.poll(() => prices.get('tea'), PATIENTLY).toBe(1);
   await pulsar.admin.unload(name);
   await write('tea', 2);
-  await expect.poll(() => [prices.get('tea'), runtime.tableHealth()[0]?.state], PATIENTLY).toEqual([2, 'current']);
+  const read = () => clock.advanceBy(0).then(() => [prices.get('tea'), runtime.tableHealth()[0]?.state]);
+  await expect.poll(read, PATIENTLY).toEqual([2, 'current']);
 
   expect(logged.filter((message) => message === 'table loaded')).toHaveLength(1);
 });
