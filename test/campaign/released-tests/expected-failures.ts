@@ -10,6 +10,9 @@ export interface ExpectedFailure {
   readonly wrongResult: string;
 }
 
+const ALERT_ON_GROWTH =
+  'The alerts of a new project fired for a growing backlog of delayed messages, and missed a long wait in one that shrank.';
+
 export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   {
     file: 'test/dashboard/overview-api.test.ts',
@@ -36,5 +39,15 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     file: 'test/unit/runtime/batch/batch-runner.test.ts',
     test: 'a failure if the returned array is too short',
     wrongResult: 'The logged error did not say that a filtered list of outcomes acknowledges failed messages.',
+  },
+  {
+    file: 'test/telemetry/alert-rules.pulsar.test.ts',
+    test: 'if a backlog keeps growing',
+    wrongResult: ALERT_ON_GROWTH,
+  },
+  {
+    file: 'test/telemetry/alert-rules.pulsar.test.ts',
+    test: 'every alert rule is covered',
+    wrongResult: ALERT_ON_GROWTH,
   },
 ];
