@@ -50,4 +50,9 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     test: 'every alert rule is covered',
     wrongResult: ALERT_ON_GROWTH,
   },
+  {
+    file: 'test/cli/doctor-database.postgres.test.ts',
+    test: 'doctor warns about indexes that the role could create',
+    wrongResult: 'The findings left out the size of each table, so nothing showed that one kept growing.',
+  },
 ];
