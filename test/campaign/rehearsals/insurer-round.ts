@@ -155,7 +155,8 @@ export const insurerRound: Round = {
     const [claimId, policyId] = [`C-${number}`, `P-${number}`];
     const hasDocuments = number % 7 !== 0;
     if (age === 0) {
-      const kind = ['motor', 'home', 'travel'][number % 3];
+      // The last claim is for travel, so that a worker of the new release gets one whichever workers were replaced first.
+      const kind = ['travel', 'motor', 'home'][number % 3];
       const broker = number % 2 === 0 ? null : 'acme';
       const claim = { claimId, policyId, kind, amountCents: 30_000 + (number % 4) * 20_000, broker };
       return fleet.publish('claims-filed', claim, { key: claimId });
