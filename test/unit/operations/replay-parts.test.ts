@@ -86,7 +86,7 @@ describe('the input of a start, compared with that of its run', () => {
   });
 });
 
-it('of two starts with the same time and position in different partitions, only the one read last is the newest', () => {
+it('the start that is read last is the newest if two partitions have one with the same time and position', () => {
   const [starts, start] = [new NewestStarts(), { id: 'w', input: 1 } as never];
   const position = { ledgerId: 1, entryId: 1, partition: -1, batchIndex: -1, batchSize: 0 };
   const messages = ['north', 'south'].map((topic) => ({ id: { ...position, topic }, publishTimeMs: 5 }) as never);

@@ -191,7 +191,7 @@ describe('a blocked run', () => {
     expect([await worker.status(), worker.countLogs('cannot be cancelled')]).toEqual(['blocked', count]);
   });
 
-  it('that awaits something outside a step warns at its only automatic retry that no other follows', async () => {
+  it('warns at its only automatic retry that no other follows, if it awaits something outside a step', async () => {
     const worker = await activated(() => new Promise(ignore));
     expect([worker.countLogs('is not retried'), worker.state.wakeMs]).toEqual([0, minutes(10)]);
 

@@ -143,7 +143,7 @@ it.each([
 });
 
 describe('a cancellation', () => {
-  it('that came before the start is received once, and then consumed', async () => {
+  it('is received once and then consumed if it came before the start', async () => {
     const worker = await manualWorker((flow) => flow.signal('go').catch(() => flow.signal('goodbye')));
 
     await worker.send(CANCEL);

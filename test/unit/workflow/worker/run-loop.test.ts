@@ -461,7 +461,7 @@ describe('a transactional step', () => {
     expect([commit.mock.calls.length, await worker.status()]).toEqual([0, 'blocked']);
   });
 
-  it('that has sent its own COMMIT stays in doubt if the commit of its result is unknown', async () => {
+  it('stays in doubt if it has sent its own COMMIT and the commit of its result is unknown', async () => {
     const commit = vi.fn(async () => undefined).mockRejectedValueOnce(new Error('socket closed'));
     const { worker } = await inTransaction(true, commit);
 
