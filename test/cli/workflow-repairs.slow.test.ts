@@ -96,9 +96,9 @@ it('retry-all leaves out every failed run that was cancelled, and only --id sele
     >[];
     expect(idsOf(preview?.['leftOutCancelled'])).toEqual(leftOut);
   }
-  expect((await run('retry-all order --dry-run')).stderr.match(/^\S+(?=: Cancelled children)/gm)).toEqual([
-    'stopped-child',
-  ]);
+  expect((await run('retry-all order --dry-run')).stderr.match(/^\S+(?=: Cancelled or terminated children)/gm)).toEqual(
+    ['stopped-child'],
+  );
   expect(await run('retry-all order --yes')).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('Retried 5 workflows.'),
@@ -115,7 +115,7 @@ it('retry-all leaves out every failed run that was cancelled, and only --id sele
 const revivedChildren = (stderr: string) =>
   (
     stderr
-      .match(/Cancelled children [^.]*/g)
+      .match(/Cancelled or terminated children [^.]*/g)
       ?.join()
       .match(/c-\d/g) ?? []
   ).toSorted();
@@ -174,6 +174,43 @@ it('retry-all names all cancelled children behind an error of the parent, except
   await clock.advanceBy(1_000);
 
   expect(revivedChildren((await run('retry-all order --dry-run')).stderr)).toEqual(['c-1', 'c-2']);
+});
+
+it('retry-all names a terminated child, also after its deletion, and one that was cancelled in its own retry', async () => {
+  let isBroken = true;
+  const child = (plan: string, id: string) => (flow: ExtendedFlow) => flow.child('part', plan, { id });
+  const { clock, workflows, run } = await open(
+    { a: child('wait', 'c-1'), b: child('wait', 'c-2'), c: child('pack', 'c-3'), d: child('pack', 'c-4') },
+    {
+      wait: (flow) => flow.signal('packed'),
+      pack: (flow) => flow.step('pack', () => (isBroken ? poison('declined') : 1)).then(() => flow.signal('packed')),
+    },
+  );
+  isBroken = false;
+  for (const id of ['c-1', 'c-2']) await workflows.terminate('part', id);
+  await workflows.retry('part', 'c-3');
+  await clock.advanceBy(1_000);
+  await workflows.handle('part', 'c-2').delete();
+  await workflows.cancel('part', 'c-3');
+  await clock.advanceBy(1_000);
+
+  expect(revivedChildren((await run('retry-all order --dry-run')).stderr)).toEqual(['c-1', 'c-2', 'c-3']);
+});
+
+it('retry-all warns of a fork after a long list of cancelled children', async () => {
+  const idsOf = (flow: { id: string }) => [1, 2, 3, 4, 5].map((n) => `c-${n}-${flow.id}-${'x'.repeat(120)}`);
+  const pack = (flow: ExtendedFlow) => Promise.allSettled(idsOf(flow).map((id) => flow.child('part', 'wait', { id })));
+  const plans: Plans = { a: (flow) => pack(flow).then(() => Promise.reject(new Error('some parts failed'))) };
+  const { clock, workflows, run } = await open(plans, { wait: (flow) => flow.signal('packed') });
+  for (const id of idsOf({ id: 'a' })) await workflows.cancel('part', id);
+  await clock.advanceBy(1_000);
+  plans['copy'] = pack;
+  await workflows.handle('order', 'a').fork({ id: 'copy' });
+  await clock.advanceBy(1_000);
+
+  const { stderr } = await run('retry-all order --dry-run');
+  expect(revivedChildren(stderr)).toContain('c-1');
+  expect(stderr).toContain('so the work may be done twice');
 });
 
 it('fork-all names each failed run that was cancelled', async () => {

@@ -183,17 +183,18 @@ async function withRepeats(
   return { ...workflow, ...redactWarning(operations, workflow.name, warning, cancellation) };
 }
 
-/** @param cancellation names cancelled work that runs again. It comes first, because a long warning is cut off. */
+/** @param cancellation names cancelled work that runs again. It has its own length limit, so it hides no other warning. */
 export function redactWarning(
   operations: WorkflowOperations,
   name: string,
   warning: RerunWarning | undefined,
   cancellation: string | undefined,
 ): Pick<SelectedWorkflow, 'repeats' | 'newKeys'> {
-  const text = [cancellation, warning?.text].filter(Boolean).join(' ') || undefined;
+  const redact = (text: string | undefined): string | undefined =>
+    redactDetail(operations, name, text, MAX_WARNING_LENGTH);
   return {
-    repeats: redactDetail(operations, name, text, MAX_WARNING_LENGTH),
-    newKeys: redactDetail(operations, name, warning?.newKeys, MAX_WARNING_LENGTH),
+    repeats: [cancellation, warning?.text].map(redact).filter(Boolean).join(' ') || undefined,
+    newKeys: redact(warning?.newKeys),
   };
 }
 

@@ -72,8 +72,8 @@ export async function wasCancelled(operations: WorkflowOperations, failed: Workf
 }
 
 /**
- * Names the cancelled descendants that the retry or fork of a failed run starts again. Such a run is still selected,
- * because an operator may have cancelled a child that hung, in order to retry its parent.
+ * Names the cancelled and terminated descendants that the retry or fork of a failed run starts again. Such a run is still
+ * selected, because an operator may have stopped a child that hung, in order to retry its parent.
  */
 export async function describeCancelledChildren(
   operations: WorkflowOperations,
@@ -88,15 +88,20 @@ export async function describeCancelledChildren(
     for (const { key, error } of failedChildrenToRerun(history, parent === run ? from : undefined)) {
       const isKnown = operations.workflowNames.includes(key.name);
       const child = isKnown ? await operations.clientFor(key.name).describe(key.name, key.id) : undefined;
-      if (child === undefined || !isChildOf(child, history.record) || child.status === 'cancelled') {
-        if (error.code === 'WORKFLOW_CANCELLED') cancelled.add(describeKey(key));
+      if (child === undefined || !isChildOf(child, history.record)) {
+        if (error.code === 'WORKFLOW_CANCELLED' || error.code === 'WORKFLOW_TERMINATED')
+          cancelled.add(describeKey(key));
+      } else if (child.status === 'cancelled' || child.status === 'terminated') {
+        cancelled.add(describeKey(key));
       } else if (child.status === 'failed') {
         if (await wasCancelled(operations, child)) cancelled.add(describeKey(key));
         else family.set(workflowKeyString(key), key);
       }
     }
   }
-  return cancelled.size > 0 ? `Cancelled children that may run again: ${listSome([...cancelled])}.` : undefined;
+  return cancelled.size > 0
+    ? `Cancelled or terminated children that may run again: ${listSome([...cancelled])}.`
+    : undefined;
 }
 
 /**

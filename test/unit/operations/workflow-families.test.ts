@@ -69,7 +69,7 @@ describe('a failed order', () => {
     await fleet.workflows.cancel(part, 'p');
     await fleet.advanceBy(seconds(1));
     expect(await fleet.run(describeCancelledChildren(operations, await record()))).toBe(
-      'Cancelled children that may run again: "part" "p".',
+      'Cancelled or terminated children that may run again: "part" "p".',
     );
 
     vi.spyOn(operations, 'workflowNames', 'get').mockReturnValue(['order']);
