@@ -9,7 +9,6 @@ import {
 } from '../../core/records/workflow-journal.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { KeptTurns } from './kept-turns.js';
-import { lastFinishedTurn } from './turns.js';
 
 export interface Patches {
   isPatched(name: string): boolean;
@@ -80,10 +79,10 @@ export class RecordedPatches implements Patches {
   readonly #unrecorded: Pick<EntryOfKind<'patch'>, 'name' | 'turn' | 'declared'>[] = [];
   readonly #unlisted: readonly string[];
 
-  constructor(host: PatchHost, journal: readonly JournalEntry[], isBlocked: boolean, keptTurns?: KeptTurns) {
+  constructor(host: PatchHost, journal: readonly JournalEntry[], lastFinishedTurn: number, keptTurns?: KeptTurns) {
     this.#host = host;
     this.#keptTurns = keptTurns;
-    this.#lastFinishedTurn = lastFinishedTurn(journal, isBlocked);
+    this.#lastFinishedTurn = lastFinishedTurn;
     for (const { name, turn } of entriesOfKind(journal, 'patch')) this.#turnByRecordedName.set(name, turn);
     this.#unlisted = unlistedPatches(host.workflow, journal).map(({ name }) => name);
     // Workers that still have the condition must take the same path.

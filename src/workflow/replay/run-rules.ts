@@ -7,6 +7,7 @@ import { RecordedPatches, type PatchHost, type Patches } from './patches.js';
 import { CommandPatches, type CommandPatchHost } from './released/command-patches.js';
 import { CountedValues } from './released/counted-values.js';
 import { ReusedResults } from './released/reused-results.js';
+import { lastFinishedTurn } from './turns.js';
 import { HashedValues, type RandomValues } from '../values/run-values.js';
 
 export interface RunRules {
@@ -19,12 +20,16 @@ export interface RunRules {
 
 type Host = EarlierRunHost & PatchHost & { readonly record: WorkflowRecord };
 
-/** @param replaysAfterStep whether the code may not have seen a recorded result yet, as in a blocked run */
+/** @param replaysAfterStep whether results are stored before the code sees them. Their steps are then still in `waits`. */
 export function currentRules(host: Host, journal: readonly JournalEntry[], replaysAfterStep = false): RunRules {
   const { record, commands } = host;
   const origin = readRunOrigin(journal);
   const keptTurns = origin && new KeptTurns(origin, host);
-  const patches = new RecordedPatches(host, journal, record.status === 'blocked' || replaysAfterStep, keptTurns);
+  const unseen = replaysAfterStep
+    ? record.waits.filter(({ command }) => command === 'step' || command === 'compensate')
+    : [];
+  const finishedTurn = lastFinishedTurn(journal, record.status === 'blocked', unseen);
+  const patches = new RecordedPatches(host, journal, finishedTurn, keptTurns);
   const hashed = new HashedValues(record);
   const randomValues =
     origin === undefined || origin.seeds.length === 0

@@ -8,6 +8,7 @@ import {
   readRunOrigin,
   type CommandEntry,
   type JournalEntry,
+  type WorkflowWait,
 } from '../../core/records/workflow-journal.js';
 
 export interface RecordedTurn {
@@ -53,8 +54,13 @@ export function splitIntoTurns(journal: readonly JournalEntry[]): readonly Recor
  * Returns the last turn that the code is known to have finished, or -1. An event and its turn are stored together,
  * with two exceptions: a blocked workflow still records the results of its running steps, and a result that is known
  * as soon as its command is recorded may be stored before its turn.
+ * @param unseen the steps whose results may have been stored before the code saw them
  */
-export function lastFinishedTurn(journal: readonly JournalEntry[], isBlocked: boolean): number {
+export function lastFinishedTurn(
+  journal: readonly JournalEntry[],
+  isBlocked: boolean,
+  unseen: readonly WorkflowWait[] = [],
+): number {
   const inherited = inheritedCancellation(journal);
   const commands = journal.filter(isCommandEntry);
   let turn = 0;
@@ -63,7 +69,7 @@ export function lastFinishedTurn(journal: readonly JournalEntry[], isBlocked: bo
     if (entry === inherited) continue;
     if (startsTurn(entry)) {
       turn += 1;
-      finished = turnFinishedBy(entry, commands, turn, isBlocked) ?? finished;
+      finished = turnFinishedBy(entry, commands, turn, isBlocked, unseen) ?? finished;
     } else if (entry.kind === 'command' && entry.turn !== undefined) finished = Math.max(finished, entry.turn);
     else if (entry.kind === 'ended' || isWrittenAfterTurn(entry)) finished = turn;
   }
@@ -76,10 +82,12 @@ function turnFinishedBy(
   commands: readonly CommandEntry[],
   turn: number,
   isBlocked: boolean,
+  unseen: readonly WorkflowWait[],
 ): number | undefined {
-  const kind = event.kind !== 'command' && 'at' in event ? commands[event.at]?.command : undefined;
+  const command = event.kind !== 'command' && 'at' in event ? commands[event.at] : undefined;
+  const kind = command?.command;
   if (kind === 'publish' || (kind === 'child' && event.kind === 'failed')) return undefined;
-  if (!isBlocked) return turn;
+  if (!isBlocked && !unseen.some((wait) => wait.command === kind && wait.name === command?.name)) return turn;
   return kind === 'step' || kind === 'compensate' ? undefined : turn - 1;
 }
 

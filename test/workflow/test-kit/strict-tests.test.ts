@@ -1,6 +1,6 @@
 // The option `strict` of the three test kits, and their warnings without it.
 import { randomUUID } from 'node:crypto';
-import { minutes, poison, seconds, topic } from 'pulsework';
+import { minutes, poison, retryAfter, seconds, topic } from 'pulsework';
 import { testFleet, testRuntime, testWorkflow } from 'pulsework/testing';
 import {
   Workflow,
@@ -186,3 +186,28 @@ it('a strict fleet gives a patch to a run that is before it, and not to one that
     { id: 'waiting', result: true },
   ]);
 });
+
+const BESIDE_THE_STEP: Record<string, (flow: ExtendedFlow) => Promise<unknown>> = {
+  'a sleep': (flow) => flow.sleep('cool off', minutes(10)),
+  'a signal wait': (flow) => flow.signal('object', { timeoutMs: minutes(10) }),
+  'a step that waits for its retry': (flow) =>
+    flow.step('notify', ({ attempt }) => (attempt > 1 ? 1 : retryAfter(minutes(10)))),
+};
+
+it.each(Object.entries(BESIDE_THE_STEP))(
+  'a strict fleet gives a patch after a step to a new run, and not to one that has passed it beside %s',
+  async (_, other) => {
+    const release = (isPatched: (flow: ExtendedFlow) => boolean) =>
+      order((flow) => Promise.all([flow.step('price', () => 1).then(() => isPatched(flow)), other(flow)]));
+    await using fleet = await testFleet(configOf(release(() => false)), { strict: true });
+    await fleet.workflows.start('order', { id: 'old', input: null });
+    await fleet.advanceBy(seconds(5));
+
+    await fleet.deploy(configOf(release((flow) => flow.patched('discount'))));
+    await fleet.workflows.start('order', { id: 'new', input: null });
+    await fleet.advanceBy(minutes(11));
+
+    expect(await fleet.workflows.describe('order', 'old')).toMatchObject({ result: { 0: false } });
+    expect(await fleet.workflows.describe('order', 'new')).toMatchObject({ result: { 0: true } });
+  },
+);
