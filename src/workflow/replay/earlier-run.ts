@@ -28,7 +28,7 @@ export interface EarlierRun {
   owesResult?(command: Command): boolean;
   /** Returns the due time that a sleep keeps, if it does. Call it when the sleep is recorded. */
   dueMsOf?(command: Command): number | undefined;
-  /** Whether nothing else runs again, is open or handles signals or updates, here or in an ancestor. */
+  /** Whether nothing else runs again, is open or expects signals or updates, here or in an ancestor. */
   isAlone?(command: Command): boolean;
   /** Returns the earlier child that the next command repeats, if any. */
   earlierChild(name: string, awaits: ChildWorkflowSpec['awaits']): EarlierChild | undefined;
@@ -39,8 +39,8 @@ export interface EarlierRunHost {
   readonly commands: readonly Command[];
   readonly nowMs: number;
   readonly acceptsUpdates: boolean;
-  /** Whether the code has registered a signal or update handler. */
-  readonly hasHandlers: boolean;
+  /** Whether the workflow declares signals, or its code has registered a signal or update handler. */
+  readonly expectsMessages: boolean;
   /** Whether the code has drawn a random value since its last event. */
   readonly hasDrawnInTurn: boolean;
   hasHandler(message: UpdateRequest | HandledSignal): boolean;

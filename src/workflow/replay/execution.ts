@@ -410,8 +410,9 @@ export class Execution {
     return (this.#applier.rules ??= currentRules(this, [])).randomValues;
   }
 
-  get hasHandlers(): boolean {
-    return this.signalHandlers.handlers.size + this.updates.handlers.size > 0;
+  get expectsMessages(): boolean {
+    const declaredCount = Object.keys(this.workflow.options.signals ?? {}).length;
+    return declaredCount + this.signalHandlers.handlers.size + this.updates.handlers.size > 0;
   }
 
   hasHandler(message: UpdateRequest | HandledSignal): boolean {

@@ -191,7 +191,7 @@ export class KeptTurns implements EarlierRun {
 
   isAlone(command: Command): boolean {
     // A sleep may be the time for sending signals or updates, which a stopped run could not receive.
-    if (this.#restartsSleep || this.#hasNewResult || this.#host.hasHandlers) return false;
+    if (this.#restartsSleep || this.#hasNewResult || this.#host.expectsMessages) return false;
     return this.#host.commands.every(
       (each) => each === command || each.state !== 'open' || this.#undeliveredTurnOf(each) !== undefined,
     );

@@ -108,6 +108,27 @@ it('a retry restarts a sleep beside a step that had failed', async () => {
   expect(await renewalDay()).toBe('59');
 });
 
+it('a retry leaves time for a declared signal that the code reads after its sleep', async () => {
+  const erasure = defineWorkflow({
+    ...{ name: 'erasure', version: 1, input: z.null(), signals: { object: z.boolean() } },
+    async run(flow) {
+      await flow.sleep('notice', days(1));
+      return (await flow.signal('object', { timeoutMs: 1 })) ? 'kept' : 'erased';
+    },
+  });
+  await using test = await testWorkflow(erasure);
+  const handle = await test.start(erasure, { id: 'a', input: null });
+  await test.settled();
+  await handle.cancel();
+  await test.advanceBy(days(2));
+  await test.retry('erasure', 'a');
+  await test.advanceBy(days(0.5));
+  expect(await handle.describe()).toMatchObject({ status: 'running' });
+
+  await handle.signal('object', true);
+  expect(await test.result(erasure, 'a')).toBe('kept');
+});
+
 it('a retry restarts a sleep whose duration has been corrected', async () => {
   const { test, renewalDay } = await stopOnDay29((flow, today) => flow.sleep('period', days(today() < 29 ? 300 : 3)));
   await test.retry('membership', 'a');
