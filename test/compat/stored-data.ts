@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
+import Database from 'libsql';
+import { days } from '../../src/index.js';
 import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 import { runProgram } from '../support/process/run-node.js';
 
@@ -35,6 +37,29 @@ export function releasedReport(release: Release, database: Database): object {
   return JSON.parse(readFileSync(releaseFile(release, `${database}-report.json`), 'utf8')) as object;
 }
 
+/** Outcomes expire by the database's clock, which the services cannot set. Without this, an archive would age. */
+const OUTCOME_EXTENSION_MS = days(36_000);
+
+function extendSqliteOutcomes(dir: string): void {
+  for (const name of readdirSync(dir, { recursive: true, encoding: 'utf8' })) {
+    if (!/(keys|application)\.db$/.test(name)) continue;
+    const database = new Database(join(dir, name));
+    if (database.prepare("SELECT 1 FROM sqlite_master WHERE name = 'pulsework_idempotency'").all().length > 0)
+      database.exec(
+        `UPDATE pulsework_idempotency SET until_ms = until_ms + ${OUTCOME_EXTENSION_MS} WHERE outcome IS NOT NULL`,
+      );
+    database.close();
+  }
+}
+
+async function restoreDump(dir: string, postgres: PostgresPlace): Promise<void> {
+  const [pool, schema] = [postgres.newPool(), postgres.schema];
+  await pool.query(readFileSync(join(dir, DUMP_FILE), 'utf8').replaceAll(DUMP_SCHEMA, schema));
+  await pool.query(
+    `UPDATE ${schema}.idempotency SET until = until + interval '${OUTCOME_EXTENSION_MS / 1_000} seconds' WHERE outcome IS NOT NULL`,
+  );
+}
+
 /** Restores the archive and runs the released service on the current source. Returns its report. */
 export async function resumeStoredData(release: Release, postgres?: PostgresPlace): Promise<unknown> {
   const dir = mkdtempSync(join(tmpdir(), 'pulsework-compat-'));
@@ -44,9 +69,8 @@ export async function resumeStoredData(release: Release, postgres?: PostgresPlac
       mkdirSync(dirname(join(dir, name)), { recursive: true });
       writeFileSync(join(dir, name), hex, 'hex');
     }
-    await postgres
-      ?.newPool()
-      .query(readFileSync(join(dir, DUMP_FILE), 'utf8').replaceAll(DUMP_SCHEMA, postgres.schema));
+    if (postgres === undefined) extendSqliteOutcomes(dir);
+    else await restoreDump(dir, postgres);
     const args = ['resume', dir, ...(postgres ? [postgres.url, postgres.schema] : [])];
     const { exit, stdout, stderr } = await runProgram(releaseFile(release, 'service.ts'), { args });
     if (exit !== 0) throw new Error(`the service exited with ${exit}: ${stderr}`);
