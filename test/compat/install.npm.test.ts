@@ -9,6 +9,8 @@ import { ROOT, repositoryFiles } from '../architecture/source-files.js';
 import { releaseFile } from './stored-data.js';
 
 const timeout = 600_000;
+/** Shorter than the test's timeout, so that the error names a command that hangs, and shows its output. */
+const COMMAND_TIMEOUT_MS = 300_000;
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc');
 const PNPM = join(ROOT, 'node_modules/pnpm/bin/pnpm.cjs');
 /** The packages that released programs import besides Pulsework. */
@@ -29,7 +31,7 @@ let tarball: string;
 
 function run(cwd: string, command: string, ...args: string[]): Promise<string> {
   return new Promise((resolve, reject) => {
-    execFile(command, args, { cwd, env, timeout }, (error, stdout) => {
+    execFile(command, args, { cwd, env, timeout: COMMAND_TIMEOUT_MS }, (error, stdout) => {
       if (error === null) resolve(stdout.trim());
       else reject(new Error(`${error.message}\n${stdout}`));
     });
