@@ -411,8 +411,9 @@ export class Execution {
   }
 
   get expectsMessages(): boolean {
-    const declaredCount = Object.keys(this.workflow.options.signals ?? {}).length;
-    return declaredCount + this.signalHandlers.handlers.size + this.updates.handlers.size > 0;
+    const { signals = {}, triggers = [] } = this.workflow.options;
+    const declaresSignals = Object.keys(signals).length > 0 || triggers.some(({ kind }) => kind === 'signal');
+    return declaresSignals || this.signalHandlers.handlers.size + this.updates.handlers.size > 0;
   }
 
   hasHandler(message: UpdateRequest | HandledSignal): boolean {

@@ -1,7 +1,7 @@
 // A retry keeps the due time of the sleep in which its run was stopped, unless other work is open or runs again.
 import { days, poison } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
+import { defineWorkflow, signalOn, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { define, withCleanup } from '../../support/workflow/fleet-tools.js';
@@ -108,26 +108,32 @@ it('a retry restarts a sleep beside a step that had failed', async () => {
   expect(await renewalDay()).toBe('59');
 });
 
-it('a retry leaves time for a declared signal that the code reads after its sleep', async () => {
-  const erasure = defineWorkflow({
-    ...{ name: 'erasure', version: 1, input: z.null(), signals: { object: z.boolean() } },
-    async run(flow) {
-      await flow.sleep('notice', days(1));
-      return (await flow.signal('object', { timeoutMs: 1 })) ? 'kept' : 'erased';
-    },
-  });
-  await using test = await testWorkflow(erasure);
-  const handle = await test.start(erasure, { id: 'a', input: null });
-  await test.settled();
-  await handle.cancel();
-  await test.advanceBy(days(2));
-  await test.retry('erasure', 'a');
-  await test.advanceBy(days(0.5));
-  expect(await handle.describe()).toMatchObject({ status: 'running' });
+it.each([
+  ['"signals"', { signals: { object: z.boolean() } }],
+  ['a trigger', { triggers: [signalOn('objections', { signal: 'object', id: () => 'a' })] }],
+])(
+  'a retry leaves time for a signal that %s declares, and that the code reads after its sleep',
+  async (_, declared) => {
+    const erasure = defineWorkflow({
+      ...{ name: 'erasure', version: 1, input: z.null(), ...declared },
+      async run(flow) {
+        await flow.sleep('notice', days(1));
+        return (await flow.signal('object', { timeoutMs: 1 })) ? 'kept' : 'erased';
+      },
+    });
+    await using test = await testWorkflow(erasure);
+    const handle = await test.start(erasure, { id: 'a', input: null });
+    await test.settled();
+    await handle.cancel();
+    await test.advanceBy(days(2));
+    await test.retry('erasure', 'a');
+    await test.advanceBy(days(0.5));
+    expect(await handle.describe()).toMatchObject({ status: 'running' });
 
-  await handle.signal('object', true);
-  expect(await test.result(erasure, 'a')).toBe('kept');
-});
+    await handle.signal('object', true);
+    expect(await test.result(erasure, 'a')).toBe('kept');
+  },
+);
 
 it('a retry restarts a sleep whose duration has been corrected', async () => {
   const { test, renewalDay } = await stopOnDay29((flow, today) => flow.sleep('period', days(today() < 29 ? 300 : 3)));
