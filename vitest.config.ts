@@ -20,22 +20,17 @@ const ANYWHERE = '{test,examples}';
 
 const POLL_TIMEOUT_MS = 60_000;
 
-/**
- * Many integration tests wait for a database, a browser or an install, and one more worker uses that time. Projects with
- * another number of workers need their own group.
- */
-const OFTEN_WAITING: Options = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 1 } };
 /** Sampled tests run in full, and stories rehearse each deploy. */
-const IN_FULL: Options = { ...OFTEN_WAITING, env: { PULSEWORK_FULL_SAMPLES: '1' } };
+const IN_FULL: Options = { env: { PULSEWORK_FULL_SAMPLES: '1' } };
 /** Most conditions in the same process hold within a few milliseconds, and the default interval is 50 ms. */
 const WITHOUT_SERVERS: Options = { expect: { poll: { interval: 5, timeout: POLL_TIMEOUT_MS } } };
-const ON_POSTGRES: Options = { ...OFTEN_WAITING, globalSetup: [at('./test/support/servers/postgres/global-setup.ts')] };
+const ON_POSTGRES: Options = { globalSetup: [at('./test/support/servers/postgres/global-setup.ts')] };
 const ON_PULSAR: Options = {
   globalSetup: [at('./test/support/servers/real-pulsar/global-setup.ts')],
   // These tests mostly wait for the broker. They run last, because brokers take memory and CPU from other tests.
   maxWorkers: 4,
   maxConcurrency: 12,
-  sequence: { groupOrder: 2 },
+  sequence: { groupOrder: 1 },
   hookTimeout: 240_000,
   // In real time, short collection pauses matter more than processor time.
   execArgv: [],
@@ -108,7 +103,7 @@ export default defineConfig({
         WITHOUT_SERVERS,
       ),
       onSource('long', filesWithSuffixOf(ANYWHERE, 'long'), [`${PACKED}/**`], IN_FULL),
-      onSource('toolchain', filesWithSuffixOf(ANYWHERE, 'toolchain'), [`${PACKED}/**`], OFTEN_WAITING),
+      onSource('toolchain', filesWithSuffixOf(ANYWHERE, 'toolchain'), [`${PACKED}/**`]),
       onSource('postgres', filesWithSuffixOf(ANYWHERE, 'postgres'), [`${PACKED}/**`], ON_POSTGRES),
       onSource('integration', filesWithSuffixOf(ANYWHERE, 'integration'), [`${PACKED}/**`], ON_PULSAR),
       onPackage(

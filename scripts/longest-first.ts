@@ -5,7 +5,6 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 const LONGEST = [
   'test/handlers/faults/cluster.pulsar.test.ts',
   'test/compat/install.npm.test.ts',
-  'test/workflow/deploys/upgrade.postgres.test.ts',
   'test/consumer/consumer.npm.test.ts',
   'test/handlers/transactions/transactions.pulsar.test.ts',
   'test/transports/broker-failures.pulsar.test.ts',
