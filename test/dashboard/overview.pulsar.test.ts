@@ -85,8 +85,9 @@ test("`pulsework dashboard` shows a handler's message rates and connected consum
       { deadLetters: POSITIVE, subscription: { ...flowing, retryBacklog: POSITIVE } },
       { subscription: flowing },
     ]);
+  await page.getByRole('table', { name: 'Waiting' }).getByRole('row', { name: 'charge A delay or retry' }).waitFor();
   await screenshots(page, 'overview-standalone');
-  await page.getByRole('link', { name: 'charge', exact: true }).click();
+  await page.getByRole('table', { name: 'Handlers' }).getByRole('link', { name: 'charge', exact: true }).click();
   await expect.poll(() => page.getByRole('cell', { name: 'charge@' }).count(), WAIT).toBe(2);
   await page.getByText('No worker runs in this process').waitFor();
   expect(await page.getByRole('button', { name: 'Pause' }).count()).toBe(0);
