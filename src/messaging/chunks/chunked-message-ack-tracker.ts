@@ -41,11 +41,7 @@ export class ChunkedMessageAckTracker {
   /** The last chunks of acknowledged messages, the oldest first. */
   readonly #ackedEndByKey = new Map<string, EntryPosition>();
 
-  /** Whether any message has been assembled. */
-  hasSeenChunks = false;
-
   onMessageAssembled(message: ChunkedMessage): void {
-    this.hasSeenChunks = true;
     this.#messageByLastChunk.set(message.last, message);
     this.#messageByKey.delete(message.key);
     this.#messageByKey.set(message.key, message);

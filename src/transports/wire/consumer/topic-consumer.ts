@@ -251,7 +251,9 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
     this.#pendingAcks.flush();
     const needsResubscribe = ids.some((id) => this.#entryAcks.chunkedAcks.get(id)?.isHeldByClosedConsumer);
     const entries = this.#prepareEntriesForRedelivery(ids);
-    if (this.#spec.type === 'shared') this.#grantRedeliveryPermits(registration, entries.length, ids.length);
+    // Otherwise the chunks use up the permits of a read in progress, whose chunks the broker then skips. See `StalledChunks`.
+    if (this.#spec.type === 'shared' && entries.length > ids.length)
+      registration.grantExtraPermits(registration.permits.reserveForRedelivery(entries.length, this.prefetchTarget));
     registration.redeliver(entries);
     if (needsResubscribe) this.#resubscribeForEntries();
     else registration.topUpPermits();
@@ -388,15 +390,6 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
     if (action.kind !== 'redeliver' || !registration.canSettle) return;
     if (supportsIndividualRedelivery(this.#spec.type)) registration.redeliver(action.entries.map(toEntryIdData));
     else this.redeliverAll();
-  }
-
-  /** Otherwise the entries use up the permits of a read in progress, whose chunks the broker then skips. See `StalledChunks`. */
-  #grantRedeliveryPermits(registration: ConsumerRegistration, entryCount: number, messageCount: number): void {
-    const { permits } = registration;
-    const hasChunks = entryCount > messageCount;
-    if (!hasChunks && !this.#entryAcks.chunkedAcks.hasSeenChunks) return;
-    const extra = hasChunks ? entryCount : Math.min(entryCount, permits.roomAbove(this.prefetchTarget));
-    if (extra > 0) registration.grantExtraPermits(extra + permits.takeSpare());
   }
 
   /** On Shared, Pulsar 4.0.7 keeps routing an unfinished message to the closed consumer, and blocks if that has no permits. */

@@ -3,18 +3,14 @@
 
 /** Brokers read the permit count as a signed 32-bit integer. */
 const MAX_PERMITS_PER_FLOW = 2 ** 31 - 1;
-/** Permits cannot be revoked, so a message that is retried forever must not keep adding spare ones. */
-const MAX_UNUSED_SPARE_PERMITS = 100;
-/** How far redeliveries of unchunked messages may exceed the prefetch. They all arrive in the receive queue. */
-const MAX_MESSAGES_ABOVE_TARGET = 100;
 
 export class Permits {
   /** Permits granted minus permits used. A large batch can make this negative. */
   #availableAtBroker = 0;
   /** Messages in the receive queue. */
   #queuedMessageCount = 0;
-  /** Spare permits since the last top-up, which shows that the earlier ones were used. */
-  #spareCount = 0;
+  /** Permits for redelivered entries that have yet to arrive. */
+  #reservedCount = 0;
 
   /** Whether the broker may send something now. */
   get areAvailable(): boolean {
@@ -32,6 +28,7 @@ export class Permits {
   /** Records an entry that used `permitsUsed` permits and added `queued` messages to the queue. */
   recordReceivedEntry(permitsUsed: number, queued: number): void {
     this.#availableAtBroker -= permitsUsed;
+    this.#reservedCount = Math.max(0, this.#reservedCount - permitsUsed);
     this.#queuedMessageCount += queued;
   }
 
@@ -41,16 +38,13 @@ export class Permits {
   }
 
   /**
-   * Returns how many permits to add to those for a redelivery. The broker may start a read as soon as it has the permits,
-   * before it sees the request. One spare permit is then left for that read.
+   * Returns the permits to grant for a redelivery. The broker may start a read as soon as it has them, before it sees the
+   * request, so a spare one is left for that read. Permits cannot be revoked, so unused spare ones must not add up.
    */
-  takeSpare(): number {
-    return this.#spareCount++ < MAX_UNUSED_SPARE_PERMITS ? 1 : 0;
-  }
-
-  /** How many extra permits may still be granted beyond a prefetch of `target`. */
-  roomAbove(target: number): number {
-    return target + MAX_MESSAGES_ABOVE_TARGET - this.#queuedMessageCount - this.#availableAtBroker;
+  reserveForRedelivery(entryCount: number, target: number): number {
+    const hasUnusedSpare = this.#availableAtBroker - this.#reservedCount > target;
+    this.#reservedCount += entryCount;
+    return hasUnusedSpare ? entryCount : entryCount + 1;
   }
 
   /** Adopts the broker's own count. */
@@ -71,7 +65,6 @@ export class Permits {
     const missing = Math.min(target - this.#queuedMessageCount - this.#availableAtBroker, MAX_PERMITS_PER_FLOW);
     if (missing < 1 || missing < Math.floor(target / 2)) return 0;
     this.#availableAtBroker += missing;
-    this.#spareCount = 0;
     return missing;
   }
 }

@@ -50,7 +50,7 @@ describe('a chunked message', () => {
     expect(await commandBeforeRedelivery(server)).toMatchObject({ name: 'FLOW', body: { messagePermits: 4 } });
   });
 
-  it('makes later redeliveries of small messages get permits too', async () => {
+  it('does not make later redeliveries of small messages get permits', async () => {
     const { deliver, next, subscription, settled, granted } = await start({ type: 'shared', prefetch: 100 });
     const permitsForRedelivery = async (entryId: number) => {
       const { id } = await next(entryId);
@@ -64,7 +64,7 @@ describe('a chunked message', () => {
     expect(await permitsForRedelivery(0)).toBe(0);
     [0, 1, 2].forEach((index) => deliver(1 + index, abc(index)));
     await subscription.receive(never);
-    expect(await permitsForRedelivery(4)).toBe(2);
+    expect(await permitsForRedelivery(4)).toBe(0);
   });
 
   it.each([120, 1])('does not lift the prefetch limit for small messages, redelivered %i at a time', async (count) => {
@@ -77,11 +77,10 @@ describe('a chunked message', () => {
     while (ids.length > 0) await subscription.redeliver(ids.splice(0, count));
     await settled();
 
-    // The prefetch, the permitted excess and at most one spare permit.
-    expect(granted() - 123).toBeOneOf([10 + 100, 10 + 100 + 1]);
+    expect(granted() - 123).toBeLessThanOrEqual(10);
   });
 
-  it('that is retried forever leaves at most 100 spare permits at the broker', async () => {
+  it('that is retried forever leaves one spare permit at the broker', async () => {
     const { deliver, subscription, settled, granted } = await start({ type: 'shared', prefetch: 100 });
     const retries = 110;
     for (let redeliveryCount = 0; redeliveryCount < retries; redeliveryCount++) {
@@ -90,7 +89,24 @@ describe('a chunked message', () => {
     }
     await settled();
 
-    expect(granted() - 3 * retries).toBe(100 + 100);
+    // The prefetch, the chunks of the last request and the spare permit.
+    expect(granted() - 3 * retries).toBe(100 + 3 + 1);
+  });
+
+  it('gets a spare permit although the permits of an earlier redelivery are unused', async () => {
+    const { deliver, subscription, settled, granted } = await start({ type: 'shared', prefetch: 1 });
+    const ids = [];
+    for (const n of [0, 1, 2]) {
+      [0, 1, 2].forEach((index) => deliver(3 * n + index, abc(index, {}, `u${n}`)));
+      if (n < 2) ids.push((await subscription.receive(never))!.id);
+    }
+    await settled();
+    const before = granted();
+
+    for (const id of ids) await subscription.redeliver([id]);
+    await settled();
+
+    expect(granted() - before).toBe(2 * (3 + 1));
   });
 
   it('is delivered when complete, with its first and last chunk ids', async () => {
