@@ -7,6 +7,8 @@ import { isUnanswerable } from './postgres-errors.js';
 
 /** Matches at the start of a statement, also after a comment. Most ends of a CASE or a DO block do not match. */
 const COMMIT_PATTERN = /(^|;|\*\/|--.*\n)\s*(COMMIT\b|END\b\s*($|WORK\b|TRANSACTION\b|AND\b|--|\/\*|;(?!\s*\$)))/i;
+/** A leading DO block, whose body cannot end a surrounding transaction. Later in a text, `$$` may be part of a string. */
+const DO_BLOCK_PATTERN = /^(?:\s|--.*\n)*DO\s+(?:LANGUAGE\s+\w+\s+)?(\$\w*\$)[^]*?\1/i;
 const BEGIN_PATTERN = /^\s*BEGIN\b/i;
 const QUERY_PATTERN = /^\s*($|SELECT\b|WITH\b|-- pulsework heartbeat$)/i;
 const WRITE_PATTERN = /\b(INSERT|UPDATE|DELETE|MERGE)\b/i;
@@ -29,7 +31,8 @@ export function isRead(sql: string): boolean {
 
 /** A write outside a transaction commits by itself. */
 export function mayCommit(sql: string, isInTransaction: boolean): boolean {
-  return COMMIT_PATTERN.test(sql) || !(isInTransaction || BEGIN_PATTERN.test(sql) || isRead(sql));
+  const hasCommit = COMMIT_PATTERN.test(sql.replace(DO_BLOCK_PATTERN, ''));
+  return hasCommit || !(isInTransaction || BEGIN_PATTERN.test(sql) || isRead(sql));
 }
 
 /** Whether the statement runs on a server that has no synchronous standby. @param other a second connection */

@@ -8,6 +8,7 @@ import { ScriptedServer, serverError, silence } from './scripted-server.js';
 const FIND_OLD_WRITES = 'is_commit';
 const FIND_CANCELLABLE = 'synchronous_standby_names';
 const WRITE = 'UPDATE orders SET paid = true';
+const NESTED_BLOCK = `BEGIN BEGIN ${WRITE}; EXCEPTION WHEN unique_violation THEN NULL; END; END`;
 
 it.each([
   ['SELECT 1', false, false],
@@ -16,6 +17,12 @@ it.each([
   ['WITH gone AS (DELETE FROM orders RETURNING id) SELECT * FROM gone', true, false],
   ['CALL archive()', true, false],
   [`${WRITE}; COMMIT`, true, true],
+  [`DO $$ ${NESTED_BLOCK} $$`, true, false],
+  [`-- once\ndo language plpgsql $body$ ${NESTED_BLOCK} $body$;`, true, false],
+  [`DO $$ ${NESTED_BLOCK} $$; END`, true, true],
+  [`DO $$ ${NESTED_BLOCK} $$; COMMIT; DO $$ ${NESTED_BLOCK} $$`, true, true],
+  ["SELECT 'do $$'; COMMIT; SELECT '$$'", true, true],
+  ['-- do $$\nCOMMIT -- $$', true, true],
 ])('%s may commit outside a transaction: %s, and inside one: %s', (sql, outside, inside) => {
   expect([mayCommit(sql, false), mayCommit(sql, true)]).toEqual([outside, inside]);
 });
