@@ -99,8 +99,10 @@ class ExactlyOnceRun {
     await this.#publish();
     await Promise.all(Array.from({ length: processes }, () => this.#start()));
     const steps = kills + brokerKills;
+    // Each kill can leave commits unreported, so the margin after the last kill grows with their number.
+    const jobsPerStep = jobs / (steps + Math.max(2, steps / 4));
     for (let step = 1; step <= steps; step++) {
-      await this.#untilTold(Math.floor((step * jobs) / (steps + 2)));
+      await this.#untilTold(Math.floor(step * jobsPerStep));
       await sleep(Math.floor(this.#random() * 100));
       // The broker's turns are spread over all of them.
       const isBrokers = Math.floor((step * brokerKills) / steps) > Math.floor(((step - 1) * brokerKills) / steps);
