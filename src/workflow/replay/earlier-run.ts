@@ -39,7 +39,7 @@ export interface EarlierRunHost {
   readonly commands: readonly Command[];
   readonly nowMs: number;
   readonly acceptsUpdates: boolean;
-  /** Whether the workflow declares signals, or its code has registered a signal or update handler. */
+  /** Whether the workflow declares signals or updates, or its code has registered a signal handler. */
   readonly expectsMessages: boolean;
   /** Whether the code has drawn a random value since its last event. */
   readonly hasDrawnInTurn: boolean;

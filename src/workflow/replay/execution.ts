@@ -411,9 +411,9 @@ export class Execution {
   }
 
   get expectsMessages(): boolean {
-    const { signals = {}, triggers = [] } = this.workflow.options;
-    const declaresSignals = Object.keys(signals).length > 0 || triggers.some(({ kind }) => kind === 'signal');
-    return declaresSignals || this.signalHandlers.handlers.size + this.updates.handlers.size > 0;
+    const { signals, updates, triggers = [] } = this.workflow.options;
+    const isDeclared = Object.keys({ ...signals, ...updates }).length > 0;
+    return isDeclared || triggers.some(({ kind }) => kind === 'signal') || this.signalHandlers.handlers.size > 0;
   }
 
   hasHandler(message: UpdateRequest | HandledSignal): boolean {

@@ -9,13 +9,12 @@ import { define, withCleanup } from '../../support/workflow/fleet-tools.js';
 type Period = (flow: ExtendedFlow, today: () => number) => Promise<unknown>;
 
 /** Starts a membership on day 0, and stops it on day 29. */
-async function stopOnDay29(period: Period, stop: 'cancel' | 'terminate' = 'cancel') {
+async function stopOnDay29(period: Period, stop: 'cancel' | 'terminate' = 'cancel', updates = {}) {
   const renewedOn: number[] = [];
   const run = async (flow: ExtendedFlow) => {
     await period(flow, today);
     await flow.step('renew', () => renewedOn.push(today()));
   };
-  const updates = { bid: { input: z.number() } };
   const membership = defineWorkflow({ name: 'membership', version: 1, input: z.any(), updates, run });
   const children = [define('period', (flow) => sleep30(flow)), define('plan', (flow) => flow.child('period', null))];
   const test = await testWorkflow([membership, ...children]);
@@ -80,10 +79,6 @@ const RESTARTED: Record<string, Period> = {
     flow.onSignal('object', () => undefined);
     return sleep30(flow);
   },
-  'leaves time for an update handler': (flow) => {
-    flow.onUpdate('bid', () => undefined);
-    return sleep30(flow);
-  },
   'belongs to the child of a run with a signal handler': (flow) => {
     flow.onSignal('object', () => undefined);
     return flow.child('period', null);
@@ -94,6 +89,18 @@ const RESTARTED: Record<string, Period> = {
 
 it.each(Object.entries(RESTARTED))('a retry restarts a sleep that %s', async (_, period) => {
   const { test, renewalDay } = await stopOnDay29(period);
+  await test.retry('membership', 'a');
+
+  expect(await renewalDay()).toBe('59');
+});
+
+it.each(['before', 'after'])('a retry restarts a sleep if an update handler is registered %s it', async (when) => {
+  const period: Period = async (flow) => {
+    if (when === 'after') await sleep30(flow);
+    flow.onUpdate('bid', () => undefined);
+    if (when === 'before') await sleep30(flow);
+  };
+  const { test, renewalDay } = await stopOnDay29(period, 'cancel', { bid: { input: z.number() } });
   await test.retry('membership', 'a');
 
   expect(await renewalDay()).toBe('59');
