@@ -19,11 +19,13 @@ it.each([
   [`${WRITE}; COMMIT`, true, true],
   [`DO $$ ${NESTED_BLOCK} $$`, true, false],
   [`-- once\ndo language plpgsql $body$ ${NESTED_BLOCK} $body$;`, true, false],
+  [`-- once\r\nDO $$ ${NESTED_BLOCK} $$`, true, false],
+  ['-- done\r\nCOMMIT', true, true],
   [`DO $$ ${NESTED_BLOCK} $$; END`, true, true],
   [`DO $$ ${NESTED_BLOCK} $$; COMMIT; DO $$ ${NESTED_BLOCK} $$`, true, true],
   ["SELECT 'do $$'; COMMIT; SELECT '$$'", true, true],
   ['-- do $$\nCOMMIT -- $$', true, true],
-])('%s may commit outside a transaction: %s, and inside one: %s', (sql, outside, inside) => {
+])('%j may commit outside a transaction: %s, and inside one: %s', (sql, outside, inside) => {
   expect([mayCommit(sql, false), mayCommit(sql, true)]).toEqual([outside, inside]);
 });
 
