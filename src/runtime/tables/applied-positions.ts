@@ -1,23 +1,45 @@
-// How far one load of a table has read each partition, for the handlers of the table's own topic.
+// How far one load of a table has read each partition, and which messages it has skipped.
 import { compareMessageIds, type MessageId } from '../../core/message/message-id.js';
+
+interface Position {
+  id: MessageId;
+  /** The last applied entry of each earlier ledger. */
+  readonly endByLedger: Map<number, number>;
+}
 
 export class AppliedPositions {
   /** Changed in place, so that each message of a load needs only one lookup. */
-  readonly #lastByTopic: Map<string, { id: MessageId }> = new Map();
+  readonly #lastByTopic: Map<string, Position> = new Map();
   readonly #followedTopics: Set<string> = new Set();
   readonly #listeners: Set<() => void> = new Set();
+  #tracksSkips = true;
 
   /** Records that the table has everything up to `id`. */
   advance(id: MessageId): void {
     const last = this.#lastByTopic.get(id.topic);
-    if (last === undefined) this.#lastByTopic.set(id.topic, { id });
-    else if (compareMessageIds(id, last.id) > 0) last.id = id;
+    if (last === undefined) this.#lastByTopic.set(id.topic, { id, endByLedger: new Map() });
+    else if (compareMessageIds(id, last.id) > 0) {
+      if (id.ledgerId !== last.id.ledgerId && this.#tracksSkips)
+        last.endByLedger.set(last.id.ledgerId, last.id.entryId);
+      last.id = id;
+    }
     for (const listener of this.#listeners) listener();
   }
 
   includes(id: MessageId): boolean {
     const last = this.#lastByTopic.get(id.topic);
     return last !== undefined && compareMessageIds(id, last.id) <= 0;
+  }
+
+  /** Whether the load went on to a later ledger before it had reached `id`. */
+  hasSkipped({ topic, ledgerId, entryId }: MessageId): boolean {
+    const last = this.#lastByTopic.get(topic);
+    return last !== undefined && ledgerId < last.id.ledgerId && entryId > (last.endByLedger.get(ledgerId) ?? -1);
+  }
+
+  /** Call after the last `hasSkipped`, because a follower reads ever more ledgers. */
+  stopTrackingSkips(): void {
+    this.#tracksSkips = false;
   }
 
   markFollowed(topic: string): void {

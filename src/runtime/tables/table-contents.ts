@@ -97,6 +97,11 @@ export class TableContents implements TableValues {
     if (entry !== undefined) entry.isConfirmed = true;
   }
 
+  hasUnconfirmedKeys(): boolean {
+    for (const { isConfirmed, value } of this.#entries.values()) if (!isConfirmed && value !== undefined) return true;
+    return false;
+  }
+
   /** Also forgets the keys that were deleted during the first pass. */
   removeUnconfirmed(): void {
     this.#entries.forEach((entry, key) => {

@@ -3,6 +3,8 @@
 // 1. A follower reads the uncompacted topic from the moment the load begins, and keeps the table current afterwards.
 // 2. A first pass over the compacted view supplies the older values.
 // 3. A second pass, in the background, finds the keys whose tombstones a compaction removed during the first.
+// Pulsar silently skips a ledger that it deletes during a read, as it may when a compaction ends. The table therefore
+// loads again if the first pass has skipped a message, and removes a key only if a third pass lacks it too.
 // The broker may delete messages while the follower is disconnected, so a disconnect can begin a new load.
 import { PulseworkError, catchIfPromise, isClosedError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
@@ -209,11 +211,16 @@ export class TableReplica implements TableCopy {
     this.values = contents;
     this.#markCurrent();
     if (contents.size + contents.invalidKeyCount > 0) await this.#confirmKeys(load, follower);
+    if (contents.hasUnconfirmedKeys()) await this.#confirmKeys(load, follower);
     contents.removeUnconfirmed();
+    load.positions.stopTrackingSkips();
   }
 
   async #confirmKeys(load: Load, follower: TableFeed): Promise<void> {
-    await this.#readCompactedView(load, ({ key }) => {
+    await this.#readCompactedView(load, ({ id, key, unreadable }) => {
+      // An unfinished chunked message arrives out of order.
+      if (unreadable === undefined && load.positions.hasSkipped(id))
+        throw new Error(`the broker skipped messages of ${id.topic} during the load`);
       const text = keyAsString(key);
       if (text !== undefined) load.contents.confirm(text);
     });
