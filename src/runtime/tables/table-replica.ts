@@ -44,6 +44,8 @@ const EMPTY_PAYLOAD_WARNING =
   'table deleted a key whose value encodes to no bytes, because compaction does the same; publish null to delete a key, and give other values some content';
 const RESTORED_SIZE_WARNING =
   'table exceeds "maxBytes" once its payloads are restored, but the limit counts them as they are stored; make sure that the heap can hold it';
+const SKIPPED_MESSAGES_WARNING =
+  'table missed messages that the broker deleted during its load, and loads again; give its topic a retention time that exceeds the time between compactions';
 /** How long a handler of the table's own topic waits for the table to have its message. */
 const MAX_MESSAGE_WAIT_MS = seconds(5);
 const LATE_MESSAGE_WARNING =
@@ -219,8 +221,10 @@ export class TableReplica implements TableCopy {
   async #confirmKeys(load: Load, follower: TableFeed): Promise<void> {
     await this.#readCompactedView(load, ({ id, key, unreadable }) => {
       // An unfinished chunked message arrives out of order.
-      if (unreadable === undefined && load.positions.hasSkipped(id))
+      if (unreadable === undefined && load.positions.hasSkipped(id)) {
+        this.#log.warnOnce(SKIPPED_MESSAGES_WARNING, { ledgerId: id.ledgerId });
         throw new Error(`the broker skipped messages of ${id.topic} during the load`);
+      }
       const text = keyAsString(key);
       if (text !== undefined) load.contents.confirm(text);
     });

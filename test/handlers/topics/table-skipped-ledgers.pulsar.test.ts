@@ -48,11 +48,13 @@ test.for([
   });
   const endOfLoad = vi.spyOn(TableContents.prototype, 'removeUnconfirmed');
   onTestFinished(() => endOfLoad.mockRestore());
+  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
 
-  const runtime = await Runtime.start({ transport, handlers: [], tables: [prices] });
+  const runtime = await Runtime.start({ transport, handlers: [], tables: [prices], logger });
   onTestFinished(async () => void (await runtime.close()));
   await expect.poll(() => endOfLoad).toHaveBeenCalled();
 
   expect(Object.fromEntries(prices)).toEqual({ tea: 3, jam: 2, rye: 4, oat: 5 });
   expect(passCount).toBe(passes);
+  expect(JSON.stringify(logger.warn.mock.calls).includes('table missed messages')).toBe(passes === 4);
 });
