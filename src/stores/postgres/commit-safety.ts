@@ -7,7 +7,7 @@ import { isUnanswerable } from './postgres-errors.js';
 
 /** Matches at the start of a statement, also after a comment. Most ends of a CASE or a DO block do not match. */
 const COMMIT_PATTERN = /(^|;|\*\/|--.*[\r\n])\s*(COMMIT\b|END\b\s*($|WORK\b|TRANSACTION\b|AND\b|--|\/\*|;(?!\s*\$)))/i;
-/** A leading DO block, whose body cannot end a surrounding transaction. Later in a text, `$$` may be part of a string. */
+/** A leading DO block, whose body cannot end a surrounding transaction. Later in the SQL, `$$` may be part of a string. */
 const DO_BLOCK_PATTERN = /^(?:\s|--.*[\r\n])*DO\s+(?:LANGUAGE\s+\w+\s+)?(\$\w*\$)[^]*?\1/i;
 const BEGIN_PATTERN = /^\s*BEGIN\b/i;
 const QUERY_PATTERN = /^\s*($|SELECT\b|WITH\b|-- pulsework heartbeat$)/i;

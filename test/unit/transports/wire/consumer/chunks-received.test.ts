@@ -77,10 +77,11 @@ describe('a chunked message', () => {
     while (ids.length > 0) await subscription.redeliver(ids.splice(0, count));
     await settled();
 
-    expect(granted() - 123).toBeLessThanOrEqual(10);
+    // The prefetch, less three used permits, which are too few for a top-up.
+    expect(granted() - 123).toBe(10 - 3);
   });
 
-  it('that is retried forever leaves one spare permit at the broker', async () => {
+  it('leaves one spare permit at the broker if it is retried forever', async () => {
     const { deliver, subscription, settled, granted } = await start({ type: 'shared', prefetch: 100 });
     const retries = 110;
     for (let redeliveryCount = 0; redeliveryCount < retries; redeliveryCount++) {
