@@ -1,12 +1,8 @@
 // vitest's global set-up of the integration tests: one broker for the whole run, ended with it.
 import type { TestProject } from 'vitest/node';
 import { oncePerRun } from '../../once-per-run.js';
-import { brokerClassPath, javaPrograms } from './artifacts.js';
-import { pythonMissing, pythonWithClient } from './client-peers.js';
-import { buildCorpus } from './corpus/corpus-peers.js';
-import { installProxy } from './proxy/pulsar-proxy.js';
+import { installJavaPeers, installPythonPeers } from './install-peers.js';
 import { requireBroker } from './required-broker.js';
-import { schemaPeerClassPath } from './schemas/schema-peers.js';
 import { sharedBroker } from './shared-broker.js';
 
 export default async function setUp(project: TestProject): Promise<() => Promise<void>> {
@@ -16,17 +12,6 @@ export default async function setUp(project: TestProject): Promise<() => Promise
   project.provide('pulsar', { address, origin, cannotStart });
   // Downloads and compilation must not count against a test's timeout. After a failure, the tests that need the client
   // try again and report the error.
-  await Promise.allSettled([preparePython(), ...(cannotStart === undefined ? [prepareJava()] : [])]);
+  await Promise.allSettled([installPythonPeers(), ...(cannotStart === undefined ? [installJavaPeers()] : [])]);
   return release;
-}
-
-async function preparePython(): Promise<void> {
-  if ((await pythonMissing()) === undefined) await pythonWithClient();
-}
-
-async function prepareJava(): Promise<void> {
-  await javaPrograms(await brokerClassPath());
-  await schemaPeerClassPath();
-  await buildCorpus();
-  await installProxy();
 }
