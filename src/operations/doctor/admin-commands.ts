@@ -21,6 +21,11 @@ export function enableCompactionCommand(topic: string): string {
   return `pulsar-admin topicPolicies set-compaction-threshold --threshold ${COMPACTION_THRESHOLD_BYTES} ${shellQuote(topic)}`;
 }
 
+/** For tables and broadcasts, whose messages no subscription keeps. */
+export function enableRetentionCommand(topic: string): string {
+  return `pulsar-admin topicPolicies set-retention --time 1h --size -1 ${shellQuote(topic)}`;
+}
+
 /** The command that exempts a topic from the backlog quota of its namespace. */
 export function liftBacklogQuotaCommand(topic: string, type: 'message_age' | 'destination_storage'): string {
   const limit = type === 'message_age' ? '--limitTime=-1' : '--limit=-1';

@@ -17,7 +17,7 @@ import {
   type Finding,
 } from './finding.js';
 import { producerLimitFindings } from './producer-limit-findings.js';
-import { inactiveDeletionFinding, retentionFindings } from './retention-checks.js';
+import { inactiveDeletionFinding, retentionFindings, tableLagFindings } from './retention-checks.js';
 import { routingFindings } from './routing-findings.js';
 import { schemaFinding } from './schema-findings.js';
 import { findTableRisks } from './table-risks.js';
@@ -248,7 +248,10 @@ class Doctor {
   }
 
   async #retentionFindings(use: TopicUse, exists: boolean | undefined, policies: TopicPolicies): Promise<Finding[]> {
-    if (use.role === 'table') return findTableRisks(use.topic, this.#inspector, this.#policies);
+    if (use.role === 'table') {
+      const risks = await findTableRisks(use.topic, this.#inspector, this.#policies);
+      return [...risks, ...tableLagFindings(use.topic, policies)];
+    }
     const deletion =
       exists === true && policies.createsTopics !== true ? inactiveDeletionFinding(use.topic, policies) : undefined;
     const staysDeleted = deletion !== undefined && (await this.#inspector.isAutoCreationOff(use.topic));

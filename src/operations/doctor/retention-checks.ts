@@ -1,7 +1,8 @@
 // Finds the policies that would delete unprocessed messages, retries or dead letters.
 import { formatDuration } from '../../core/base/format-duration.js';
 import { minutes, seconds } from '../../core/base/options.js';
-import { disableTopicDeletionCommand } from './admin-commands.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import { disableTopicDeletionCommand, enableRetentionCommand } from './admin-commands.js';
 import { createFinding, createNote, optionalIfSkipped, type Finding } from './finding.js';
 import type { TopicPolicies } from './topic-policies.js';
 import { namespaceOf, type TopicUse } from './topic-uses.js';
@@ -73,8 +74,14 @@ export function inactiveDeletionFinding(topic: string, policies: TopicPolicies):
 function* broadcastFindings({ topic, handler }: TopicUse, policies: TopicPolicies): Generator<Finding> {
   if (hasRetention(policies)) return;
   const message = `${topic} has no retention, so the broadcast "${handler}" can miss messages while it reconnects`;
-  const fix = `pulsar-admin topicPolicies set-retention --time 1h --size -1 ${topic}`;
-  yield createFinding('retention', 'warning', message, fix);
+  yield createFinding('retention', 'warning', message, enableRetentionCommand(topic));
+}
+
+/** Only a note, because a table that keeps up with its topic needs no retention. */
+export function* tableLagFindings(topic: string, policies: TopicPolicies): Generator<Finding> {
+  if (hasRetention(policies)) return;
+  const risk = `table ${topic} can miss updates if a worker falls far behind and the topic has no retention`;
+  yield createNote('retention', `${risk}; to set it, run: ${enableRetentionCommand(withoutPartition(topic))}`);
 }
 
 function* ttlFindings({ topic, role, handler, maxUnacknowledgedMs = 0 }: TopicUse, ttlMs: number): Generator<Finding> {

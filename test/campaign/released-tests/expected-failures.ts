@@ -55,4 +55,9 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     test: 'doctor warns about indexes that the role could create',
     wrongResult: 'The findings left out the size of each table, so nothing showed that one kept growing.',
   },
+  {
+    file: 'test/handlers/topics/tables.pulsar.test.ts',
+    test: 'doctor reports a table that can lose its keys',
+    wrongResult: 'No finding said that a provisioned table without retention misses updates if it falls far behind.',
+  },
 ];

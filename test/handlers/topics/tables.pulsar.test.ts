@@ -254,13 +254,15 @@ test('doctor reports a table that can lose its keys until provision has enabled 
       check === 'retention' ? `${status}: ${message}` : [],
     );
   const noRetention = expect.stringMatching(/^warning: \S+changes has no retention/);
-  expect(await retentionProblems()).toEqual([noRetention, expect.stringMatching(/^error: .*can delete its keys/)]);
+  const lagNote = expect.stringMatching(/^ok: table \S+prices can miss updates/);
+  const notCompacted = expect.stringMatching(/^error: .*can delete its keys/);
+  expect(await retentionProblems()).toEqual([noRetention, notCompacted, lagNote]);
 
   const steps = await provision(config, transport);
 
   expect(steps.filter(({ kind }) => kind === 'subscription')).toMatchObject([{ detail: '__compaction' }]);
   expect(steps).toContainEqual(expect.objectContaining({ detail: 'compact', status: 'created' }));
-  expect(await retentionProblems()).toEqual([noRetention]);
+  expect(await retentionProblems()).toEqual([noRetention, lagNote]);
   expect((await provision(config, transport)).filter(({ status }) => status !== 'exists')).toEqual([]);
 });
 

@@ -55,7 +55,7 @@ describe('retention', () => {
       'a table that was not provisioned',
       { tables: [table(topic('prices'))] },
       {},
-      [/^error: table \S+prices has no compaction subscription/],
+      [/^error: table \S+prices has no compaction subscription/, /^ok: table \S+prices can miss updates/],
     ],
   ])('doctor judges %s', async (_, config, namespace, findings) => {
     expect(await findingsOf('retention', config, namespace)).toEqual(texts(...findings));
