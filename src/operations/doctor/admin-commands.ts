@@ -1,4 +1,4 @@
-// The `pulsar-admin` commands that both `doctor` and `provision` print.
+// The `pulsar-admin` commands that `doctor` and `provision` print.
 import { isScalableTopic } from '../../core/message/topic-name.js';
 import { subscriptionAdminPath } from '../../transports/wire/cluster/permanent-registration.js';
 
