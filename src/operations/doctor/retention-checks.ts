@@ -81,7 +81,10 @@ function* broadcastFindings({ topic, handler }: TopicUse, policies: TopicPolicie
 export function* tableLagFindings(topic: string, policies: TopicPolicies): Generator<Finding> {
   if (hasRetention(policies)) return;
   const risk = `table ${topic} can miss updates if a worker falls far behind and the topic has no retention`;
-  yield createNote('retention', `${risk}; to keep them for an hour, run: ${enableRetentionCommand(withoutPartition(topic))}`);
+  yield createNote(
+    'retention',
+    `${risk}; to keep them for an hour, run: ${enableRetentionCommand(withoutPartition(topic))}`,
+  );
 }
 
 function* ttlFindings({ topic, role, handler, maxUnacknowledgedMs = 0 }: TopicUse, ttlMs: number): Generator<Finding> {
