@@ -1,5 +1,5 @@
 // The `pulsar-admin` commands that `doctor` and `provision` print.
-import { isScalableTopic } from '../../core/message/topic-name.js';
+import { isScalableTopic, withoutPartition } from '../../core/message/topic-name.js';
 import { subscriptionAdminPath } from '../../transports/wire/cluster/permanent-registration.js';
 
 /** Quotes `text` for a POSIX shell, if it needs that. */
@@ -7,29 +7,37 @@ export function shellQuote(text: string): string {
   return /^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }
 
+/** Pulsar rejects a policy for a single partition. */
+function topicPolicyCommand(command: string, topic: string): string {
+  return `pulsar-admin topicPolicies ${command} ${shellQuote(withoutPartition(topic))}`;
+}
+
 /** The command that exempts a topic from inactive topic deletion. `pulsar-admin` requires the two unused flags. */
 export function disableTopicDeletionCommand(topic: string): string {
   const flags =
     '--disable-delete-while-inactive --max-inactive-duration 60s --delete-mode delete_when_no_subscriptions';
-  return `pulsar-admin topicPolicies set-inactive-topic-policies ${flags} ${shellQuote(topic)}`;
+  return topicPolicyCommand(`set-inactive-topic-policies ${flags}`, topic);
 }
 
 /** A table's load reads up to this much of uncompacted messages per partition. */
 export const COMPACTION_THRESHOLD_BYTES: number = 10 * 1024 * 1024;
 
 export function enableCompactionCommand(topic: string): string {
-  return `pulsar-admin topicPolicies set-compaction-threshold --threshold ${COMPACTION_THRESHOLD_BYTES} ${shellQuote(topic)}`;
+  return topicPolicyCommand(`set-compaction-threshold --threshold ${COMPACTION_THRESHOLD_BYTES}`, topic);
 }
 
-/** For tables and broadcasts, whose messages no subscription keeps. */
-export function enableRetentionCommand(topic: string): string {
-  return `pulsar-admin topicPolicies set-retention --time 1h --size -1 ${shellQuote(topic)}`;
+export function enableRetentionCommand(topic: string, time: string): string {
+  return topicPolicyCommand(`set-retention --time ${time} --size -1`, topic);
+}
+
+export function disableTtlCommand(topic: string): string {
+  return topicPolicyCommand('set-message-ttl --ttl 0', topic);
 }
 
 /** The command that exempts a topic from the backlog quota of its namespace. */
 export function liftBacklogQuotaCommand(topic: string, type: 'message_age' | 'destination_storage'): string {
   const limit = type === 'message_age' ? '--limitTime=-1' : '--limit=-1';
-  return `pulsar-admin topicPolicies set-backlog-quota --type ${type} ${limit} --policy producer_request_hold ${shellQuote(topic)}`;
+  return topicPolicyCommand(`set-backlog-quota --type ${type} ${limit} --policy producer_request_hold`, topic);
 }
 
 /** The `pulsar-admin` command group of a topic, and the name that the group expects. */

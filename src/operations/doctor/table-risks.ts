@@ -2,7 +2,6 @@
 import { formatDuration } from '../../core/base/format-duration.js';
 import { seconds } from '../../core/base/options.js';
 import { COMPACTION_SUBSCRIPTION } from '../../core/message/subscription-spec.js';
-import { withoutPartition } from '../../core/message/topic-name.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
 import {
   COMPACTION_THRESHOLD_BYTES,
@@ -87,7 +86,7 @@ function* quotaRisks(topic: string, policies: TopicPolicies, threshold: number |
     const limit = type === 'message_age' ? formatDuration(seconds(quota.limitTime)) : `${quota.limitSize} bytes`;
     const harm = quota.policy === EVICTION ? 'delete its keys' : 'block its producers';
     const message = `the backlog quota of table ${topic} (${limit}) can ${harm}, because values count as a backlog until they are compacted`;
-    yield createFinding('retention', 'warning', message, liftBacklogQuotaCommand(withoutPartition(topic), type));
+    yield createFinding('retention', 'warning', message, liftBacklogQuotaCommand(topic, type));
   }
   if (isPartlyDenied || BACKLOG_QUOTA_TYPES.some((type) => quotas[type] === undefined)) {
     const message = `the role may not read every backlog quota that applies to table ${topic}`;
@@ -101,7 +100,7 @@ function deletionRisks(topic: string, policies: TopicPolicies): Finding[] {
   const isDeleted = deleteWhileInactive === true && inactiveTopicDeleteMode === 'delete_when_subscriptions_caught_up';
   if (!isDeleted || isRetainedForever(policies)) return [];
   const message = `the broker can delete table ${topic} with all its keys while no worker runs`;
-  return [createFinding('retention', 'warning', message, disableTopicDeletionCommand(withoutPartition(topic)))];
+  return [createFinding('retention', 'warning', message, disableTopicDeletionCommand(topic))];
 }
 
 function isRetainedForever({ retention }: TopicPolicies): boolean {

@@ -20,6 +20,8 @@ export interface BacklogQuota {
 export interface TopicPolicies {
   readonly ttlSeconds?: number | undefined;
   readonly retention?: { readonly retentionTimeInMinutes: number } | undefined;
+  /** That of the namespace or the broker, which the topic's own `retention` overrides. */
+  readonly inheritedRetention?: TopicPolicies['retention'];
   readonly quotas?: Readonly<Partial<Record<BacklogQuotaType, BacklogQuota>>> | undefined;
   readonly inactivity?:
     | { readonly deleteWhileInactive: boolean; readonly inactiveTopicDeleteMode: string | null }
@@ -95,7 +97,9 @@ export class PolicyReader {
     });
     const own: TopicPolicies = withoutUndefined(Object.fromEntries(await Promise.all(applied)));
     // The broker inherits each type of quota separately, but answers with those of one level only.
-    return { ...defaults, ...inherited, ...own, quotas: { ...inherited.quotas, ...own.quotas }, isPartlyDenied };
+    const quotas = { ...inherited.quotas, ...own.quotas };
+    const inheritedRetention = inherited.retention ?? defaults.retention;
+    return { ...defaults, ...inherited, ...own, quotas, inheritedRetention, isPartlyDenied };
   }
 
   /** The backlog size in bytes at which the broker compacts the topic. 0 if it never does, and undefined if unknown. */

@@ -13,10 +13,11 @@ const handler = (options: object = {}) =>
   defineHandler({ name: 'charge', source: 'orders', subscription: 'billing', handle: () => success(), ...options });
 
 /** Leaves out the line that says that the check has passed. */
-async function findingsOf(check: string, config: Config, namespace: object = {}, existingTopic?: string) {
+async function findingsOf(check: string, config: Config, namespace: object = {}, existingTopic?: string, more = {}) {
   const answers: Record<string, object> = {
     'namespaces/public/default': namespace,
     'brokers/configuration/runtime': {},
+    ...more,
   };
   const transport = await wireWithAdminApi(({ path }) => (path in answers ? [200, answers[path]] : [404]));
   if (existingTopic !== undefined)
@@ -59,6 +60,29 @@ describe('retention', () => {
     ],
   ])('doctor judges %s', async (_, config, namespace, findings) => {
     expect(await findingsOf('retention', config, namespace)).toEqual(texts(...findings));
+  });
+
+  it.each([
+    ['its namespace', { retention_policies: { retentionTimeInMinutes: -1 } }, {}],
+    ['the broker', {}, { defaultRetentionTimeInMinutes: '43200' }],
+  ])('the advice for a source that turns off the retention of %s changes only that topic', async (_, own, broker) => {
+    const answers = {
+      'brokers/configuration/runtime': broker,
+      'orders/retention?applied=true': { retentionTimeInMinutes: 0 },
+    };
+
+    expect(await findingsOf('retention', charge, own, 'orders', answers)).toEqual(
+      texts(/^ok: "find" and "replay" .* topicPolicies set-retention --time 7d --size -1 \S+\/orders$/),
+    );
+  });
+
+  it('the advice for a broadcast from one partition names the whole topic, as Pulsar requires', async () => {
+    const transport = await wireWithAdminApi(({ path }) => (path === 'namespaces/public/default' ? [200, {}] : [404]));
+    const handlers = [handler({ type: 'broadcast', source: 'orders-partition-0' })];
+
+    expect(await diagnose({ handlers }, transport)).toContainEqual(
+      expect.objectContaining({ fix: expect.stringMatching(/set-retention --time 1h --size -1 \S+\/orders$/) }),
+    );
   });
 });
 
