@@ -16,8 +16,9 @@ import {
   withPassedChecks,
   type Finding,
 } from './finding.js';
+import { missingRetentionFindings } from './missing-retention.js';
 import { producerLimitFindings } from './producer-limit-findings.js';
-import { inactiveDeletionFinding, retentionFindings, tableLagFindings } from './retention-checks.js';
+import { inactiveDeletionFinding, retentionFindings } from './retention-checks.js';
 import { routingFindings } from './routing-findings.js';
 import { schemaFinding } from './schema-findings.js';
 import { findTableRisks } from './table-risks.js';
@@ -83,14 +84,8 @@ export async function diagnose(
     if (plan.transactional !== undefined)
       await doctor.checkTransactions(plan.name, plan.spec.topics.some(isScalableTopic));
   }
-  const allUses = [
-    ...uses,
-    ...listTableUses(tables),
-    ...listWorkflowOutputUses(config),
-    ...listStatusTopicUses(config),
-  ];
-  for (const use of allUses) if (!isInput(use)) doctor.outputTopics.add(use.topic);
-  for (const use of allUses) {
+  doctor.uses = [...uses, ...listTableUses(tables), ...listWorkflowOutputUses(config), ...listStatusTopicUses(config)];
+  for (const use of doctor.uses) {
     onTopic?.(use.topic);
     await doctor.checkTopic(use);
   }
@@ -111,8 +106,8 @@ export async function diagnose(
 }
 
 class Doctor {
-  /** The topics that the application publishes to, so their names are right. */
-  readonly outputTopics: Set<string> = new Set();
+  /** How the whole application uses its topics. Set it before the first `checkTopic`. */
+  uses: readonly TopicUse[] = [];
   readonly #transport: WireTransport;
   readonly #inspector: ClusterInspector;
   readonly #policies: PolicyReader;
@@ -248,14 +243,13 @@ class Doctor {
   }
 
   async #retentionFindings(use: TopicUse, exists: boolean | undefined, policies: TopicPolicies): Promise<Finding[]> {
-    if (use.role === 'table') {
-      const risks = await findTableRisks(use.topic, this.#inspector, this.#policies);
-      return [...risks, ...tableLagFindings(use.topic, policies)];
-    }
+    const missing = missingRetentionFindings(use, policies, this.uses);
+    if (use.role === 'table')
+      return [...(await findTableRisks(use.topic, this.#inspector, this.#policies)), ...missing];
     const deletion =
       exists === true && policies.createsTopics !== true ? inactiveDeletionFinding(use.topic, policies) : undefined;
     const staysDeleted = deletion !== undefined && (await this.#inspector.isAutoCreationOff(use.topic));
-    return [...retentionFindings(use, policies), ...(staysDeleted ? [deletion] : [])];
+    return [...retentionFindings(use, policies), ...missing, ...(staysDeleted ? [deletion] : [])];
   }
 
   /** @returns false if the topic's namespace does not exist. */
@@ -312,7 +306,7 @@ class Doctor {
       return;
     }
     await this.#inspector.connectToTopicOwner(topic);
-    if (!exists && role === 'source' && !this.outputTopics.has(topic)) await this.#reportMissingSource(topic);
+    if (!exists && role === 'source') await this.#reportMissingSource(topic);
     if (policies.createsSubscriptions !== false || subscription === undefined || role === 'table') return;
     const create = `pulsar-admin topics create-subscription --subscription ${subscription} ${topic}`;
     if (policies.subscriptions?.includes(subscription) !== true)
@@ -324,8 +318,9 @@ class Doctor {
       );
   }
 
-  /** In a namespace that is in use, the name may be misspelled. */
+  /** In a namespace that is in use, the name may be misspelled, unless the application publishes to it. */
   async #reportMissingSource(topic: string): Promise<void> {
+    if (this.uses.some((use) => use.topic === topic && !isInput(use))) return;
     const others = await this.#transport.listTopics(namespaceOf(topic)).catch(() => undefined);
     const message = `the source topic ${topic} does not exist yet`;
     const creation = 'the worker creates it at startup, or run "pulsework provision" to create it now';

@@ -1,18 +1,14 @@
 // Finds the policies that would delete unprocessed messages, retries or dead letters.
 import { formatDuration } from '../../core/base/format-duration.js';
 import { minutes, seconds } from '../../core/base/options.js';
-import { disableTopicDeletionCommand, disableTtlCommand, enableRetentionCommand } from './admin-commands.js';
-import { createFinding, createNote, optionalIfSkipped, type Finding } from './finding.js';
+import { disableTopicDeletionCommand, disableTtlCommand } from './admin-commands.js';
+import { createFinding, optionalIfSkipped, type Finding } from './finding.js';
 import type { TopicPolicies } from './topic-policies.js';
 import { namespaceOf, type TopicUse } from './topic-uses.js';
 
 export function* retentionFindings(use: TopicUse, policies: TopicPolicies): Generator<Finding> {
   const { topic, role } = use;
-  if (role === 'output' || role === 'status') return;
-  if (role === 'source' && use.subscription === undefined) {
-    yield* broadcastFindings(use, policies);
-    return;
-  }
+  if (role === 'output' || role === 'status' || (role === 'source' && use.subscription === undefined)) return;
   if (policies.ttlSeconds === undefined || policies.subscriptionExpiryMinutes === undefined)
     yield createFinding(
       'retention',
@@ -32,20 +28,6 @@ export function* retentionFindings(use: TopicUse, policies: TopicPolicies): Gene
   yield* ttlFindings(use, seconds(policies.ttlSeconds ?? 0));
   yield* quotaFindings(topic, policies);
   if (role === 'dead letter' || role === 'control') yield* deadLetterFindings(use, policies);
-  if (role === 'source' && !hasRetention(policies.retention)) yield replayNote(topic, policies);
-}
-
-function hasRetention(retention: TopicPolicies['retention']): boolean {
-  return (retention?.retentionTimeInMinutes ?? 0) !== 0;
-}
-
-/** If only the topic has turned retention off, the namespace's command could shorten that of all its other topics. */
-function replayNote(topic: string, { inheritedRetention }: TopicPolicies): Finding {
-  const need = '"find" and "replay" need retention, without which Pulsar deletes acknowledged messages';
-  const command = hasRetention(inheritedRetention)
-    ? enableRetentionCommand(topic, '7d')
-    : `pulsar-admin namespaces set-retention --time 7d --size -1 ${namespaceOf(topic)}`;
-  return createNote('retention', `${need}; to keep them for a week, run: ${command}`);
 }
 
 function* quotaFindings(topic: string, { quotas = {} }: TopicPolicies): Generator<Finding> {
@@ -72,20 +54,6 @@ export function inactiveDeletionFinding(topic: string, policies: TopicPolicies):
     message,
     `run "pulsework provision", or: ${disableTopicDeletionCommand(topic)}`,
   );
-}
-
-/** No subscription keeps the messages for a worker that is disconnected. */
-function* broadcastFindings({ topic, handler }: TopicUse, policies: TopicPolicies): Generator<Finding> {
-  if (hasRetention(policies.retention)) return;
-  const message = `${topic} has no retention, so the broadcast "${handler}" can miss messages while it reconnects`;
-  yield createFinding('retention', 'warning', message, enableRetentionCommand(topic, '1h'));
-}
-
-/** Only a note, because a table that keeps up with its topic needs no retention. */
-export function* tableLagFindings(topic: string, policies: TopicPolicies): Generator<Finding> {
-  if (hasRetention(policies.retention)) return;
-  const risk = `table ${topic} can miss updates if a worker falls far behind and the topic has no retention`;
-  yield createNote('retention', `${risk}; to keep them for an hour, run: ${enableRetentionCommand(topic, '1h')}`);
 }
 
 function* ttlFindings({ topic, role, handler, maxUnacknowledgedMs = 0 }: TopicUse, ttlMs: number): Generator<Finding> {

@@ -76,6 +76,47 @@ describe('retention', () => {
     );
   });
 
+  describe('commands', () => {
+    const tables = [table(topic('orders'))];
+    const cache = handler({ name: 'cache', subscription: 'cache', type: 'broadcast' });
+
+    /** @param denied the admin resources that the role may not read */
+    async function adviceFor(config: Config, denied = /^$/) {
+      const answers: Record<string, object> = {
+        'namespaces/public/default': {},
+        'brokers/configuration/runtime': {},
+        'orders/retention?applied=true': { retentionTimeInMinutes: 0 },
+      };
+      const transport = await wireWithAdminApi(({ path }) => {
+        if (denied.test(path)) return [403];
+        return path in answers ? [200, answers[path]] : [404];
+      });
+      await (await transport.publisher('persistent://public/default/orders')).close();
+      const findings = await diagnose(config, transport);
+      return findings.map(({ message, fix }) => fix ?? message).filter((text) => text.includes('set-retention'));
+    }
+
+    it.each([
+      ['table', { tables, handlers: [] }],
+      ['broadcast', { handlers: [cache] }],
+    ])('a %s gets an hour, or a week if a handler can replay its topic', async (_, config) => {
+      expect(await adviceFor(config)).toEqual(texts(/--time 1h/));
+      expect(await adviceFor({ ...config, handlers: [...config.handlers, handler()] })).toEqual(
+        texts(/--time 7d/, /--time 7d/),
+      );
+    });
+
+    it('an unreadable retention gets no note, and a broadcast asks for a check first', async () => {
+      expect(await adviceFor({ tables, handlers: [handler(), cache] }, /retention/)).toEqual(
+        texts(/^check the topic's retention.*if it has none, run: pulsar-admin/),
+      );
+    });
+
+    it("the namespace is left alone if the broker's default is unreadable", async () => {
+      expect(await adviceFor(charge, /^brokers/)).toEqual(texts(/topicPolicies set-retention --time 7d/));
+    });
+  });
+
   it('the advice for a broadcast from one partition names the whole topic, as Pulsar requires', async () => {
     const transport = await wireWithAdminApi(({ path }) => (path === 'namespaces/public/default' ? [200, {}] : [404]));
     const handlers = [handler({ type: 'broadcast', source: 'orders-partition-0' })];
