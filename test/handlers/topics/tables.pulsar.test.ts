@@ -143,6 +143,8 @@ test('a table goes on after an unload without loading again', async ({ pulsar })
   const { runtime, logged } = await startWorker(pulsar, { tables: [prices], clock });
   await write('tea', 1);
   await expect.poll(() => prices.get('tea'), PATIENTLY).toBe(1);
+  // The write starts a lag check. If the unload fails its request, the table loads again too.
+  await expect.poll(() => clock.advanceBy(1).then(() => runtime.tableHealth()[0]?.lagMs), PATIENTLY).toBe(0);
   await pulsar.admin.unload(name);
   await write('tea', 2);
   const read = () => clock.advanceBy(0).then(() => [prices.get('tea'), runtime.tableHealth()[0]?.state]);
