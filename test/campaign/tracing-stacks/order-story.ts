@@ -3,6 +3,7 @@ import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Span } from './stacks.js';
 
 const CUSTOMER_COUNT = 10;
 const STEP_TIMEOUT_MS = 180_000;
@@ -16,7 +17,7 @@ export interface Story {
   /** The order of the customer `last` runs during the drain, and returns `fatal()`. */
   readonly traceByCustomer: ReadonlyMap<string, string>;
   readonly log: readonly LogLine[];
-  readonly idleSpanCount: number;
+  readonly idleSpans: readonly Span[];
 }
 
 class ShopProcess {
@@ -55,8 +56,8 @@ class ShopProcess {
   }
 }
 
-/** @param spanCount the number of spans that the collector has received so far. */
-export async function runOrderStory(folder: string, env: NodeJS.ProcessEnv, spanCount: () => number): Promise<Story> {
+/** @param spans the collector's list, which grows during the story. */
+export async function runOrderStory(folder: string, env: NodeJS.ProcessEnv, spans: readonly Span[]): Promise<Story> {
   const server = new ShopProcess(folder, env, ['server.mjs']);
   const processes = [server];
   try {
@@ -76,16 +77,16 @@ export async function runOrderStory(folder: string, env: NodeJS.ProcessEnv, span
     await server.waitForLines('workflow failed', CUSTOMER_COUNT);
 
     await sleep(EXPORT_MS);
-    const busySpanCount = spanCount();
+    const busySpanCount = spans.length;
     await sleep(IDLE_MS);
-    const idleSpanCount = spanCount() - busySpanCount;
+    const idleSpans = spans.slice(busySpanCount);
 
     await order('last');
     await server.waitForLines('waiting for the drain');
     server.child.kill('SIGTERM');
     await server.waitForExit();
     const lines = processes.flatMap(({ output }) => output).filter((line) => line.startsWith('{'));
-    return { traceByCustomer, idleSpanCount, log: lines.map((line) => JSON.parse(line) as LogLine) };
+    return { traceByCustomer, idleSpans, log: lines.map((line) => JSON.parse(line) as LogLine) };
   } finally {
     for (const { child } of processes) child.kill('SIGKILL');
   }

@@ -29,15 +29,11 @@ export function isAboutOrder(line: LogLine): boolean {
 }
 
 /** @returns one sentence for each violation */
-export function checkStory(
-  { traceByCustomer, log, idleSpanCount }: Story,
-  received: Collector,
-  stack: Stack,
-): string[] {
+export function checkStory({ traceByCustomer, log, idleSpans }: Story, received: Collector, stack: Stack): string[] {
   const violations = [...received.problems];
   const traceIds = new Set<unknown>(traceByCustomer.values());
   if (traceIds.size !== traceByCustomer.size) violations.push('two orders have the same trace');
-  if (idleSpanCount > 0) violations.push(`the idle worker sent ${idleSpanCount} spans`);
+  for (const { name } of idleSpans) violations.push(`the idle worker sent the span "${name}"`);
   violations.push(...checkLog(log, traceIds));
   for (const [customer, traceId] of traceByCustomer) {
     const isLast = customer === 'last';

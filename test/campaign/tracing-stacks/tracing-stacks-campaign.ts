@@ -82,8 +82,8 @@ class TracingStacksCampaign implements Campaign {
       ALLOWED_PORTS: [collectorUrl, address.serviceUrl, postgresUrl].map((url) => new URL(url).port).join(),
     };
     try {
-      const story = await runOrderStory(folder, env, () => collector.spans.length);
-      const counts = `${collector.spans.length} spans, ${story.idleSpanCount} when idle, ${collector.errors.length} errors`;
+      const story = await runOrderStory(folder, env, collector.spans);
+      const counts = `${collector.spans.length} spans, ${story.idleSpans.length} when idle, ${collector.errors.length} errors`;
       this.#figures.push(
         `${name}: ${story.traceByCustomer.size} orders, ${counts}, ${story.log.filter(isAboutOrder).length} lines`,
       );
