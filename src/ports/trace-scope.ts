@@ -6,6 +6,9 @@ export interface TraceScope {
   /** Distinguishes a scope from a user's proxy. `instanceof` would fail between bundles. */
   readonly kind: 'trace-scope';
   readonly logFields: LogFields | undefined;
-  /** Calls `run` with the trace active, and returns its result. It may be called repeatedly, also after the run. */
-  runInContext<T>(run: () => T): T;
+  /**
+   * Calls `run` with the span active, and returns its result. The caller's baggage and other context values stay.
+   * It may be called repeatedly, also after the run.
+   */
+  runInSpan<T>(run: () => T): T;
 }

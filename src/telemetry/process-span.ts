@@ -10,7 +10,7 @@ import { toSpanException, redactAndTruncate, errorCodeOrName } from './error-att
 import type { FirstAttempts } from './first-attempts.js';
 import type { OpenSpans, TrackedSpan } from './open-spans.js';
 import * as names from './semconv.js';
-import { logFieldsOf } from './span-scope.js';
+import { logFieldsOf, withActiveSpan } from './span-scope.js';
 
 export interface ProcessSpanDependencies {
   readonly span: Span;
@@ -49,6 +49,10 @@ export class ProcessSpan implements TraceScope {
 
   runInContext<T>(run: () => T): T {
     return contextApi.with(this.context, run);
+  }
+
+  runInSpan<T>(run: () => T): T {
+    return withActiveSpan(this.#span, run);
   }
 
   setRoute(type: EventType, method: string | undefined): void {

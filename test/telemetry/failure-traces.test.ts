@@ -1,5 +1,5 @@
 // Hooks, error rules and log lines have the trace of the message or the run that they report on.
-import { trace } from '@opentelemetry/api';
+import { context, createContextKey, propagation, trace, type Context } from '@opentelemetry/api';
 import {
   defineHandler,
   fixedBackoff,
@@ -285,6 +285,48 @@ describe("a workflow's trace", () => {
     await shop.runOrders(ship, [plugin]);
 
     expect(new Set(shop.ordersOfLines('workflow message'))).toEqual(new Set(['A', 'B']));
+  });
+});
+
+describe('the context of a hook', () => {
+  const REGION = createContextKey('region');
+  const withBaggage = (name: string): Context =>
+    propagation.setBaggage(context.active(), propagation.createBaggage({ [name]: { value: '1' } }));
+
+  it("keeps the values and the baggage of the worker's start, and gets no baggage from a message or a run", async () => {
+    const shop = new Shop();
+    const seen = new Set<string>();
+    const see = (hook: string): void => {
+      const baggage = propagation
+        .getActiveBaggage()
+        ?.getAllEntries()
+        .map(([name]) => name);
+      seen.add(`${hook}: ${String(context.active().getValue(REGION))}, ${baggage?.join()}`);
+    };
+    const plugin: Plugin = {
+      name: 'tracker',
+      onDeadLettered: () => see('letter'),
+      onWorkflowStatus: () => see('status'),
+      aroundPublish: (request, next) => (request.topic.endsWith('orders') && see('publish'), next(request)),
+    };
+    const onError = [{ errorClass: RangeError, outcome: (error: Error) => (see('rule'), poison(error)) }];
+    const handlers = [defineHandler({ ...source, onError, handle: decline })];
+    const order = defineWorkflow({
+      name: 'order',
+      version: 1,
+      input: z.null(),
+      run: (flow) => flow.publish(orders, 'A'),
+    });
+
+    await context.with(withBaggage('worker').setValue(REGION, 'eu'), async () => {
+      const runtime = await shop.start({ handlers, plugins: [plugin] });
+      const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [order] });
+      await shop.placeOrders((id) =>
+        context.with(withBaggage('customer'), () => workflows.start(order, { id, input: null })),
+      );
+    });
+
+    expect(seen).toEqual(new Set(['letter', 'publish', 'rule', 'status'].map((hook) => `${hook}: eu, worker`)));
   });
 });
 

@@ -12,7 +12,7 @@ export function withTraces(logger: Logger, scopeOf: (fields: LogFields) => Trace
       const scope = fields && fields['trace_id'] === undefined ? scopeOf(fields) : undefined;
       // The result may be a promise, whose rejection `safeLogger` handles.
       if (scope === undefined || fields?.['span_id'] !== undefined) return logger[level](message, fields);
-      return scope.runInContext(() => logger[level](message, { ...fields, ...scope.logFields }));
+      return scope.runInSpan(() => logger[level](message, { ...fields, ...scope.logFields }));
     };
   const isEnabled = (level: LogLineLevel): boolean => logger.isEnabled?.(level) ?? true;
   return { isEnabled, debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
