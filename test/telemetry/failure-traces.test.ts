@@ -253,6 +253,27 @@ describe("a workflow's trace", () => {
     );
   });
 
+  it("keeps the step's span for a flow.log inside the step", async () => {
+    const shop = new Shop();
+    const stepSpanIds: unknown[] = [];
+    const pack = defineWorkflow({
+      name: 'pack',
+      version: 1,
+      input: z.null(),
+      run: (flow) =>
+        flow.step('pack', () => {
+          stepSpanIds.push(trace.getActiveSpan()?.spanContext().spanId);
+          flow.log.info('packing');
+        }),
+    });
+
+    await shop.runOrders(pack);
+
+    const lines = shop.world.log.filter(({ message }) => message === 'packing');
+    expect(shop.ordersOfLines('packing')).toEqual(['A', 'B']);
+    expect(lines.map(({ fields }) => fields['span_id'])).toEqual(stepSpanIds);
+  });
+
   it('is named with the current activation by flow.log in a long, cached run', async () => {
     const shop = new Shop();
     const long = defineWorkflow({
