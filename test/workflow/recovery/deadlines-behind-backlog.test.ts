@@ -1,0 +1,50 @@
+// An overdue run that gives up its slot behind a backlog of events returns late. These runs must keep their slots.
+import { minutes, seconds, topic } from 'pulsework';
+import type { TestFleet } from 'pulsework/testing';
+import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { ids, startFleet } from '../../stories/story.js';
+
+const ORDERS = ids('order', 20);
+const RESTART_MS = minutes(2);
+const MARGIN_MS = seconds(2);
+
+interface Story {
+  readonly run: (flow: ExtendedFlow) => Promise<unknown>;
+  readonly workers: number;
+  readonly concurrency: number;
+  readonly backlogMs: number;
+}
+
+const ship = (flow: ExtendedFlow) => flow.sleep('cool off', minutes(1)).then(() => flow.step('ship', () => flow.id));
+
+/** Counts the orders that have completed two seconds after the end of the backlog. */
+async function countPunctualOrders({ run, workers, concurrency, backlogMs }: Story): Promise<number> {
+  const order = defineWorkflow({ name: 'order', version: 1, input: z.null(), run });
+  const store = memoryWorkflowStore();
+  const append = store.append.bind(store);
+  store.append = async (key, ...rest) => {
+    if (key.id.startsWith('other')) await backlogEnd;
+    return append(key, ...rest);
+  };
+  const release = { workflows: { store, definitions: [order], concurrency }, status: false };
+  const fleet: TestFleet = await startFleet(release, { workers: 1, workflowStore: store });
+  const backlogEnd = new Promise<void>((resolve) => fleet.clock.setTimer(RESTART_MS + backlogMs, resolve));
+  const startMs = fleet.clock.now();
+  const advanceTo = (ms: number) => fleet.advanceBy(startMs + ms - fleet.clock.now());
+  for (const id of ORDERS) await fleet.workflows.start('order', { id, input: null });
+  await advanceTo(seconds(10));
+  await fleet.scale(0);
+  for (const id of ids('other', 50 * workers))
+    await fleet.publish(topic('pulsework-workflow-order'), { v: 1, id, kind: 'cancel', eventId: 'c-1' }, { key: id });
+  await advanceTo(RESTART_MS);
+  await fleet.scale(workers);
+  await advanceTo(RESTART_MS + backlogMs + MARGIN_MS);
+  const completed = await fleet.workflows.list({ name: 'order', status: 'completed' });
+  return completed.filter(({ id }) => ORDERS.includes(id)).length;
+}
+
+it('overdue runs resume at the end of a backlog if their workers have free slots', async () => {
+  expect(await countPunctualOrders({ run: ship, workers: 3, concurrency: 100, backlogMs: 5_000 })).toBe(ORDERS.length);
+});
