@@ -48,3 +48,13 @@ async function countPunctualOrders({ run, workers, concurrency, backlogMs }: Sto
 it('overdue runs resume at the end of a backlog if their workers have free slots', async () => {
   expect(await countPunctualOrders({ run: ship, workers: 3, concurrency: 100, backlogMs: 5_000 })).toBe(ORDERS.length);
 });
+
+const FULL_WORKER = { workers: 1, concurrency: 2, backlogMs: seconds(21) };
+const timeoutMs = RESTART_MS + FULL_WORKER.backlogMs + MARGIN_MS;
+
+it.each<[string, Story['run']]>([
+  ['the timeout of their scope', (flow) => flow.scope('deliver', () => ship(flow), { timeoutMs })],
+  ['a sleep that they race', (flow) => flow.race({ shipped: ship(flow), late: flow.sleep('give up', timeoutMs) })],
+])('overdue runs that fill all slots complete before %s', async (_, run) => {
+  expect(await countPunctualOrders({ run, ...FULL_WORKER })).toBe(ORDERS.length);
+});
