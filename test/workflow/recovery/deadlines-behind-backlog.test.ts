@@ -58,3 +58,10 @@ it.each<[string, Story['run']]>([
 ])('overdue runs that fill all slots complete before %s', async (_, run) => {
   expect(await countPunctualOrders({ run, ...FULL_WORKER })).toBe(ORDERS.length);
 });
+
+it("overdue children that fill all slots complete before the timeout of their parent's scope", async () => {
+  const run: Story['run'] = (flow) =>
+    ORDERS.includes(flow.id) ? flow.scope('deliver', () => flow.child('order', null), { timeoutMs }) : ship(flow);
+
+  expect(await countPunctualOrders({ run, ...FULL_WORKER })).toBe(ORDERS.length);
+});
