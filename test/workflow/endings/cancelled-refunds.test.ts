@@ -34,7 +34,6 @@ describe('the late result of a last attempt', () => {
     ['of a held step', HOLD, { 5: cancel }, 'cancelled'],
     ['of a held step, after a restart', HOLD, { 4: stopWorker, 5: startWorker, 6: cancel }, 'cancelled'],
     ['that arrives during a pause', HOLD, { 2: pause, 4: cancel, 5: resume }, 'cancelled'],
-    ['of a rerun', { onCancel: 'rerun', redelivery: { maxDeliveries: 1 } }, { 0.5: cancel }, 'failed'],
   ])('%s is compensated', async (_, options, agenda, status) => {
     const run = await play(charge(options), agenda);
 
@@ -43,6 +42,14 @@ describe('the late result of a last attempt', () => {
 
   it('does not replace the rerun of a held step, because an aborted attempt may not know its result', async () => {
     const run = await play(charge({ ...HOLD, onCancel: 'rerun' }), { 5: cancel });
+
+    expect([(await run.describeAt(10))?.status, run.notes]).toEqual(['cancelled', ['payment 3']]);
+  });
+
+  it('leaves a rerun stuck, so that a resume compensates the result of a whole attempt', async () => {
+    const run = await play(charge({ onCancel: 'rerun', redelivery: { maxDeliveries: 1 } }), { 0.5: cancel });
+    expect(await run.endingAt(5)).toBe('stuck');
+    await resume(run);
 
     expect([(await run.describeAt(10))?.status, run.notes]).toEqual(['cancelled', ['payment 3']]);
   });
