@@ -9,9 +9,10 @@ export function withTraces(logger: Logger, scopeOf: (fields: LogFields) => Trace
   const at =
     (level: LogLineLevel): Logger['info'] =>
     (message, fields) => {
-      const scope = fields && fields['trace_id'] === undefined ? scopeOf(fields) : undefined;
+      const scope =
+        fields && fields['trace_id'] === undefined && fields['span_id'] === undefined ? scopeOf(fields) : undefined;
       // The result may be a promise, whose rejection `safeLogger` handles.
-      if (scope === undefined || fields?.['span_id'] !== undefined) return logger[level](message, fields);
+      if (scope === undefined) return logger[level](message, fields);
       return scope.runInSpan(() => logger[level](message, { ...fields, ...scope.logFields }));
     };
   const isEnabled = (level: LogLineLevel): boolean => logger.isEnabled?.(level) ?? true;
