@@ -7,7 +7,7 @@ import { otherBuildProblem } from '../harness/builds.js';
 import { quantile } from '../harness/statistics.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
-import { SHAPES, type Chain, type Engine } from './chain.js';
+import { LARGE_VALUE, SHAPES, type Chain, type Engine } from './chain.js';
 import { startDbos, startDbosClient, startPulsework, startPulseworkClient } from './chain-engines.js';
 import { runLoad, type Load, type LoadResult } from './chain-load.js';
 import { fillStore } from './full-store.js';
@@ -56,6 +56,7 @@ export const chainBenchmarks: readonly Benchmark[] = [
   ...SHAPES.map((shape) =>
     benchmark(`workflow/shapes/${shape}`, againstRestate(shape, { chain: { ...SHORT, shape }, ...SINGLE })),
   ),
+  benchmark('workflow/shapes/input', againstRestate('input', { chain: { ...SHORT, items: LARGE_VALUE }, ...SINGLE })),
   benchmark(
     'workflow/shapes/quiet',
     againstRestate('quiet', { chain: SHORT, ...QUIET }).map((each) => ({ ...each, warmUpRounds: 1 })),

@@ -9,7 +9,13 @@ import { requiredVariable } from '../wire/wire-broker.js';
 import { SHAPES, countOf, step, type Chain, type Engine } from './chain.js';
 
 const POOL_SIZE = 10;
-const ChainInput = z.object({ steps: z.number(), stepMs: z.number(), shape: z.enum(SHAPES).optional() });
+const Item = z.object({ sku: z.string(), name: z.string(), cents: z.number(), isListed: z.boolean() });
+const ChainInput = z.object({
+  steps: z.number(),
+  stepMs: z.number(),
+  shape: z.enum(SHAPES).optional(),
+  items: z.array(Item).readonly().optional(),
+});
 const DBOS_QUEUE = 'chains';
 /** DBOS's default is 1 s. */
 const DBOS_QUEUE_POLL_MS = 20;
