@@ -28,13 +28,19 @@ export function addExportCommand(group: Command, cli: Cli): void {
   );
 }
 
+function hasFilter(flags: FilterFlags): boolean {
+  return flags.attribute !== undefined || FILTER_FLAGS.some((flag) => flags[flag] !== undefined);
+}
+
 async function exportOne(cli: Cli, name: string, id: string, flags: FilterFlags): Promise<void> {
-  if (flags.attribute !== undefined || FILTER_FLAGS.some((flag) => flags[flag] !== undefined))
-    throw new CliError('pass an id or filters, not both', EXIT.usage);
+  if (hasFilter(flags)) throw new CliError('pass an id or filters, not both', EXIT.usage);
   cli.out.printJson(await (await openStoreOnlyWorkflowClient(cli)).history(name, id));
 }
 
 async function exportMatches(cli: Cli, name: string, flags: FilterFlags): Promise<void> {
+  // An empty variable in a script must not turn the export of one customer's history into that of all customers.
+  if (!hasFilter(flags))
+    throw new CliError('pass an id or a filter; --since 1970-01-01T00:00Z exports the whole type', EXIT.usage);
   const { out } = cli;
   const operations = await openStoreOnlyWorkflowOperations(cli);
   const client = operations.clientFor(name);

@@ -165,7 +165,7 @@ describe('`workflows export`', () => {
     const read = store.read.bind(store);
     store.read = async (key, ...rest) => (key.id === 'r-1' ? undefined : read(key, ...rest));
 
-    const result = await run('export refund');
+    const result = await run('export refund --since 1h');
 
     expect(result).toMatchObject({ code: 1, stderr: expect.stringMatching(/^Skipped: .*r-1.*\nExported 2 /) });
     expect(result.json()).toHaveLength(2);
@@ -182,9 +182,17 @@ describe('`workflows export`', () => {
       return read(...parameters);
     };
 
-    await run('export refund');
+    await run('export refund --since 1h');
 
     expect(events).toEqual(['read', 'turn', 'read', 'turn', 'read', 'turn']);
+  });
+
+  it('fails without an id or a filter, as when a script passes an empty variable', async () => {
+    const { run } = open();
+    await run('start refund r-1 5');
+
+    expect(await run('export refund')).toMatchObject({ code: 2, stdout: '' });
+    expect((await run('export refund --since 1970-01-01T00:00Z')).json()).toHaveLength(1);
   });
 
   it('rejects an id beside a filter', async () => {
