@@ -122,11 +122,20 @@ it('the log has the key of a held step with a compensation as soon as the workfl
 it('`show` gives the status of the children, and lists a stuck one first however late it started', async () => {
   const { run } = await withOrders('parent');
 
-  const children = (await run('show order parent')).stdout.match(/^(child:|and) .*/gm);
+  const children = (await run('show order parent')).stdout.match(/^status of child .*/gm);
 
   expect(children?.slice(0, 2)).toEqual([
-    'child: order "held-21-of-parent", stuck',
-    'child: order "waiting-0-of-parent", running',
+    'status of child order "held-21-of-parent": stuck',
+    'status of child order "waiting-0-of-parent": running',
   ]);
-  expect(children?.slice(20)).toEqual(['and 2 more (--json has all children)']);
+  expect(children).toHaveLength(20);
+});
+
+it('`show` prints the `child:` lines in start order, and ends each with the id', async () => {
+  const { run } = await withOrders('parent');
+
+  expect((await run('show order parent')).stdout.match(/^(child:|and) .*/gm)).toEqual([
+    ...Array.from({ length: 20 }, (_, index) => `child: order "waiting-${index}-of-parent"`),
+    'and 2 more (--json has all children)',
+  ]);
 });

@@ -23,9 +23,7 @@ it('`workflows show` prints the queue position, the children and the forks', asy
   Object.assign(config.workflows.store, { countAhead: undefined });
   expect((await show('scan urgent')).stdout).toContain(`\nqueued: behind ${limit}\n`);
 
-  expect((await show('batch book')).stdout).toMatch(
-    /\nchild: scan "page-1", running\n[^]*\nchild: scan "page-20", running\nand 2 more/,
-  );
+  expect((await show('batch book')).stdout).toMatch(/\nchild: scan "page-1"\n[^]*\nchild: scan "page-20"\nand 2 more/);
   expect((await show('batch book --json')).json()).toMatchObject([{ children: { length: 22 } }]);
   expect((await show('batch empty')).stdout).toContain('\nfork: "empty-2", completed\n');
   expect((await show('batch empty-2')).stdout).not.toMatch(/^(queued|child|fork):/m);
