@@ -3,7 +3,12 @@
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { expect } from 'vitest';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
-import { ADDITIVE_MIGRATIONS, MIGRATIONS, migrate } from '../../src/stores/postgres/postgres-migrations.js';
+import {
+  ADDITIVE_MIGRATIONS,
+  MIGRATIONS,
+  grantStatements,
+  migrate,
+} from '../../src/stores/postgres/postgres-migrations.js';
 import { systemClock } from '../../src/system/system-clock.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
@@ -93,6 +98,25 @@ test('`migrate` reports the fillfactor as a change only once', async ({ postgres
 
   expect(await databaseIn(postgres).migrate(undefined)).toBe(true);
   expect(await databaseIn(postgres).migrate(undefined)).toBe(false);
+});
+
+test('`migrate` passes on the tables of 1.4.0 with a role that does not own them', async ({ postgres }) => {
+  const { pool, schema } = postgres;
+  await createOldSchema(postgres);
+  const { role, url } = await postgres.newRole();
+  await pool.query(grantStatements(schema, role));
+  const limited = postgres.newPool({ connectionString: url });
+
+  expect(await new PostgresDatabase({ pool: limited, schema, clock: systemClock }).migrate(undefined)).toBe(false);
+  expect(await storageParameters(postgres)).toBeNull();
+});
+
+test('`migrate` leaves the fillfactor to its next run if a VACUUM outlasts the lock timeout', async ({ postgres }) => {
+  await createOldSchema(postgres);
+  const end = await begin(postgres, 'a manual VACUUM');
+
+  expect(await databaseIn(postgres).migrate(undefined).finally(end)).toBe(false);
+  expect(await databaseIn(postgres).migrate(undefined)).toBe(true);
 });
 
 for (const [migrator, run] of Object.entries(MIGRATORS)) {
