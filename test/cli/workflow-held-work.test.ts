@@ -1,5 +1,6 @@
 // What the commands and the log say about a held payment, before and after its cancellation.
 import { seconds } from 'pulsework';
+import type { WorkflowStore } from 'pulsework/workflow';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { running, startFleet } from '../stories/story.js';
 import { runCli } from '../support/fixtures/run-cli.js';
@@ -102,6 +103,31 @@ describe.each(['cancel order parent', 'cancel-all order --id parent'])('`%s` of 
 
     expect(stderr).toMatch(/^warning: 1 failing step/);
     expect(stderr).not.toContain('were checked');
+  });
+});
+
+describe('a history that is not valid JSON', () => {
+  function damage(store: WorkflowStore, id: string): void {
+    const read = store.read.bind(store);
+    store.read = (key, ...rest) => (key.id === id ? Promise.reject(new SyntaxError('bad JSON')) : read(key, ...rest));
+  }
+
+  it('does not stop the selection of `cancel-all`', async () => {
+    const { store, run } = await withOrders('held-1', 'held-2');
+    damage(store, 'held-2');
+
+    const { code, stderr } = await run('cancel-all order --dry-run');
+
+    expect(code).toBe(0);
+    expect(stderr).toContain('Selected 2 workflows.');
+  });
+
+  it('does not fail the termination of a parent that has ended', async () => {
+    const { store, fleet, cancel } = await withOrders('parent');
+    await cancel('parent');
+    damage(store, 'waiting-0-of-parent');
+
+    await expect(fleet.workflows.terminate('order', 'parent', { children: true })).resolves.toBeUndefined();
   });
 });
 
