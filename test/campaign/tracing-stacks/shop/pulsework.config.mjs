@@ -11,7 +11,8 @@ import * as sdk from './sdk.mjs';
 const { IS_FIXED, NAMESPACE, POSTGRES_URL, SENTRY_DSN } = process.env;
 const sentry = SENTRY_DSN && (await import('@sentry/node'));
 const logger = consoleLogger({ level: 'debug' });
-const pool = new pg.Pool({ connectionString: POSTGRES_URL });
+// An idle worker's pool sometimes looks up its host and opens a connection. Here it does so in every run.
+const pool = new pg.Pool({ connectionString: POSTGRES_URL.replace('127.0.0.1', 'localhost'), maxLifetimeSeconds: 5 });
 const outbox = postgresOutbox({ pool });
 const redelivery = { maxDeliveries: 2, backoff: fixedBackoff(200) };
 const customer = z.string();
