@@ -55,6 +55,10 @@ const timeoutMs = RESTART_MS + FULL_WORKER.backlogMs + MARGIN_MS;
 it.each<[string, Story['run']]>([
   ['the timeout of their scope', (flow) => flow.scope('deliver', () => ship(flow), { timeoutMs })],
   ['a sleep that they race', (flow) => flow.race({ shipped: ship(flow), late: flow.sleep('give up', timeoutMs) })],
+  [
+    'the timeout of a signal that they race',
+    (flow) => flow.race({ shipped: ship(flow), stopped: flow.signal('stop', { timeoutMs }) }),
+  ],
 ])('overdue runs that fill all slots complete before %s', async (_, run) => {
   expect(await countPunctualOrders({ run, ...FULL_WORKER })).toBe(ORDERS.length);
 });
