@@ -119,6 +119,17 @@ test('`migrate` leaves the fillfactor to its next run if a VACUUM outlasts the l
   expect(await databaseIn(postgres).migrate(undefined)).toBe(true);
 });
 
+test('`migrate` passes with a warning if a VACUUM outlasts the statement timeout of its pool', async ({ postgres }) => {
+  await createOldSchema(postgres);
+  const end = await begin(postgres, 'a manual VACUUM');
+  const pool = postgres.newPool({ statement_timeout: 2_000 });
+  const database = new PostgresDatabase({ pool, schema: postgres.schema, clock: systemClock });
+  const warnings: string[] = [];
+
+  expect(await database.migrate(undefined, (warning) => warnings.push(warning)).finally(end)).toBe(false);
+  expect(warnings).toEqual([expect.stringMatching(/optional fillfactor.*statement timeout/)]);
+});
+
 for (const [migrator, run] of Object.entries(MIGRATORS)) {
   test.for<Activity>(['a dump', 'a long transaction'])(
     `${migrator} sets the fillfactor during %s`,

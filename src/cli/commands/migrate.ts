@@ -28,7 +28,7 @@ export function addMigrateCommand(program: Command, cli: Cli): void {
           cli.printResult({ store, sql }, () => cli.out.printMultiline(sql));
           continue;
         }
-        const migrated = await database.migrate(grant);
+        const migrated = await database.migrate(grant, (warning) => cli.out.printToStderr(`warning: ${warning}`));
         const granted = grant === undefined ? '' : `; granted access to ${grant}`;
         cli.printResult({ store, migrated }, () =>
           cli.out.printLine(`${store}: ${migrated ? 'migrated' : 'up to date'}${granted}`),
