@@ -16,7 +16,13 @@ export function createStepsAtRiskFinder(
 }
 
 export function describeStepsAtRisk(steps: readonly StepAtRisk[], finder: StepsAtRiskFinder): string[] {
-  return [...warningOf(steps), ...(finder.hasSkippedDescendants ? [SKIPPED_DESCENDANTS_NOTE] : [])];
+  const { unreadableCount, hasSkippedDescendants } = finder;
+  const unreadable = `warning: ${pluralizeCount(unreadableCount, 'workflow')} could not be checked for steps that may have moved money, because the history is unreadable.`;
+  return [
+    ...warningOf(steps),
+    ...(unreadableCount > 0 ? [unreadable] : []),
+    ...(hasSkippedDescendants ? [SKIPPED_DESCENDANTS_NOTE] : []),
+  ];
 }
 
 /** @returns one line however many steps there are, or none */

@@ -120,6 +120,7 @@ describe('a history that is not valid JSON', () => {
 
     expect(code).toBe(0);
     expect(stderr).toContain('Selected 2 workflows.');
+    expect(stderr).toContain('warning: 1 workflow could not be checked for steps that may have moved money');
   });
 
   it('does not fail the termination of a parent that has ended', async () => {
