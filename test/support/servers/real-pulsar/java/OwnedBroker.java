@@ -3,7 +3,11 @@
 
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.Optional;
 import org.apache.pulsar.PulsarStandaloneStarter;
+import org.apache.pulsar.metadata.api.MetadataStore;
+import org.apache.pulsar.metadata.api.MetadataStoreConfig;
+import org.apache.pulsar.metadata.api.MetadataStoreFactory;
 
 public final class OwnedBroker {
     public static void main(String[] args) throws Exception {
@@ -13,7 +17,20 @@ public final class OwnedBroker {
         Thread watch = new Thread(() -> endWith(settings, outlivesOwner), "owner-watch");
         watch.setDaemon(true);
         watch.start();
+        unregisterKilledBookie(settings.resolveSibling("metadata"));
         PulsarStandaloneStarter.main(args);
+    }
+
+    // A bookie that replaces its old registration can mistake that deletion for the loss of the new one. It then
+    // deletes and creates the registration without end, and uses a whole core.
+    private static void unregisterKilledBookie(Path metadata) throws Exception {
+        if (!Files.exists(metadata.resolve("CURRENT"))) return;
+        MetadataStoreConfig config = MetadataStoreConfig.builder().build();
+        try (MetadataStore store = MetadataStoreFactory.create("rocksdb://" + metadata, config)) {
+            for (String name : store.getChildren("/ledgers/available").get()) {
+                if (!name.equals("readonly")) store.delete("/ledgers/available/" + name, Optional.empty()).get();
+            }
+        }
     }
 
     private static void endWith(Path settings, boolean outlivesOwner) {
