@@ -24,11 +24,20 @@ export class Database {
     return this.#first.url;
   }
 
-  async query<Row extends pg.QueryResultRow>(sql: string): Promise<Row[]> {
+  query<Row extends pg.QueryResultRow>(sql: string): Promise<Row[]> {
+    return this.#withClient(async (client) => (await client.query<Row>(sql)).rows);
+  }
+
+  /** No handler can record an order during `action`. */
+  withOrdersLocked(action: () => Promise<void>): Promise<void> {
+    return this.#withClient((client) => client.query('BEGIN; LOCK orders IN SHARE MODE').then(action));
+  }
+
+  async #withClient<T>(use: (client: pg.Client) => Promise<T>): Promise<T> {
     const client = new pg.Client({ connectionString: this.url });
     await client.connect();
     try {
-      return (await client.query<Row>(sql)).rows;
+      return await use(client);
     } finally {
       await client.end();
     }

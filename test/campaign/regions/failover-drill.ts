@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { seconds } from 'pulsework';
 import { audit, rowsOf } from './audit.js';
 import { blockOf } from './guide.js';
-import { isReplicated, listTopics, readTopic } from './regions.js';
+import { isReplicated, listTopics, readTopic, waitForSubscription } from './regions.js';
 import { isStolen } from './shop.js';
 import type { DrillResult, Site } from './site.js';
 import { until } from './until.js';
@@ -88,12 +88,17 @@ async function failOver(site: Site): Promise<number> {
 }
 
 async function failBack({ east, west, tenant, database, operator, traffic }: Site): Promise<void> {
-  await east.broker.restart();
-  await database.addReplica();
-  traffic.moveTo(east);
-  for (const region of [east, west])
-    for (const topic of await listTopics(region, `${tenant}/shop`))
-      await until(`the replication of ${topic} from ${region.name}`, () => isReplicated(region, topic));
+  // The workers are behind when the orders arrive that only east had.
+  await database.withOrdersLocked(async () => {
+    await east.broker.restart();
+    await database.addReplica();
+    traffic.moveTo(east);
+    for (const region of [east, west])
+      for (const topic of await listTopics(region, `${tenant}/shop`))
+        await until(`the replication of ${topic} from ${region.name}`, () => isReplicated(region, topic));
+  });
+  const resets = blockOf('Fail over', 'sh', tenant).matchAll(/reset-cursor (\S+) --subscription (\S+)/g);
+  for (const [, topic, subscription] of resets) await waitForSubscription(west, topic!, subscription!);
   await operator.stopWorkers('SIGTERM');
   await database.waitForReplica();
   await Promise.all([database.cutOffReplica(), database.crashPrimary()]);

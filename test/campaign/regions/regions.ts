@@ -4,6 +4,7 @@ import { consoleLogger, type MessageId } from 'pulsework';
 import { WireClient } from 'pulsework/wire';
 import { FaultyProxy } from '../../support/servers/real-pulsar/faulty-proxy.js';
 import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import { until } from './until.js';
 
 export interface Region {
   readonly name: 'east' | 'west';
@@ -20,6 +21,12 @@ export interface Regions {
 export interface StoredMessage {
   readonly id: MessageId;
   readonly orderId: string;
+}
+
+/** Each position has the form `ledger:entry`. */
+interface InternalStats {
+  readonly lastConfirmedEntry: string;
+  readonly cursors: Readonly<Record<string, { readonly markDeletePosition: string }>>;
 }
 
 const READ_LIMIT_MS = 60_000;
@@ -110,4 +117,15 @@ export async function isReplicated({ broker }: Region, topic: string): Promise<b
   const { replication } = stats as { readonly replication: Record<string, { readonly replicationBacklog: number }> };
   const replicators = Object.values(replication);
   return replicators.length > 0 && replicators.every(({ replicationBacklog }) => replicationBacklog === 0);
+}
+
+/** Resolves once a subscription has acknowledged everything that its topic has now. */
+export async function waitForSubscription({ broker }: Region, topic: string, subscription: string): Promise<void> {
+  const readStats = async (): Promise<InternalStats> =>
+    (await broker.admin.call('GET', `/persistent/${topic}/internalStats`)) as InternalStats;
+  const { lastConfirmedEntry } = await readStats();
+  await until(`the end of the backlog of "${subscription}" on ${topic}`, async () => {
+    const { markDeletePosition } = (await readStats()).cursors[subscription]!;
+    return markDeletePosition.localeCompare(lastConfirmedEntry, 'en', { numeric: true }) >= 0;
+  });
 }
