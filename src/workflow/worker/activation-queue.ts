@@ -52,10 +52,6 @@ export class ActivationQueue {
     return queue.waitingKeys.size > Math.max(0, this.#countFreeSlots(queue));
   }
 
-  hasFreeSlot(): boolean {
-    return this.#activeCount < this.#concurrency;
-  }
-
   add(text: string, key: WorkflowKey, terminates: boolean): void {
     if (this.#queueOf(TERMINATION_QUEUE_NAME).waitingKeys.has(text)) return;
     if (terminates) this.#queueOf(key.name).waitingKeys.delete(text);

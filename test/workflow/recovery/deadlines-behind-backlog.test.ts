@@ -45,8 +45,12 @@ async function countPunctualOrders({ run, workers, concurrency, backlogMs }: Sto
   return completed.filter(({ id }) => ORDERS.includes(id)).length;
 }
 
-it('overdue runs resume at the end of a backlog if their workers have free slots', async () => {
-  expect(await countPunctualOrders({ run: ship, workers: 3, concurrency: 100, backlogMs: 5_000 })).toBe(ORDERS.length);
+it('overdue runs on workers with free slots complete before the timeout of their scope', async () => {
+  const backlogMs = seconds(5);
+  const options = { timeoutMs: RESTART_MS + backlogMs + MARGIN_MS };
+  const run: Story['run'] = (flow) => flow.scope('deliver', () => ship(flow), options);
+
+  expect(await countPunctualOrders({ run, workers: 3, concurrency: 100, backlogMs })).toBe(ORDERS.length);
 });
 
 const FULL_WORKER = { workers: 1, concurrency: 2, backlogMs: seconds(21) };
