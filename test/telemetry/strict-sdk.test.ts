@@ -1,5 +1,6 @@
 // Traces stay whole with an SDK that has the habits of Sentry's. The `tracing-stacks` campaign runs the real one.
 import {
+  ROOT_CONTEXT,
   context,
   createContextKey,
   propagation,
@@ -9,6 +10,7 @@ import {
   type Tracer,
 } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
+import { NoopSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { defineHandler, seconds, success, topic } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
@@ -93,4 +95,20 @@ it("Sentry's trace field is still sent without a context manager", async () => {
 
   expect(traceIdsOf('process')).toEqual([traceIdsOf('send')[0]]);
   expect(world.log.filter(({ message }) => message.startsWith('no OpenTelemetry context manager'))).toHaveLength(1);
+});
+
+it('a span processor gets the root context for a message without a trace, as Sentry 10 expects', async () => {
+  const parentByName = new Map<string, Context>();
+  const processor = new NoopSpanProcessor();
+  processor.onStart = ({ name }, parent) => void parentByName.set(name, parent);
+  const world = new World();
+  const handlers = [defineHandler({ name: 'bill', source: orders, subscription: 'billing', handle: () => success() })];
+  const tracerProvider = new TracerProvider({ spanProcessors: [processor] });
+  await world.start({ handlers, telemetry: openTelemetry({ tracerProvider }) });
+  onTestFinished(() => world.end());
+
+  await world.publish('orders', 1);
+  await world.clock.advanceBy(seconds(1));
+
+  expect(parentByName.get('process persistent://public/default/orders')).toBe(ROOT_CONTEXT);
 });
