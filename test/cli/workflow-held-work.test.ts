@@ -129,6 +129,10 @@ describe('a history that is not valid JSON', () => {
     damage(store, 'waiting-0-of-parent');
 
     await expect(fleet.workflows.terminate('order', 'parent', { children: true })).resolves.toBeUndefined();
+
+    expect(fleet.logs.filter(({ message }) => message.startsWith('terminate()'))).toMatchObject([
+      { level: 'warn', fields: { id: 'parent', error: { message: 'bad JSON' } } },
+    ]);
   });
 });
 
