@@ -38,7 +38,8 @@ it('a writer takes over the lock of a crashed process after ten seconds', () => 
 
 it('a writer fails at once if the lock cannot be created', () => {
   const { folder, waitedMs } = createFolder();
+  const code = process.platform === 'win32' ? 'ENOENT' : 'ENAMETOOLONG';
 
-  expect(() => addResults(join(folder, 'x'.repeat(255)), {})).toThrow('ENAMETOOLONG');
+  expect(() => addResults(join(folder, 'x'.repeat(255)), {})).toThrow(code);
   expect(waitedMs()).toBe(0);
 });
