@@ -12,7 +12,7 @@ import {
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { NoopSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { defineHandler, seconds, success, topic } from 'pulsework';
-import { openTelemetry } from 'pulsework/otel';
+import { openTelemetry, type OpenTelemetryOptions } from 'pulsework/otel';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { OtelSdk } from '../support/fixtures/otel-sdk.js';
 import { World } from '../support/fixtures/runtime-world.js';
@@ -58,10 +58,10 @@ function sentryPropagator({ propagator }: OtelSdk, accepts: (given: Context) => 
   };
 }
 
-async function startBilling(sdk: OtelSdk) {
+async function startBilling(sdk: OtelSdk, options: OpenTelemetryOptions = {}) {
   const world = new World();
   const handlers = [defineHandler({ name: 'bill', source: orders, subscription: 'billing', handle: () => success() })];
-  const telemetry = openTelemetry({ tracerProvider: { getTracer: () => strictTracer(sdk) } });
+  const telemetry = openTelemetry({ tracerProvider: { getTracer: () => strictTracer(sdk) }, ...options });
   const runtime = await world.start({ handlers, telemetry });
   onTestFinished(() => world.end());
   const traceIdsOf = (operation: string): string[] =>
@@ -101,14 +101,38 @@ it('a span processor gets the root context for a message without a trace, as Sen
   const parentByName = new Map<string, Context>();
   const processor = new NoopSpanProcessor();
   processor.onStart = ({ name }, parent) => void parentByName.set(name, parent);
-  const world = new World();
-  const handlers = [defineHandler({ name: 'bill', source: orders, subscription: 'billing', handle: () => success() })];
+  const sdk = new OtelSdk();
   const tracerProvider = new TracerProvider({ spanProcessors: [processor] });
-  await world.start({ handlers, telemetry: openTelemetry({ tracerProvider }) });
-  onTestFinished(() => world.end());
+  const { world } = await startBilling(sdk, { tracerProvider, propagator: sentryPropagator(sdk, () => true) });
 
   await world.publish('orders', 1);
   await world.clock.advanceBy(seconds(1));
 
   expect(parentByName.get('process persistent://public/default/orders')).toBe(ROOT_CONTEXT);
+});
+
+it('a custom tracer can give a parent to the spans that start in the root context', async () => {
+  const sdk = new OtelSdk();
+  const tracer = sdk.tracerProvider.getTracer('job');
+  const startSpan = tracer.startSpan.bind(tracer);
+  tracer.startSpan = (name, options, parent) =>
+    startSpan(name, options, parent === ROOT_CONTEXT ? trace.setSpanContext(parent, SHARED_PARENT) : parent);
+  const { world, traceIdsOf } = await startBilling(sdk, { tracerProvider: { getTracer: () => tracer } });
+
+  await world.publish('orders', 1);
+  await world.clock.advanceBy(seconds(1));
+
+  expect(traceIdsOf('process')).toEqual([SHARED_PARENT.traceId]);
+});
+
+it('a strict SDK gets one trace for each message with another propagator too', async () => {
+  const sdk = new OtelSdk();
+  propagation.setGlobalPropagator(sentryPropagator(sdk, () => true));
+  const { world, traceIdsOf } = await startBilling(sdk, { propagator: sdk.propagator });
+
+  await world.publish('orders', 1);
+  await world.publish('orders', 2);
+  await world.clock.advanceBy(seconds(1));
+
+  expect(new Set(traceIdsOf('process')).size).toBe(2);
 });
