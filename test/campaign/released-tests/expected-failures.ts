@@ -16,16 +16,20 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     test: 'misses keys without retention',
     wrongResult: 'A table that fell behind its retention called itself current, although it lacked keys.',
   },
-
   {
     file: 'test/stories/remote-receipts.test.ts',
     test: 'stops asking at a failure reply',
     wrongResult: 'A cancelled run kept a charge whose request had no answer, and no warning named its key.',
   },
   {
-    file: 'test/cli/workflow-show-related.test.ts',
-    test: 'prints the queue position, the children and the forks',
-    wrongResult: 'A parent listed its children without their status, so a stuck child looked like a healthy one.',
+    file: 'test/cli/init.test.ts',
+    test: 'the minimal template writes no deployment files',
+    wrongResult: 'A new project had no script to find its tests, so `npm test` ran none on Windows with Node 20.',
+  },
+  {
+    file: 'test/cli/rehearse.long.test.ts',
+    test: 'the deploy script of a new project rehearses before the rollout',
+    wrongResult: 'A new project deployed a release whose tests failed.',
   },
   {
     file: 'test/operations/dead-letters/dead-letter-commands.test.ts',
