@@ -99,6 +99,7 @@ async function failBack({ east, west, tenant, database, operator, traffic }: Sit
   });
   const resets = blockOf('Fail over', 'sh', tenant).matchAll(/reset-cursor (\S+) --subscription (\S+)/g);
   for (const [, topic, subscription] of resets) await waitForSubscription(west, topic!, subscription!);
+  await waitForSubscription(west, `${tenant}/shop/pulsework-workflow-checkout`, 'pulsework-workflows');
   await operator.stopWorkers('SIGTERM');
   await database.waitForReplica();
   await Promise.all([database.cutOffReplica(), database.crashPrimary()]);
