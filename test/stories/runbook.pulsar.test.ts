@@ -324,7 +324,7 @@ async function deployBilling(site: Site, orders: number, skip: TestContext['skip
   const { pricing, bugs: pricingBugs } = chargingService(postgresIdempotencyStore({ pool: site.pool }));
   const billing = billingService(owed);
   const { runtime } = await site.deploy([pricing], ...billing.definitions);
-  site.env['SINCE'] = new Date().toISOString();
+  site.env['SINCE'] = new Date(Date.now() - 1_000).toISOString();
   const order = (id: string) =>
     runtime.publisher(sessions).publish({ id, customer: id, cents: owed[id]! }, { key: id });
   return {
@@ -653,8 +653,10 @@ incident(
     };
     await workflows.start(archive, { id: 'open', input: true });
     await complete(range(1, 40));
-    site.env['CUTOFF'] = new Date().toISOString();
     await complete(['recent']);
+    // Workflows follow the store's clock, which can be a millisecond behind this process's.
+    const { createdMs } = (await workflows.list()).find(({ id }) => id === 'recent')!;
+    site.env['CUTOFF'] = new Date(createdMs).toISOString();
     const fullSize = await size();
 
     expect((await site.start(site.commands.shift()!).done).stdout).toContain('the tables and their indexes use');
