@@ -22,7 +22,8 @@ const EMPTY_CONTEXT: Context = {
   deleteValue: () => ROOT_CONTEXT,
 };
 
-export function spanStarterOf(tracer: SpanStarter, propagator: TextMapPropagator): SpanStarter {
+/** @param tracer the global tracer, which counts as Sentry's if Sentry's propagator is in use */
+export function globalSpanStarter(tracer: SpanStarter, propagator: TextMapPropagator): SpanStarter {
   if (![propagator, propagation].some((each) => each.fields().includes(SENTRY_TRACE))) return tracer;
   return {
     startSpan: (name, options, parent) =>

@@ -61,7 +61,10 @@ function sentryPropagator({ propagator }: OtelSdk, accepts: (given: Context) => 
 async function startBilling(sdk: OtelSdk, options: OpenTelemetryOptions = {}) {
   const world = new World();
   const handlers = [defineHandler({ name: 'bill', source: orders, subscription: 'billing', handle: () => success() })];
-  const telemetry = openTelemetry({ tracerProvider: { getTracer: () => strictTracer(sdk) }, ...options });
+  const tracer = strictTracer(sdk);
+  // This has no effect if the test has registered a provider.
+  trace.setGlobalTracerProvider({ getTracer: () => tracer });
+  const telemetry = openTelemetry(options);
   const runtime = await world.start({ handlers, telemetry });
   onTestFinished(() => world.end());
   const traceIdsOf = (operation: string): string[] =>
@@ -103,6 +106,7 @@ it('a span processor gets the root context for a message without a trace, as Sen
   processor.onStart = ({ name }, parent) => void parentByName.set(name, parent);
   const sdk = new OtelSdk();
   const tracerProvider = new TracerProvider({ spanProcessors: [processor] });
+  trace.setGlobalTracerProvider(tracerProvider);
   const { world } = await startBilling(sdk, { tracerProvider, propagator: sentryPropagator(sdk, () => true) });
 
   await world.publish('orders', 1);
@@ -111,13 +115,16 @@ it('a span processor gets the root context for a message without a trace, as Sen
   expect(parentByName.get('process persistent://public/default/orders')).toBe(ROOT_CONTEXT);
 });
 
-it('a custom tracer can give a parent to the spans that start in the root context', async () => {
+it.each(['with', 'without'])('a custom tracer can give a parent to root spans, %s Sentry', async (sentry) => {
   const sdk = new OtelSdk();
   const tracer = sdk.tracerProvider.getTracer('job');
   const startSpan = tracer.startSpan.bind(tracer);
   tracer.startSpan = (name, options, parent) =>
     startSpan(name, options, parent === ROOT_CONTEXT ? trace.setSpanContext(parent, SHARED_PARENT) : parent);
-  const { world, traceIdsOf } = await startBilling(sdk, { tracerProvider: { getTracer: () => tracer } });
+  const tracerProvider = { getTracer: () => tracer };
+  if (sentry === 'with') propagation.setGlobalPropagator(sentryPropagator(sdk, () => true));
+  else trace.setGlobalTracerProvider(tracerProvider);
+  const { world, traceIdsOf } = await startBilling(sdk, { tracerProvider });
 
   await world.publish('orders', 1);
   await world.clock.advanceBy(seconds(1));
@@ -129,6 +136,18 @@ it('a strict SDK gets one trace for each message with another propagator too', a
   const sdk = new OtelSdk();
   propagation.setGlobalPropagator(sentryPropagator(sdk, () => true));
   const { world, traceIdsOf } = await startBilling(sdk, { propagator: sdk.propagator });
+
+  await world.publish('orders', 1);
+  await world.publish('orders', 2);
+  await world.clock.advanceBy(seconds(1));
+
+  expect(new Set(traceIdsOf('process')).size).toBe(2);
+});
+
+it('a strict SDK gets one trace for each message if the options name its global provider', async () => {
+  const sdk = new OtelSdk();
+  propagation.setGlobalPropagator(sentryPropagator(sdk, () => true));
+  const { world, traceIdsOf } = await startBilling(sdk, { tracerProvider: trace.getTracerProvider() });
 
   await world.publish('orders', 1);
   await world.publish('orders', 2);
