@@ -15,12 +15,14 @@ interface Story {
   readonly workers: number;
   readonly concurrency: number;
   readonly backlogMs: number;
+  /** How long an order still takes after the backlog. */
+  readonly restMs?: number;
 }
 
 const ship = (flow: ExtendedFlow) => flow.sleep('cool off', minutes(1)).then(() => flow.step('ship', () => flow.id));
 
-/** Counts the orders that have completed two seconds after the end of the backlog. */
-async function countPunctualOrders({ run, workers, concurrency, backlogMs }: Story): Promise<number> {
+/** Counts the orders that have completed two seconds after the earliest possible time. */
+async function countPunctualOrders({ run, workers, concurrency, backlogMs, restMs = 0 }: Story): Promise<number> {
   const order = defineWorkflow({ name: 'order', version: 1, input: z.null(), run });
   const store = memoryWorkflowStore();
   const append = store.append.bind(store);
@@ -40,7 +42,7 @@ async function countPunctualOrders({ run, workers, concurrency, backlogMs }: Sto
     await fleet.publish(topic('pulsework-workflow-order'), { v: 1, id, kind: 'cancel', eventId: 'c-1' }, { key: id });
   await advanceTo(RESTART_MS);
   await fleet.scale(workers);
-  await advanceTo(RESTART_MS + backlogMs + MARGIN_MS);
+  await advanceTo(RESTART_MS + backlogMs + restMs + MARGIN_MS);
   const completed = await fleet.workflows.list({ name: 'order', status: 'completed' });
   return completed.filter(({ id }) => ORDERS.includes(id)).length;
 }
@@ -65,6 +67,14 @@ it.each<[string, Story['run']]>([
   ],
 ])('overdue runs that fill all slots complete before %s', async (_, run) => {
   expect(await countPunctualOrders({ run, ...FULL_WORKER })).toBe(ORDERS.length);
+});
+
+it.each([2, 55])('overdue runs with %i minutes of work left complete before a tight timeout', async (restMinutes) => {
+  const restMs = minutes(restMinutes);
+  const run: Story['run'] = (flow) =>
+    flow.scope('deliver', () => ship(flow).then(() => flow.sleep('travel', restMs)), { timeoutMs: timeoutMs + restMs });
+
+  expect(await countPunctualOrders({ run, restMs, ...FULL_WORKER })).toBe(ORDERS.length);
 });
 
 it("overdue children that fill all slots complete before the timeout of their parent's scope", async () => {

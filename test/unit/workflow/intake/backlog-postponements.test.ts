@@ -38,13 +38,13 @@ it('postponed runs return within ten seconds, but at most 100 a second', () => {
   expect([delaysMs[0], delaysMs[100]]).toEqual([10_000, 11_000]);
 });
 
-it('a postponement endangers a future deadline that is less than a minute after the return', () => {
+it('a postponement endangers a future deadline that is less than an hour after the return', () => {
   const { time, postponements } = setUp();
   postponements.onLongWait('order', 0);
   time.nowMs = 60_000;
-  const endangered = () => [60_000, 60_001, 129_999, 130_000, Infinity].filter((ms) => postponements.endangers(ms));
-  expect(endangered()).toEqual([60_001, 129_999]);
+  const endangered = () => [60_000, 60_001, 3_669_999, 3_670_000, Infinity].filter((ms) => postponements.endangers(ms));
+  expect(endangered()).toEqual([60_001, 3_669_999]);
 
   postponements.takeDelayMs();
-  expect(endangered()).toEqual([60_001, 129_999, 130_000]);
+  expect(endangered()).toEqual([60_001, 3_669_999, 3_670_000]);
 });
