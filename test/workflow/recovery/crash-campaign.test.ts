@@ -28,6 +28,10 @@ it(
   },
 );
 
+it('a run that is cancelled after its failure violates no invariant', async () => {
+  expect((await runCrash(programOf(47, bases))).violations).toEqual([]);
+});
+
 it('each seed of the workflow crash tests selects a distinct combination of program, call and fault', () => {
   const programs = new Set<string>();
   const seeds = seedsOfAllCuts(bases);
