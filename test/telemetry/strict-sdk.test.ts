@@ -13,7 +13,7 @@ import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-ho
 import { NoopSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { defineHandler, seconds, success, topic } from 'pulsework';
 import { openTelemetry, type OpenTelemetryOptions } from 'pulsework/otel';
-import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { OtelSdk } from '../support/fixtures/otel-sdk.js';
 import { World } from '../support/fixtures/runtime-world.js';
 
@@ -43,7 +43,9 @@ function strictTracer({ tracerProvider }: OtelSdk): Tracer {
       if (options.attributes !== undefined)
         options.attributes['writes'] = Number(options.attributes['writes'] ?? 0) + 1;
       const isOrphan = trace.getSpan(parent) === undefined && options.root !== true;
-      return inner.startSpan(name, options, isOrphan ? trace.setSpanContext(parent, SHARED_PARENT) : parent);
+      const span = inner.startSpan(name, options, isOrphan ? trace.setSpanContext(parent, SHARED_PARENT) : parent);
+      // Its spans have none of the fields of OpenTelemetry's.
+      return new Proxy(span, { has: () => false });
     },
   };
 }
@@ -61,10 +63,7 @@ function sentryPropagator({ propagator }: OtelSdk, accepts: (given: Context) => 
 async function startBilling(sdk: OtelSdk, options: OpenTelemetryOptions = {}) {
   const world = new World();
   const handlers = [defineHandler({ name: 'bill', source: orders, subscription: 'billing', handle: () => success() })];
-  const tracer = strictTracer(sdk);
-  // This has no effect if the test has registered a provider.
-  trace.setGlobalTracerProvider({ getTracer: () => tracer });
-  const telemetry = openTelemetry(options);
+  const telemetry = openTelemetry({ tracerProvider: { getTracer: () => strictTracer(sdk) }, ...options });
   const runtime = await world.start({ handlers, telemetry });
   onTestFinished(() => world.end());
   const traceIdsOf = (operation: string): string[] =>
@@ -106,7 +105,6 @@ it('a span processor gets the root context for a message without a trace, as Sen
   processor.onStart = ({ name }, parent) => void parentByName.set(name, parent);
   const sdk = new OtelSdk();
   const tracerProvider = new TracerProvider({ spanProcessors: [processor] });
-  trace.setGlobalTracerProvider(tracerProvider);
   const { world } = await startBilling(sdk, { tracerProvider, propagator: sentryPropagator(sdk, () => true) });
 
   await world.publish('orders', 1);
@@ -115,16 +113,22 @@ it('a span processor gets the root context for a message without a trace, as Sen
   expect(parentByName.get('process persistent://public/default/orders')).toBe(ROOT_CONTEXT);
 });
 
-it.each(['with', 'without'])('a custom tracer can give a parent to root spans, %s Sentry', async (sentry) => {
+it.each([
+  { spans: 'OpenTelemetry', sentry: undefined },
+  { spans: 'OpenTelemetry', sentry: '11.0.0' },
+  { spans: 'a vendor', sentry: undefined },
+  { spans: 'a vendor', sentry: '10.78.1' },
+])('a custom tracer can give a parent to the root spans of $spans (Sentry: $sentry)', async ({ spans, sentry }) => {
+  vi.stubGlobal('__SENTRY__', { version: sentry });
+  onTestFinished(() => void vi.unstubAllGlobals());
   const sdk = new OtelSdk();
-  const tracer = sdk.tracerProvider.getTracer('job');
+  if (sentry !== undefined) propagation.setGlobalPropagator(sentryPropagator(sdk, () => true));
+  const tracer = spans === 'a vendor' ? strictTracer(sdk) : sdk.tracerProvider.getTracer('job');
   const startSpan = tracer.startSpan.bind(tracer);
   tracer.startSpan = (name, options, parent) =>
     startSpan(name, options, parent === ROOT_CONTEXT ? trace.setSpanContext(parent, SHARED_PARENT) : parent);
-  const tracerProvider = { getTracer: () => tracer };
-  if (sentry === 'with') propagation.setGlobalPropagator(sentryPropagator(sdk, () => true));
-  else trace.setGlobalTracerProvider(tracerProvider);
-  const { world, traceIdsOf } = await startBilling(sdk, { tracerProvider });
+  trace.setGlobalTracerProvider({ getTracer: () => tracer });
+  const { world, traceIdsOf } = await startBilling(sdk, { tracerProvider: undefined });
 
   await world.publish('orders', 1);
   await world.clock.advanceBy(seconds(1));
@@ -136,18 +140,6 @@ it('a strict SDK gets one trace for each message with another propagator too', a
   const sdk = new OtelSdk();
   propagation.setGlobalPropagator(sentryPropagator(sdk, () => true));
   const { world, traceIdsOf } = await startBilling(sdk, { propagator: sdk.propagator });
-
-  await world.publish('orders', 1);
-  await world.publish('orders', 2);
-  await world.clock.advanceBy(seconds(1));
-
-  expect(new Set(traceIdsOf('process')).size).toBe(2);
-});
-
-it('a strict SDK gets one trace for each message if the options name its global provider', async () => {
-  const sdk = new OtelSdk();
-  propagation.setGlobalPropagator(sentryPropagator(sdk, () => true));
-  const { world, traceIdsOf } = await startBilling(sdk, { tracerProvider: trace.getTracerProvider() });
 
   await world.publish('orders', 1);
   await world.publish('orders', 2);
