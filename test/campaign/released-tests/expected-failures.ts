@@ -12,11 +12,6 @@ export interface ExpectedFailure {
 
 export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   {
-    file: 'test/handlers/topics/table-lag.pulsar.test.ts',
-    test: 'misses keys without retention',
-    wrongResult: 'A table that fell behind its retention called itself current, although it lacked keys.',
-  },
-  {
     file: 'test/stories/remote-receipts.test.ts',
     test: 'stops asking at a failure reply',
     wrongResult: 'A cancelled run kept a charge whose request had no answer, and no warning named its key.',
