@@ -17,14 +17,9 @@ export interface SpanStarter {
 
 export function spanStarterOf(tracer: SpanStarter, sdk: TracingSdk, propagator: TextMapPropagator): SpanStarter {
   const isSentry = sdk === 'vendor' && [propagator, propagation].some((each) => each.fields().includes(SENTRY_TRACE));
-  if (!isSentry || isSentryBefore11()) return tracer;
+  if (!isSentry) return tracer;
   return {
     startSpan: (name, options, parent) =>
       tracer.startSpan(name, trace.getSpan(parent) === undefined ? { root: true, ...options } : options, parent),
   };
-}
-
-function isSentryBefore11(): boolean {
-  const sentry = Reflect.get(globalThis, '__SENTRY__') as { readonly version?: string } | undefined;
-  return Number.parseInt(sentry?.version ?? '', 10) < 11;
 }

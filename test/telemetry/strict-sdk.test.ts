@@ -13,7 +13,7 @@ import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-ho
 import { NoopSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { defineHandler, seconds, success, topic } from 'pulsework';
 import { openTelemetry, type OpenTelemetryOptions } from 'pulsework/otel';
-import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
+import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { OtelSdk } from '../support/fixtures/otel-sdk.js';
 import { World } from '../support/fixtures/runtime-world.js';
 
@@ -35,7 +35,7 @@ class CopyingContextManager extends AsyncLocalStorageContextManager {
 }
 
 /** Writes into the attributes, and puts spans without a parent into one trace unless they ask for a new one. */
-function strictTracer({ tracerProvider }: OtelSdk): Tracer {
+function strictTracer({ tracerProvider }: OtelSdk, version = '11.0.0'): Tracer {
   const inner = tracerProvider.getTracer('strict');
   return {
     startActiveSpan: inner.startActiveSpan.bind(inner),
@@ -44,6 +44,7 @@ function strictTracer({ tracerProvider }: OtelSdk): Tracer {
         options.attributes['writes'] = Number(options.attributes['writes'] ?? 0) + 1;
       const isOrphan = trace.getSpan(parent) === undefined && options.root !== true;
       const span = inner.startSpan(name, options, isOrphan ? trace.setSpanContext(parent, SHARED_PARENT) : parent);
+      Reflect.set(span, '_sentryScope', { getClient: () => ({ getSdkMetadata: () => ({ sdk: { version } }) }) });
       // Its spans have none of the fields of OpenTelemetry's.
       return new Proxy(span, { has: () => false });
     },
@@ -119,11 +120,9 @@ it.each([
   { spans: 'a vendor', sentry: undefined },
   { spans: 'a vendor', sentry: '10.78.1' },
 ])('a custom tracer can give a parent to the root spans of $spans (Sentry: $sentry)', async ({ spans, sentry }) => {
-  vi.stubGlobal('__SENTRY__', { version: sentry });
-  onTestFinished(() => void vi.unstubAllGlobals());
   const sdk = new OtelSdk();
   if (sentry !== undefined) propagation.setGlobalPropagator(sentryPropagator(sdk, () => true));
-  const tracer = spans === 'a vendor' ? strictTracer(sdk) : sdk.tracerProvider.getTracer('job');
+  const tracer = spans === 'a vendor' ? strictTracer(sdk, sentry) : sdk.tracerProvider.getTracer('job');
   const startSpan = tracer.startSpan.bind(tracer);
   tracer.startSpan = (name, options, parent) =>
     startSpan(name, options, parent === ROOT_CONTEXT ? trace.setSpanContext(parent, SHARED_PARENT) : parent);
