@@ -6,6 +6,7 @@ import {
   propagation,
   trace,
   type Context,
+  type Span,
   type TextMapPropagator,
   type Tracer,
 } from '@opentelemetry/api';
@@ -114,18 +115,32 @@ it('a span processor gets the root context for a message without a trace, as Sen
   expect(parentByName.get('process persistent://public/default/orders')).toBe(ROOT_CONTEXT);
 });
 
+/** Exposes only a span's methods, and throws for any other member. */
+function methodsOf(span: Span): Span {
+  return new Proxy({} as Span, { get: (_, name: keyof Span) => span[name].bind(span) });
+}
+
 it.each([
   { spans: 'OpenTelemetry', sentry: undefined },
   { spans: 'OpenTelemetry', sentry: '11.0.0' },
   { spans: 'a vendor', sentry: undefined },
-  { spans: 'a vendor', sentry: '10.78.1' },
+  { spans: 'a vendor', sentry: '11.0.0' },
+  { spans: 'a wrapper', sentry: undefined },
+  { spans: 'Sentry', sentry: '10.78.1' },
 ])('a custom tracer can give a parent to the root spans of $spans (Sentry: $sentry)', async ({ spans, sentry }) => {
   const sdk = new OtelSdk();
   if (sentry !== undefined) propagation.setGlobalPropagator(sentryPropagator(sdk, () => true));
-  const tracer = spans === 'a vendor' ? strictTracer(sdk, sentry) : sdk.tracerProvider.getTracer('job');
+  const tracer = spans === 'Sentry' ? strictTracer(sdk, sentry) : sdk.tracerProvider.getTracer('job');
   const startSpan = tracer.startSpan.bind(tracer);
-  tracer.startSpan = (name, options, parent) =>
-    startSpan(name, options, parent === ROOT_CONTEXT ? trace.setSpanContext(parent, SHARED_PARENT) : parent);
+  tracer.startSpan = (name, options, parent) => {
+    const span = startSpan(
+      name,
+      options,
+      parent === ROOT_CONTEXT ? trace.setSpanContext(parent, SHARED_PARENT) : parent,
+    );
+    if (spans === 'a vendor') return new Proxy(span, { has: () => false });
+    return spans === 'a wrapper' ? methodsOf(span) : span;
+  };
   trace.setGlobalTracerProvider({ getTracer: () => tracer });
   const { world, traceIdsOf } = await startBilling(sdk, { tracerProvider: undefined });
 
