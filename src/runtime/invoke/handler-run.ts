@@ -1,8 +1,9 @@
 // The state of one handler run and the Delivery passed to user code. The AbortController is created lazily, because few
 // handlers read `signal` and it costs more than the rest of a run.
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
+import { DECLARED_BY } from '../../core/handler/declared-by.js';
 import type { Delivery } from '../../core/handler/delivery.js';
-import type { HandlerFunction } from '../../core/handler/handler-definition.js';
+import type { HandlerDefinition, HandlerFunction } from '../../core/handler/handler-definition.js';
 import { EVENT_TYPE, type EventType } from '../../core/handler/routing.js';
 import { POSTPONE_IF_STOPPED, RESTART_TIMEOUTS_AFTER } from '../../core/handler/start-wait.js';
 import { UntimedWaits, linkUntimedWaits } from '../../core/handler/untimed-wait.js';
@@ -46,6 +47,7 @@ export type RequestCall = (request: CallRequest) => void;
 export interface ChosenRoute {
   readonly type: EventType;
   readonly method: string | undefined;
+  readonly declaredBy: HandlerDefinition['declaredBy'];
   readonly handle: HandlerFunction<unknown>;
 }
 
@@ -232,7 +234,7 @@ export class HandlerDelivery implements Delivery {
   readonly correlationId: string | undefined;
   readonly #record: DeliveryRecord;
   readonly #run: HandlerRun;
-  readonly #redact: HandlerPlan['redact'];
+  readonly #plan: HandlerPlan;
 
   constructor(record: DeliveryRecord, plan: HandlerPlan, payload: unknown, run: HandlerRun) {
     const { id, key, orderingKey, properties, publishTimeMs, eventTimeMs, redeliveryCount, letter } = record.message;
@@ -252,12 +254,12 @@ export class HandlerDelivery implements Delivery {
     this.correlationId = properties['pulsework-correlation-id'];
     this.#record = record;
     this.#run = run;
-    this.#redact = plan.redact;
+    this.#plan = plan;
   }
 
   /** The `redact` option of the handler, unless `delivery` is a copy. */
   static redactRuleOf(delivery: object): HandlerPlan['redact'] {
-    return #redact in delivery ? delivery.#redact : undefined;
+    return #plan in delivery ? delivery.#plan.redact : undefined;
   }
 
   /** Returns the internal state behind a delivery. */
@@ -282,6 +284,10 @@ export class HandlerDelivery implements Delivery {
 
   get [EVENT_TYPE](): EventType | undefined {
     return this.#run.route?.type;
+  }
+
+  get [DECLARED_BY](): HandlerDefinition['declaredBy'] {
+    return (this.#run.route ?? this.#plan.definition).declaredBy;
   }
 
   [RESTART_TIMEOUTS_AFTER](wait: Promise<void>): Promise<void> {

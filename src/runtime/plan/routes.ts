@@ -15,6 +15,7 @@ export interface RoutePlan {
   readonly types: readonly EventType[];
   /** Undefined without decorators. */
   readonly method: string | undefined;
+  readonly declaredBy: RouteDefinition['declaredBy'];
   readonly handle: HandlerFunction<unknown>;
 }
 
@@ -106,6 +107,7 @@ export function planRouting({ routes = [] }: HandlerDefinition): RoutingPlan | u
     routes: planned.map(({ route: { declaredBy, handle }, match }) => ({
       types: match.types,
       method: declaredBy && String(declaredBy.method),
+      declaredBy,
       handle: handle as HandlerFunction<unknown>,
     })),
   };
