@@ -58,7 +58,6 @@ it.each([
 
 it('names the chosen route of a Nest provider', async () => {
   @Module({ imports: [PulseworkModule.forRoot({ transport: embedded(), plugins: [observer] })], providers: [Desk] })
-  // oxlint-disable-next-line typescript/no-extraneous-class -- a Nest module
   class AppModule {}
   const app = await NestFactory.createApplicationContext(AppModule, { logger: false });
   onTestFinished(() => app.close());
