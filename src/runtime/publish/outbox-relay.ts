@@ -1,7 +1,7 @@
 // Acquires leadership of an outbox, then claims, publishes and deletes its rows. Any store error ends the leadership,
 // and the relay restarts from the table's state. A worker that cannot reach the broker stays out until it can.
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
-import { PulseworkError, toError } from '../../core/base/errors.js';
+import { PulseworkError, isClosedError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
 import { outboxRecordBytes } from '../../core/records/outbox-size.js';
@@ -118,6 +118,7 @@ export class OutboxRelay {
         this.#storeStall.clear();
         await (loss === undefined ? this.#sleep(POLL_INTERVAL_MS) : this.#waitForBroker(loss));
       } catch (error) {
+        if (this.#isEndOfShutdown(error)) break;
         this.#storeStall.set(toError(error));
         this.#setRole('failing', toError(error));
         const againInMs = storeErrorBackoff(failures++, this.#deps.random);
@@ -131,6 +132,11 @@ export class OutboxRelay {
       }
     }
     if (this.#role === 'leading') this.#setRole('standby');
+  }
+
+  /** The runtime closes when a shutdown passes its deadline. The next leader repeats the work. */
+  #isEndOfShutdown(error: unknown): boolean {
+    return this.#draining && isClosedError(error);
   }
 
   /** Taking the lead any earlier would only keep it from a worker that can publish. */
