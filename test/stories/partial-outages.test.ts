@@ -117,6 +117,27 @@ describe('the warning of a partial outage', () => {
     expect(countLogs(fleet, PARTIAL_OUTAGE_WARNING)).toBe(1);
   });
 
+  it('appears once if the orders that hang are 30% of the traffic', async () => {
+    const { fleet } = await openShop('hangs', { concurrency: 64 });
+    for (let n = 0; n < 3_000; n++) {
+      await fleet.publish(orders, `${n > 180 && (n * 37) % 100 < 30 ? 'bad' : 'good'}-${n}`);
+      await fleet.advanceBy(333);
+    }
+
+    expect(countLogs(fleet, PARTIAL_OUTAGE_WARNING)).toBe(1);
+  });
+
+  it.each([30, 60, 180])('does not appear if every order hangs for %i s, again and again', async (length) => {
+    const { fleet, bank, sendOrders } = await openShop('hangs');
+    for (let round = 0; round < 10; round++) {
+      bank.isDown = round % 2 === 0;
+      await sendOrders(seconds(length), [], seconds(2));
+    }
+
+    expect(countLogs(fleet, 'subscription paused')).toBeGreaterThan(0);
+    expect(countLogs(fleet, PARTIAL_OUTAGE_WARNING)).toBe(0);
+  });
+
   it('does not appear for repeated total outages', async () => {
     const { fleet, bank, sendOrders } = await openShop('refuses');
     for (let round = 0; round < 12; round++) {
