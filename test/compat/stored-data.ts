@@ -11,8 +11,17 @@ import { runProgram } from '../support/process/run-node.js';
 
 export type Database = 'sqlite' | 'postgres';
 
-/** The commits of 0.0.0, 0.1.0, 1.0.0, 1.1.0, 1.2.0, 1.3.0 and 1.4.0. */
-export const RELEASES = ['141e795', '76e3c06c', '1a0a6bcc', 'e8249abd', '506a99dd', 'ec2c1536', '58a041da'] as const;
+/** The commits of 0.0.0, 0.1.0, 1.0.0, 1.1.0, 1.2.0, 1.3.0, 1.4.0 and 1.5.0. */
+export const RELEASES = [
+  '141e795',
+  '76e3c06c',
+  '1a0a6bcc',
+  'e8249abd',
+  '506a99dd',
+  'ec2c1536',
+  '58a041da',
+  '5931a704',
+] as const;
 export type Release = (typeof RELEASES)[number];
 /** The oldest release. */
 export const RELEASE = RELEASES[0];

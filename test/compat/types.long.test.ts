@@ -37,7 +37,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(lab, { recursive: true, force: true }));
 
-it.for<Release>(['e8249abd', '506a99dd', 'ec2c1536', LAST_RELEASE])(
+it.for<Release>(['e8249abd', '506a99dd', 'ec2c1536', '58a041da', LAST_RELEASE])(
   'every export of release %s can be passed, received, implemented and re-exported as before',
   async (release, { skip }) => {
     skip(!hasCommit(release), `this clone does not contain commit ${release}`);
