@@ -44,12 +44,14 @@ test('doctor notes the size of each table, largest first', async ({ postgres }) 
     (await databaseFindings(config, planApplication(config).plans))
       .filter(({ check }) => check === 'database')
       .map(({ status, message }) => `${status} ${message}`);
-  expect(await notes()).toEqual([expect.stringMatching('^ok the database is writable')]);
+  expect(await notes()).toEqual([
+    expect.stringMatching('^ok the database is not read-only.*disk space is not checked'),
+  ]);
   await runCli(['migrate'], { config });
   await postgres.pool.query(`CREATE TABLE ${postgres.schema}.large AS SELECT generate_series(1, 10000)`);
 
   expect(await notes()).toEqual([
-    expect.stringMatching('^ok the database is writable'),
+    expect.stringMatching('^ok the database is not read-only.*disk space is not checked'),
     expect.stringMatching(/^ok store .* use: large \d{3} kB, .*outbox \d+ kB/),
   ]);
 });
