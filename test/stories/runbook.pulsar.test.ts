@@ -481,6 +481,62 @@ incident(
   },
 );
 
+incident(
+  '20 unpaid orders are charged the right price once, while their payments keep arriving',
+  ['Correct orders that are still unpaid'],
+  async (site, expect, skip) => {
+    skipWithoutJq(skip);
+    const payments = topic<string>('payments');
+    const charges: Record<string, number[]> = {};
+    const { bugs, pricing } = chargingService(postgresIdempotencyStore({ pool: site.pool }));
+    const checkout = defineWorkflow({
+      name: 'checkout',
+      version: 1,
+      input: z.object({ id: z.string(), customer: z.string(), cents: z.number() }),
+      triggers: [
+        startOn(priced, { id: ({ payload }) => payload.id }),
+        signalOn(payments, { signal: 'paid', id: ({ payload }) => payload }),
+      ],
+      async run(flow, { id, cents }) {
+        await flow.signal('paid');
+        await flow.step('charge', () => void (charges[id] ??= []).push(cents));
+      },
+    });
+    const { runtime, workflows } = await site.deploy([pricing], checkout);
+    const pay = (ids: string[]) => Promise.all(ids.map((id) => runtime.publisher(payments).publish(id, { key: id })));
+    const waitingFor = async (price: number) =>
+      (await workflows.list({ name: 'checkout', status: 'running' })).filter(
+        ({ input, waits }) => (input as { cents: number }).cents === price && waits[0]?.name === 'paid',
+      );
+    const [paidEarlier, unpaid] = [range(21, 25), range(1, 20)];
+    site.env['SINCE'] = new Date(Date.now() - 1_000).toISOString();
+    bugs.mispricedIds = new Set(range(1, 25));
+    await Promise.all(
+      range(1, 25).map((id) => runtime.publisher(sessions).publish({ id, customer: '7', cents: 100 }, { key: id })),
+    );
+    await pay(paidEarlier);
+    await expect.poll(() => Object.keys(charges), WAIT).toHaveLength(5);
+    await expect.poll(() => waitingFor(999), WAIT).toHaveLength(20);
+    await expect.poll(() => site.backlog(), WAIT).toBe(0);
+    bugs.mispricedIds.clear();
+    const shell = await site.openShell();
+
+    await shell(site.commands.shift()!);
+    await pay(range(1, 5));
+    await shell(site.commands.shift()!);
+    await pay(range(6, 10));
+    await shell(site.commands.shift()!);
+    // Only the payments are left.
+    await expect.poll(() => site.backlog(), WAIT).toBe(10);
+    await Promise.all([shell(site.commands.shift()!), pay(range(11, 15))]);
+    await expect.poll(() => waitingFor(100), WAIT).toHaveLength(20);
+    await Promise.all([shell(site.commands.shift()!), pay(range(16, 20))]);
+
+    await expect.poll(() => workflows.list({ name: 'checkout', status: 'completed' }), WAIT).toHaveLength(25);
+    expect(charges).toEqual({ ...each(paidEarlier, [999]), ...each(unpaid, [100]) });
+  },
+);
+
 incident('the command that an interrupted replay prints sends no mail twice', [], async (site, expect) => {
   const batched = topic<string>('mails', { producer: { batching: true } });
   const { PULSAR_ADMIN_URL: url, PULSEWORK_NAMESPACE: namespace } = site.env;
