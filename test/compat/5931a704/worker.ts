@@ -3,8 +3,18 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Runtime, days, defineHandler, effects, hours, minutes, success, systemClock, topic } from 'pulsework';
-import type { Clock } from 'pulsework';
+import {
+  Runtime,
+  days,
+  defineHandler,
+  effects,
+  hours,
+  minutes,
+  success,
+  systemClock,
+  topic,
+  type Clock,
+} from 'pulsework';
 import { dashboard } from 'pulsework/dashboard';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { sqliteStore } from 'pulsework/sqlite';
