@@ -112,7 +112,7 @@ function remedyOf(code: ErrorCode, cause: Error): string | undefined {
     return 'the server is a standby or is read-only; the next attempt uses a new connection, which must lead to the primary';
   const table = sqlState(cause) === UNIQUE_VIOLATION ? findTableAheadOfSequence(cause.message) : undefined;
   if (table !== undefined)
-    return `the sequence of the table ${table} is behind, as after a copy by logical replication; ${COPY_REPAIR_ADVICE}`;
+    return `the sequence of the table ${table} is behind; if its CACHE is above 1, set it to 1; after a copy by logical replication, ${COPY_REPAIR_ADVICE}`;
   return REMEDY_BY_ERROR_CODE[code];
 }
 

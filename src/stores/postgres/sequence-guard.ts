@@ -10,12 +10,20 @@ const GUARDED_INDEX_PATTERN = /\b(workflow(?:_entry|_stream|_outgoing|_signal)?)
  * They insert such a row twice, so it fails like a row whose number is taken. Reading the sequence first would need a
  * right that workers may lack.
  * @param name names the clause with the new rows
- * @param group the column whose rows must stay in order
- * @param rows the rest of the INSERT, after the table's name
+ * @param columns the columns of `rows`. The first is the group whose rows must stay in order. An administrator may have
+ * added others, and a generated column accepts no value.
+ * @param rows the rest of the INSERT, after the columns
  */
-export function insertInOrderSql(name: string, table: string, group: string, rows: string): string {
-  return `${name} AS (INSERT INTO ${table} ${rows} RETURNING *),
-    ${name}_out_of_order AS (INSERT INTO ${table} OVERRIDING SYSTEM VALUE SELECT * FROM ${name} WHERE (
+export function insertInOrderSql(
+  name: string,
+  table: string,
+  columns: readonly [group: string, ...others: string[]],
+  rows: string,
+): string {
+  const [group] = columns;
+  const given = columns.join(', ');
+  return `${name} AS (INSERT INTO ${table} (${given}) ${rows} RETURNING seq, ${given}),
+    ${name}_out_of_order AS (INSERT INTO ${table} (seq, ${given}) OVERRIDING SYSTEM VALUE SELECT seq, ${given} FROM ${name} WHERE (
       SELECT seq FROM ${table} WHERE ${group} = ${name}.${group} AND seq > ${name}.seq ORDER BY seq LIMIT 1) IS NOT NULL)`;
 }
 

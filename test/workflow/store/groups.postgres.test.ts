@@ -86,6 +86,21 @@ test('36 mixed workflow writes are grouped into two commits and give the same re
   expect((await pool.query(`SELECT DISTINCT xmin::text FROM ${schema}.workflow`)).rows).toHaveLength(2);
 });
 
+test('columns that an administrator has added to every table change no result', async ({
+  postgres: { pool, schema },
+}) => {
+  const store = postgresWorkflowStore({ pool, schema });
+  await store.open().then(() => store.close());
+  const { rows } = await pool.query<{ name: string }>('SELECT tablename AS name FROM pg_tables WHERE schemaname = $1', [
+    schema,
+  ]);
+  for (const { name } of rows)
+    await pool.query(`ALTER TABLE ${schema}.${name} ADD bytes integer GENERATED ALWAYS AS (1) STORED,
+      ADD copied_at timestamptz NOT NULL DEFAULT now()`);
+
+  expect(await mixedCalls(store)).toEqual(await mixedCalls(memoryWorkflowStore()));
+});
+
 test.for([
   ['WORKFLOW_LEASE_LOST', { epoch: 0 }],
   ['STORE_FAILED', { entries: [entry('forbidden')] }],

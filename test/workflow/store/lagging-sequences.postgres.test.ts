@@ -99,6 +99,51 @@ test.for(Object.entries(ORDERED_ROWS))(
   },
 );
 
+test.for(Object.entries(ORDERED_ROWS))(
+  'with a generated column on its table, the store accepts %s and still guards its order',
+  async ([, { table, begin, read }], { postgres }) => {
+    const { store, restartAt } = await openStore(postgres);
+    await postgres.pool.query(
+      `ALTER TABLE ${postgres.schema}.${table} ADD doubled bigint GENERATED ALWAYS AS (2 * seq) STORED`,
+    );
+    const add = await begin(store);
+    await restartAt(table, 100);
+    await add(0);
+    await add(1);
+
+    await restartAt(table, 1);
+    await expect(add(2)).rejects.toThrow(`sequence of the table ${table} is behind`);
+    expect(await read(store)).toEqual([0, 1]);
+  },
+);
+
+test('the error names the cache of a sequence, and its remedy lets the write succeed', async ({ postgres }) => {
+  const { schema } = postgres;
+  const connect = async () => {
+    const store = postgresWorkflowStore({ pool: postgres.newPool({ max: 1 }), schema });
+    await store.open();
+    onTestFinished(() => store.close());
+    return store;
+  };
+  const setCache = (size: number) =>
+    postgres.pool.query(`ALTER TABLE ${schema}.workflow_entry ALTER seq SET CACHE ${size}`);
+  const [first, second] = [await connect(), await connect()];
+  await setCache(100);
+  const { epoch, writeVersion } = await startAndAcquireLease(first);
+  const write = (store: WorkflowStore, n: number) =>
+    store.write(
+      KEY,
+      createWorkflowWrite({ epoch, writeVersion: writeVersion + n }, { entries: [createStepJournalEntry(n)] }),
+    );
+  await write(first, 0);
+  await write(second, 1);
+
+  await expect(write(first, 2)).rejects.toThrow('if its CACHE is above 1, set it to 1');
+  await setCache(1);
+  await write(first, 2);
+  expect(await readJournal(first)).toEqual([0, 1, 2]);
+});
+
 test('a start names the sequence if its number is taken', async ({ postgres }) => {
   const { store, restartAt } = await openStore(postgres);
   // A start that fails in a group is tried again alone, with the next number.
