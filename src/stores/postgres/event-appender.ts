@@ -1,0 +1,91 @@
+// Groups the concurrent events of one workflow, such as the results of its children. Each append locks the workflow's row
+// until its commit, so separate statements would wait in line, each on a connection of the pool. Unlike the commands of
+// `command-appender.ts`, the events have different senders, so one that fails does not fail the later ones.
+import { PulseworkError } from '../../core/base/errors.js';
+import { seconds } from '../../core/base/options.js';
+import { endsWithin } from '../../core/base/waits.js';
+import type { Clock } from '../../ports/clock.js';
+import type { WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
+import { MAX_GROUPED_CALL_JSON_LENGTH } from './call-batcher.js';
+import type { QueuedCommand } from './command-appender.js';
+import { serializeWorkflowKey } from './workflow-rows.js';
+
+const MAX_EVENTS_PER_STATEMENT = 100;
+/** A dead connection delays the later events by no more than this. */
+const MAX_WAIT_MS = seconds(1);
+
+export interface EventAppenderOptions {
+  readonly clock: Clock;
+  /** Resolves in the next turn of the real event loop. */
+  readonly nextTick: () => Promise<void>;
+  readonly appendOne: WorkflowStore['append'];
+  /** Returns the indexes of the new events, or undefined if each event must be appended alone. */
+  readonly appendAll: (key: WorkflowKey, events: readonly QueuedCommand[]) => Promise<ReadonlySet<number> | undefined>;
+}
+
+interface EventQueue {
+  readonly key: WorkflowKey;
+  readonly events: QueuedCommand[];
+}
+
+export class EventAppender {
+  readonly #options: EventAppenderOptions;
+  readonly #queueByWorkflow: Map<string, EventQueue> = new Map();
+
+  constructor(options: EventAppenderOptions) {
+    this.#options = options;
+  }
+
+  append(...[key, event, times]: Parameters<WorkflowStore['append']>): ReturnType<WorkflowStore['append']> {
+    return new Promise((resolve, reject) => {
+      const queued = { event, times, resolve, reject };
+      const keyText = serializeWorkflowKey(key);
+      const queue = this.#queueByWorkflow.get(keyText);
+      if (queue === undefined) void this.#drain(keyText, { key, events: [queued] });
+      else queue.events.push(queued);
+    });
+  }
+
+  /** Sends all queued events at once, because the user may end the pool as soon as the store has closed. */
+  flush(): void {
+    for (const queue of this.#queueByWorkflow.values()) while (queue.events.length > 0) void this.#appendGroup(queue);
+  }
+
+  async #drain(keyText: string, queue: EventQueue): Promise<void> {
+    const { clock, nextTick } = this.#options;
+    this.#queueByWorkflow.set(keyText, queue);
+    await nextTick();
+    while (queue.events.length > 0) await endsWithin(clock, this.#appendGroup(queue), MAX_WAIT_MS);
+    this.#queueByWorkflow.delete(keyText);
+  }
+
+  /** Takes the next group from the queue, and settles its calls. */
+  async #appendGroup({ key, events }: EventQueue): Promise<void> {
+    const { appendOne, appendAll } = this.#options;
+    const group = events.splice(0, MAX_EVENTS_PER_STATEMENT);
+    let added: ReadonlySet<number> | undefined;
+    try {
+      if (fitsOneStatement(group)) added = await appendAll(key, group);
+    } catch (error) {
+      // After a lost connection, the group may have committed. Any other error may be the fault of a single event.
+      if (error instanceof PulseworkError && error.code === 'STORE_UNREACHABLE') {
+        for (const { reject } of group) reject(error);
+        return;
+      }
+    }
+    if (added === undefined)
+      await Promise.all(
+        group.map(({ event, times, resolve, reject }) => appendOne(key, event, times).then(resolve, reject)),
+      );
+    else for (const [index, { resolve }] of group.entries()) resolve(added.has(index) ? 'added' : 'known');
+  }
+}
+
+/** A single event shares a statement with the events of other workflows instead. */
+function fitsOneStatement(group: readonly QueuedCommand[]): boolean {
+  return (
+    group.length > 1 &&
+    new Set(group.map(({ event }) => event.eventId)).size === group.length &&
+    group.every(({ event }) => JSON.stringify(event).length <= MAX_GROUPED_CALL_JSON_LENGTH)
+  );
+}
