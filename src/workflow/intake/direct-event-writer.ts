@@ -4,6 +4,7 @@ import { estimateMessageBytes } from '../../core/message/message-bytes.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { decodeEventPayload, encodeEventPayload, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { PublishRequest } from '../../ports/plugin.js';
+import { MAX_SHARED_START_BYTES, MAX_SHARED_STARTS } from '../../ports/shared-starts.js';
 import { publishRefusedError } from '../../runtime/base/payload-encoder.js';
 import type { PublishFailure } from '../../runtime/base/publish-failure.js';
 import type { Publishers } from '../../runtime/publish/publishers.js';
@@ -16,15 +17,22 @@ import {
   tryParseEvent,
   type ChildResult,
   type EventMessage,
+  type StartEvent,
 } from '../events/event-message.js';
 import { decodeRow, isEncodedRow } from '../records/encoded-rows.js';
 import { traceOperationNameOf } from '../records/update-events.js';
 import { storeEvent, wakesWorkflow } from './event-intake.js';
+import { canJoinGroup, storeStartGroup, type ChildStart } from './grouped-starts.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 
 interface AddressedEvent {
   readonly name: string;
   readonly event: EventMessage;
+}
+
+interface RelayedStart extends AddressedEvent {
+  readonly event: StartEvent;
+  readonly properties: MessageProperties;
 }
 
 /** Version 0.0.0 sets `version` without validating the input, and never sets `parentSeed`. */
@@ -96,15 +104,58 @@ export class DirectEventWriter {
 
   /** Stores an outgoing message if it is an event between workflows, and publishes it otherwise. */
   relay(stored: PendingPublish): Promise<PublishFailure | undefined> {
-    let pending = stored;
+    let pending: PendingPublish;
     try {
-      if (isEncodedRow(stored.message)) pending = { ...stored, message: decodeRow(stored.message, this.#codec) };
+      pending = this.#decode(stored);
     } catch (error) {
       return Promise.resolve({ kind: 'user-code', topic: stored.topic, error: toError(error) });
     }
     const original = this.#parseParentOrChildEvent(pending);
     if (original === undefined) return this.#publishers.publishAll([pending], undefined);
     return this.#relayEvent({ ...pending, initialSubscription: EVENT_SUBSCRIPTION }, original);
+  }
+
+  /**
+   * Stores the first messages together, if they start several children of one type.
+   * @returns the size of the group, and how many of its first messages need no call of `relay`
+   */
+  async relayStarts(
+    messages: Iterable<PendingPublish>,
+  ): Promise<{ readonly size: number; readonly sentCount: number }> {
+    const group: RelayedStart[] = [];
+    for (const message of messages) {
+      const start = this.#parseGroupableStart(message);
+      // Of two starts with one id, the first must win.
+      if (start === undefined || group.some(({ name, event }) => name !== start.name || event.id === start.event.id))
+        break;
+      if (group.push(start) === MAX_SHARED_STARTS) break;
+    }
+    if (group.length < 2) return { size: group.length, sentCount: 0 };
+    const starts = group.map((start): ChildStart => ({ ...start, context: this.#contextOf(start, start.properties) }));
+    const sentCount = await storeStartGroup(starts, this.#deps, (...reply) => this.store(...reply));
+    return { size: group.length, sentCount };
+  }
+
+  #parseGroupableStart(stored: PendingPublish): RelayedStart | undefined {
+    // A plugin wraps each message until it is stored, and may change it.
+    if (this.hasPlugins || estimateMessageBytes(stored.message) > MAX_SHARED_START_BYTES) return undefined;
+    try {
+      const pending = this.#decode(stored);
+      const { name, event } = this.#parseParentOrChildEvent(pending) ?? {};
+      if (name === undefined || event?.kind !== 'start' || !canJoinGroup(name, event, this.#deps)) return undefined;
+      return { name, event, properties: pending.message.properties };
+    } catch {
+      // `relay` reports the message that cannot be decoded.
+      return undefined;
+    }
+  }
+
+  #contextOf({ name, event }: AddressedEvent, properties: MessageProperties): MessageProperties | undefined {
+    return this.#deps.telemetry.contextOf(properties, { workflow: name, id: event.id, kind: event.kind });
+  }
+
+  #decode(stored: PendingPublish): PendingPublish {
+    return isEncodedRow(stored.message) ? { ...stored, message: decodeRow(stored.message, this.#codec) } : stored;
   }
 
   async #relayEvent(pending: PendingPublish, original: AddressedEvent): Promise<PublishFailure | undefined> {
@@ -140,10 +191,10 @@ export class DirectEventWriter {
   }
 
   async #storeOutboxEvent({ name, event }: AddressedEvent, properties: MessageProperties): Promise<boolean> {
-    const { names, telemetry } = this.#deps;
+    const { names } = this.#deps;
     // A child that neither this worker nor the parent's worker registers may belong to a service with another store.
     if (event.kind === 'start' && !names.includes(name) && !wasInputValidatedByParent(event)) return false;
-    const context = telemetry.contextOf(properties, { workflow: name, id: event.id, kind: event.kind });
+    const context = this.#contextOf({ name, event }, properties);
     try {
       return await this.store(name, event, context);
     } catch (error) {

@@ -32,8 +32,7 @@ export async function storeEvent(
 ): Promise<IntakeResult> {
   const key = { name, id: event.id };
   try {
-    const tooLarge = describeLimitViolation(event);
-    const checked = tooLarge === undefined ? await validateEvent(key, event, deps) : { problem: tooLarge };
+    const checked = await checkEvent(key, event, deps);
     if ('problem' in checked) {
       const error = new PulseworkError('WORKFLOW_VALUE_INVALID', `workflow ${describeKey(key)}: ${checked.problem}`);
       const failure = toFailureEvent(event, error);
@@ -50,6 +49,16 @@ export async function storeEvent(
     if (isPermanentError(error)) return rejectEvent(key, event, toError(error), deps);
     throw error;
   }
+}
+
+/** Checks an event against the size limits and the schemas of its workflow. */
+export function checkEvent(
+  key: WorkflowKey,
+  event: EventMessage,
+  deps: IntakeDependencies,
+): ReturnType<typeof validateEvent> {
+  const problem = describeLimitViolation(event);
+  return problem === undefined ? validateEvent(key, event, deps) : Promise.resolve({ problem });
 }
 
 /** Whether the event may have given its workflow something to do. */
