@@ -1,6 +1,6 @@
 // `npm run create -- FOLDER`: packs this checkout into a new folder, and creates a project there that depends on it.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import process from 'node:process';
 import { ROOT } from './step.mjs';
@@ -11,15 +11,6 @@ function fail(message, exitCode = 1) {
   return process.exit(exitCode);
 }
 
-/**
- * Uses a shell, because npm is a script on Windows.
- * @param {string} command
- */
-function runInCheckout(command, variables = {}) {
-  const env = { ...process.env, ...variables };
-  if (spawnSync(command, { cwd: ROOT, env, shell: true, stdio: 'inherit' }).status !== 0) fail(`"${command}" failed`);
-}
-
 const [given = '', ...surplus] = process.argv.slice(2);
 if (given === '' || given.startsWith('-') || surplus.length > 0) fail('usage: npm run create -- FOLDER', 2);
 // npm starts scripts in the checkout, wherever the user typed the command.
@@ -28,11 +19,13 @@ const folder = resolve(cwd, given);
 if (existsSync(folder) && (!statSync(folder).isDirectory() || readdirSync(folder).length > 0))
   fail(`${given} is not an empty folder; choose another name`, 2);
 
-// One explicit build, because npm either skips the lifecycle scripts or builds in each of them.
-if (!existsSync(join(ROOT, 'node_modules'))) runInCheckout('npm ci --ignore-scripts');
-runInCheckout('npm run build');
-mkdirSync(folder, { recursive: true });
-runInCheckout('npm pack --ignore-scripts --loglevel=warn', { npm_config_pack_destination: folder });
+if (!existsSync(join(ROOT, 'node_modules'))) {
+  // npm is a script on Windows, so it needs a shell.
+  const install = spawnSync('npm ci --ignore-scripts', { cwd: ROOT, shell: true, stdio: 'inherit' });
+  if (install.status !== 0) fail('"npm ci" failed');
+}
+const pack = spawnSync(process.execPath, [join(ROOT, 'scripts/pack.mjs'), folder], { stdio: 'inherit' });
+if (pack.status !== 0) fail('"npm run tarball" failed');
 const [tarball] = readdirSync(folder);
 writeFileSync(join(folder, 'package.json'), JSON.stringify({ dependencies: { pulsework: `file:${tarball}` } }));
 const init = [join(ROOT, 'dist/src/cli/bin.js'), 'init', given, '--install'];

@@ -37,7 +37,7 @@ jobs:
         name: Find out whether the version is new
         run: node scripts/release-notes.mjs "$RUNNER_TEMP/notes.md" >> "$GITHUB_OUTPUT"
       - if: steps.notes.outputs.version
-        run: npm ci && npm run build && npm pack
+        run: npm ci && npm run tarball
       - if: steps.notes.outputs.version
         name: Tag the commit and attach the tarball
         env:

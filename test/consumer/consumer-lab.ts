@@ -14,7 +14,7 @@ const BUILD_INPUTS = [
   'scripts',
   // The sources of llms.txt.
   ...['llms-text', 'sidebar', 'sources'].map((name) => `site/${name}.mjs`),
-  ...['docs', 'examples', 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'],
+  ...['docs', 'examples', 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md', 'LICENSE'],
   'package.json',
   'tsconfig.json',
   'tsconfig.build.json',
@@ -94,7 +94,5 @@ export async function pack(folder: string): Promise<string> {
   const copy = join(folder, 'package');
   for (const path of BUILD_INPUTS) cpSync(join(ROOT, path), join(copy, path), { recursive: true });
   symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
-  // Otherwise npm builds twice.
-  await run(copy, 'npm', 'pkg', 'delete', 'scripts.prepare');
-  return join(copy, (await run(copy, 'npm', 'pack', '--silent', '--ignore-scripts=false')).split('\n').at(-1)!);
+  return join(copy, (await run(copy, 'npm', 'run', 'tarball')).split('\n').at(-1)!);
 }
