@@ -5,15 +5,46 @@ import type { PostgresQuerier, PostgresResult, PostgresRow } from './postgres-cl
 /** Matches a parameter such as `$1`, or quoted text, which may contain something that looks like one. */
 const PARAMETER_OR_QUOTED_PATTERN = /"[^"]*"|'[^']*'|\$(\d+)/g;
 
+/** Prisma 8 returns only the columns that a query declares. `outbox.add` reads one column from each kind of statement. */
+const PRISMA_COLUMNS = { select: { id: 'pg/text@1' }, insert: { changed: 'pg/int8@1' } } as const;
+
+interface Prisma8Transaction {
+  readonly raw: {
+    sql(strings: TemplateStringsArray, ...values: unknown[]): { returnsRow(columns: object): { build(): unknown } };
+  };
+  query(plan: unknown): PromiseLike<unknown>;
+}
+
 /**
- * Adapts a Prisma interactive transaction for `outbox.add`.
+ * Adapts a Prisma 8 transaction for `outbox.add`.
+ * @throws ConfigurationError if `tx` is not a transaction.
+ */
+export function fromPrisma(tx: {
+  readonly raw: { readonly sql: unknown };
+  query(plan: never): unknown;
+}): PostgresQuerier;
+/**
+ * Adapts an interactive transaction of Prisma 7 or earlier for `outbox.add`.
  * @throws ConfigurationError if `tx` is not a transaction.
  */
 export function fromPrisma(tx: {
   $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown>;
-}): PostgresQuerier {
+}): PostgresQuerier;
+export function fromPrisma(tx: object): PostgresQuerier {
+  if (!hasMethod(tx, '$queryRawUnsafe')) return fromPrisma8(tx as Prisma8Transaction);
   requireTransaction(!hasMethod(tx, '$connect'), 'fromPrisma', 'prisma.$transaction');
-  return createQuerier((text, values) => tx.$queryRawUnsafe(text, ...values));
+  const client = tx as { $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown> };
+  return createQuerier((text, values) => client.$queryRawUnsafe(text, ...values));
+}
+
+function fromPrisma8(tx: Prisma8Transaction): PostgresQuerier {
+  // The client and a serverless connection have every other member of a transaction.
+  requireTransaction('invalidated' in tx, 'fromPrisma', 'db.transaction');
+  return createQuerier((text, values) => {
+    const { strings, parameters } = splitAtParameters(text, values);
+    const statement = tx.raw.sql(Object.assign(strings, { raw: strings }), ...parameters);
+    return tx.query(statement.returnsRow(PRISMA_COLUMNS[text.startsWith('SELECT') ? 'select' : 'insert']).build());
+  });
 }
 
 /**
