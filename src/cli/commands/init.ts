@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
+import process from 'node:process';
 import { Option, type Command } from 'commander';
 import { readTextFile } from '../../system/text-file.js';
 import type { Cli } from '../cli.js';
@@ -10,9 +11,11 @@ import { CliError } from '../exit-codes.js';
 import { readManifest, type Manifest } from '../manifest.js';
 import { DEFAULT_TEMPLATE } from '../templates/default.js';
 import { MINIMAL_TEMPLATE } from '../templates/minimal.js';
+import { withCompatibleOpenTelemetry } from '../templates/opentelemetry-versions.js';
 import type { Template } from '../templates/template.js';
 
 const TEMPLATES = { default: DEFAULT_TEMPLATE, minimal: MINIMAL_TEMPLATE };
+const GIT_SOURCE_PATTERN = /^(git[+:@]|github:|gitlab:|bitbucket:)/;
 
 interface InitFlags {
   readonly template: keyof typeof TEMPLATES;
@@ -44,7 +47,13 @@ async function scaffoldProject(cli: Cli, given: string, flags: InitFlags): Promi
   const conflicts = Object.keys(template.sourceFiles).filter(exists);
   if (conflicts.length > 0) throw new CliError(`init would overwrite ${conflicts.join(', ')}; choose another folder`);
   const manifest = buildPackageJson(folder, cli.host.programPath, template);
-  const contents = Object.entries({ ...template.sourceFiles, ...template.settingsFiles }).filter(
+  const isFromGit = GIT_SOURCE_PATTERN.test(
+    { ...manifest.devDependencies, ...manifest.dependencies }['pulsework'] ?? '',
+  );
+  // npm 12 rejects a git dependency without this setting, even in "npm ci". On npm 11, the setting rejects indirect git
+  // dependencies, which a project with other packages may have.
+  const npmSettings = isFromGit && !hasOtherPackages(folder) ? { '.npmrc': 'allow-git=root\n' } : {};
+  const contents = Object.entries({ ...template.sourceFiles, ...template.settingsFiles, ...npmSettings }).filter(
     ([file]) => !exists(file),
   );
   for (const [file, text] of contents) {
@@ -55,6 +64,7 @@ async function scaffoldProject(cli: Cli, given: string, flags: InitFlags): Promi
   if (files.includes('Dockerfile')) files.push(...copyPulseworkTarball(cli, folder, manifest.dependencies));
   writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`);
   if (template === DEFAULT_TEMPLATE) warnOfExistingSettings(cli, folder);
+  if (isFromGit) warnUnlessGitIsAllowed(cli, folder);
   if (flags.install === true) await installDependencies(cli, folder);
   const steps = [
     ...(folder === cli.host.cwd ? [] : [`cd ${given}`]),
@@ -76,6 +86,17 @@ function warnOfExistingSettings({ out }: Cli, folder: string): void {
     out.printToStderr('warning: to check workflow code, add the rules of "pulsework/eslint" to .oxlintrc.json');
 }
 
+function hasOtherPackages(folder: string): boolean {
+  const { dependencies, devDependencies } = readManifest(folder);
+  return Object.keys({ ...dependencies, ...devDependencies }).some((name) => name !== 'pulsework');
+}
+
+function warnUnlessGitIsAllowed({ out }: Cli, folder: string): void {
+  const path = join(folder, '.npmrc');
+  if (!existsSync(path) || !readTextFile(path).includes('allow-git'))
+    out.printToStderr('warning: to install Pulsework from git, npm 12 needs "allow-git=root" in .npmrc');
+}
+
 async function installDependencies({ host }: Cli, folder: string): Promise<void> {
   // npm is a script on Windows, so it needs a shell.
   const npm = spawn('npm install', { cwd: folder, env: host.env, shell: true, stdio: ['ignore', 'pipe', 'pipe'] });
@@ -91,7 +112,7 @@ function copyPulseworkTarball({ out }: Cli, folder: string, dependencies: Record
   const source = dependencies['pulsework'] ?? '';
   const warnUnreachable = (location: string): void =>
     out.printToStderr(
-      `warning: a Docker build cannot reach ${location}; run "npm pack" and install the result from this project`,
+      `warning: a Docker build cannot reach ${location}; install a tarball from this project's folder, which "npm run tarball" creates in a clone`,
     );
   if (source.startsWith('git+file:')) warnUnreachable(source);
   if (!source.startsWith('file:')) return [];
@@ -124,6 +145,12 @@ function buildPackageJson(
       .toLowerCase()
       .match(/[a-z0-9]+/g)
       ?.join('-') ?? 'worker';
+  const api = '@opentelemetry/api';
+  const wanted = withCompatibleOpenTelemetry(template.dependencies, {
+    nodeVersion: process.versions.node,
+    // Another package may have installed it.
+    apiVersion: readManifest(join(folder, 'node_modules', api)).version ?? { ...devDependencies, ...dependencies }[api],
+  });
   const ownScripts = Object.entries(scripts).filter(([, script]) => !script.includes('no test specified'));
   return {
     ...(isNew && { name, version: '0.1.0', private: true, type: 'module' }),
@@ -131,7 +158,7 @@ function buildPackageJson(
     scripts: { ...template.scripts, ...Object.fromEntries(ownScripts) },
     dependencies: {
       ...dependencies,
-      ...missing({ pulsework: pulseworkDependencySpecifier(program), ...template.dependencies }),
+      ...missing({ pulsework: pulseworkDependencySpecifier(program), ...wanted }),
     },
     devDependencies: { ...devDependencies, ...missing(template.devDependencies) },
   };

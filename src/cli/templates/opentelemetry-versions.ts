@@ -1,0 +1,36 @@
+// Chooses between the two lines of OpenTelemetry's packages. npm rejects a project that mixes them.
+import type { Template } from './template.js';
+
+/** The last versions that accept `@opentelemetry/api` 1.9 and Node 20. */
+const SDK_2: Template['dependencies'] = {
+  '@opentelemetry/api': '1.9.1',
+  '@opentelemetry/context-async-hooks': '2.12.1',
+  '@opentelemetry/core': '2.12.1',
+  '@opentelemetry/exporter-prometheus': '0.223.0',
+  '@opentelemetry/exporter-trace-otlp-http': '0.223.0',
+  '@opentelemetry/resources': '2.12.1',
+  '@opentelemetry/sdk-metrics': '2.12.1',
+  '@opentelemetry/sdk-trace': '2.12.1',
+};
+
+export interface OpenTelemetryHost {
+  readonly nodeVersion: string;
+  /** The version or range of `@opentelemetry/api` that the project already has. */
+  readonly apiVersion: string | undefined;
+}
+
+/** The templates name SDK 3, which needs API 1.10 and Node 22.15. A project that already has the API keeps its line. */
+export function withCompatibleOpenTelemetry(
+  dependencies: Template['dependencies'],
+  { nodeVersion, apiVersion }: OpenTelemetryHost,
+): Template['dependencies'] {
+  const needsSdk2 = apiVersion === undefined ? isBefore(nodeVersion, 22, 15) : isBefore(apiVersion, 1, 10);
+  if (!needsSdk2) return dependencies;
+  return Object.fromEntries(Object.entries(dependencies).map(([name, version]) => [name, SDK_2[name] ?? version]));
+}
+
+/** Compares the lowest version of a range. A text without numbers, such as "latest", is before no version. */
+function isBefore(version: string, major: number, minor: number): boolean {
+  const [ownMajor = Infinity, ownMinor = 0] = version.match(/\d+/g)?.map(Number) ?? [];
+  return ownMajor < major || (ownMajor === major && ownMinor < minor);
+}
