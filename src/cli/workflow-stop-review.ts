@@ -1,5 +1,5 @@
 // Shows what a cancellation or termination affects besides the run itself, before the operator confirms it.
-import { ignoreUnreadableData } from '../core/records/workflow-codec.js';
+import { ignoreDamagedOrUnreadable } from '../core/records/damaged-data.js';
 import { redactText } from '../core/outcome/redaction.js';
 import { toJson } from '../operations/json-text.js';
 import type { WorkflowAction } from '../operations/workflows/actions.js';
@@ -16,12 +16,21 @@ export async function reviewStop(
   action: WorkflowAction,
 ): Promise<object> {
   const { redact } = await cli.loadWorkflowsConfig();
-  const starts = (await client.waitingStartsOf(record).catch(ignoreUnreadableData)) ?? [];
+  const unchecked =
+    (subject: string) =>
+    (error: unknown): undefined => {
+      ignoreDamagedOrUnreadable(error);
+      cli.out.printToStderr(`warning: ${subject} could not be checked, because stored data is unreadable.`);
+    };
+  const starts = (await client.waitingStartsOf(record).catch(unchecked('waiting starts'))) ?? [];
   for (const { input } of starts)
     cli.out.printToStderr(
       `This drops an accepted start that waits for the end of this run. Start it again afterwards, with the input ${redactText(toJson(input), redact)}.`,
     );
-  const family = action.kind === 'terminate' && action.children === true ? await client.childrenOf(record) : undefined;
+  const family =
+    action.kind === 'terminate' && action.children === true
+      ? await client.childrenOf(record).catch(unchecked('the children'))
+      : undefined;
   for (const child of family?.children ?? []) cli.out.printToStderr(`This also terminates ${describeKey(child)}.`);
   for (const child of family?.unreached ?? [])
     cli.out.printToStderr(`The child ${describeKey(child)} is in another store or has not started.`);

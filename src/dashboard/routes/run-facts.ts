@@ -1,6 +1,6 @@
 // Adds to a workflow's record what only its journal, its inbox or its code can say.
 import { seconds } from '../../core/base/options.js';
-import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
+import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import { describeErrorOrWait } from '../../operations/workflows/descriptions.js';
 import { describeFailingStep } from '../../operations/workflows/failing-steps.js';
@@ -29,7 +29,7 @@ export async function listWorkflowRows(operations: WorkflowOperations, search: W
 }
 
 export async function runFactsOf(operations: WorkflowOperations, record: WorkflowRecord): Promise<RunFacts> {
-  const inbox = hasEnded(record.status) ? [] : await operations.inboxOf(record).catch(ignoreUnreadableData);
+  const inbox = hasEnded(record.status) ? [] : await operations.inboxOf(record).catch(ignoreDamagedOrUnreadable);
   return {
     ...(await failureOf(operations, record)),
     isPaused: hasOpenPause(inbox ?? []),

@@ -1,6 +1,5 @@
 // Finds the running workflows whose step keeps failing. Only the journal has the error of a step that is still retried.
-import { PulseworkError } from '../../core/base/errors.js';
-import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
+import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import { buildWorkflowSpans } from './spans.js';
@@ -12,11 +11,7 @@ export async function describeFailingStep(
 ): Promise<string | undefined> {
   if (status !== 'running' || !waits.some(({ command }) => command === 'step' || command === 'compensate'))
     return undefined;
-  const history = await client
-    .history(name, id)
-    .catch((error: unknown) =>
-      error instanceof PulseworkError && error.code === 'WORKFLOW_NOT_FOUND' ? undefined : ignoreUnreadableData(error),
-    );
+  const history = await client.history(name, id).catch(ignoreOutOfReach);
   const span =
     history && buildWorkflowSpans(history).find(({ endMs, error }) => endMs === undefined && error !== undefined);
   if (span?.error === undefined) return undefined;

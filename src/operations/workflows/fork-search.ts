@@ -1,7 +1,6 @@
 // Finds the forks that their originals do not record, because release 1.2 or earlier made them. The search reads the
 // histories of later workflows with the same input.
-import { isUnreadableData } from '../../core/records/workflow-codec.js';
-import { PulseworkError } from '../../core/base/errors.js';
+import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import { readRunOrigin } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
@@ -72,12 +71,7 @@ function inputHashOf(record: WorkflowRecord | undefined): string {
 }
 
 async function originalIdOf(operations: WorkflowOperations, { name, id }: WorkflowKey): Promise<string | undefined> {
-  try {
-    const origin = readRunOrigin((await operations.clientFor(name).history(name, id)).journal);
-    return origin?.id === id ? undefined : origin?.id;
-  } catch (error) {
-    const isDeleted = error instanceof PulseworkError && error.code === 'WORKFLOW_NOT_FOUND';
-    if (isDeleted || isUnreadableData(error)) return undefined;
-    throw error;
-  }
+  const history = await operations.clientFor(name).history(name, id).catch(ignoreOutOfReach);
+  const origin = history && readRunOrigin(history.journal);
+  return origin?.id === id ? undefined : origin?.id;
 }

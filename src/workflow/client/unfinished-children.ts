@@ -1,6 +1,8 @@
 // A workflow ends without waiting for its children, which may still be running or compensating. A retry must wait for
 // them, or their work would overlap with the work of the new run.
+import { PulseworkError } from '../../core/base/errors.js';
 import { sleep } from '../../core/base/waits.js';
+import { isDamagedData } from '../../core/records/damaged-data.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { ClientHost } from './client-host.js';
@@ -17,7 +19,7 @@ interface UnfinishedChild {
   readonly creationDeadlineMs: number;
 }
 
-/** @throws WorkflowError ILLEGAL_STATE if a child or one of its descendants does not end in time */
+/** @throws WorkflowError ILLEGAL_STATE if a child or one of its descendants does not end in time; PulseworkError STORE_FAILED if one is damaged */
 export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot): Promise<void> {
   const deadlineMs = host.clock.elapsedMs() + CHILD_END_TIMEOUT_MS;
   const seen = new Set([workflowKeyString(workflow.record)]);
@@ -26,7 +28,11 @@ export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot
     for (const { key, creationDeadlineMs } of childrenWithoutResult(host, parent)) {
       if (seen.has(workflowKeyString(key))) continue;
       seen.add(workflowKeyString(key));
-      const child = await awaitChildEnd(host, { key, creationDeadlineMs }, parent.record, deadlineMs);
+      const child = await awaitChildEnd(host, { key, creationDeadlineMs }, parent.record, deadlineMs).catch(
+        (error: unknown) => {
+          throw isDamagedData(error) ? damagedChildError(workflow.record, key, error) : error;
+        },
+      );
       if (child === undefined) continue;
       const { status } = child.record;
       if (!hasEnded(status)) {
@@ -39,6 +45,13 @@ export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot
       parents.push(child);
     }
   }
+}
+
+function damagedChildError(workflow: WorkflowKey, child: WorkflowKey, cause: Error): PulseworkError {
+  const problem = `workflow ${describeKey(workflow)} cannot be retried, because the history of its child ${describeKey(child)} is damaged`;
+  const remedy =
+    'remove the child with "pulsework workflows purge", which runs no compensations; the retry then repeats all its steps with new idempotency keys';
+  return new PulseworkError('STORE_FAILED', `${problem}; ${remedy}`, { cause });
 }
 
 function childrenWithoutResult(

@@ -55,7 +55,8 @@ export async function removeRecord({ plain, now }: StoreConnection, key: Workflo
   const nowMs = now();
   // The negative duration makes the lease end now, in case this process goes no further.
   const lease = { owner: 'removal', nowMs: nowMs + LEASE_OVERRIDE_MS, leaseMs: -LEASE_OVERRIDE_MS };
-  const held = await plain.acquire(key, lease);
+  // The journal is left out, because it may be damaged.
+  const held = await plain.acquire(key, { ...lease, maxJournalBytes: 0 });
   if (held !== undefined) await plain.write(key, createRecordWrite(held, nowMs, { change: { status: 'terminated' } }));
   return plain.delete(key);
 }

@@ -1,6 +1,7 @@
 // A SQLite WorkflowStore that processes on one host can share. Calls resolve after the commit. If the store opened the
 // file itself, commits are synced to disk.
 import { existsSync } from 'node:fs';
+import { isDamagedData } from '../../../core/records/damaged-data.js';
 import { RefCountedResource } from '../../../core/records/ref-counted-resource.js';
 import { hasEnded } from '../../../core/records/workflow-journal.js';
 import {
@@ -46,6 +47,7 @@ import { toSeqRanges } from '../../../ports/partial-reads.js';
 import { sumCountedGroups, type CountedGroup } from '../../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import { WRITE_LOCK_KEY } from '../../../ports/write-lock.js';
+import { translateSqliteError } from '../database/sqlite-errors.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { WorkflowStatements, toWorkflowRecord, type WorkflowRow } from './workflow-statements.js';
 import { workflowLeaseLostError } from '../../../core/records/lease-lost.js';
@@ -148,13 +150,18 @@ export class SqliteWorkflowStore implements WorkflowStore {
       if (row === undefined || hasEnded(row.state.status) || row.untilMs > nowMs) return undefined;
       if (!matchesVersionFilter(row.state, versions)) return undefined;
       const held = { ...row, epoch: row.epoch + 1, wakeMs: nowMs + leaseMs };
-      statements.setLease(row.number, held.epoch, owner, held.wakeMs);
       const { epoch, writeVersion } = held;
       const isKnown = isCacheCurrent(known, { ...row.state, writeVersion });
       const omitsJournal = isKnown || omits?.journal === true;
-      const journal = omitsJournal ? { journal: [] } : readJournal(statements, row, { maxJournalBytes });
-      const inbox = omits?.inbox === true ? [] : statements.readInboxEvents(row.number, 0);
-      return { record: toWorkflowRecord(held), ...journal, inbox, epoch, writeVersion };
+      try {
+        const journal = omitsJournal ? { journal: [] } : readJournal(statements, row, { maxJournalBytes });
+        const inbox = omits?.inbox === true ? [] : statements.readInboxEvents(row.number, 0);
+        statements.setLease(row.number, epoch, owner, held.wakeMs);
+        return { record: toWorkflowRecord(held), ...journal, inbox, epoch, writeVersion };
+      } catch (error) {
+        // Any other kind of error also fails the writes of the workflows that share this transaction.
+        throw isDamagedData(error) ? translateSqliteError(this.name, 'reading', error) : error;
+      }
     });
   }
 
