@@ -1,5 +1,5 @@
 // One workflow: its state, timeline, values and actions.
-import type { VNode } from 'preact';
+import type { ComponentChildren, VNode } from 'preact';
 import type { RelatedView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { Action, toast } from '../frame/actions.js';
 import { download, messageOf, post } from '../frame/api.js';
@@ -123,16 +123,12 @@ function Details({ workflow, related }: Props & { readonly related: RelatedView 
             'Children',
             related?.children && (
               <>
-                {related.children.map((child) => (
-                  <div class="row workflow-child">
-                    <WorkflowLink name={child.name} id={child.id} />{' '}
-                    {child.status && <StateBadge state={child.status} />}
-                  </div>
-                ))}
+                {related.children.map(childRow)}
                 {related.moreChildren > 0 && `and ${formatCount(related.moreChildren)} more in the timeline`}
               </>
             ),
           ],
+          ...descendantFacts(related),
           [
             'Forks',
             related?.forks?.map((fork) => (
@@ -145,6 +141,21 @@ function Details({ workflow, related }: Props & { readonly related: RelatedView 
         ]}
       />
     </Card>
+  );
+}
+
+function descendantFacts(related: RelatedView | undefined): (readonly [string, ComponentChildren])[] {
+  return [
+    ['Stuck descendants', related?.stuckDescendants?.map(childRow)],
+    ['Descendants', related?.mayMissDescendants && 'Not all were checked for stuck runs'],
+  ];
+}
+
+function childRow({ name, id, status }: NonNullable<RelatedView['children']>[number]): VNode {
+  return (
+    <div class="row workflow-child">
+      <WorkflowLink name={name} id={id} /> {status && <StateBadge state={status} />}
+    </div>
   );
 }
 

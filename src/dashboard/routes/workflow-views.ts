@@ -132,11 +132,11 @@ export async function workflowView(
   };
 }
 
-export function relatedView({ children, forks, queue }: RelatedRuns, redact: Redact | undefined): RelatedView {
+export function relatedView({ children, queue, ...others }: RelatedRuns, redact: Redact | undefined): RelatedView {
   return {
     children: children && childrenToShow(children),
     moreChildren: Math.max(0, (children?.length ?? 0) - MAX_CHILDREN_SHOWN),
-    forks,
+    ...others,
     queue: queue && { ...queue, limit: previewText(queue.limit, redact) },
   };
 }

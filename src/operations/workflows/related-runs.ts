@@ -1,15 +1,18 @@
 // The children and forks of a workflow, and its position while it is queued behind a limit.
-import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
+import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
+import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import type { KnownFork } from '../../workflow/records/fork-links.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
-import type { Span } from './spans.js';
+import { buildWorkflowSpans, type Span } from './spans.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
 export const MAX_CHILDREN_SHOWN = 20;
 /** The oldest are read, so a stuck child comes into view as the healthy ones end. */
 const MAX_AWAITED_CHILDREN_READ = 100;
+/** The limits of the search for stuck descendants, over all levels. The dashboard repeats it every few seconds. */
+const MAX_DESCENDANT_READS = { histories: 20, records: 100 };
 
 export interface ChildRun extends WorkflowKey {
   /** Undefined if the child was not read, has not started, was deleted or belongs to another service. */
@@ -20,6 +23,10 @@ export interface ChildRun extends WorkflowKey {
 export interface RelatedRuns {
   /** Those of the current run, in start order. */
   readonly children: readonly ChildRun[] | undefined;
+  /** The stuck and blocked runs below the children, for which this run waits. The nearest come first. */
+  readonly stuckDescendants?: readonly ChildRun[] | undefined;
+  /** Set if the search for them has reached a limit, or has met an unreadable run. */
+  readonly mayMissDescendants?: true | undefined;
   readonly forks: readonly KnownFork[] | undefined;
   /** `limit` describes the limit. `ahead` is an estimate, which a custom store may lack. */
   readonly queue: { readonly limit: string; readonly ahead: number | undefined } | undefined;
@@ -30,12 +37,13 @@ export async function findRelatedRuns(
   record: WorkflowRecord,
   spans: readonly Span[],
 ): Promise<RelatedRuns> {
-  const children = await readChildren(operations, record, spans);
+  const { children, awaited } = await readChildren(operations, record, spans);
   const forks = (await operations.clientFor(record.name).forksOf(record)).filter(({ status }) => status !== 'gone');
   const [wait] = record.waits;
   const isQueued = record.status === 'running' && wait?.limiter !== undefined;
   return {
     children: children.length > 0 ? children : undefined,
+    ...(await findStuckDescendants(operations, hasEnded(record.status) ? [] : awaited)),
     forks: forks.length > 0 ? forks : undefined,
     queue: isQueued ? { limit: wait.name, ahead: await operations.countAhead(record) } : undefined,
   };
@@ -46,20 +54,60 @@ async function readChildren(
   operations: WorkflowOperations,
   parent: WorkflowKey,
   spans: readonly Span[],
-): Promise<ChildRun[]> {
+): Promise<{ readonly children: ChildRun[]; readonly awaited: WorkflowRecord[] }> {
   const latest = new Map<string, WorkflowKey & { readonly isAwaited: boolean }>();
   for (const { name, childId: id, endMs } of spans)
     if (id !== undefined) latest.set(workflowKeyString({ name, id }), { name, id, isAwaited: endMs === undefined });
   const children: ChildRun[] = [];
+  const awaited: WorkflowRecord[] = [];
   let awaitedCount = 0;
   for (const { isAwaited, ...key } of latest.values()) {
     if (isAwaited) awaitedCount += 1;
     const isRead = children.length < MAX_CHILDREN_SHOWN || (isAwaited && awaitedCount <= MAX_AWAITED_CHILDREN_READ);
-    const child = isRead ? await describeIfRegistered(operations, key) : undefined;
+    const child = isRead ? await describeIfRegistered(operations, key).catch(ignoreOutOfReach) : undefined;
+    if (isAwaited && child !== undefined) awaited.push(child);
     // Another workflow may have taken the id of a child that has ended.
     children.push(child && (isAwaited || isChildOf(child, parent)) ? { ...key, status: child.status } : key);
   }
-  return children;
+  return { children, awaited };
+}
+
+/** Follows the children for which each run waits, level by level. */
+async function findStuckDescendants(
+  operations: WorkflowOperations,
+  awaited: readonly WorkflowRecord[],
+): Promise<Pick<RelatedRuns, 'stuckDescendants' | 'mayMissDescendants'>> {
+  const stuck: ChildRun[] = [];
+  const left = { ...MAX_DESCENDANT_READS };
+  let mayMissDescendants: true | undefined;
+  const read = async <T>(kind: keyof typeof left, call: () => Promise<T>): Promise<T | undefined> => {
+    try {
+      if (--left[kind] >= 0) return await call();
+    } catch (error) {
+      ignoreOutOfReach(error);
+    }
+    mayMissDescendants = true;
+    return undefined;
+  };
+  const parents = awaited.filter(waitsForChild);
+  for (const parent of parents) {
+    const history = await read('histories', () => operations.clientFor(parent.name).history(parent.name, parent.id));
+    for (const { name, childId: id, endMs } of history ? buildWorkflowSpans(history) : []) {
+      if (id === undefined || endMs !== undefined) continue;
+      const child = await read('records', () => describeIfRegistered(operations, { name, id }));
+      if (child === undefined || !isChildOf(child, parent)) continue;
+      if (needsOperator(child)) stuck.push({ name, id, status: child.status });
+      else if (waitsForChild(child)) parents.push(child);
+    }
+  }
+  return {
+    stuckDescendants: stuck.length > 0 ? stuck : undefined,
+    mayMissDescendants,
+  };
+}
+
+function waitsForChild({ status, waits }: WorkflowRecord): boolean {
+  return status === 'running' && waits.some(({ command }) => command === 'child');
 }
 
 /** A child may belong to another service. */

@@ -34,7 +34,7 @@ export function uncompletedChildren(journal: readonly JournalEntry[]): readonly 
 }
 
 /** False for a workflow that had taken the child's id. */
-export function isChildOf({ parent }: WorkflowRecord, { name, id }: WorkflowKey): boolean {
+export function isChildOf({ parent }: Pick<WorkflowRecord, 'parent'>, { name, id }: WorkflowKey): boolean {
   return parent?.name === name && parent.id === id;
 }
 
