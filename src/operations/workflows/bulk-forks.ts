@@ -1,6 +1,7 @@
 // Forks many ended workflows from one step. The id of each fork derives from its original, so a repeated request
 // continues with the others and forks nothing twice.
 import { ConfigurationError } from '../../core/base/errors.js';
+import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import {
   hasEnded,
   isCommandEntry,
@@ -8,6 +9,7 @@ import {
   type WorkflowEndStatus,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { ReadMemo } from '../../workflow/client/read-memo.js';
 import { describeFork } from '../../workflow/client/rerun-preview.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
@@ -59,11 +61,12 @@ export async function selectOriginals(
   const workflows: SelectedOriginal[] = [];
   const skipped: BulkResult['skipped'][number][] = [];
   const leftOut = { alreadyForked: 0, isFork: 0, lacksStep: 0 };
+  const memo = new ReadMemo();
   for await (const record of searchAll(operations, filter, [filter.status ?? 'completed'])) {
     const { name, id } = record;
     const client = operations.clientFor(name);
     try {
-      const forks = await descendantForksOf(client, record);
+      const forks = await descendantForksOf(client, record, memo);
       const reason = await findReasonToLeaveOut(client, record, forks, fork);
       const unfinished = forks.find(({ status }) => !hasEnded(status));
       if (reason !== undefined) leftOut[reason] += 1;
@@ -73,12 +76,13 @@ export async function selectOriginals(
         // The original still has the results that an earlier repair has corrected.
         const source = forks.findLast((each) => each.status === 'completed') ?? record;
         const { status, createdMs } = source;
-        const warning = await describeRerun(client, source, { ...fork, kind: 'fork' });
-        const isRevived = status === 'failed' && (await wasCancelled(operations, source));
+        const warning = await describeRerun(client, source, { ...fork, kind: 'fork' }, undefined, memo);
+        const isRevived =
+          status === 'failed' && (await wasCancelled(operations, source).catch(ignoreDamagedOrUnreadable));
         // The id keeps the command from merging this warning with those of other workflows.
         const cancellation = isRevived
           ? `${describeKey(source)} was cancelled, and its fork revives it.`
-          : await describeCancelledChildren(operations, source, fork.from);
+          : await describeCancelledChildren(operations, source, fork.from, memo);
         workflows.push({
           name,
           id: source.id,
@@ -101,14 +105,24 @@ function describeUnfinishedFork(original: WorkflowRecord, fork: WorkflowRecord):
 }
 
 /** The existing forks of a workflow and of those forks, oldest first. */
-export async function descendantForksOf(client: WorkflowClient, record: WorkflowRecord): Promise<WorkflowRecord[]> {
+export async function descendantForksOf(
+  client: WorkflowClient,
+  record: WorkflowRecord,
+  memo: ReadMemo,
+): Promise<WorkflowRecord[]> {
   const family = new Map([[record.id, record]]);
   for (const member of family.values())
-    for (const { id, status } of await client.forksOf(member)) {
-      const fork = status === 'gone' ? undefined : await client.describeOrOutline(record.name, id);
-      if (fork !== undefined) family.set(id, fork);
-    }
+    for (const fork of await memo.once('forks', member, () => readForks(client, member))) family.set(fork.id, fork);
   return [...family.values()].slice(1).toSorted((a, b) => a.createdMs - b.createdMs);
+}
+
+async function readForks(client: WorkflowClient, original: WorkflowRecord): Promise<WorkflowRecord[]> {
+  const forks: WorkflowRecord[] = [];
+  for (const { id, status } of await client.forksOf(original)) {
+    const fork = status === 'gone' ? undefined : await client.describeOrOutline(original.name, id);
+    if (fork !== undefined) forks.push(fork);
+  }
+  return forks;
 }
 
 async function findReasonToLeaveOut(

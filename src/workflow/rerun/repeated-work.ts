@@ -1,7 +1,7 @@
 // Tells an operator what a retry or fork would do with the work of a run.
 import { isCommandEntry, type CommandEntry, type KeptTurn } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { isChosenChildId } from '../events/workflow-ids.js';
+import type { WorkflowEvent, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { isChosenChildId, workflowKeyString } from '../events/workflow-ids.js';
 import { describeCommand } from '../replay/command.js';
 import { describeTurn, hasEffect, isRerun } from '../replay/kept-turns.js';
 import { findDroppedInputs } from './dropped-inputs.js';
@@ -137,14 +137,14 @@ function describeOnce(turns: readonly RunTurn[]): readonly string[] {
   return [...new Set(turns.map(({ turn }) => describeTurn(turn)))];
 }
 
-/** Whether the parent went on after the child's failure, so that its own retry would keep that failure. */
-export function hasHandledFailureOf(parent: Run, { name, id }: WorkflowKey): boolean {
+/** The keys of the children after whose failure the parent went on, so that its own retry would keep that failure. */
+export function findHandledChildren(parent: Run): ReadonlySet<string> {
   const { turns } = planRetry(parent, undefined);
-  const start = turns.flatMap(({ commands }) => commands).findLast((each) => each.name === name && each.child === id);
-  return (
-    start !== undefined &&
-    turns.some(
-      ({ place, result, isTentative }) => place === start.place && result?.kind === 'failed' && isTentative !== true,
-    )
-  );
+  const failures = turns.filter(({ result, isTentative }) => result?.kind === 'failed' && isTentative !== true);
+  const places = new Set(failures.map(({ place }) => place));
+  const handled = new Set<string>();
+  // The latest start of a child decides.
+  for (const { name, child: id, place } of turns.flatMap(({ commands }) => commands))
+    if (id !== undefined) handled[places.has(place) ? 'add' : 'delete'](workflowKeyString({ name, id }));
+  return handled;
 }
