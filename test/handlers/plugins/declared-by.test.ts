@@ -2,16 +2,25 @@
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { Container } from 'inversify';
-import { RuntimeRef, defineHandler, poison, success, topic, type Delivery, type Outcome, type Plugin } from 'pulsework';
+import {
+  RuntimeRef,
+  declaredBy,
+  defineHandler,
+  poison,
+  success,
+  topic,
+  type Delivery,
+  type Outcome,
+  type Plugin,
+} from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { embedded } from 'pulsework/embedded';
 import { inversifyResolver } from 'pulsework/inversify';
 import { PulseworkModule } from 'pulsework/nestjs';
 import { testRuntime } from 'pulsework/testing';
-import { defineWorkflow, startOn } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { declaredBy } from '../../../src/core/handler/declared-by.js';
 
 const commands = topic<{ type: 'refund' | 'view' }>('commands');
 let seen: string[];
@@ -101,7 +110,8 @@ it('returns undefined for a function, a route without decorators and a trigger',
   ];
   const triggers = [startOn(commands, { id: () => 'A' })];
   const audit = defineWorkflow({ name: 'audit', version: 1, input: z.unknown(), triggers, run: async () => null });
-  await using kit = await testRuntime({ handlers, workflows: { definitions: [audit] }, plugins: [observer] });
+  const workflows = { store: memoryWorkflowStore(), definitions: [audit] };
+  await using kit = await testRuntime({ handlers, workflows, plugins: [observer] });
 
   await kit.publish(commands, { type: 'view' });
   await kit.settled();
