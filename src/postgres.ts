@@ -18,7 +18,7 @@ import {
 import { PostgresOutboxStore } from './stores/postgres/postgres-outbox-store.js';
 import { PostgresWorkflowStore } from './stores/postgres/postgres-workflow-store.js';
 import type { WorkflowStore } from './ports/workflow-store.js';
-import { waitForRealEventLoopTurn } from './system/real-event-loop.js';
+import { realTimers, waitForRealEventLoopTurn } from './system/real-event-loop.js';
 import { systemClock } from './system/system-clock.js';
 
 export type {
@@ -72,7 +72,7 @@ export function postgresIdempotencyStore(options: PostgresStoreOptions): Idempot
  */
 export function postgresOutbox(options: PostgresOutboxOptions): AsyncOutbox<PostgresQuerier> {
   const settings = resolvePostgresOutboxOptions(options, systemClock);
-  return new AsyncOutbox(new PostgresOutboxStore(settings), settings.clock);
+  return new AsyncOutbox(new PostgresOutboxStore({ ...settings, realTimers }), settings.clock);
 }
 
 /**

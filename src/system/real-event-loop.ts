@@ -1,5 +1,6 @@
 // Waits on the real event loop, even if a test runner installed fake timers before this module was loaded.
 import { scheduler } from 'node:timers/promises';
+import type { Timers } from '../core/base/timers.js';
 
 /** node:test replaces methods on the scheduler object, but not on its prototype. */
 const originalScheduler = Object.getPrototypeOf(scheduler) as typeof scheduler;
@@ -13,3 +14,12 @@ export function waitForRealEventLoopTurn(): Promise<void> {
 export function sleepOneRealMs(): Promise<void> {
   return originalScheduler.wait.call(scheduler, 1);
 }
+
+/** Timers that fire although a test has installed fake ones. */
+export const realTimers: Timers = {
+  setTimer(delayMs, run) {
+    const cancellation = new AbortController();
+    originalScheduler.wait.call(scheduler, delayMs, { signal: cancellation.signal }).then(run, () => undefined);
+    return { cancel: () => cancellation.abort() };
+  },
+};

@@ -14,6 +14,7 @@ function storeIn({ pool, schema }: PostgresPlace, notifies = true): PostgresOutb
     database: new PostgresDatabase({ pool, schema, clock: systemClock }),
     schema,
     notifies,
+    realTimers: systemClock,
   });
 }
 

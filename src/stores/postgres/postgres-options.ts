@@ -28,8 +28,8 @@ export interface PostgresAttemptOptions extends PostgresStoreOptions {
 
 export interface PostgresOutboxOptions extends PostgresStoreOptions {
   /**
-   * Wakes the relay with NOTIFY when a transaction commits messages. PostgreSQL serializes such commits, so set `false`
-   * at thousands of commits per second. Messages then wait up to one second.
+   * Wakes the relay with NOTIFY when a transaction commits messages. PostgreSQL serializes such commits, so a busy
+   * relay polls instead. With `false`, messages wait up to one second.
    * @default true
    */
   readonly notify?: boolean | undefined;

@@ -31,11 +31,15 @@ export const RELAYS: Readonly<Record<string, Relay>> = {
     claim: 'number = id',
     position: 'id',
     async run(options) {
-      const lead = await postgresOutbox(options).store.lead();
+      const { store } = postgresOutbox(options);
+      const lead = await store.lead();
       if (lead === undefined) throw new Error('the outbox already has a leader');
       const rows = await lead.claim({ limit: 512, exceptTopics: [], nowMs: 0 });
-      await lead.claim({ limit: 512, exceptTopics: ['stalled'], nowMs: 0 });
+      // The notification makes the leader busy. Its second claim then also checks whether the backlog has grown.
+      await store.release(0);
       await lead.claimed();
+      await lead.claim({ limit: 512, exceptTopics: ['stalled'], nowMs: 0 });
+      await lead.claim({ limit: 512, exceptTopics: ['stalled'], nowMs: 0 });
       await lead.summary();
       await lead.refuse(rows[0]?.id ?? 0, { reason: 'too large', nowMs: 0 });
       await lead.delete(rows.map(({ id }) => id));

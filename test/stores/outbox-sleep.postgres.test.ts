@@ -1,0 +1,255 @@
+// When a transaction with outbox messages notifies, and how the leader finds the rows of one that does not.
+import type pg from 'pg';
+import { Runtime, defineHandler, success, systemClock, topic } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import { postgresOutbox } from 'pulsework/postgres';
+import { FakeClock } from 'pulsework/testing';
+import { expect, onTestFinished, vi } from 'vitest';
+import { deferred } from '../../src/core/base/waits.js';
+import { encodeOutboxRecord } from '../../src/core/records/outbox-record.js';
+import type { OutboxLead } from '../../src/ports/outbox-store.js';
+import { OFFER_LOCKS, outboxLockKeySql } from '../../src/stores/postgres/outbox-sleep.js';
+import { OutboxStatements } from '../../src/stores/postgres/outbox-statements.js';
+import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
+import { PostgresOutboxStore } from '../../src/stores/postgres/postgres-outbox-store.js';
+import { problemLog } from '../support/problem-log.js';
+import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+
+const RECORD = encodeOutboxRecord('orders', { payload: null, properties: {} });
+/** More than a leader needs to fall asleep. */
+const MANY_CLAIMS = 20;
+
+/** An outbox whose leader is driven by the test, and a session that hears its notifications. */
+async function openOutbox(postgres: PostgresPlace, { notifies = true } = {}) {
+  const { pool, schema } = postgres;
+  const polls = new FakeClock();
+  const leaderPool = postgres.newPool();
+  const statements: string[] = [];
+  leaderPool.on('connect', (client) => {
+    const query = client.query.bind(client) as (text: string, ...rest: unknown[]) => unknown;
+    Object.assign(client, {
+      query: (text: string, ...rest: unknown[]) => (statements.push(text), query(text, ...rest)),
+    });
+  });
+  const database = new PostgresDatabase({ pool: leaderPool, schema, clock: systemClock });
+  const store = new PostgresOutboxStore({ database, schema, notifies, realTimers: polls });
+  await store.open();
+  const writer = postgresOutbox({ pool, schema }).store;
+  const listener = await pool.connect();
+  let notifications = 0;
+  listener.on('notification', () => (notifications += 1));
+  await listener.query(`LISTEN ${new OutboxStatements(schema, true).notifyChannel}`);
+  onTestFinished(() => listener.release(true));
+
+  /** Adds a row. `commit` resolves with whether the transaction notified. */
+  const begin = async (mode = '', from: pg.Pool = pool) => {
+    const client = await from.connect();
+    await client.query(`BEGIN ${mode}`);
+    await writer.append(client, [RECORD]);
+    const commit = async (): Promise<boolean> => {
+      const before = notifications;
+      await client.query('COMMIT');
+      client.release();
+      // A session sends its pending notifications before it answers.
+      await listener.query('SELECT');
+      return notifications > before;
+    };
+    return { client, commit };
+  };
+  const commit = async (mode?: string, from?: pg.Pool): Promise<boolean> => (await begin(mode, from)).commit();
+  const lead = async () => {
+    const leadership = (await store.lead()) as OutboxLead;
+    onTestFinished(() => leadership.end());
+    let hasNews = false;
+    leadership.onNews(() => (hasNews = true));
+    const claim = async (exceptTopics: readonly string[] = []): Promise<number> => {
+      // Collects the notifications that are on their way.
+      await leadership.claimed();
+      hasNews = false;
+      return (await leadership.claim({ limit: 512, exceptTopics, nowMs: 0 })).length;
+    };
+    await claim();
+    return {
+      claim,
+      end: () => leadership.end(),
+      async seeBurst(): Promise<void> {
+        await commit();
+        await commit();
+        await claim();
+      },
+      async seeSilence(exceptTopics: readonly string[] = []): Promise<void> {
+        for (let count = 0; count < MANY_CLAIMS; count++) await claim(exceptTopics);
+      },
+      pollsWithin: (ms: number): Promise<boolean> => polls.advanceBy(ms).then(() => hasNews),
+    };
+  };
+  return { begin, commit, lead, statements };
+}
+
+test.for(['READ COMMITTED', 'SERIALIZABLE'])(
+  'a %s transaction notifies a sleeping leader, but not a busy one',
+  async (level, { postgres }) => {
+    const outbox = await openOutbox(postgres);
+    const leader = await outbox.lead();
+    const mode = `ISOLATION LEVEL ${level}`;
+    expect(await outbox.commit(mode)).toBe(true);
+
+    await leader.seeBurst();
+    expect(await outbox.commit(mode)).toBe(false);
+    expect(await leader.pollsWithin(1)).toBe(true);
+    expect(await leader.claim()).toBe(1);
+
+    await leader.seeSilence();
+    expect(await leader.pollsWithin(60_000)).toBe(false);
+    expect(await outbox.commit(mode)).toBe(true);
+  },
+);
+
+test('a lone transaction costs the leader one statement, however many messages it has', async ({ postgres }) => {
+  const outbox = await openOutbox(postgres);
+  const leader = await outbox.lead();
+  const { store } = postgresOutbox({ pool: postgres.pool, schema: postgres.schema });
+  for (const count of [0, 1, 3, 3, 0]) {
+    if (count > 0)
+      await store.append(
+        postgres.pool,
+        Array.from({ length: count }, () => RECORD),
+      );
+    outbox.statements.length = 0;
+
+    expect(await leader.claim()).toBe(count);
+    // The other statement is the test's own.
+    expect(outbox.statements).toHaveLength(2);
+    expect(await leader.pollsWithin(60_000)).toBe(false);
+  }
+});
+
+test('a writer that waits for each message gets its notifications back after a burst', async ({ postgres }) => {
+  const outbox = await openOutbox(postgres);
+  const leader = await outbox.lead();
+  await leader.seeBurst();
+  for (let count = 0; count < MANY_CLAIMS; count++) {
+    await outbox.commit();
+    expect(await leader.claim()).toBe(1);
+  }
+
+  expect(await outbox.commit()).toBe(true);
+});
+
+test('a transaction that outlasts a burst is found by a slower poll, and delays no other message', async ({
+  postgres,
+}) => {
+  const outbox = await openOutbox(postgres);
+  const leader = await outbox.lead();
+  await leader.seeBurst();
+  const open = await outbox.begin();
+  for (let round = 0; round < 6; round++) await leader.seeSilence();
+
+  expect(await leader.pollsWithin(99)).toBe(false);
+  expect(await outbox.commit()).toBe(true);
+  expect(await leader.claim()).toBe(1);
+
+  expect(await open.commit()).toBe(false);
+  expect(await leader.pollsWithin(100)).toBe(true);
+  expect(await leader.claim()).toBe(1);
+  expect(await leader.pollsWithin(60_000)).toBe(false);
+
+  await leader.seeBurst();
+  expect(await outbox.commit()).toBe(false);
+});
+
+test("a new leader polls for its predecessor's silent transactions", async ({ postgres }) => {
+  const outbox = await openOutbox(postgres);
+  const first = await outbox.lead();
+  await first.seeBurst();
+  const open = await outbox.begin();
+  await first.end();
+  expect(await outbox.commit()).toBe(true);
+  const second = await outbox.lead();
+
+  expect(await open.commit()).toBe(false);
+  expect(await second.pollsWithin(100)).toBe(true);
+  expect(await second.claim()).toBe(1);
+});
+
+test('a new leader takes the offer locks that queued writers held, once they have ended', async ({ postgres }) => {
+  const outbox = await openOutbox(postgres);
+  const queued = await outbox.begin();
+  await queued.client.query(
+    `SELECT pg_advisory_xact_lock_shared(${outboxLockKeySql(postgres.schema, 'n')}) FROM unnest($1::integer[]) n`,
+    [OFFER_LOCKS],
+  );
+  const leader = await outbox.lead();
+  await leader.seeBurst();
+  expect(await outbox.commit()).toBe(true);
+
+  await queued.commit();
+  await leader.claim();
+  expect(await outbox.commit()).toBe(false);
+});
+
+test('the writers of a stalled topic stay silent, and the leader sleeps when they stop', async ({ postgres }) => {
+  const outbox = await openOutbox(postgres);
+  const leader = await outbox.lead();
+  await outbox.commit();
+  for (let count = 0; count < MANY_CLAIMS; count++) {
+    expect(await leader.claim(['orders'])).toBe(0);
+    expect(await outbox.commit()).toBe(false);
+  }
+
+  await leader.seeSilence(['orders']);
+  expect(await leader.pollsWithin(60_000)).toBe(false);
+});
+
+test('writers always notify a leader that takes no locks, like those before 1.6', async ({ postgres }) => {
+  const outbox = await openOutbox(postgres, { notifies: false });
+  const leader = await outbox.lead();
+  const open = await outbox.begin();
+  await leader.seeBurst();
+
+  expect(await outbox.commit()).toBe(true);
+  expect(await open.commit()).toBe(true);
+});
+
+test('a writer keeps no lock after its transaction, because a pooler may reuse its session', async ({ postgres }) => {
+  const outbox = await openOutbox(postgres);
+  const leader = await outbox.lead();
+  await leader.seeBurst();
+  const pool = postgres.newPool({ max: 1 });
+  expect(await outbox.commit('', pool)).toBe(false);
+
+  const { rows } = await pool.query(`SELECT FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()`);
+  expect(rows).toEqual([]);
+});
+
+test('bursts arrive although a test has installed fake timers', async ({ postgres }) => {
+  const { pool, schema } = postgres;
+  const orders = topic<number>('orders');
+  const outbox = postgresOutbox({ pool, schema });
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const arrivals = Array.from({ length: 80 }, () => deferred());
+  const handle = ({ payload }: { readonly payload: number }) => (arrivals[payload]?.resolve(), success());
+  const runtime = await Runtime.start({
+    transport: embedded(),
+    logger: problemLog().logger,
+    outbox,
+    handlers: [defineHandler({ name: 'ship', source: orders, subscription: 'ship', handle })],
+  });
+  let next = 0;
+  const write = async (): Promise<void> => {
+    const client = await pool.connect();
+    while (next < arrivals.length) {
+      const order = next++;
+      await client.query('BEGIN');
+      await outbox.add(client, orders.message(order));
+      await client.query('COMMIT');
+      await arrivals[order]?.promise;
+    }
+    client.release();
+  };
+
+  await Promise.all(Array.from({ length: 8 }, write));
+  await runtime.close();
+  expect(next).toBe(arrivals.length);
+});
