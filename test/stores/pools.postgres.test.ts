@@ -1,4 +1,5 @@
 // The PostgreSQL stores behind PgBouncer, and on pools with unusual options.
+import type { Duplex } from 'node:stream';
 import pg from 'pg';
 import { Runtime, consoleLogger, topic, type RuntimeOptions } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
@@ -10,7 +11,9 @@ import {
   postgresWorkflowStore,
 } from 'pulsework/postgres';
 import { describe, expect, onTestFinished } from 'vitest';
+import { beginWithLocksSql } from '../../src/stores/postgres/locked-statement.js';
 import {
+  LEASE_REQUEST,
   WORKFLOW_KEY,
   startAndAcquireLease,
   createStepJournalEntry,
@@ -84,6 +87,36 @@ describe('behind PgBouncer', () => {
     const { runtime } = await start({ outbox: postgresOutbox({ pool: postgres.pool, schema }) });
     await expect.poll(() => runtime.outboxHealth()?.relayed, PATIENT).toBeGreaterThan(0);
     await runtime.drain();
+  });
+
+  test("a claim of workflow messages releases its lock without waiting for the worker's next statement", async ({
+    postgres,
+  }) => {
+    const { schema } = postgres;
+    const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction');
+    const pool = postgres.newPool({ connectionString });
+    const sockets: Duplex[] = [];
+    pool.on('connect', (client) => sockets.push(client.connection.stream));
+    const store = postgresWorkflowStore({ pool, schema });
+    await store.open();
+    onTestFinished(() => store.close());
+    const outgoing = [{ messageId: 'm1', message: { topic: 'mails', payload: null, properties: {} } }];
+    await store.write(WORKFLOW_KEY, createWorkflowWrite(await startAndAcquireLease(store), { outgoing }));
+    const otherWorker = await postgres.pool.connect();
+    await otherWorker.query(beginWithLocksSql(schema, ['messages']));
+    const claim = store.takeOutgoing({ ...LEASE_REQUEST, limit: 9 });
+    await postgres.waiting(1);
+
+    for (const socket of sockets) socket.cork();
+    await otherWorker.query('COMMIT');
+    await otherWorker.query(beginWithLocksSql(schema, ['messages']));
+    const { rows } = await otherWorker.query(`SELECT owner FROM ${schema}.workflow_outgoing`);
+    await otherWorker.query('COMMIT');
+    otherWorker.release();
+    for (const socket of sockets) socket.uncork();
+
+    expect(rows).toEqual([{ owner: LEASE_REQUEST.owner }]);
+    expect(await claim).toEqual([{ key: WORKFLOW_KEY, ...outgoing[0] }]);
   });
 
   test.for(['session', 'transaction'])(

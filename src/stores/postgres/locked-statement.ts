@@ -24,7 +24,7 @@ export interface LockedStatement {
   readonly isPrepared: boolean;
 }
 
-/** Takes one round trip where the driver and the pooler allow that, and three otherwise. */
+/** Takes one round trip where the driver allows that. Otherwise it takes three, and holds the locks for two. */
 export function runLocked(
   connection: PostgresConnection,
   prepared: PreparedStatements,
@@ -32,7 +32,7 @@ export function runLocked(
   statement: LockedStatement,
 ): Promise<PostgresResult> {
   const { text, values, lockNames, lockTimeoutMs = LOCK_TIMEOUT_MS, isPrepared } = statement;
-  if (prepared.isEnabled && canPipeline(connection.client, values)) {
+  if (prepared.hasPgPool && canPipeline(connection.client, values)) {
     const setUp = [
       { text: SET_LIMITS_SQL, values: [lockTimeoutMs] },
       { text: LOCK_SQL, values: [lockKeysOf(schema, lockNames)] },

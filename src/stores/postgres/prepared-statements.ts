@@ -23,19 +23,22 @@ export class PreparedStatements {
   readonly #clock: Clock;
   readonly #statementNameBySql: Map<string, string> = new Map();
   readonly #plansByClient: WeakMap<PostgresClient, { readonly madeMs: number; uses: number }> = new WeakMap();
+  #hasPgPool = false;
   #isEnabled = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  get isEnabled(): boolean {
-    return this.#isEnabled;
+  /** Whether the pool's clients accept more than SQL text. */
+  get hasPgPool(): boolean {
+    return this.#hasPgPool;
   }
 
   async enableIfSupported(pool: PostgresPool, sharesSessions: () => Promise<boolean>): Promise<void> {
     // Only a pool from `pg` has this member. Other implementations accept nothing but SQL text.
-    this.#isEnabled = 'Client' in pool && !(await sharesSessions().catch(() => true));
+    this.#hasPgPool = 'Client' in pool;
+    this.#isEnabled = this.#hasPgPool && !(await sharesSessions().catch(() => true));
   }
 
   /** Stops preparing if `error` shows that sessions do not keep statements. @returns whether to retry the call */
@@ -52,16 +55,20 @@ export class PreparedStatements {
     return connection.query({ name: this.#statementNameFor(text), text }, values);
   }
 
-  /** Runs a transaction in one round trip. Requires `isEnabled` and `canPipeline`. @returns the rows of `last` */
+  /**
+   * Runs a transaction in one round trip. Requires `hasPgPool` and `canPipeline`. Behind a pooler, the statements have
+   * no names, so they leave nothing in the session.
+   * @returns the rows of `last`
+   */
   async transaction(
     connection: PostgresConnection,
     setUp: readonly Statement[],
     last: Statement & { readonly isPrepared: boolean },
   ): Promise<PostgresResult> {
-    if (this.#needsNewPlans(connection.client)) await connection.query('DISCARD PLANS');
+    if (this.#isEnabled && this.#needsNewPlans(connection.client)) await connection.query('DISCARD PLANS');
     // `pg` keeps its own list of the statements that it has prepared, so these need other names.
     const named = ({ text, values }: Statement): PipelinedStatement => ({
-      name: `${this.#statementNameFor(text)}_p`,
+      name: this.#isEnabled ? `${this.#statementNameFor(text)}_p` : '',
       text,
       values,
     });
