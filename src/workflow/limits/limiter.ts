@@ -53,8 +53,10 @@ import { isEmpty, moveTailToPage, takeWaiters } from './waiter-queue.js';
 const PERMIT_AUDIT_INTERVAL_MS = minutes(10);
 /** How often a limiter with waiters checks whether the workers with a stricter limit are still alive. */
 const OTHERS_LIMIT_CHECK_MS = minutes(1);
-/** Bounds the parallel store calls, and the grants per key in a pass. */
+/** Bounds the parallel store calls. */
 const PERMIT_BATCH_SIZE = 50;
+/** Bounds the grants per key in a pass. A workflow sends at least two commands, so more could not be sustained. */
+const MAX_GRANTS_PER_PASS = MAX_COMMANDS_PER_PASS / 2;
 /** An older release counts as part of the fleet for this long after its pass. Each of its passes unpacks all holders. */
 const OLDER_RELEASE_MEMORY_MS = minutes(10);
 /**
@@ -299,8 +301,7 @@ class LimiterPass {
   }
 
   async #grantPermits(queue: WaiterQueue): Promise<void> {
-    const count = Math.min(PERMIT_BATCH_SIZE, this.#freePermitCount(queue));
-    if (count <= 0) return;
+    const count = Math.min(MAX_GRANTS_PER_PASS, this.#freePermitCount(queue));
     for (const waiter of await takeWaiters(queue, count, this.#state.usedPages, this.#pages)) {
       const earlier = this.#findPermit(waiter.id);
       if (earlier !== undefined) {

@@ -17,6 +17,16 @@ export async function takeWaiters(
   usedPages: string[],
   pages: LimiterPages,
 ): Promise<PermitWaiter[]> {
+  const waiters: PermitWaiter[] = [];
+  while (waiters.length < count && !isEmpty(queue))
+    waiters.push(...(await takeFromFirstPart(queue, count - waiters.length, usedPages, pages)));
+  return waiters;
+}
+
+/** The parts of a queue are its head, each of its pages, and its tail. */
+async function takeFromFirstPart(
+  ...[queue, count, usedPages, pages]: Parameters<typeof takeWaiters>
+): Promise<PermitWaiter[]> {
   const { head, tail, taken = 0 } = queue;
   const [id] = queue.pages;
   if (head.length > 0 || id === undefined) return (head.length > 0 ? head : tail).splice(0, count);
