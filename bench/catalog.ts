@@ -9,6 +9,7 @@ import { recoveryBenchmark } from './broker/recovery-benchmark.js';
 import { relayBenchmarks } from './outbox/relay-benchmark.js';
 import { routingBenchmark } from './runtime/routing-benchmark.js';
 import { runtimeBenchmark } from './runtime/runtime-benchmark.js';
+import { scaleBenchmarks } from './scale/scale-benchmark.js';
 import { startupBenchmark } from './package/startup-benchmark.js';
 import { tableBenchmark } from './wire/table-benchmark.js';
 import { telemetryBenchmark } from './telemetry/telemetry-benchmark.js';
@@ -61,5 +62,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
   workflowSleepersBenchmark,
   streamBenchmark,
   rehearseBenchmark,
+  ...scaleBenchmarks,
   startupBenchmark,
 ];

@@ -12,7 +12,7 @@ async function run({ names, json }: BenchArguments): Promise<void> {
   const rows: Row[] = [];
   for (const benchmark of BENCHMARKS.filter(({ name }) => names.includes(name))) {
     // Progress goes to standard error: standard output holds the report and nothing else.
-    const missing = await benchmark.prepare?.();
+    const missing = await benchmark.prepare?.(root);
     if (missing !== undefined) {
       console.error(`skipped ${benchmark.name}: ${missing}`);
       continue;
@@ -36,9 +36,11 @@ function isMeasured({ name, unavailable }: Variant): boolean {
 async function sample(root: string, benchmark: Benchmark): Promise<Map<string, Measurement[]>> {
   const samples = new Map(benchmark.variants.map(({ name }) => [name, [] as Measurement[]]));
   for (let generation = 0; generation < benchmark.processes; generation++) {
-    const children = new Map<string, VariantProcess>();
-    for (const { name } of benchmark.variants)
-      children.set(name, await VariantProcess.start(root, benchmark.name, name));
+    const children = new Map<string, Pick<VariantProcess, 'measure' | 'end'>>();
+    for (const { name, measure } of benchmark.variants) {
+      if (benchmark.startsOwnProcesses === true) children.set(name, { measure, end: () => Promise.resolve() });
+      else children.set(name, await VariantProcess.start(root, benchmark.name, name));
+    }
     for (let round = 0; round < benchmark.rounds; round++) {
       for (const [name, child] of children) samples.get(name)?.push(await child.measure());
     }

@@ -1,5 +1,6 @@
 // Loads the package from this checkout, or from the checkout that PULSEWORK_BENCH_OTHER_BUILD names.
 import type * as Avro from '../../src/avro.js';
+import type * as Embedded from '../../src/embedded.js';
 import type * as Core from '../../src/index.js';
 import type * as Otel from '../../src/otel.js';
 import type * as Postgres from '../../src/postgres.js';
@@ -11,6 +12,7 @@ export type Build = 'this build' | 'other build';
 
 interface EntryPoints {
   readonly avro: typeof Avro;
+  readonly embedded: typeof Embedded;
   readonly index: typeof Core;
   readonly otel: typeof Otel;
   readonly postgres: typeof Postgres;

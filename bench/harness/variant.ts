@@ -21,8 +21,13 @@ export interface Variant {
 
 export interface Benchmark {
   readonly name: string;
-  /** Runs once, in the parent, before any variant. Gives the reason why the benchmark cannot run. */
-  readonly prepare?: (() => Promise<string | undefined>) | undefined;
+  /**
+   * Runs once, in the parent, before any variant. Gives the reason why the benchmark cannot run.
+   * @param root the folder of the compiled code
+   */
+  readonly prepare?: ((root: string) => Promise<string | undefined>) | undefined;
+  /** For variants that start a process for each round themselves. Their `measure` then runs in the parent. */
+  readonly startsOwnProcesses?: boolean | undefined;
   /** Fresh processes of each variant: how code happens to be compiled and laid out differs from one to the next. */
   readonly processes: number;
   /** Measured rounds in each process. */

@@ -1,63 +1,15 @@
 // A real PgBouncer in front of the test server. It stops when the test or this process ends.
-import { spawn, spawnSync } from 'node:child_process';
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { freePorts } from '../real-pulsar/free-ports.js';
-import { unprivileged } from './postgres-server.js';
+import { launchPgBouncer, pgbouncerProblem } from './pgbouncer-process.js';
 import { requirePostgres } from './required-postgres.js';
 
-const env = { PATH: `${process.env['PATH'] ?? ''}:/usr/sbin` };
-const PORT_TRIES = 3;
-/** Only PgBouncer keeps the error stream open, so the stream ends if it fails. */
-const PROGRAM = 'pgbouncer "$1" & exec 2> /dev/null; cat > /dev/null; kill -QUIT $!; kill $!';
-
 export function pgbouncerMissing(): string | undefined {
-  if (spawnSync('pgbouncer', ['--version'], { env }).status === 0) return undefined;
-  const missing = 'pgbouncer was not found; install the Debian package "pgbouncer"';
-  requirePostgres(missing);
+  const missing = pgbouncerProblem();
+  if (missing !== undefined) requirePostgres(missing);
   return missing;
 }
 
 /** @param settings lines for the `[pgbouncer]` section. @returns the URL of the pooler */
-export async function startPgBouncer(serverUrl: string, settings: string): Promise<string> {
-  const server = new URL(serverUrl);
-  const folder = mkdtempSync('/tmp/pulsework-pgbouncer-');
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  chmodSync(folder, 0o755);
-  const path = join(folder, 'pgbouncer.ini');
-  for (let tries = 1; ; tries++) {
-    const [port = 0] = await freePorts(1);
-    const lines = [
-      '[databases]',
-      `* = host=${server.hostname} port=${server.port || 5432} user=${server.username} password=${server.password}`,
-      '[pgbouncer]',
-      'listen_addr = 127.0.0.1',
-      `listen_port = ${port}`,
-      'unix_socket_dir =',
-      'auth_type = any',
-      settings,
-    ];
-    writeFileSync(path, `${lines.join('\n')}\n`);
-    chmodSync(path, 0o644);
-    try {
-      await launch(path);
-      return `postgres://${server.username}@127.0.0.1:${port}${server.pathname}`;
-    } catch (error) {
-      if (tries === PORT_TRIES) throw error;
-    }
-  }
-}
-
-function launch(path: string): Promise<void> {
-  const child = spawn('sh', ['-c', PROGRAM, 'sh', path], { ...unprivileged(), env, cwd: '/' });
-  onTestFinished(() => void child.stdin.end());
-  return new Promise((resolve, reject) => {
-    let log = '';
-    child.stderr.on('data', (chunk: Buffer) => {
-      log += chunk.toString();
-      if (log.includes('process up')) resolve();
-    });
-    child.stderr.on('end', () => reject(new Error(`PgBouncer did not start:\n${log}`)));
-  });
+export function startPgBouncer(serverUrl: string, settings: string): Promise<string> {
+  return launchPgBouncer(serverUrl, settings, onTestFinished);
 }

@@ -144,7 +144,7 @@ export class PostgresServer {
   }
 
   /** Replaces the data with a copy of `primary`, and replicates from it. From then on, log in as on `primary`. */
-  follow(primary: PostgresServer): Promise<void> {
+  follow(primary: Pick<PostgresServer, 'url'>): Promise<void> {
     return this.#command('follow', primary.url);
   }
 
