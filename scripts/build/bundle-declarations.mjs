@@ -4,9 +4,19 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import { build } from 'rolldown';
 import { dts } from 'rolldown-plugin-dts';
+import { inlinePrivateTypes } from './inline-private-types.mjs';
 import { CHUNKS, COMMONJS, DIST, ENTRY_POINTS, isPackage, manifest } from './package-layout.mjs';
 
 const SPECIFIER = /(?<=(?:from |import[ (])['"])[^'"]+/g;
+/**
+ * A user's compiler names a type only through an entry point that is in the program. Each one therefore loads those that
+ * export its types, by default `src/index`. None of these may need a peer dependency.
+ */
+const LOADED_BY_ENTRY = {
+  'src/index': ['src/workflow'],
+  'src/eslint': [],
+  'src/testing': ['src/index', 'src/embedded', 'src/operations'],
+};
 
 /** @param {string} compiled the compiler's output folder */
 export async function bundleDeclarations(compiled) {
@@ -19,18 +29,29 @@ export async function bundleDeclarations(compiled) {
     write: false,
     output: { chunkFileNames: `${CHUNKS}/[name].js`, minifyInternalExports: false },
   });
-  const texts = new Map(output.map(({ fileName, code }) => [fileName, code]));
+  const texts = inlinePrivateTypes(new Map(output.map(({ fileName, code }) => [fileName, code])), isEntryPoint);
   const copied = usersOfPeers(texts);
   // An ES module cannot re-export the default export of a CommonJS declaration.
   for (const [file, text] of texts) if (/^export \{.* as default\b/m.test(text)) copied.add(file);
   for (const [file, text] of texts) {
-    write(join(COMMONJS, file), text);
+    const imports = isEntryPoint(file) ? importsOfOtherEntries(file) : '';
+    write(join(COMMONJS, file), imports + text);
     const redirect = (path) =>
       isPackage(path) || copied.has(declarationAt(file, path)) ? path : sharedPath(file, declarationAt(file, path));
-    if (copied.has(file)) write(join(DIST, file), text.replace(SPECIFIER, redirect));
-    else if (ENTRY_POINTS.includes(file.replace(/\.d\.ts$/, '')))
-      write(join(DIST, file), `export * from '${sharedPath(file, file)}';\n`);
+    if (copied.has(file)) write(join(DIST, file), imports + text.replace(SPECIFIER, redirect));
+    else if (isEntryPoint(file)) write(join(DIST, file), `${imports}export * from '${sharedPath(file, file)}';\n`);
   }
+}
+
+function importsOfOtherEntries(file) {
+  const loaded = LOADED_BY_ENTRY[file.replace(/\.d\.ts$/, '')] ?? ['src/index'];
+  return loaded
+    .map((name) => `import '${posix.relative(posix.dirname(file), name).replace(/^\w/, './$&')}.js';\n`)
+    .join('');
+}
+
+function isEntryPoint(file) {
+  return ENTRY_POINTS.includes(file.replace(/\.d\.ts$/, ''));
 }
 
 /**

@@ -1,0 +1,74 @@
+// Lets a user's compiler write out the types that no entry point exports. With `declaration`, it must print each type
+// that it infers for an export. It inlines an alias that is private to a file. It fails on a private interface, and on
+// any type that a chunk exports, because users cannot import chunks.
+import ts from 'typescript-6';
+
+/**
+ * @param {Map<string, string>} texts the bundled declarations, by file
+ * @param {(file: string) => boolean} isEntryPoint
+ * @returns {Map<string, string>}
+ */
+export function inlinePrivateTypes(texts, isEntryPoint) {
+  const sources = [...texts].map(([file, text]) => ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true));
+  const publicNames = new Set(sources.filter(({ fileName }) => isEntryPoint(fileName)).flatMap(publicNamesOf));
+  return new Map(sources.map((source) => [source.fileName, rewrite(source, publicNames)]));
+}
+
+/** The names under which the types that an entry point exports are declared or imported. */
+function publicNamesOf(source) {
+  const imports = source.statements
+    .filter(ts.isImportDeclaration)
+    .flatMap(({ importClause }) => importClause?.namedBindings?.elements ?? []);
+  return exportsOf(source)
+    .map(sourceNameOf)
+    .map((name) => sourceNameOf(imports.find((each) => each.name.text === name) ?? { name: { text: name } }));
+}
+
+function exportsOf(source) {
+  return source.statements.filter(ts.isExportDeclaration).flatMap(({ exportClause }) => exportClause?.elements ?? []);
+}
+
+function sourceNameOf({ propertyName, name }) {
+  return (propertyName ?? name).text;
+}
+
+function rewrite(source, publicNames) {
+  const edits = source.statements.filter(canBeAlias).flatMap((declaration) => {
+    const name = declaration.name.text;
+    const exported = exportsOf(source).find((each) => sourceNameOf(each) === name);
+    if (publicNames.has(exported?.name.text ?? name)) return [];
+    return [...asAlias(declaration), ...(exported ? exportedIndirectly(declaration, exported) : [])];
+  });
+  return edits
+    .toSorted((a, b) => b.start - a.start)
+    .reduce((text, { start, end, replacement }) => text.slice(0, start) + replacement + text.slice(end), source.text);
+}
+
+/** An intersection overrides no member, and an alias has no `this` type. */
+function canBeAlias(node) {
+  const usesThis = (child) => child.kind === ts.SyntaxKind.ThisType || ts.forEachChild(child, usesThis);
+  return (
+    ts.isTypeAliasDeclaration(node) || (ts.isInterfaceDeclaration(node) && !node.heritageClauses && !usesThis(node))
+  );
+}
+
+function asAlias(declaration) {
+  if (ts.isTypeAliasDeclaration(declaration)) return [];
+  const replacement = `type ${declaration.name.text}${parametersOf(declaration)} = {`;
+  return [{ start: declaration.getStart(), end: declaration.members.pos, replacement }];
+}
+
+/** Exports a second alias. The tuple keeps the compiler from calling the type by that alias. */
+function exportedIndirectly(declaration, exported) {
+  const { name, typeParameters, end } = declaration;
+  const type = name.text + (typeParameters ? `<${typeParameters.map((each) => each.name.text).join(', ')}>` : '');
+  const shared = `${name.text}$shared`;
+  return [
+    { start: end, end, replacement: `\ntype ${shared}${parametersOf(declaration)} = [${type}][0];` },
+    { start: exported.getStart(), end: exported.end, replacement: `${shared} as ${exported.name.text}` },
+  ];
+}
+
+function parametersOf({ typeParameters }) {
+  return typeParameters ? `<${typeParameters.map((each) => each.getText()).join(', ')}>` : '';
+}
