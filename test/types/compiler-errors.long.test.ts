@@ -29,6 +29,15 @@ const MISTAKES = Object.entries({
   'export class B { @Subscribe(source) a(_: Delivery<number>) { return success(); } }': WRONG_PAYLOAD,
   'export class C { @Subscribe(source, { concurency: 2 }) a() { return success(); } }': TYPO,
   'export class D { @Subscribe(source, { batch: {}, concurency: 2 }) a() { return success(); } }': TYPO,
+  'export class H { @Subscribe(source, { concurency: 2 }) a(_: Delivery<string>) { return success(); } }': TYPO,
+  'export class I { @Subscribe(source, { batch: {}, concurency: 2 }) a(_: readonly Delivery<string>[]) { return success(); } }':
+    TYPO,
+  'export class J { @Subscribe(source) a(_: string) { return success(); } }': 'receives a delivery, not its payload',
+  'export class K { @Subscribe(source) a(_: readonly Delivery<string>[]) { return success(); } }': 'needs the option',
+  'export class L { @Subscribe(source, { batch: {} }) a(_: Delivery<string>) { return success(); } }':
+    'receives an array',
+  'export class M { @Subscribe(source, { batch: {} }) a(_: Delivery<string>[]) { return success(); } }':
+    'a batch is read-only',
   'defineHandler({ ...named, handle: async ({ payload }) => void payload });': NO_OUTCOME,
   'defineHandler({ ...named, handle: (_: Delivery<number>) => success() });': WRONG_PAYLOAD,
   'defineHandler({ ...named, batch: {}, concurency: 2, handle: (all) => all.map(() => success()) });': TYPO,
