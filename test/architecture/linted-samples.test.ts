@@ -21,7 +21,8 @@ const mistakes = tableRows(sectionOf('docs/guides/workflows.md', 'Catch common m
 /** The workflow of a new project, with one more statement. */
 function shippingWith(statement: string): string {
   const code = `let cents = 0; const labels = []; ${statement}; flow.log.info('state', { cents, labels });`;
-  return DEFAULT_TEMPLATE.sourceFiles['src/shipping.ts']!.replace('await flow.sleep(', `${code} await flow.sleep(`);
+  const shipping = DEFAULT_TEMPLATE.sourceFiles['src/shipping.ts']!;
+  return `import { poison } from 'pulsework';\n${shipping.replace('await flow.sleep(', `${code} await flow.sleep(`)}`;
 }
 
 let problems: Problem[];

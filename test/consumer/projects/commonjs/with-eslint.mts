@@ -8,7 +8,7 @@ import tseslint from 'typescript-eslint';
 const config = defineConfig(
   { files: ['*.ts'], languageOptions: { parser: tseslint.parser }, plugins: { pulsework } },
   pulsework.configs.recommended,
-  { rules: { 'pulsework/no-environment-read': 'error' } },
+  { rules: { 'pulsework/no-environment-read': 'error', 'pulsework/no-unused-outcome': 'error' } },
 );
 const eslint = new ESLint({ overrideConfigFile: true, overrideConfig: config });
 const problems = [];
