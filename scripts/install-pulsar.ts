@@ -4,4 +4,4 @@ import { installJavaPeers, installPythonPeers } from '../test/support/servers/re
 
 await installJavaPeers();
 await installPythonPeers();
-await install('5.0.1');
+await install('5.0.2');

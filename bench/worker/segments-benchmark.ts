@@ -59,9 +59,9 @@ async function startCluster(): Promise<string | undefined> {
   // The compiled code of the variants has no such files.
   const { missingForCluster } = (await import(`${SUPPORT}/versions.js`)) as typeof Versions;
   const { PulsarCluster } = (await import(`${SUPPORT}/pulsar-cluster.js`)) as typeof Cluster;
-  const missing = await missingForCluster('5.0.1');
+  const missing = await missingForCluster('5.0.2');
   if (missing !== undefined) return missing;
-  const { serviceUrl, brokers } = await PulsarCluster.start('5.0.1', 1);
+  const { serviceUrl, brokers } = await PulsarCluster.start('5.0.2', 1);
   process.env['PULSAR5_URL'] = serviceUrl;
   process.env['PULSAR5_ADMIN_URL'] = `http://${brokers[0]?.id}`;
   return undefined;

@@ -6,7 +6,7 @@ import { install } from '../../support/servers/real-pulsar/cluster/versions.js';
 import { Peer } from '../../support/servers/real-pulsar/peer.js';
 
 export async function startScalablePeer(serviceUrl: string, logFile: string): Promise<Peer> {
-  const { java, classPath } = await install('5.0.1');
+  const { java, classPath } = await install('5.0.2');
   const programs = await javaPrograms(classPath, fileURLToPath(new URL('java', import.meta.url)));
   return new Peer("Java's V5 client", java, [
     ...['-Xmx192m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', `-Dauditor.log=${logFile}`],

@@ -28,12 +28,12 @@ class ScalableTopicsCampaign implements Campaign {
 
   setUp(): Promise<string | undefined> {
     mkdirSync(LOG_FOLDER, { recursive: true });
-    return missingForCluster('5.0.1');
+    return missingForCluster('5.0.2');
   }
 
   async run(seed: number, _minutes: number, choices: Choices): Promise<readonly string[]> {
     const folder = mkdtempSync(join(LOG_FOLDER, `seed-${seed}-`));
-    const cluster = await PulsarCluster.start('5.0.1');
+    const cluster = await PulsarCluster.start('5.0.2');
     let java: Peer | undefined;
     try {
       java = await startScalablePeer(cluster.serviceUrl, join(folder, 'java.log'));

@@ -1,4 +1,4 @@
-// Scalable topics on Pulsar 5.0.1 with one broker. `npm run campaign -- scalable-topics` adds broker kills.
+// Scalable topics on Pulsar 5.0.2 with one broker. `npm run campaign -- scalable-topics` adds broker kills.
 // Set PULSAR5_URL and PULSAR5_ADMIN_URL to use a running cluster with the settings of `cluster-node.ts` and `token-settings.ts`.
 import { randomUUID } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -70,10 +70,10 @@ const admin = (): PulsarAdmin => new PulsarAdmin(adminUrl);
 
 beforeEach(async ({ skip }) => {
   if (serviceUrl !== '') return;
-  const reason = await (missing ??= missingForCluster('5.0.1'));
+  const reason = await (missing ??= missingForCluster('5.0.2'));
   requireBroker(reason);
   skip(reason !== undefined, reason);
-  const cluster = await (starting ??= PulsarCluster.start('5.0.1', 1, TOKEN_SETTINGS));
+  const cluster = await (starting ??= PulsarCluster.start('5.0.2', 1, TOKEN_SETTINGS));
   ({ serviceUrl, adminUrl } = cluster);
 }, TIMEOUT_MS);
 

@@ -7,7 +7,7 @@ import { findJava } from './find-java.js';
 const VERSIONS = {
   '4.0.7': { pom: '../pom.xml', java: 17 },
   '4.2.4': { pom: 'pom-4.2.4.xml', java: 17 },
-  '5.0.1': { pom: 'pom-5.0.1.xml', java: 21 },
+  '5.0.2': { pom: 'pom-5.0.2.xml', java: 21 },
 };
 
 export type PulsarVersion = keyof typeof VERSIONS;

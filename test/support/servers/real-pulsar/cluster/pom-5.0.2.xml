@@ -1,16 +1,16 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Pulsar 5.0.1. It needs Java 21 or later, and newer Jackson annotations than Maven would select. -->
+<!-- Pulsar 5.0.2. It needs Java 21 or later, and newer Jackson annotations than Maven would select. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>pulsework.test</groupId>
   <artifactId>pulsar-cluster</artifactId>
-  <version>5.0.1</version>
+  <version>5.0.2</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
       <groupId>org.apache.pulsar</groupId>
       <artifactId>pulsar-broker</artifactId>
-      <version>5.0.1</version>
+      <version>5.0.2</version>
       <exclusions>
         <exclusion><groupId>io.kubernetes</groupId><artifactId>*</artifactId></exclusion>
         <exclusion><groupId>org.bouncycastle</groupId><artifactId>*</artifactId></exclusion>
