@@ -14,8 +14,11 @@ const FEATURE_FLAGS = messageType('FeatureFlags', {
   supportsGetPartitionedMetadataWithoutAutoCreation: optional(5, bool),
   supportsScalableTopics: optional(8, bool),
   supportsTcMetadataDiscovery: optional(9, bool),
-  /** From PIP-493, an open proposal that no released broker supports. */
-  supportsKeyOrderedNegativeAck: optional(10, bool),
+  /**
+   * From PIP-493, an open proposal that no released broker supports. It proposes the number 10, which Pulsar 5.0.2 has
+   * given to another feature. This number is far from those that Pulsar will assign next.
+   */
+  supportsKeyOrderedNegativeAck: optional(493, bool),
 });
 
 const AUTH_DATA = messageType('AuthData', { authMethodName: optional(1, string), authData: optional(2, bytes) });

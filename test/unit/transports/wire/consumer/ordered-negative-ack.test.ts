@@ -57,11 +57,11 @@ describe('the protocol extension for nacks that keep key order', () => {
     expect(frame.toString('hex')).toBe(bytes.join(''));
   });
 
-  it('uses feature flag 10 in CONNECT and CONNECTED (K-21)', () => {
+  it('uses feature flag 493 in CONNECT and CONNECTED (K-21)', () => {
     const featureFlags = { supportsKeyOrderedNegativeAck: true };
 
-    expect(encodeCommand('CONNECTED', { serverVersion: 'x', featureFlags }).toString('hex')).toMatch(/22025001$/);
-    expect(encodeCommand('CONNECT', { clientVersion: 'x', featureFlags }).toString('hex')).toMatch(/52025001$/);
+    expect(encodeCommand('CONNECTED', { serverVersion: 'x', featureFlags }).toString('hex')).toMatch(/2203e81e01$/);
+    expect(encodeCommand('CONNECT', { clientVersion: 'x', featureFlags }).toString('hex')).toMatch(/5203e81e01$/);
   });
 
   it('is announced to brokers only with experimentalOrderedNegativeAck', async () => {
@@ -252,6 +252,13 @@ describe('negativeAcknowledgeOrdered(), the nack that keeps key order,', () => {
 
 describe('K-40: negotiating broker support for nacks that keep key order', () => {
   const withoutFeature = connectedWith({ supportsTopicWatchers: true });
+  const withFlag10: NonNullable<Script['CONNECT']> = (_, peer) => {
+    const featureFlags = { supportsScalableTopics: true };
+    const frame = encodeCommand('CONNECTED', { serverVersion: 'scripted', protocolVersion: 19, featureFlags });
+    // The frame ends with the tag and the value of its only flag.
+    frame[frame.length - 2] = 10 << 3;
+    peer.raw(frame);
+  };
   it.each<[string, Wanted, Partial<WireOptions>, NonNullable<Script['CONNECT']>]>([
     ['a broker without the feature', {}, {}, withoutFeature],
     [
@@ -260,6 +267,7 @@ describe('K-40: negotiating broker support for nacks that keep key order', () =>
       {},
       connectedWith({ supportsKeyOrderedNegativeAck: true, supportsScalableTopics: true }),
     ],
+    ['a broker that sets flag 10 for another feature, as Pulsar 5.0.2 does', {}, {}, withFlag10],
     ['a client without the option', {}, { experimentalOrderedNegativeAck: false }, keepsOrder],
     ['the mode disabled', { orderedNegativeAck: 'disabled' }, {}, keepsOrder],
     ['no mode', { orderedNegativeAck: undefined }, {}, keepsOrder],
