@@ -100,7 +100,8 @@ export class TransactionOutcomeSender {
       this.#isAuthorizedToSendOutcomes = false;
       logger?.warn(
         'the broker lets only super users resend a commit or abort, so outgoing messages can be lost or duplicated if a topic ' +
-          'moves to another broker during a commit; use an outbox instead, or set "repeatTransactionOutcomes" to false to accept the risk',
+          'moves to another broker during a commit; use an outbox instead, or set "repeatTransactionOutcomes" to false to accept the risk; ' +
+          'Pulsar 5.0.2 and later need no resend',
       );
     } else if (action === 'commit') {
       const text = 'a topic did not confirm a commit; check whether its results are missing or duplicated';

@@ -71,8 +71,8 @@ export interface WireOptions {
    */
   readonly experimentalOrderedNegativeAck?: boolean | undefined;
   /**
-   * Repeats each commit and abort to the transaction's topics. Without this, Pulsar can lose or duplicate a result if a
-   * topic moves during a commit. Brokers with authorization accept the repeats only from super users.
+   * Repeats each commit and abort to the transaction's topics. Without this, Pulsar before 5.0.2 can lose or duplicate a
+   * result if a topic moves during a commit. Brokers with authorization accept the repeats only from super users.
    * The repeat costs one round trip. It also keeps empty transactions open, which count towards the broker's
    * `maxActiveTransactionsPerCoordinator`.
    * @default true
