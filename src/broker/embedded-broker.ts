@@ -281,9 +281,9 @@ export class EmbeddedBroker {
     const topic = this.#requireNonPartitionedTopic(request.topic, 'subscribe');
     const subscription = topic.subscription(request.subscription, request.initialPosition);
     const maxUnacked = supportsIndividualRedelivery(request.type) ? this.options.maxUnackedPerConsumer : Infinity;
-    const { consumerName: name, priority = 0, type, stickyRanges, allowOutOfOrder = false } = request;
+    const { consumerName: name, priority = 0, type, stickyRanges, allowOutOfOrder = false, acceptsAnySchema } = request;
     const keyShared = type === 'key-shared' ? { stickyRanges, allowOutOfOrder } : undefined;
-    const settings = { name, priority, maxUnacked, keyShared, nowMs: this.clock.now() };
+    const settings = { name, priority, maxUnacked, keyShared, acceptsAnySchema, nowMs: this.clock.now() };
     const connection = new ConsumerConnection(topic.isVolatile ? withNonPersistentEntryIds(sink) : sink, {
       target: { topic: topic.name, subscription: request.subscription },
       faults: this.#faults,

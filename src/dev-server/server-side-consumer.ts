@@ -11,6 +11,7 @@ import {
   type SubscriptionType,
 } from '../core/message/subscription-spec.js';
 import { partitionOf } from '../core/message/topic-name.js';
+import { AUTO_CONSUME_TYPE_NUMBER } from '../transports/wire/cluster/topic-schema.js';
 import type { CommandBody } from '../transports/wire/protocol/commands.js';
 import { encodeMessageFrame } from './entry-conversion.js';
 import { seekTarget } from './message-ids.js';
@@ -144,6 +145,7 @@ function consumerRequest(subscribe: CommandBody<'SUBSCRIBE'>): ConsumerRequest {
     initialPosition: subscribe.initialPosition === 1 ? 'earliest' : 'latest',
     consumerName: consumerName === '' ? `consumer-${consumerId}` : consumerName,
     priority: subscribe.priorityLevel,
+    acceptsAnySchema: subscribe.schema?.type === AUTO_CONSUME_TYPE_NUMBER,
     ...(type === 'key-shared' && {
       stickyRanges: keySharedMeta?.keySharedMode === 1 ? (keySharedMeta.hashRanges ?? []) : undefined,
       allowOutOfOrder: keySharedMeta?.allowOutOfOrderDelivery,

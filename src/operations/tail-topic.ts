@@ -57,7 +57,7 @@ export async function* tailTopic(options: TailOptions): AsyncGenerator<TailedMes
     });
   const codec = options.codec ?? (await loadAutoCodec());
   const schemas = new WriterSchemas(transport);
-  const reader = await transport.client.reader({ topic, start: from });
+  const reader = await transport.client.reader({ topic, start: from, acceptsAnySchema: true });
   try {
     // A busy topic is never silent, so its end is fixed at the start.
     const isPastEnd = follow ? undefined : await reader.markEnd();

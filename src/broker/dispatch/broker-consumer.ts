@@ -38,6 +38,8 @@ export interface ConsumerSettings {
   readonly nowMs: number;
   /** Set only for Key_Shared. */
   readonly keyShared?: KeySharedSettings | undefined;
+  /** See `SubscriptionSpec.acceptsAnySchema`. */
+  readonly acceptsAnySchema?: boolean | undefined;
 }
 
 export class BrokerConsumer {
@@ -45,6 +47,7 @@ export class BrokerConsumer {
   readonly priority: number;
   readonly sink: ConsumerSink;
   readonly keyShared: KeySharedSettings | undefined;
+  readonly acceptsAnySchema: boolean;
   /** Redeliveries requested by this consumer. */
   readonly redeliveries: RedeliveryRate;
   /** Position of each unacknowledged entry and how many of its messages are unacknowledged. */
@@ -65,6 +68,7 @@ export class BrokerConsumer {
     this.#maxUnacked = settings.maxUnacked;
     this.sink = sink;
     this.keyShared = settings.keyShared;
+    this.acceptsAnySchema = settings.acceptsAnySchema === true;
     this.redeliveries = new RedeliveryRate(settings.nowMs);
   }
 

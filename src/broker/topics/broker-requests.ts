@@ -36,6 +36,8 @@ export interface ConsumerRequest {
    * false
    */
   readonly allowOutOfOrder?: boolean | undefined;
+  /** See `SubscriptionSpec.acceptsAnySchema`. @internal */
+  readonly acceptsAnySchema?: boolean | undefined;
 }
 
 /** @advanced */
@@ -63,6 +65,7 @@ const CONSUMER_FIELDS = {
   priority: option.satisfying('a non-negative integer', (value) => isInteger(value) && value >= 0),
   stickyRanges: option.custom((check, _, ranges) => stickyRangeProblems(ranges).forEach((text) => check.problem(text))),
   allowOutOfOrder: option.boolean(),
+  acceptsAnySchema: option.boolean(),
 } satisfies OptionTable<ConsumerRequest>;
 
 /** @throws ConfigurationError */

@@ -125,6 +125,12 @@ export class BrokerTopic {
     return clients;
   }
 
+  /** Whether it has messages, a producer, or a consumer that does not accept any schema. */
+  get isInUse(): boolean {
+    if (this.producers.live.length > 0 || (!this.isVolatile && this.log.entryCount > 0)) return true;
+    return [...this.#subscriptions.values()].some(({ consumers }) => consumers.some((each) => !each.acceptsAnySchema));
+  }
+
   /**
    * Appends an entry. The entry becomes readable and the receipt is sent once it is stored.
    * @param highestSequenceId The id that deduplication records. By default, a batch has consecutive ids.

@@ -19,7 +19,7 @@ export interface SchemaRegistryDependencies {
   /** Undefined unless the broker is durable. */
   readonly records: SchemaRecords | undefined;
   readonly warnings: BrokerWarnings;
-  /** Whether the topic or any of its partitions has messages or connected clients. */
+  /** Whether the topic or any of its partitions has messages or connected clients, except those that accept any schema. */
   readonly isInUse: (topic: string) => boolean;
 }
 

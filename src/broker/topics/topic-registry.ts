@@ -85,12 +85,9 @@ export class TopicRegistry {
     return this.#topics.values();
   }
 
-  /** Whether the topic or any of its partitions has messages or connected clients. */
+  /** Whether the topic or any of its partitions is in use, which keeps a consumer from registering its first schema. */
   isInUse(full: string): boolean {
-    return this.partitionNames(full).some((name) => {
-      const topic = this.#topics.get(name);
-      return topic !== undefined && (topic.clients > 0 || (!topic.isVolatile && topic.log.entryCount > 0));
-    });
+    return this.partitionNames(full).some((name) => this.#topics.get(name)?.isInUse === true);
   }
 
   /** Returns the number of partitions, or 0 if the topic is not partitioned or does not exist. */

@@ -72,6 +72,12 @@ export interface SubscriptionSpec extends ConsumerOptions {
    * @internal
    */
   readonly isUnordered?: boolean | undefined;
+  /**
+   * Without `schema`: the consumer decodes each message by the schema that it was written with, like Java's AUTO_CONSUME.
+   * Unlike a consumer of plain bytes, it lets another consumer register the topic's first schema. @default false
+   * @internal
+   */
+  readonly acceptsAnySchema?: boolean | undefined;
   /** Checked against the schema of each topic, or registered for an unused topic. @default none */
   readonly schema?: SchemaInfo | undefined;
 }
@@ -89,6 +95,7 @@ export const SUBSCRIPTION_FIELDS: readonly (keyof SubscriptionSpec)[] = [
   'deliverUnreadable',
   'transactionalAcks',
   'isUnordered',
+  'acceptsAnySchema',
   'schema',
 ];
 

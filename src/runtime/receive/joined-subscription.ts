@@ -10,6 +10,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { InTransaction } from '../../ports/transaction.js';
 import type { Subscription, SubscriptionState, Transport } from '../../ports/transport.js';
+import { anySchemaOptionFor } from '../base/any-schema.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
 import { canReadFormerRetryTopics } from '../plan/former-retry-topics.js';
@@ -71,11 +72,13 @@ export function subscribeForHandler(
 ): Promise<Subscription> {
   // An Exclusive or Failover handler that runs one message at a time has an order without `ordering`.
   const isUnordered = plan.ordering === 'none' && (plan.spec.type === 'key-shared' || plan.concurrency > 1);
+  const readers = plan.patternReader === undefined ? [...plan.readers.values()] : [plan.patternReader];
   return transport.subscribe({
     ...spec,
     deliverUnreadable: true,
     transactionalAcks: plan.transactional !== undefined,
     isUnordered,
+    ...anySchemaOptionFor(readers.map(({ codec }) => codec)),
   });
 }
 

@@ -35,7 +35,7 @@ export class EmbeddedReader implements TopicReader {
     deps: EmbeddedReaderDependencies,
     topic: string,
     start: ReaderStart,
-    { readerName, deliverUnreadable }: ReaderOptions,
+    { readerName, deliverUnreadable, acceptsAnySchema }: ReaderOptions,
   ): Promise<EmbeddedReader> {
     const name = READER_SUBSCRIPTION_PREFIX + deps.broker.newProducerName();
     // A reader that was killed may have left a subscription of this name.
@@ -48,6 +48,7 @@ export class EmbeddedReader implements TopicReader {
       initialPosition: start === 'latest' ? 'latest' : 'earliest',
       prefetch: PREFETCH,
       deliverUnreadable,
+      acceptsAnySchema,
     });
     const reader = new EmbeddedReader(deps, name, subscription);
     try {

@@ -100,8 +100,17 @@ export class EmbeddedSubscription extends ExtendedSubscription {
   #attachTopic(topic: string, initialPosition: InitialPosition): TopicAttachment {
     const { broker, spec, source, reports } = this.#deps;
     const { subscription, type, consumerName, orderedNegativeAck: mode = 'disabled' } = spec;
-    const { priorityLevel: priority, stickyRanges } = spec;
-    const request = { topic, subscription, type, initialPosition, consumerName, priority, stickyRanges };
+    const { priorityLevel: priority, stickyRanges, acceptsAnySchema } = spec;
+    const request = {
+      topic,
+      subscription,
+      type,
+      initialPosition,
+      consumerName,
+      priority,
+      stickyRanges,
+      acceptsAnySchema,
+    };
     const keepsKeyOrder = type === 'key-shared' && broker.options.keySharedNegativeAckOrdering;
     const settings = {
       subscribeRequest: request,

@@ -20,6 +20,7 @@ export async function startKeyCompaction(
     type: 'failover',
     initialPosition: 'earliest',
     prefetch: PREFETCH,
+    acceptsAnySchema: true,
   });
   catchIfPromise(acknowledgeSuperseded(subscription));
 }

@@ -117,6 +117,8 @@ export class WireTransport implements Transport {
         type: 'exclusive',
         initialPosition: 'earliest',
         prefetch: 0,
+        // Another worker may be starting a handler with a schema at this moment.
+        acceptsAnySchema: true,
       });
       await opened.close();
     } catch (error) {

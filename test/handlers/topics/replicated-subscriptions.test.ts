@@ -92,6 +92,7 @@ it.each([
   const command = buildSubscribeCommand(
     { ...spec, topics: [topic], prefetch: 1, replicateSubscriptionState: true },
     consumer,
+    { supportsAutoConsume: true },
   );
 
   expect(command.replicateSubscriptionState).toBe(expected);

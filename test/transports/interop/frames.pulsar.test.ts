@@ -29,14 +29,12 @@ const INTENDED_DIFFERENCES: Record<string, string[]> = {
     'CONNECT.authData: 0x / absent',
     'CONNECT.authMethodName: "none" / absent',
   ],
-  'Each client announces its own protocol version and features. Java sends one field that the wire client does not define.':
-    [
-      'CONNECT.featureFlags.supportsGetPartitionedMetadataWithoutAutoCreation: true / absent',
-      'CONNECT.featureFlags.supportsPartialProducer: true / absent',
-      'CONNECT.featureFlags.supportsTopicWatchers: absent / true',
-      'CONNECT.protocolVersion: 21 / 20',
-      'CONNECT.unknownBytes: 2 / 0',
-    ],
+  'Each client announces its own features. Java sends one field that the wire client does not define.': [
+    'CONNECT.featureFlags.supportsGetPartitionedMetadataWithoutAutoCreation: true / absent',
+    'CONNECT.featureFlags.supportsPartialProducer: true / absent',
+    'CONNECT.featureFlags.supportsTopicWatchers: absent / true',
+    'CONNECT.unknownBytes: 2 / 0',
+  ],
   'Any producer may later join a transaction, and Pulsar 3 needs to know in advance.': [
     'PRODUCER.txnEnabled: false / true',
   ],

@@ -18,6 +18,7 @@ const SCHEMA_TYPE_NAMES = [
   ...['date', 'time', 'timestamp', 'key-value', 'instant', 'local-date', 'local-time', 'local-date-time'],
   ...['protobuf-native', 'auto-consume', 'external'],
 ];
+export const AUTO_CONSUME_TYPE_NUMBER: number = SCHEMA_TYPE_NAMES.indexOf('auto-consume');
 const SCHEMA_TYPE_NUMBERS = { string: 1, json: 2 } as const;
 
 /** The schema that a producer or consumer declares to the broker. */

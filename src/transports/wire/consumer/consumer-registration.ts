@@ -142,7 +142,7 @@ export class ConsumerRegistration implements ConsumerListener {
   subscribe(spec: ConsumerSpec): Promise<unknown> {
     const { topic, brokerName } = this.#consumed;
     const consumer = { topic: brokerName, consumerId: this.consumerId, consumerEpoch: this.#consumerEpoch };
-    return this.connection.request('SUBSCRIBE', buildSubscribeCommand(spec, consumer), topic);
+    return this.connection.request('SUBSCRIBE', buildSubscribeCommand(spec, consumer, this.connection), topic);
   }
 
   start(): void {

@@ -41,7 +41,7 @@ export function checkForOrphanedReader(context: WireContext, reader: CheckedRead
 async function probe({ spec, brokerName: topic, connection }: CheckedReader, consumerId: number): Promise<Verdict> {
   // A second Exclusive consumer would make the broker test the connection, and close it if this process is slow.
   const probeSpec: ConsumerSpec = { ...spec, type: 'failover', createTopics: false };
-  const command = buildSubscribeCommand(probeSpec, { topic, consumerId, consumerEpoch: 0 });
+  const command = buildSubscribeCommand(probeSpec, { topic, consumerId, consumerEpoch: 0 }, connection);
   const verdict = await connection.request('SUBSCRIBE', command, topic).then((): Verdict => 'orphaned', verdictOfError);
   // After a timeout, the broker may still register the probe.
   if (verdict !== 'attached') catchIfPromise(connection.request('CLOSE_CONSUMER', { consumerId }, topic));

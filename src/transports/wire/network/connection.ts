@@ -18,8 +18,8 @@ import { SocketWriter } from './socket-writer.js';
 import type { ResolvedWireOptions } from './wire-options.js';
 import type { RequestId } from '../protocol/request-id.js';
 
-/** Version 20 adds topic migration. Version 21 adds only schema features that this client does not use. */
-const PROTOCOL_VERSION = 20;
+/** Version 20 adds topic migration, and version 21 the schema type AutoConsume. */
+const PROTOCOL_VERSION = 21;
 const CLIENT_VERSION = `pulsework-${VERSION}`;
 /** Pulsar's default, used until a broker reports its limit. */
 export const DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
@@ -100,6 +100,7 @@ export class Connection {
   serverVersion = '';
   #hasReceivedData = false;
   #features: BrokerFeatures = {};
+  #protocolVersion = 0;
   #maxMessageBytes: number | undefined;
   readonly #options: ResolvedWireOptions;
   readonly #socket: Socket;
@@ -168,6 +169,11 @@ export class Connection {
   /** The optional features that the broker advertises. */
   get features(): BrokerFeatures {
     return this.#features;
+  }
+
+  /** A broker before Pulsar 3.0 rejects this schema type as a malformed command. */
+  get supportsAutoConsume(): boolean {
+    return this.#protocolVersion >= 21;
   }
 
   /** Whether both the broker and the client options allow NEGATIVE_ACK. Scalable topics use its number for another command. */
@@ -303,8 +309,9 @@ export class Connection {
     this.#maxMessageBytes = answer.maxMessageSize;
     this.serverVersion = answer.serverVersion;
     this.#features = answer.featureFlags ?? {};
+    this.#protocolVersion = answer.protocolVersion ?? 0;
     this.#reader.maxFrameBytes = (answer.maxMessageSize ?? DEFAULT_MAX_MESSAGE_BYTES) + FRAME_OVERHEAD_BYTES;
-    if ((answer.protocolVersion ?? 0) < 1) return; // Version 0 has no PING.
+    if (this.#protocolVersion < 1) return; // Version 0 has no PING.
     const { clock, keepAliveMs } = this.#options;
     const onTimeout = (): void => this.#onConnectionLost(`no response to a ping within ${keepAliveMs} ms`);
     this.#keepAlive = new KeepAlive(clock, keepAliveMs, () => this.send('PING', {}), onTimeout);

@@ -91,6 +91,8 @@ export interface WireSubscribeOptions extends ConsumerOptions {
    * batch that several consumers acknowledged in parts otherwise stays in the backlog. @default true
    */
   readonly transactionalAcks?: boolean | undefined;
+  /** See `SubscriptionSpec.acceptsAnySchema`. @internal */
+  readonly acceptsAnySchema?: boolean | undefined;
   /** See `SubscriptionSpec.isUnordered`. @internal */
   readonly isUnordered?: boolean | undefined;
   /**
@@ -310,6 +312,7 @@ function resolveSubscription(
       adaptivePrefetch: options.adaptivePrefetch,
       transactionalAcks: options.transactionalAcks,
       isUnordered: options.isUnordered,
+      acceptsAnySchema: options.acceptsAnySchema,
       deliverUnreadable: options.deliverUnreadable,
       chunkLimits: chunkLimitsOf(options),
       schema: toSchemaData(options.schema),

@@ -31,6 +31,8 @@ export interface WireReaderOptions {
   readonly prefetch?: number | undefined;
   /** Returns an entry that cannot be read as a message with `unreadable` set, instead of skipping it. @default false */
   readonly deliverUnreadable?: boolean | undefined;
+  /** See `SubscriptionSpec.acceptsAnySchema`. @internal */
+  readonly acceptsAnySchema?: boolean | undefined;
   /** The name shown in the topic's statistics. @default pulsework-reader-<random> */
   readonly readerName?: string | undefined;
   /** Metadata shown in the topic's statistics, such as your service version. @default none */
@@ -61,6 +63,7 @@ const READER_OPTIONS = {
   readCompacted: option.boolean(),
   prefetch: option.positiveInteger(),
   deliverUnreadable: option.boolean(),
+  acceptsAnySchema: option.boolean(),
   readerName: option.nonEmptyString(),
   properties: option.custom((check, _, value) => checkMetadataProperties(value, check)),
   partitionsUpdateMs: option.custom((check, name, value) => checkDiscoveryInterval(name, value, check)),
@@ -81,6 +84,7 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
     prefetch: options.prefetch ?? DEFAULT_PREFETCH,
     readCompacted: options.readCompacted,
     deliverUnreadable: options.deliverUnreadable,
+    acceptsAnySchema: options.acceptsAnySchema,
     consumerName: options.readerName ?? name,
   };
   return {
