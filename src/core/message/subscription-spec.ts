@@ -73,6 +73,12 @@ export interface SubscriptionSpec extends ConsumerOptions {
    */
   readonly isUnordered?: boolean | undefined;
   /**
+   * A message without a key is normal for this Key_Shared consumer, although it keeps the order of the others.
+   * @default false
+   * @internal
+   */
+  readonly mayLackKeys?: boolean | undefined;
+  /**
    * Without `schema`: the consumer decodes each message by the schema that it was written with, like Java's AUTO_CONSUME.
    * Unlike a consumer of plain bytes, it lets another consumer register the topic's first schema. @default false
    * @internal
@@ -95,6 +101,7 @@ export const SUBSCRIPTION_FIELDS: readonly (keyof SubscriptionSpec)[] = [
   'deliverUnreadable',
   'transactionalAcks',
   'isUnordered',
+  'mayLackKeys',
   'acceptsAnySchema',
   'schema',
 ];

@@ -15,6 +15,7 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
 import { canReadFormerRetryTopics } from '../plan/former-retry-topics.js';
 import { BroadcastSubscription } from './broadcast-subscription.js';
+import { handlersThatNeedNoKeys } from './keyless-handlers.js';
 import { retryReceive } from './receive-retry.js';
 import { subscribeWithSchema } from '../plan/schema-checks.js';
 
@@ -78,6 +79,7 @@ export function subscribeForHandler(
     deliverUnreadable: true,
     transactionalAcks: plan.transactional !== undefined,
     isUnordered,
+    ...(handlersThatNeedNoKeys.has(plan.definition) && { mayLackKeys: true }),
     ...anySchemaOptionFor(readers.map(({ codec }) => codec)),
   });
 }

@@ -141,7 +141,8 @@ export class PulsarSubscription extends MultiTopicSubscription {
 
   /** The addon cuts a key at its first zero byte, so a key that starts with one cannot be told from a missing key. */
   #warnAboutMissingKey({ id }: ReceivedMessage): void {
-    if (this.#hasWarnedAboutMissingKey || this.#spec.type !== 'key-shared') return;
+    const { type, isUnordered = false, mayLackKeys = false } = this.#spec;
+    if (this.#hasWarnedAboutMissingKey || type !== 'key-shared' || isUnordered || mayLackKeys) return;
     this.#hasWarnedAboutMissingKey = true;
     this.#addonConnection.reporter.logger.warn(
       'a message arrived without a key and is not ordered; pulsar-client cannot read binary ordering keys, so use pulsework/wire if the producer sets them',

@@ -8,6 +8,7 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import { undecodableFallbacks } from '../../runtime/base/undecodable-fallbacks.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
+import { handlersThatNeedNoKeys } from '../../runtime/receive/keyless-handlers.js';
 import { triggerSignalsByHandler } from '../../runtime/status/handler-identity.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { eventTopicName, type EventMessage } from '../events/event-message.js';
@@ -86,6 +87,8 @@ export function createTriggerHandlers(
       ),
     );
     if (!('group' in shared)) triggerSignalsByHandler.set(definition, signals);
+    // Signals must keep their order, but starts are independent of each other.
+    if (group.every(({ kind }) => kind === 'start')) handlersThatNeedNoKeys.add(definition);
     workflowByTriggerHandler.set(definition.handle, name);
     return definition;
   });
