@@ -2,6 +2,7 @@
 import { bytesCodec, jsonCodec, textCodec, type Codec, type EncodedPayload } from '../core/message/codec.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import type { Topic } from '../core/message/topic.js';
+import { decodeBase64Objects } from '../schemas/base64-input.js';
 import { UnknownFieldError } from '../schemas/edits.js';
 import { parseLossless, quoteLongFractions } from '../schemas/lossless-json-codec.js';
 import { loadAutoCodec, writesJsonSchema } from './installed-codec.js';
@@ -47,7 +48,13 @@ function encode(text: string, codec: Codec): EncodedPayload {
   const isText = codec === textCodec || schema?.type === 'string';
   if (codec === jsonCodec || (isText && !text.startsWith('"'))) return { payload: Buffer.from(text) };
   const value = parseLossless(schema?.definition.includes('"decimal"') === true ? quoteLongFractions(text) : text);
-  return encodeRejectingUnknownFields(value, codec);
+  try {
+    return encodeRejectingUnknownFields(value, codec);
+  } catch (error) {
+    // Only a rejected value is converted, because a union may have a branch that stores the object as it is.
+    if (schema === undefined || !text.includes('"base64"')) throw error;
+    return encodeRejectingUnknownFields(decodeBase64Objects(value, schema), codec);
+  }
 }
 
 /** @throws TypeError if the codec would drop a field. */
@@ -66,7 +73,7 @@ export function encodeRejectingUnknownFields(value: unknown, codec: Codec): Enco
 
 /** Record codecs drop unknown fields, which would hide a misspelled name. */
 function assertNoDroppedFields(given: unknown, stored: unknown, path: string): void {
-  if (typeof given !== 'object' || given === null) return;
+  if (typeof given !== 'object' || given === null || given instanceof Uint8Array) return;
   for (const [name, field] of Object.entries(given)) {
     const storedField = (stored as Record<string, unknown> | null)?.[name];
     if (storedField === undefined && field !== null && field !== undefined) throw new UnknownFieldError(path + name);

@@ -83,13 +83,14 @@ export type FieldPath = readonly (string | number)[];
 
 /** Whether the type has a place for the part of a value at this path. */
 export function declaresPath(declared: AvroType, path: FieldPath): boolean {
-  let types: readonly AvroType[] = [declared];
-  for (const key of path) {
-    const parts = types.flatMap(unionBranchesOf).flatMap((type) => {
-      if (type.type === 'record') return findField(type, String(key))?.type ?? [];
-      return 'items' in type && (type.type === 'array') === (typeof key === 'number') ? type.items : [];
-    });
-    types = [...new Set(parts)];
-  }
-  return types.length > 0;
+  return path.reduce(typesOfPart, [declared]).length > 0;
+}
+
+/** The types that a field or item can have in a value of one of these types. */
+export function typesOfPart(types: readonly AvroType[], key: string | number): readonly AvroType[] {
+  const parts = types.flatMap(unionBranchesOf).flatMap((type) => {
+    if (type.type === 'record') return findField(type, String(key))?.type ?? [];
+    return 'items' in type && (type.type === 'array') === (typeof key === 'number') ? type.items : [];
+  });
+  return [...new Set(parts)];
 }

@@ -1,0 +1,89 @@
+// `publish` accepts bytes in the form that `tail` prints.
+import { bytesCodec, defineHandler, success, topic, type Codec } from 'pulsework';
+import { avroCodec } from 'pulsework/avro';
+import { jsonSchemaCodec, keyValueCodec } from 'pulsework/schemas';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { runCli } from '../support/fixtures/run-cli.js';
+import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
+
+let dev: DevBroker;
+let topicCount = 0;
+
+beforeAll(async () => void (dev = await startDevBroker()));
+afterAll(() => dev.close());
+
+const BYTES = '{"base64":"AP8Q"}';
+const record = (types: Readonly<Record<string, unknown>>, name = 'File') => ({
+  type: 'record',
+  name,
+  fields: Object.entries(types).map(([field, type]) => ({ name: field, type })),
+});
+const avro = (types: Readonly<Record<string, unknown>>): Codec => avroCodec(record(types));
+const STRING_MAP = { type: 'map', values: 'string' };
+
+/** Publishes with the declared codec, and then with the schema that this has registered. */
+async function publishTwice(codec: Codec, stdin: string) {
+  const env = { PULSAR_URL: dev.serviceUrl };
+  const name = `bytes-${++topicCount}`;
+  const source = topic(name, { codec });
+  const config = { handlers: [defineHandler({ name: 'h', source, subscription: 's', handle: () => success() })] };
+  const results = [
+    await runCli(['publish', name], { env, config, stdin }),
+    await runCli(['publish', name], { env, stdin }),
+  ];
+  const { stdout } = await runCli(['tail', name, '--no-follow', '--json'], { env });
+  return { name, errors: results.map(({ stderr }) => stderr), printed: stdout.match(/(?<="payload":).*(?=})/g) };
+}
+
+it.each([
+  { name: 'a bytes field', codec: avro({ data: 'bytes' }), text: `{"data":${BYTES}}` },
+  { name: 'empty bytes', codec: avro({ data: 'bytes' }), text: '{"data":{"base64":""}}' },
+  { name: 'a fixed field', codec: avro({ data: { type: 'fixed', name: 'Id', size: 3 } }), text: `{"data":${BYTES}}` },
+  { name: 'a union with a string', codec: avro({ data: ['null', 'string', 'bytes'] }), text: `{"data":${BYTES}}` },
+  {
+    name: 'a union with a record that would drop the field',
+    codec: avro({ data: [record({ note: ['null', 'string'] }, 'Note'), 'bytes'] }),
+    text: `{"data":${BYTES}}`,
+  },
+  {
+    name: 'arrays and maps, beside a large number',
+    codec: avro({ id: 'long', parts: { type: 'array', items: { type: 'map', values: 'bytes' } } }),
+    text: `{"id":9007199254740993,"parts":[{"base64":${BYTES}}]}`,
+  },
+  {
+    name: 'a field beside a record and a map of the same shape',
+    codec: avro({ data: 'bytes', link: record({ base64: 'string' }, 'Link'), tags: STRING_MAP }),
+    text: `{"data":${BYTES},"link":${BYTES},"tags":{"base64":"yes"}}`,
+  },
+  {
+    name: 'both parts of a key-value pair',
+    codec: keyValueCodec(bytesCodec, avro({ data: 'bytes' })),
+    text: `{"key":${BYTES},"value":{"data":${BYTES}}}`,
+  },
+])('publish accepts what tail prints for $name', async ({ codec, text }) => {
+  expect(await publishTwice(codec, text)).toMatchObject({ errors: ['', ''], printed: [text, text] });
+});
+
+it('publish writes the bytes of a JSON schema as a base64 string', async () => {
+  const { errors, printed } = await publishTwice(jsonSchemaCodec(record({ data: 'bytes' })), `{"data":${BYTES}}`);
+
+  expect(errors).toEqual(['', '']);
+  expect(printed).toEqual(['{"data":"AP8Q"}', '{"data":"AP8Q"}']);
+});
+
+it('publish stores the object as a map if a union has a branch for it', async () => {
+  const text = '{"data":{"base64":"not bytes"}}';
+
+  expect(await publishTwice(avro({ data: ['bytes', STRING_MAP] }), text)).toMatchObject({ printed: [text, text] });
+});
+
+it.each([
+  { name: 'text that is not base64', type: 'bytes', value: '{"base64":"a b"}', error: 'data must have valid base64' },
+  { name: 'bytes in a string field', type: 'string', value: BYTES, error: 'data must be a string' },
+  { name: 'bytes of another size', type: { type: 'fixed', name: 'Id', size: 4 }, value: BYTES, error: 'declared size' },
+  { name: 'a second property', type: 'bytes', value: '{"base64":"AP8Q","type":"png"}', error: 'data must be' },
+])('publish rejects $name', async ({ type, value, error }) => {
+  const { errors } = await publishTwice(avro({ data: type }), `{"data":${value}}`);
+
+  expect(errors[0]).toContain(error);
+});
