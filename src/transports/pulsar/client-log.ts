@@ -88,6 +88,11 @@ export function parseRejectedReconnect(line: string): Error | undefined {
   return text === undefined ? undefined : new Error(text);
 }
 
+/** The reason, if the line reports that a connection failed before the broker could answer. */
+export function parseConnectFailure(line: string): string | undefined {
+  return /(?:Handshake failed|Failed to establish connection|Resolve error)\b.*/.exec(line)?.[0];
+}
+
 /** `ledger:entry`, if the line reports that the client acknowledged a corrupt entry instead of delivering it. */
 export function parseDiscardedEntry(line: string): string | undefined {
   return /Discarding corrupted message at (\d+:\d+)/.exec(line)?.[1];

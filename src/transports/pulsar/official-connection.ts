@@ -7,7 +7,7 @@ import { partitionOf } from '../../core/message/topic-name.js';
 import { safeLogger } from '../../reporting/safe-logger.js';
 import { TransportReporter } from '../../reporting/transport-reporter.js';
 import { countReceivableMessages } from './backlog-probe.js';
-import { ClientLog } from './client-log.js';
+import { ClientLog, parseConnectFailure } from './client-log.js';
 import { createClient, hasTokenSupplier } from './create-client.js';
 import { preventGarbageCollection, keepFirstClientAlive, allowGarbageCollection } from './retained-objects.js';
 import {
@@ -19,7 +19,13 @@ import {
   type OfficialProducer,
   type OfficialProducerConfig,
 } from './official-client.js';
-import { alreadyClosedError, connectionLostError, ignoreAlreadyClosed, toTransportError } from './official-errors.js';
+import {
+  alreadyClosedError,
+  connectionLostError,
+  ignoreAlreadyClosed,
+  toLookupError,
+  toTransportError,
+} from './official-errors.js';
 import type { ResolvedPulsarOptions } from './pulsar-options.js';
 import { releaseTokenSuppliers, safeTokenSupplier } from './token-supplier.js';
 
@@ -70,11 +76,15 @@ export class OfficialConnection {
 
   /** The partitions of a topic, or the topic itself. Always asks a broker. @throws TransportError */
   async partitionsOf(topic: string): Promise<readonly string[]> {
+    let cause: string | undefined;
+    const stopWatching = this.clientLog.addLineListener('', (line) => void (cause ??= parseConnectFailure(line)));
     try {
       const names = await this.rejectOnDestroy(this.#requireClient().getPartitionsForTopic(topic));
       return names.length === 0 || partitionOf(topic) >= 0 ? [topic] : names;
     } catch (error) {
-      throw toTransportError(`looking up the partitions of "${topic}"`, error);
+      throw toLookupError(topic, error, cause);
+    } finally {
+      stopWatching();
     }
   }
 
