@@ -6,6 +6,7 @@ import { toError } from '../core/base/errors.js';
 import { seconds, withoutUndefined } from '../core/base/options.js';
 import type { PulseworkConfig } from '../operations/config.js';
 import { STOP_SIGNALS } from '../ports/process-signals.js';
+import type { Transport } from '../ports/transport.js';
 import { systemClock } from '../system/system-clock.js';
 import type { WireOptions } from '../transports/wire/network/wire-options.js';
 import type { WireTransport } from '../transports/wire/wire-transport.js';
@@ -141,6 +142,25 @@ export class Cli {
    * @param defaults client options that the config can override.
    */
   async transport(defaults: Partial<WireOptions> = { operationTimeoutMs: seconds(10) }): Promise<WireTransport> {
+    const options = await this.#connectionOptions(defaults);
+    const { wire } = await import('../transports/wire/wire-transport.js');
+    return this.#closedAtEnd(wire(options));
+  }
+
+  /** Like `transport`, on Apache's client. */
+  async officialTransport(): Promise<Transport> {
+    const options = await this.#connectionOptions({});
+    const { createOfficialTransport } = await import('./official-transport.js');
+    return this.#closedAtEnd(await createOfficialTransport(options));
+  }
+
+  #closedAtEnd<T extends Transport>(transport: T): T {
+    this.addCleanup(() => transport.close());
+    return transport;
+  }
+
+  /** Combines the command line, the config and the environment. */
+  async #connectionOptions(defaults: Partial<WireOptions>): Promise<WireOptions> {
     const { connection = {} } = await this.config();
     const { brokerUrl: serviceUrl } = this;
     if (serviceUrl === undefined)
@@ -153,13 +173,11 @@ export class Cli {
     if (devUrl !== undefined && !isDev && this.#options.url === undefined)
       this.out.printToStderr(`Using PULSAR_URL (${serviceUrl}). To use "pulsework dev" instead, pass --url ${devUrl}`);
     const options = { ...defaults, ...withoutUndefined(connection), serviceUrl };
-    const { wireFromEnv } = await import('../transports/wire/wire-from-env.js');
+    const { wireOptionsFromEnv } = await import('../transports/wire/wire-from-env.js');
     // The credentials and the admin address of a cluster do not apply to the development broker.
-    const transport = isDev
-      ? wireFromEnv({ ...options, authentication: undefined, tls: undefined, adminUrl: undefined }, {})
-      : wireFromEnv(options, this.host.env);
-    this.addCleanup(() => transport.close());
-    return transport;
+    return isDev
+      ? wireOptionsFromEnv({ ...options, authentication: undefined, tls: undefined, adminUrl: undefined }, {})
+      : wireOptionsFromEnv(options, this.host.env);
   }
 
   /** Whether a person can see and answer an optional question. */

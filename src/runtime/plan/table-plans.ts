@@ -33,9 +33,20 @@ export function checkTables(
     }
 }
 
-export function checkTransportHasReaders(feature: string, transport: ReaderSupport, check: OptionChecker): void {
-  if (transport.reader === undefined)
-    check.problem(`${feature} needs wire() or embedded(), because the ${transport.name} transport has no readers`);
+const REMEDY_BY_READER_FEATURE = {
+  '"status"': 'in the config, change "status: true" to "status: false"',
+  '"tables"': 'remove the line "tables"',
+  'type "broadcast"': 'remove the handler',
+} as const;
+
+export function checkTransportHasReaders(
+  feature: keyof typeof REMEDY_BY_READER_FEATURE,
+  transport: ReaderSupport,
+  check: OptionChecker,
+): void {
+  if (transport.reader !== undefined) return;
+  const problem = `${feature} needs wire() or embedded(), because the ${transport.name} transport has no readers`;
+  check.problem(`${problem}; ${REMEDY_BY_READER_FEATURE[feature]}, or use the built-in client`);
 }
 
 /** The tables must have passed `checkTables`. */

@@ -30,6 +30,11 @@ export function wireFromEnv(
   overrides: { readonly [K in keyof WireOptions]?: WireOptions[K] | undefined } = {},
   env?: Readonly<Record<string, string | undefined>>,
 ): WireTransport {
+  return wire(wireOptionsFromEnv(overrides, env));
+}
+
+/** The options that `wireFromEnv` passes to `wire`. @throws ConfigurationError */
+export function wireOptionsFromEnv(...[overrides = {}, env]: Parameters<typeof wireFromEnv>): WireOptions {
   const variable: EnvReader = (name) => {
     const value = (env === undefined ? systemEnvironment.getVariable(name) : env[name])?.trim();
     return value === '' ? undefined : value;
@@ -45,7 +50,7 @@ export function wireFromEnv(
   const authentication = overrides.authentication ?? readAuthentication(variable, check);
   check.throwIfAny();
   const addresses = { adminUrl: variable('PULSAR_ADMIN_URL'), listenerName: variable('PULSAR_LISTENER_NAME') };
-  return wire({ ...addresses, ...withoutUndefined(overrides), serviceUrl, tls, authentication });
+  return { ...addresses, ...withoutUndefined(overrides), serviceUrl, tls, authentication };
 }
 
 function readTlsOptions(variable: EnvReader, check: OptionChecker): TlsOptions | undefined {
