@@ -110,18 +110,17 @@ addonTest(
     });
 
     const first = startWorker();
-    await first.prints('runtime started');
+    await first.prints('workflows started');
     await pulsework(project, 'publish', 'orders', '--data', '{"id":"A-1","cents":4200,"currency":"USD"}');
     await first.prints('shipped A-1');
     const { code, output } = await first.stop();
-    console.log(output);
     expect(output).toContain('"transport":"pulsar"');
     expect(output).not.toContain('is not ordered');
 
     const codes = [code];
     while (codes.length < SHUTDOWN_COUNT) {
       const worker = startWorker();
-      await worker.prints('runtime started');
+      await worker.prints('workflows started');
       codes.push((await worker.stop()).code);
     }
     expect(codes).toEqual(Array.from({ length: SHUTDOWN_COUNT }, () => 0));
