@@ -3,6 +3,7 @@ import { ConfigurationError, describeValue } from '../core/base/errors.js';
 import type { HandlerClass, HandlerDefinition } from '../core/handler/handler-definition.js';
 import { checkOptions, option, type OptionTable } from '../core/base/option-table.js';
 import { OptionChecker } from '../core/base/options.js';
+import type { ErrorRule } from '../core/outcome/outcome.js';
 import { checkRedeliveryPolicy, type RedeliveryPolicyOptions } from '../core/outcome/redelivery-policy.js';
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../core/message/topic-name.js';
 import type { AttemptStore } from '../ports/attempt-store.js';
@@ -11,6 +12,7 @@ import type { TransportOptionSupport } from './base/client-options.js';
 import type { HandlerExplanation } from './explain/explanation-types.js';
 import { explainHandler, type PlannedHandlers } from './explain/explanation.js';
 import { formatExplanation } from './explain/explanation-text.js';
+import { HANDLER_OPTIONS } from './plan/handler-options.js';
 import { createTopicNameResolver } from './plan/handler-plan.js';
 import { internalsOf, type Runtime } from './runtime.js';
 import { planHandlers, type HandlerPlanningContext } from './plan/start-checks.js';
@@ -22,6 +24,8 @@ export interface ExplainOptions {
   readonly topics?: ((name: string) => string) | undefined;
   /** As for `Runtime.start`. @default exponential 1 s to 10 min, 10 deliveries */
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
+  /** As for `Runtime.start`. @default [] */
+  readonly onError?: readonly ErrorRule[] | undefined;
   /** As for `Runtime.start`. With a store, crashes count as attempts. The store is not opened. @default none */
   readonly attemptStore?: AttemptStore | undefined;
 }
@@ -88,6 +92,7 @@ function planHandlersToExplain(handlers: unknown, options: ExplainOptions): Plan
     fullName: createTopicNameResolver(topics, namespace),
     namespace,
     redelivery,
+    onError: options.onError,
     transport: ALL_CAPABILITIES_TRANSPORT,
     consumerName: (handler) => handler,
     hasResolver: true, // no instance is made
@@ -103,6 +108,7 @@ const EXPLAIN_OPTIONS = {
   }),
   topics: option.function(),
   redelivery: option.custom((check, _, value) => checkRedeliveryPolicy(value, check)),
+  onError: HANDLER_OPTIONS.onError,
   attemptStore: option.checkedSeparately(),
 } satisfies OptionTable<ExplainOptions>;
 

@@ -29,9 +29,9 @@ export function addExplainCommand(program: Command, cli: Cli): void {
       }
       const { workflows, tables: planned } = planApplication(config);
       const tables = planned.map(({ topic, table: { maxBytes } }) => ({ topic, maxBytes }));
-      const { namespace, topics, redelivery, attemptStore } = config;
+      const { namespace, topics, redelivery, onError, attemptStore } = config;
       const all = [...(config.handlers ?? []), ...new WorkflowHandlers(config.workflows).triggerHandlers];
-      const { handlers, text } = explain(all, { namespace, topics, redelivery, attemptStore });
+      const { handlers, text } = explain(all, { namespace, topics, redelivery, onError, attemptStore });
       const flows = workflows.map(
         ({ name, version, topic }) => `workflow ${name}, version ${version}: events on ${topic}`,
       );

@@ -40,9 +40,9 @@ export interface HandlerExplanation extends TopologyEntry {
   readonly transactionTimeoutMs: number | undefined;
   /** True if several messages can share a transaction, and otherwise omitted. */
   readonly groupsTransactions?: boolean | undefined;
-  /** Names of the error classes that have a rule in `onError`, in order. */
+  /** Names of the error classes that have a rule in `onError`: first the handler's, then the config's. */
   readonly errorRules: readonly string[];
-  /** Errors that indicate an outage if no `onError` rule matches. All other errors are retried. */
+  /** Errors that indicate an outage if no `onError` rule of the handler matches. They precede the config's rules. */
   readonly outageRules: readonly { readonly dependency: string; readonly errors: readonly string[] }[];
   /** Maximum number of attempts, including the first. */
   readonly maxDeliveries: number;

@@ -44,7 +44,7 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationSettings): H
     orderingPromise: describeOrderingGuarantee(plan),
     transactionTimeoutMs: plan.transactional?.timeoutMs,
     ...(plan.transactional?.group === true && { groupsTransactions: true }),
-    errorRules: plan.onError.map(({ errorClass }) => errorClass.name),
+    errorRules: [...plan.onError, ...plan.sharedErrorRules].map(({ errorClass }) => errorClass.name),
     outageRules: plan.outage.map(({ dependency, errors }) => ({ dependency, errors: errors.map(({ name }) => name) })),
     maxDeliveries: plan.policy.maxDeliveries,
     timeoutMs: plan.timeoutMs,

@@ -1,5 +1,5 @@
-// Converts a handler's result or error to an Outcome. Errors are matched against `onError`, then `outage`, and are
-// otherwise retried. An invalid outcome fails the run.
+// Converts a handler's result or error to an Outcome. Errors are matched against the handler's `onError`, then `outage`,
+// then the config's `onError`, and are otherwise retried. An invalid outcome fails the run.
 import { PulseworkError, catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
 import {
   dependencyDown,
@@ -7,6 +7,7 @@ import {
   outcomeProblem,
   retry,
   undecodableOutcome,
+  type ErrorRule,
   type Outcome,
 } from '../../core/outcome/outcome.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
@@ -14,10 +15,12 @@ import { findOutageCause } from '../base/publish-failure.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
 import { RoundedKeyError } from '../base/rounded-integers.js';
 
-export class OutcomeRules {
-  readonly #plan: Pick<HandlerPlan, 'name' | 'ordering' | 'onError' | 'outage'>;
+type RulesPlan = Pick<HandlerPlan, 'name' | 'ordering' | 'onError' | 'outage' | 'sharedErrorRules'>;
 
-  constructor(plan: Pick<HandlerPlan, 'name' | 'ordering' | 'onError' | 'outage'>) {
+export class OutcomeRules {
+  readonly #plan: RulesPlan;
+
+  constructor(plan: RulesPlan) {
     this.#plan = plan;
   }
 
@@ -40,17 +43,26 @@ export class OutcomeRules {
   /** The outcome of the first matching rule, if any. After a timeout, a matching `onError` rule gives no outcome. */
   matchErrorRule(error: Error, hasTimedOut = false): Outcome | undefined {
     try {
-      const rule = this.#plan.onError.find(({ errorClass }) => hasErrorClass(error, errorClass));
-      if (rule === undefined) return this.#matchOutageRule(error);
-      if (hasTimedOut) return undefined;
-      const outcome: unknown = rule.outcome(error as never);
-      if (this.#describeInvalidOutcome(outcome) === undefined) return outcome as Outcome;
-      catchIfPromise(outcome);
-      const message = `the onError rule for ${rule.errorClass.name} must return an outcome, got ${describeValue(outcome)}`;
-      return outcomeForFailedRule(message, error);
+      const matches = ({ errorClass }: ErrorRule): boolean => hasErrorClass(error, errorClass);
+      const own = this.#plan.onError.find(matches);
+      const outage = own === undefined ? this.#matchOutageRule(error) : undefined;
+      if (outage !== undefined) return outage;
+      const rule = own ?? this.#plan.sharedErrorRules.find(matches);
+      return rule === undefined || hasTimedOut ? undefined : this.#applyRule(rule, error);
     } catch (ruleError) {
       return outcomeForFailedRule(`an onError rule threw: ${toError(ruleError).message}`, error);
     }
+  }
+
+  #applyRule(rule: ErrorRule, error: Error): Outcome {
+    const outcome: unknown = rule.outcome(error as never);
+    const problem = this.#describeInvalidOutcome(outcome);
+    if (problem === undefined) return outcome as Outcome;
+    catchIfPromise(outcome);
+    const fault = isOutcome(outcome)
+      ? `is invalid for handler ${JSON.stringify(this.#plan.name)}${problem}`
+      : `must return an outcome, got ${describeValue(outcome)}`;
+    return outcomeForFailedRule(`the onError rule for ${rule.errorClass.name} ${fault}`, error);
   }
 
   #matchOutageRule(error: Error): Outcome | undefined {

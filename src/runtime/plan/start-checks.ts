@@ -70,8 +70,9 @@ export function planStart(
   const label = processLabel ?? `${environment.host}:${environment.processId}`;
   const consumerName = (handler: string): string => `${handler}@${label}-${suffix}`;
   const hasResolver = given.resolve !== undefined;
-  const { namespace, replicateSubscriptionState } = options;
-  const context = { fullName, namespace, redelivery, replicateSubscriptionState, transport, consumerName, hasResolver };
+  const { namespace, onError, replicateSubscriptionState } = options;
+  const defaults = { namespace, redelivery, onError, replicateSubscriptionState };
+  const context = { ...defaults, fullName, transport, consumerName, hasResolver };
   const planned = planHandlers(handlers, context);
   problems.push(...planned.problems);
   const otherHandlers = new Set(elsewhere.map(({ name }) => name));

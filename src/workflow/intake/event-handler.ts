@@ -30,7 +30,7 @@ export function createEventHandler(
   codec: WorkflowCodec | undefined,
 ): HandlerDefinition {
   const decodedEvents = new WeakSet<object>();
-  return defineHandler({
+  const definition = defineHandler({
     name: eventTopicName(name),
     source: eventTopicWithCodec(name, codec, (event) => decodedEvents.add(event)),
     subscription: EVENT_SUBSCRIPTION,
@@ -45,6 +45,7 @@ export function createEventHandler(
       return handle(name, delivery, deps(), { redact, hasCodec: codec !== undefined });
     },
   });
+  return { ...definition, readsWorkflowEvents: true };
 }
 
 /** A start needs an id, so that its redelivery cannot begin another run. */

@@ -168,6 +168,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'runtime.redelivery': [OBJECT],
   'runtime.redelivery.maxDeliveries': [3],
   'runtime.redelivery.backoff': backoff,
+  'runtime.onError': set(() => [on(BankError, (error) => retry(error, { backoff: fixedBackoff(5) }))]),
   'runtime.plugins': set(() => [marking('runtime')]),
   'runtime.logger': set(() => consoleLogger({ level: 'debug', write: () => {} })),
   'runtime.maxLogRepeats': [1],
