@@ -73,6 +73,12 @@ export interface WorkflowOptions<
   readonly idReuse?: IdReusePolicy | undefined;
   /** With `hold`, a step that has used up its attempts makes the workflow `stuck` until `resume`. @default 'fail' */
   readonly onStepExhausted?: 'fail' | 'hold' | undefined;
+  /**
+   * The `timeoutMs` of local steps and compensations that set neither `timeoutMs` nor `heartbeatTimeoutMs`. A compensation
+   * gets at least as long as its step. Changing this option needs no new version.
+   * @default none
+   */
+  readonly stepTimeoutMs?: number | undefined;
   /** Schema for the method's return value. @default unchecked */
   readonly result?: R | undefined;
   /** Payload schemas by signal name. Other signals are rejected. @default any name, unchecked */

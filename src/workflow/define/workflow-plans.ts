@@ -54,6 +54,7 @@ const WORKFLOW_OPTION_RULES = {
   graceMs: option.checkedSeparately(),
   onStepExhausted: option.oneOf(['fail', 'hold']),
   idReuse: option.oneOf(['never', 'after-failure', 'after-end']),
+  stepTimeoutMs: option.durationMs({ minMs: 1 }),
   result: option.satisfying(STANDARD_SCHEMA_DESCRIPTION, isSchema),
   signals: option.custom((check, name, value) => checkSchemas(name, value, check)),
   queries: option.custom((check, _, value) => checkQueries(value, check)),

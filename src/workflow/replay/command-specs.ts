@@ -20,6 +20,8 @@ export interface ResolvedStepPolicy {
   /** Set on a transactional step, and on its local compensation. */
   readonly effects?: EffectStore<object> | undefined;
   readonly timeoutMs: number | undefined;
+  /** Set on a compensation: how long its step may take, which is Infinity if only heartbeats limit the step. */
+  readonly minDefaultTimeoutMs?: number | undefined;
 }
 
 /** What a step of `flow.map` is for. The steps of one call share their `map`. */

@@ -13,12 +13,13 @@ import type {
 import type { CancellationScope } from './cancellation-scope.js';
 import type { ResolvedCompensation } from './command-specs.js';
 import type { JournalFormat } from './journal-format.js';
+import type { WorkflowOptions } from '../define/definition.js';
 import type { SettlingRule } from './settling-rule.js';
 
 /** What the commands of one run share. */
 export interface CommandContext extends Pick<JournalFormat, 'has'> {
   readonly record: { readonly seed: string };
-  readonly workflow: { readonly options: { readonly onStepExhausted?: 'fail' | 'hold' | undefined } };
+  readonly workflow: { readonly options: Pick<WorkflowOptions, 'onStepExhausted' | 'stepTimeoutMs'> };
   readonly settlingRule: SettlingRule;
   /** False once the run is ending. */
   readonly isMethodRunning: boolean;

@@ -22,8 +22,8 @@ export class Compensations {
 }
 
 export function toCompensationStepSpec(compensate: ResolvedCompensation, value: unknown): StepSpec {
-  const { policy, timeoutMs, heartbeatTimeoutMs, effects } = compensate;
-  const undo = { policy, timeoutMs, heartbeatTimeoutMs, effects, compensate: undefined };
+  const { policy, timeoutMs, heartbeatTimeoutMs, minDefaultTimeoutMs, effects } = compensate;
+  const undo = { policy, timeoutMs, heartbeatTimeoutMs, minDefaultTimeoutMs, effects, compensate: undefined };
   if ('remote' in compensate) return { ...undo, remote: compensate.remote(value as never) };
   return { ...undo, run: (context: RunningStep) => compensate.run(deepCopyData(value) as never, context) };
 }

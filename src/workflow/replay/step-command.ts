@@ -66,6 +66,7 @@ function createCheckedStepSpec(name: string, work: StepArgument, options: StepOp
   check.throwIfAny();
   const input = typeof work === 'function' ? undefined : deepCopyData(work.input);
   const done = typeof work === 'function' ? { run: work } : { remote: createRemoteStepSpec(work, () => input) };
+  const minDefaultTimeoutMs = options.timeoutMs ?? (options.heartbeatTimeoutMs === undefined ? undefined : Infinity);
   return {
     ...done,
     rerunsOnCancel: options.onCancel === 'rerun' || options.onCancel === 'finish',
@@ -73,7 +74,8 @@ function createCheckedStepSpec(name: string, work: StepArgument, options: StepOp
     onExhausted: options.onExhausted,
     ...resolveStepPolicy(options),
     effects,
-    compensate: compensate === undefined ? undefined : resolveCompensation(compensate, effects),
+    compensate:
+      compensate === undefined ? undefined : { ...resolveCompensation(compensate, effects), minDefaultTimeoutMs },
   };
 }
 

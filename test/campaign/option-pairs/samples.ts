@@ -212,6 +212,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'workflow.idReuse': ['after-failure', 'after-end'],
   'workflow.patches': [{ current: ['insured'], retired: ['tracked'] }],
   'workflow.onStepExhausted': ['hold'],
+  'workflow.stepTimeoutMs': [minutes(5)],
   'workflow.limits': [OBJECT],
   'workflow.limits.concurrency': [1],
   'workflow.limits.rate': [{ limit: 1, perMs: 20 }],

@@ -71,7 +71,7 @@ export class StepCommand extends Command {
   constructor(at: number, name: string, work: StepWork, context: CommandContext) {
     super(at, name, context);
     this.kind = work.command;
-    this.step = work.step;
+    this.step = withDefaultTimeout(work.step, context.workflow.options.stepTimeoutMs);
     this.#work = work;
   }
 
@@ -257,6 +257,14 @@ export class StepCommand extends Command {
     const spread = new SeededRandomValues(`${this.context.record.seed}/${this.at}`).next(this.#attempts) / 2 ** 32;
     return Math.ceil((Math.min(MAX_CRASH_BACKOFF_MS, seconds(1) * 2 ** interruptions) * (1 + spread)) / 2);
   }
+}
+
+/** A remote step gets no default, because its timeout also covers the time in a backlog. */
+function withDefaultTimeout(step: StepSpec, defaultMs: number | undefined): StepSpec {
+  if (defaultMs === undefined || step.remote !== undefined) return step;
+  if (step.timeoutMs !== undefined || step.heartbeatTimeoutMs !== undefined) return step;
+  const timeoutMs = Math.max(defaultMs, step.minDefaultTimeoutMs ?? 0);
+  return timeoutMs === Infinity ? step : { ...step, timeoutMs };
 }
 
 export function isStep(command: Command | undefined): command is StepCommand {
