@@ -21,7 +21,7 @@ interface Injection {
 
 /** Receives each plan before it is resolved. Returns the tokens whose request-scoped instances must be reported. */
 type PlanListener = (roots: readonly PlannedBinding[]) => ReadonlySet<unknown>;
-type InstanceListener = (instance: unknown) => void;
+type InstanceListener = (instance: unknown, token: unknown) => void;
 
 interface Binding {
   readonly id: number;
@@ -126,16 +126,17 @@ export function observeResolutions(
 }
 
 function observeWithPlugin(container: InversifyV7Container, onPlan: PlanListener, onInstance: InstanceListener): void {
-  const activated = (_: unknown, instance: unknown): unknown => {
-    onInstance(instance);
-    return instance;
-  };
+  const observe = (token: unknown): void =>
+    container.onActivation(token, (_, instance) => {
+      onInstance(instance, token);
+      return instance;
+    });
   container.register(
     class {
       readonly [INVERSIFY_PLUGIN_SYMBOL] = true;
       load(api: PluginApi): void {
         api.onPlan((_, { tree }) => {
-          for (const token of onPlan(plannedBindingsOfService(tree.root))) container.onActivation(token, activated);
+          for (const token of onPlan(plannedBindingsOfService(tree.root))) observe(token);
         });
       }
     },
@@ -185,9 +186,11 @@ function observeWithMiddleware(
       const wanted = onPlan(plannedBindingsOfRequest(rootRequest, tokens));
       report = () => {
         for (const [id, instance] of rootRequest.requestScope) {
-          if (!wanted.has(tokens.get(id))) continue;
-          if (isThenable(instance)) instance.then(onInstance, () => undefined);
-          else onInstance(instance);
+          const token = tokens.get(id);
+          if (!wanted.has(token)) continue;
+          const reportInstance = (value: unknown): void => onInstance(value, token);
+          if (isThenable(instance)) instance.then(reportInstance, () => undefined);
+          else reportInstance(instance);
         }
       };
       return context;

@@ -23,6 +23,11 @@ import {
 /** The token of the current `Delivery`, or of the array of deliveries in a batch handler. */
 export const DELIVERY: unique symbol = Symbol.for('pulsework.delivery');
 
+interface ScopedService {
+  readonly token: unknown;
+  readonly service: unknown;
+}
+
 /** Marks inversify's binding and decorator errors, as opposed to errors thrown by constructors. */
 const INVERSIFY_ERROR_SYMBOL = Symbol.for('@inversifyjs/core/InversifyCoreError');
 
@@ -49,6 +54,19 @@ export function inversifyResolver(container: Container): HandlerResolver {
   const instances = new Map<ResolvableClass, Promise<object>>();
   const workflowContainers = new Map<ResolvableClass, Promise<Container>>();
   const references = new Map<ResolvableClass, object>();
+  const scopedServices = new Map<ResolvableClass, ScopedService[]>();
+  /** Only the first instance of a workflow class is observed, because observing slows a resolution. */
+  const observedOnce = (workflowClass: ResolvableClass, parent: Container): Container => {
+    if (scopedServices.has(workflowClass)) return parent;
+    const services: ScopedService[] = [];
+    scopedServices.set(workflowClass, services);
+    const observed = createChildContainer(parent);
+    observeResolutions(observed, disposableTokens, (service, token) => {
+      // A factory may keep this container, and create services for as long as the worker runs.
+      if (!services.some((known) => known.token === token)) services.push({ token, service });
+    });
+    return observed;
+  };
   return {
     async reference(referenceClass) {
       const isBound =
@@ -66,7 +84,7 @@ export function inversifyResolver(container: Container): HandlerResolver {
       if (isWorkflowClass(handlerClass)) {
         const own = workflowContainers.get(handlerClass) ?? containerForWorkflow(handlerClass, child);
         workflowContainers.set(handlerClass, own);
-        return own.then((each) => resolveInstance(handlerClass, each));
+        return own.then((each) => resolveInstance(handlerClass, observedOnce(handlerClass, each)));
       }
       const instance = instances.get(handlerClass) ?? resolveInstance(handlerClass, child);
       instances.set(handlerClass, instance);
@@ -78,10 +96,12 @@ export function inversifyResolver(container: Container): HandlerResolver {
     },
     createSingletons: async (handlerClass) => createSingletons(await planDependencyTree(handlerClass, child), child),
     resolveScoped: (handlerClass, scope) => resolveMessageScopedInstance(handlerClass, scope, child),
+    scopedServicesOf: (workflowClass) => scopedServices.get(workflowClass) ?? [],
     async close() {
       const handlerClasses = [...instances.keys()].filter((token) => child.isCurrentBound(token));
       instances.clear();
       workflowContainers.clear();
+      scopedServices.clear();
       for (const [token, reference] of references) defaultReferenceOf(container, token).unfollow(reference);
       await unbindEach(child, handlerClasses);
       await unbindAll(child);
@@ -164,6 +184,11 @@ async function resolveInstance(handlerClass: ResolvableClass, child: Container):
     }
     return await child.getAsync(handlerClass);
   } catch (error) {
+    // Binding DELIVERY in order to throw would break the services that inject it as optional.
+    if (isWorkflowClass(handlerClass) && firstLine(error).includes(String(DELIVERY)))
+      throw new ConfigurationError([
+        `workflow class ${handlerClass.name}: it or one of its services injects DELIVERY, but workflows have no delivery; pass the value in the workflow's input, or restore it in a plugin's aroundStep`,
+      ]);
     if (typeof error === 'object' && error !== null && INVERSIFY_ERROR_SYMBOL in error)
       throw bindingError(handlerClass, error);
     const message = `handler class ${handlerClass.name} could not be created: ${firstLine(error)}`;

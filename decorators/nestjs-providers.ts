@@ -12,8 +12,14 @@ interface Provider {
   readonly moduleRef: ModuleRef;
 }
 
+interface ScopedService {
+  readonly token: unknown;
+  readonly service: unknown;
+}
+
 export class NestProviders {
   readonly #providerByClass = new Map<ResolvableClass, Provider>();
+  readonly #firstContextByWorkflow = new Map<ResolvableClass, ContextId>();
 
   constructor(modules: ModulesContainer) {
     for (const host of modules.values()) {
@@ -45,6 +51,7 @@ export class NestProviders {
         pick(handlerClass).resolveScoped?.(handlerClass, scope) ?? fallback.resolve(handlerClass),
       isScoped: (handlerClass, declared) => pick(handlerClass).isScoped?.(handlerClass, declared) ?? false,
       createSingletons: async (handlerClass) => pick(handlerClass).createSingletons?.(handlerClass),
+      scopedServicesOf: (workflowClass) => pick(workflowClass).scopedServicesOf?.(workflowClass) ?? [],
       reference: (referenceClass) => fallback.reference?.(referenceClass),
       close: () => fallback.close?.(),
     };
@@ -60,7 +67,7 @@ export class NestProviders {
   }
 
   resolve(handlerClass: ResolvableClass): Promise<object> {
-    if (isWorkflowClass(handlerClass)) return this.#createInstance(handlerClass, ContextIdFactory.create());
+    if (isWorkflowClass(handlerClass)) return this.#createWorkflow(handlerClass);
     const { wrapper, moduleRef } = this.#providerOf(handlerClass);
     return moduleRef.resolve(wrapper.token);
   }
@@ -72,11 +79,19 @@ export class NestProviders {
     try {
       return await this.#createInstance(handlerClass, contextId);
     } finally {
-      for (const each of requestScopedProviders(wrapper, new Set())) {
-        const { isResolved, instance } = each.getInstanceByContextId(contextId);
-        if (isResolved === true) scope.use(instance);
-      }
+      for (const { service } of servicesInContext(wrapper, contextId)) scope.use(service);
     }
+  }
+
+  scopedServicesOf(workflowClass: ResolvableClass): readonly ScopedService[] {
+    const contextId = this.#firstContextByWorkflow.get(workflowClass);
+    return contextId === undefined ? [] : servicesInContext(this.#providerOf(workflowClass).wrapper, contextId);
+  }
+
+  #createWorkflow(workflowClass: ResolvableClass): Promise<object> {
+    const contextId = ContextIdFactory.create();
+    if (!this.#firstContextByWorkflow.has(workflowClass)) this.#firstContextByWorkflow.set(workflowClass, contextId);
+    return this.#createInstance(workflowClass, contextId);
   }
 
   /** Creates a new instance, even of a class that Nest treats as a singleton. */
@@ -101,6 +116,13 @@ function decoratedClassOf(wrapper: ProviderWrapper): ResolvableClass | undefined
   return candidates.find(
     (each): each is ResolvableClass => typeof each === 'function' && (isDecorated(each) || isWorkflowClass(each)),
   );
+}
+
+function servicesInContext(root: ProviderWrapper, contextId: ContextId): ScopedService[] {
+  return requestScopedProviders(root, new Set()).flatMap((each) => {
+    const host = each.getInstanceByContextId(contextId);
+    return host.isResolved === true ? { token: each.token, service: host.instance } : [];
+  });
 }
 
 /** The request-scoped providers in a dependency tree, dependencies first. */

@@ -129,7 +129,7 @@ function checkProcessAndDefinitions(
   { warnings, workflows }: InstantiatedWorkflows,
   { options, globalGuard }: ExtensionContext,
 ): void {
-  for (const { message, workflow } of warnings) options.logger.warn(message, { workflow });
+  for (const { message, ...fields } of warnings) options.logger.warn(message, fields);
   const reason = workflows.length === 0 ? undefined : globalGuard.findPromiseTrackingProblem();
   if (reason !== undefined) options.logger.warn(MISTAKE_WARNINGS.untrackedPromises, { reason });
 }

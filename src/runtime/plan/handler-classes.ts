@@ -20,7 +20,7 @@ import { isTopic } from '../../core/message/topic.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Plugin } from '../../ports/plugin.js';
 import { startFailedError } from '../base/lifecycle.js';
-import { RunScope, type MessageScope } from './message-scope.js';
+import { RunScope, type MessageScope, type ScopedService } from './message-scope.js';
 import { looksMinified, withStableIdempotencyScope } from './minified-classes.js';
 import { isRoute } from './routes.js';
 import { singletonGate } from './singleton-gate.js';
@@ -48,6 +48,8 @@ export type HandlerResolver =
       isScoped?(handlerClass: ResolvableClass, declared: boolean): boolean | Promise<boolean>;
       /** Creates the shared services of a message-scoped class. Called again after a failure. @internal */
       createSingletons?(handlerClass: ResolvableClass): Promise<void>;
+      /** Returns the request-scoped services that the first instance of a workflow class received. @internal */
+      scopedServicesOf?(workflowClass: ResolvableClass): readonly ScopedService[];
       /** Returns the `RuntimeRef` or `WorkflowsRef` that it injects, so that an application started from a config sets it. */
       reference?(referenceClass: new () => object): object | undefined | Promise<object | undefined>;
       /** Called once, after the handlers and workflows have stopped. The runtime can still publish. */
@@ -75,6 +77,7 @@ export interface Resolver {
   resolveScoped(handlerClass: HandlerClass, scope: MessageScope): object | Promise<object>;
   isScoped(handlerClass: HandlerClass, declared: boolean): Promise<boolean>;
   createSingletons(handlerClass: HandlerClass): Promise<void> | undefined;
+  scopedServicesOf(workflowClass: HandlerClass): readonly ScopedService[];
   close(): Promise<void>;
 }
 
@@ -157,6 +160,7 @@ export function normalizeResolver(given: HandlerResolver = (handlerClass) => new
     isScoped: async (handlerClass: ResolvableClass, declared) =>
       (await resolver.isScoped?.(handlerClass, declared)) === true || declared,
     createSingletons: (handlerClass: ResolvableClass) => resolver.createSingletons?.(handlerClass),
+    scopedServicesOf: (workflowClass: ResolvableClass) => resolver.scopedServicesOf?.(workflowClass) ?? [],
     close: async () => resolver.close?.(),
   };
 }

@@ -16,6 +16,17 @@ export interface MessageScope {
   use<T>(service: T): T;
 }
 
+/** A request-scoped service, with the token that it is injected by. */
+export interface ScopedService {
+  readonly token: unknown;
+  readonly service: unknown;
+}
+
+export function disposerOf(service: unknown): (() => unknown) | undefined {
+  const disposable = service as Partial<AsyncDisposable & Disposable> | undefined;
+  return disposable?.[Symbol.asyncDispose] ?? disposable?.[Symbol.dispose];
+}
+
 export class RunScope implements MessageScope {
   readonly batch: readonly Delivery[] | undefined;
   readonly #handlerArgument: unknown;
@@ -42,10 +53,9 @@ export class RunScope implements MessageScope {
   async dispose(logger: Logger): Promise<void> {
     const services = [...(this.#servicesToDispose ?? [])];
     this.#servicesToDispose = undefined;
-    for (const service of services.reverse() as (Partial<AsyncDisposable & Disposable> | undefined)[]) {
+    for (const service of services.reverse()) {
       try {
-        const dispose: (() => unknown) | undefined = service?.[Symbol.asyncDispose] ?? service?.[Symbol.dispose];
-        await dispose?.call(service);
+        await disposerOf(service)?.call(service);
       } catch (error) {
         const { handler, originId: messageId } = this.batch?.[0] ?? this.delivery;
         logger.error('disposing a message-scoped service failed', { handler, messageId, error: toError(error) });

@@ -26,6 +26,7 @@ import { checkGracePeriod } from './grace-period.js';
 import { checkLimits } from './limit-options.js';
 import { checkTriggers } from './triggers.js';
 import type { RefCountedResolver } from '../../runtime/extension.js';
+import { disposerOf } from '../../runtime/plan/message-scope.js';
 
 /** A definition whose class is not instantiated yet. */
 export interface UninstantiatedWorkflow {
@@ -53,8 +54,8 @@ const WORKFLOW_OPTION_RULES = {
   timeoutMs: option.custom((check, name, value) => check.durationMs(name, value, { minMs: 1 })),
   graceMs: option.checkedSeparately(),
   onStepExhausted: option.oneOf(['fail', 'hold']),
-  idReuse: option.oneOf(['never', 'after-failure', 'after-end']),
   stepTimeoutMs: option.durationMs({ minMs: 1 }),
+  idReuse: option.oneOf(['never', 'after-failure', 'after-end']),
   result: option.satisfying(STANDARD_SCHEMA_DESCRIPTION, isSchema),
   signals: option.custom((check, name, value) => checkSchemas(name, value, check)),
   queries: option.custom((check, _, value) => checkQueries(value, check)),
@@ -208,7 +209,11 @@ export function checkSchema(name: string, schema: unknown, check: OptionChecker)
 export interface InstantiatedWorkflows {
   readonly workflows: readonly RunnableWorkflow[];
   /** For the worker to log at startup. */
-  readonly warnings: readonly { readonly message: string; readonly workflow: string }[];
+  readonly warnings: readonly {
+    readonly message: string;
+    readonly workflow: string;
+    readonly services?: readonly string[];
+  }[];
   close(): Promise<void>;
 }
 
@@ -233,9 +238,28 @@ export async function instantiateWorkflows(
       ]);
     if (isShared) warnings.push({ message: MISTAKE_WARNINGS.sharedInstance, workflow: name });
     if (hasStraySubscribe(workflowClass)) warnings.push({ message: MISTAKE_WARNINGS.straySubscribe, workflow: name });
+    const services = disposableServicesOf(workflowClass, resolver);
+    if (services.length > 0) warnings.push({ message: MISTAKE_WARNINGS.undisposedServices, workflow: name, services });
     workflows.push({ name, options, method: async () => resolveRunMethod(await resolve(), methods) });
   }
   return { workflows, warnings, close: () => resolver.close() };
+}
+
+/** The worker cannot dispose these, because a step may still use them after its execution has ended. */
+function disposableServicesOf(workflowClass: WorkflowClass, resolver: RefCountedResolver): string[] {
+  return resolver
+    .scopedServicesOf(workflowClass)
+    .filter(({ token, service }) => token !== workflowClass && isDisposable(service))
+    .map(({ token }) => (typeof token === 'function' ? token.name : String(token)));
+}
+
+function isDisposable(service: unknown): boolean {
+  try {
+    return disposerOf(service) !== undefined;
+  } catch {
+    // A proxy may reject unknown members, which must not fail the start.
+    return false;
+  }
 }
 
 interface WorkflowInstance {
