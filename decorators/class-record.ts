@@ -13,7 +13,10 @@ export function recordDefaults(
   defaults: HandlerClassDefinition['defaults'],
   metadata: object | undefined,
 ): void {
-  const standard = recordOf(metadata ?? null).methods;
+  // `Handler(options)(Class)` passes no metadata, although standard decorators may have left the methods only there.
+  const isUnrecorded = !Object.hasOwn(handlerClass, HANDLER_CLASS) && Object.hasOwn(handlerClass, METADATA_SYMBOL);
+  const own = isUnrecorded ? (Reflect.get(handlerClass, METADATA_SYMBOL) as object | null) : null;
+  const standard = recordOf(metadata ?? own).methods;
   const others = recordOf(handlerClass).methods.filter(
     (known) => !standard.some(({ method }) => method === known.method),
   );
