@@ -8,6 +8,9 @@ export interface BlobStore {
   get(key: string, signal: AbortSignal): Promise<Uint8Array>;
 }
 
+/** A `BlobStore` throws this if it cannot be reached, but not for a missing blob. */
+export class BlobStoreDown extends Error {}
+
 // The reference is the payload. A property would be wrong once a handler forwards it or an operator edits a dead letter.
 const REFERENCE = /^\{"\$claimCheck":"([0-9a-f]{64})"\}$/;
 const MAX_REFERENCE_BYTES = 100;

@@ -1,26 +1,27 @@
-// Three plugins in one runtime: a claim check, an error reporter and tenant context.
+// A service on the company's package. Elsewhere it would import `@acme/platform` instead of `./platform.js`.
 import assert from 'node:assert';
 import { EventEmitter, once } from 'node:events';
-import { consoleLogger, fixedBackoff, success, topic, type Delivery, type Outcome } from 'pulsework';
+import { Container, inject } from 'inversify';
+import { consoleLogger, success, topic, type Delivery, type Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
-import { defineConfig, startApplication } from 'pulsework/operations';
+import { startApplication } from 'pulsework/operations';
 import { Workflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 import { startFailed, topics, transport } from '../broker.js';
-import { claimCheck } from './claim-check.js';
-import { errorReporter } from './error-reporter.js';
+import { RequiresTenant, Tenant, currentTenant, withPlatform, withTenant } from './platform.js';
 import { MemoryBlobStore } from './memory-blob-store.js';
-import { RequiresTenant, currentTenant, tenantContext, withTenant } from './tenant-context.js';
 
 const scans = topic('scans', { payload: z.object({ image: z.string() }) });
 const progress = new EventEmitter();
 
-@Handler({ subscription: 'archive', redelivery: { backoff: fixedBackoff(50) } })
+@Handler({ subscription: 'archive' })
 class Archive {
+  constructor(@inject(Tenant) private readonly tenant: Tenant) {}
+
   @RequiresTenant()
   @Subscribe(scans)
   store({ payload, attempt }: Delivery<{ image: string }>): Outcome {
-    progress.emit('line', `archived ${payload.image.length} bytes for ${currentTenant()} on attempt ${attempt}`);
+    progress.emit('line', `archived ${payload.image.length} bytes for ${this.tenant.id} on attempt ${attempt}`);
     return success();
   }
 }
@@ -34,15 +35,16 @@ class Invoice {
 }
 
 const blobs = new MemoryBlobStore();
-const reporter = errorReporter(async ({ message }, tags) => {
-  progress.emit('line', `reported ${JSON.stringify(tags)}: ${message}`);
-});
-const config = defineConfig({
+const service = {
   topics,
   handlers: [Archive],
   workflows: { store: memoryWorkflowStore(), definitions: [Invoice] },
-  plugins: [tenantContext(), claimCheck(blobs), reporter],
   logger: consoleLogger({ level: 'silent' }),
+};
+const config = withPlatform(service, {
+  container: new Container(),
+  blobs,
+  sendError: async ({ message }, tags) => void progress.emit('line', `reported ${JSON.stringify(tags)}: ${message}`),
 });
 const { runtime, workflows } = await startApplication(config, transport).catch(startFailed);
 assert(workflows);

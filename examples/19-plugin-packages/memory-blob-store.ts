@@ -1,5 +1,5 @@
 // A blob store for the example and its tests.
-import type { BlobStore } from './claim-check.js';
+import { BlobStoreDown, type BlobStore } from './claim-check.js';
 
 export class MemoryBlobStore implements BlobStore {
   readonly blobs = new Map<string, Uint8Array>();
@@ -15,6 +15,6 @@ export class MemoryBlobStore implements BlobStore {
     if (bytes === undefined) throw new Error(`blob ${key} does not exist`);
     if (this.failingReads === 0) return bytes;
     this.failingReads -= 1;
-    throw new Error('the blob store answered 503');
+    throw new BlobStoreDown('the blob store answered 503');
   }
 }
