@@ -30,16 +30,18 @@ export function endQuotes(
 }
 
 /** @param hasKills a killed worker may have given an answer that it never stored */
-export function checkQuotes(quotes: readonly EndedQuote[], hasKills: boolean): string[] {
+export function checkQuotes(quotes: readonly EndedQuote[], hasKills: boolean, releaseSkipsPatches: boolean): string[] {
   const violations = quotes.flatMap(
     ({ order, wasPausedByRelease, wasSkippedByRelease, hasLivePatch, hasLatePatch }) => [
       ...(hasLatePatch ? [`quote ${order} took a patch that it had passed`] : []),
       ...(hasLivePatch && wasSkippedByRelease && !hasKills ? [`quote ${order} changed its answer`] : []),
-      ...(!hasLivePatch && !wasPausedByRelease && !wasSkippedByRelease ? [`quote ${order} skipped a live patch`] : []),
+      ...(!hasLivePatch && !(releaseSkipsPatches && (wasPausedByRelease || wasSkippedByRelease))
+        ? [`quote ${order} skipped a live patch`]
+        : []),
     ],
   );
   if (!quotes.some(({ hasLivePatch }) => hasLivePatch)) violations.push('no quote has taken the live patch');
-  if (!quotes.some((quote) => !quote.wasPausedByRelease && quote.wasSkippedByRelease))
+  if (releaseSkipsPatches && !quotes.some((quote) => !quote.wasPausedByRelease && quote.wasSkippedByRelease))
     violations.push('the release has resumed no quote that the checkout had paused');
   return violations;
 }

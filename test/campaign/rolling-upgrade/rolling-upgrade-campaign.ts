@@ -14,6 +14,7 @@ import { runUpgrade } from './upgrade-run.js';
 
 /** The first is the default. */
 const RELEASE_BY_VERSION: Readonly<Record<string, Release>> = {
+  '1.5.0': '5931a704',
   '1.4.0': '58a041da',
   '1.3.0': 'ec2c1536',
   '1.2.0': '506a99dd',
@@ -24,7 +25,7 @@ const {
   PULSAR_ADMIN_URL: givenAdminUrl = '',
   POSTGRES_URL: givenPostgresUrl = '',
 } = process.env;
-const totals = { orders: 0, inFlight: 0, waiting: 0 };
+const totals = { orders: 0, inFlight: 0, waiting: 0, fanOuts: 0, outboxMessages: 0 };
 const allDeposits: Deposit[] = [];
 const allQuotes: EndedQuote[] = [];
 let postgres: PostgresServer | undefined;
@@ -59,22 +60,27 @@ export const rollingUpgradeCampaign: Campaign = {
       hasDelivery: from !== '1.1.0',
       hasDeposits: from !== '1.1.0' && from !== '1.2.0',
       hasQuotes: !['1.1.0', '1.2.0', '1.3.0'].includes(from),
+      releaseSkipsPatches: from === '1.4.0',
+      hasLoad: !['1.1.0', '1.2.0', '1.3.0', '1.4.0'].includes(from),
     };
     await new PulsarAdmin(pulsar?.adminUrl ?? givenAdminUrl).createNamespace(place.namespace);
-    const { orders, inFlight, deposits, waiting, quotes, violations } = await withReleasedBundle(
+    const { orders, inFlight, load, deposits, waiting, quotes, violations } = await withReleasedBundle(
       RELEASE_BY_VERSION[from]!,
       (url) => runUpgrade(seed, place, url),
     );
     totals.orders += orders;
     totals.inFlight += inFlight;
     totals.waiting += waiting;
+    totals.fanOuts += load.fanOuts;
+    totals.outboxMessages += load.outboxMessages;
     allDeposits.push(...deposits);
     allQuotes.push(...quotes);
     return violations;
   },
   summary() {
     const count = (which: (deposit: Deposit) => boolean) => allDeposits.filter(which).length;
-    const orders = `${totals.orders} orders, ${totals.inFlight} workflows in flight when the rollback ended`;
+    const load = totals.fanOuts === 0 ? '' : `${totals.fanOuts} fan-outs, ${totals.outboxMessages} outbox messages, `;
+    const orders = `${totals.orders} orders, ${load}${totals.inFlight} workflows in flight when the rollback ended`;
     if (allDeposits.length === 0) return orders;
     const remote = [
       `${count(({ hasReceipt }) => hasReceipt)} with a receipt`,
@@ -86,7 +92,7 @@ export const rollingUpgradeCampaign: Campaign = {
     if (allQuotes.length === 0) return deposits;
     const patched = allQuotes.filter(({ hasLivePatch }) => hasLivePatch).length;
     const mixed = allQuotes.filter((quote) => !quote.wasPausedByRelease && quote.wasSkippedByRelease).length;
-    return `${deposits}; ${allQuotes.length} paused runs: ${patched} took the live patch, ${mixed} were paused by the checkout and resumed by the release`;
+    return `${deposits}; ${allQuotes.length} paused runs: ${patched} took the live patch, ${mixed} were paused by the checkout and had it skipped by the release`;
   },
   async tearDown() {
     await postgres?.stop();

@@ -2,15 +2,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
 import { z } from 'zod';
-import { Runtime, consoleLogger, minutes, systemClock, topic } from '../../../src/index.js';
+import { Runtime, consoleLogger, defineHandler, minutes, success, systemClock, topic } from '../../../src/index.js';
 import { postgresWorkflowStore } from '../../../src/postgres.js';
 import { wire } from '../../../src/wire.js';
 import { WorkflowClient, workflowContract } from '../../../src/workflow.js';
 import { scattered } from '../../support/seeded.js';
 import { ServiceProcess } from '../kill/service-process.js';
+import { ENTRY, ENTRY_TOPIC, OutboxCheck } from './busy-outbox.js';
 import { checkDeposits, readDeposits, type Deposit } from './check-deposits.js';
 import { checkEffects, type Effect, type Expectation } from './check-effects.js';
 import { checkQuotes, endQuotes, findPausedQuotes, type EndedQuote } from './check-quotes.js';
+import { FAN_OUT_TOPIC, FanOutCheck, STARTED_TOPIC, hasFanOut } from './fan-outs.js';
 import { REJECTION, fateOf, type Place } from './workload.js';
 
 const PROGRAM = 'test/campaign/rolling-upgrade/worker-program.ts';
@@ -23,10 +25,12 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
   const random = scattered(seed);
   const killed = seed % 2 === 0 ? seed % WORKERS.length : undefined;
   const pool = new pg.Pool({ connectionString: place.postgresUrl });
+  const fanOuts = new FanOutCheck(pool, place.name);
+  const outbox = new OutboxCheck(pool, place.name);
   const runtime = await Runtime.start({
     transport: wire({ serviceUrl: place.pulsarUrl }),
     namespace: place.namespace,
-    handlers: [],
+    handlers: place.hasLoad ? defineObservers(fanOuts, outbox) : [],
     logger: consoleLogger({ level: 'error' }),
   });
   const publish = (topicName: string, order: number) => runtime.publisher(topic<number>(topicName)).publish(order);
@@ -42,6 +46,7 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     for (let i = 0; i < count; i++) {
       const order = orders.push(orders.length + 1);
       await Promise.all([publish('orders', order), publish('mails', order), sleep(random() * 1_000)]);
+      if (place.hasLoad && hasFanOut(order)) await publish(FAN_OUT_TOPIC, order);
       pending.push(order);
       if (pending.length > 2 * ORDERS_PER_RESTART)
         await followUp(pending.splice(Math.floor(random() * pending.length), 1)[0]!);
@@ -68,7 +73,7 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
       orders,
       started.flatMap(({ told }) => told),
     );
-    violations.push(...checkQuotes(quotes, killed !== undefined));
+    violations.push(...checkQuotes(quotes, killed !== undefined, place.releaseSkipsPatches));
     return quotes;
   };
   try {
@@ -78,12 +83,14 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     await pool.query(
       `CREATE TABLE ${place.name}_deposits (id int, key text PRIMARY KEY, is_refunded bool DEFAULT false)`,
     );
+    await Promise.all([fanOuts.createTable(), outbox.createTable()]);
     for (const index of WORKERS) await replace(index, releaseUrl);
     for (const packageUrl of [undefined, releaseUrl]) {
       await placeOrders(3 * ORDERS_PER_RESTART);
       for (const index of WORKERS) await Promise.all([replace(index, packageUrl), placeOrders(ORDERS_PER_RESTART)]);
     }
     const inFlight = (await findUnfinished(pool, place)).length;
+    await outbox.stopWriters();
     for (const order of pending) await followUp(order);
     const violations = await awaitEffects(pool, place, {
       orders,
@@ -91,6 +98,9 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
       hasKills: killed !== undefined,
       hasDelivery: place.hasDelivery,
     });
+    const parents = place.hasLoad ? orders.filter(hasFanOut) : [];
+    violations.push(...(await untilPassing(() => fanOuts.findViolations(parents, killed !== undefined))));
+    if (place.hasLoad) violations.push(...(await untilPassing(() => outbox.findViolations())));
     const depositsNow = () => readDeposits(pool, place, place.hasDeposits ? orders : []);
     const check = (deposits: readonly Deposit[]) =>
       checkDeposits(
@@ -111,10 +121,30 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     const errors = started.flatMap(({ told }) =>
       told.filter((line) => line.startsWith('error') && !line.includes(REJECTION)),
     );
-    return { orders: orders.length, inFlight, deposits, waiting, quotes, violations: [...violations, ...errors] };
+    const load = { fanOuts: parents.length, outboxMessages: outbox.receivedCount };
+    return { orders: orders.length, inFlight, load, deposits, waiting, quotes, violations: [...violations, ...errors] };
   } finally {
     await Promise.all([...workers.map((worker) => worker.kill()), runtime.close().then(() => pool.end())]);
   }
+}
+
+function defineObservers(fanOuts: FanOutCheck, outbox: OutboxCheck) {
+  return [
+    defineHandler({
+      name: 'started',
+      source: topic(STARTED_TOPIC, { payload: z.number() }),
+      subscription: 'observer',
+      handle: ({ payload }) => fanOuts.onStarted(payload).then(() => success()),
+    }),
+    defineHandler({
+      name: 'entries',
+      source: topic(ENTRY_TOPIC, { payload: ENTRY }),
+      subscription: 'observer',
+      type: 'failover',
+      concurrency: 1,
+      handle: ({ payload }) => (outbox.onEntry(payload), success()),
+    }),
+  ];
 }
 
 function awaitEffects(pool: pg.Pool, place: Place, expected: Expectation): Promise<string[]> {

@@ -6,8 +6,10 @@ import * as core from '../../../src/index.js';
 import * as postgres from '../../../src/postgres.js';
 import { wire } from '../../../src/wire.js';
 import * as workflow from '../../../src/workflow.js';
+import { startWriters } from './busy-outbox.js';
 import { defineDelivery } from './delivery-workflows.js';
 import { defineDeposits } from './deposit-workflows.js';
+import { defineFanOuts } from './fan-outs.js';
 import { defineQuotes } from './quote-workflows.js';
 import { GAVE_UP, MAX_PACKING, REJECTION, SLEEP_MS, TICK_MS, fateOf, type WorkerSettings } from './workload.js';
 
@@ -16,6 +18,7 @@ const {
   hasDelivery,
   hasDeposits,
   hasQuotes,
+  hasLoad,
   hasLatePatch = false,
   name,
   namespace,
@@ -168,10 +171,24 @@ const regular = { everyMs: TICK_MS, catchUp: 'all', input: null } as const;
 engine.workflows = await api.Workflows.start({
   runtime,
   store,
-  definitions: [ship, pack, tick, ...delivery.definitions, ...deposits.definitions, ...quotes.definitions],
+  definitions: [
+    ship,
+    pack,
+    tick,
+    ...delivery.definitions,
+    ...deposits.definitions,
+    ...quotes.definitions,
+    ...(hasLoad ? defineFanOuts(api, pool, name) : []),
+  ],
   ...(hasDelivery && { schedules: [{ workflow: tick, id: 'regular', ...regular }] }),
 });
 onStarted!(engine.workflows);
 if (!hasDelivery) await engine.workflows.schedules.set(tick, 'regular', regular);
-process.once('SIGTERM', () => void runtime.drain().then(() => pool.end()));
+const stopWriters = hasLoad ? startWriters(api, outbox, settings) : undefined;
+async function stop(): Promise<void> {
+  await stopWriters?.();
+  await runtime.drain();
+  await pool.end();
+}
+process.once('SIGTERM', () => void stop());
 tell('ready');

@@ -19,6 +19,10 @@ export interface Place {
   readonly hasDeposits: boolean;
   /** Whether it pauses runs before a patch. */
   readonly hasQuotes: boolean;
+  /** Whether the release skips a live patch when it resumes a run, as 1.4.0 does. */
+  readonly releaseSkipsPatches: boolean;
+  /** Whether it has fan-outs and a busy outbox. */
+  readonly hasLoad: boolean;
 }
 
 export interface WorkerSettings extends Place {
