@@ -22,6 +22,8 @@ export interface Received {
 export interface Stack {
   /** Exact versions, because a new one may add traffic that `env` does not turn off. */
   readonly packages: readonly string[];
+  /** The version of `@opentelemetry/api`. @default '1.9' */
+  readonly api?: string;
   /** Installed packages to delete. */
   readonly without?: readonly string[];
   /** The file name in the first line of the guide's sample. */
@@ -143,6 +145,11 @@ const datadog: Stack = {
 
 export const STACKS: Readonly<Record<string, Stack>> = {
   otel,
+  'otel-3': {
+    ...otel,
+    packages: ['@opentelemetry/auto-instrumentations-node@0.82.0', '@opentelemetry/sdk-node@0.302.0'],
+    api: '1.10',
+  },
   'sentry-10': sentry('10.78.1'),
   'sentry-11': sentry('11.27.0'),
   datadog,

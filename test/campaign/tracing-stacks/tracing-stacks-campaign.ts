@@ -102,7 +102,7 @@ async function install(stack: Stack, folder: string, tarball: string): Promise<v
   for (const path of ['package-lock.json', 'node_modules/.package-lock.json', 'node_modules/pulsework'])
     await rm(join(folder, path), { recursive: true, force: true });
   await writeFile(join(folder, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
-  const packages = [tarball, 'pg@8', 'zod@4', '@opentelemetry/api@1.9', ...stack.packages];
+  const packages = [tarball, 'pg@8', 'zod@4', `@opentelemetry/api@${stack.api ?? '1.9'}`, ...stack.packages];
   await run(folder, 'npm', 'install', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', ...packages);
   for (const name of stack.without ?? [])
     await rm(join(folder, 'node_modules', name), { recursive: true, force: true });
