@@ -20,12 +20,12 @@ function storeIn({ pool, schema }: PostgresPlace, notifies = true): PostgresOutb
 
 /** Ends the session of whoever leads. */
 async function endLeader({ pool, schema }: PostgresPlace): Promise<void> {
-  const { rowCount } = await pool.query(
-    `SELECT pg_terminate_backend(pid, 60000) FROM pg_locks WHERE locktype = 'advisory'
-     AND (classid::bigint << 32 | objid::bigint) = hashtextextended($1, 0)`,
-    [`pulsework outbox of ${schema}`],
-  );
-  expect(rowCount).toBe(1);
+  const lock = `pg_locks WHERE locktype = 'advisory'
+    AND (classid::bigint << 32 | objid::bigint) = hashtextextended($1, 0)`;
+  const name = [`pulsework outbox of ${schema}`];
+  expect((await pool.query(`SELECT pg_terminate_backend(pid) FROM ${lock}`, name)).rowCount).toBe(1);
+  // In PostgreSQL 13, the function cannot wait for the session to end.
+  await expect.poll(async () => (await pool.query(`SELECT FROM ${lock}`, name)).rowCount).toBe(0);
 }
 
 /** @param leads those to end with the test: each holds a connection of the pool. */
