@@ -37,11 +37,27 @@ function rewrite(source, publicNames) {
     const name = declaration.name.text;
     const exported = exportsOf(source).find((each) => sourceNameOf(each) === name);
     if (publicNames.has(exported?.name.text ?? name)) return [];
+    if (exported && mustKeepName(declaration, source)) return [];
     return [...asAlias(declaration), ...(exported ? exportedIndirectly(declaration, exported) : [])];
   });
   return edits
     .toSorted((a, b) => b.start - a.start)
     .reduce((text, { start, end, replacement }) => text.slice(0, start) + replacement + text.slice(end), source.text);
+}
+
+/**
+ * A project that ignores `exports`, as `node10` does, imports the types of a chunk by name. Inlining must not harm it: the
+ * generic types of the workflow client take the compiler a minute to write out, and a private class cannot be written out.
+ */
+function mustKeepName(declaration, source) {
+  const exportedNames = exportsOf(source).map(sourceNameOf);
+  const privateClasses = source.statements
+    .filter(ts.isClassDeclaration)
+    .map(({ name }) => name.text)
+    .filter((name) => !exportedNames.includes(name));
+  const usesPrivateClass = (node) =>
+    ts.isIdentifier(node) ? privateClasses.includes(node.text) : ts.forEachChild(node, usesPrivateClass);
+  return declaration.typeParameters !== undefined || usesPrivateClass(declaration);
 }
 
 /** An intersection overrides no member, and an alias has no `this` type. */
@@ -59,12 +75,10 @@ function asAlias(declaration) {
 }
 
 /** Exports a second alias. The tuple keeps the compiler from calling the type by that alias. */
-function exportedIndirectly(declaration, exported) {
-  const { name, typeParameters, end } = declaration;
-  const type = name.text + (typeParameters ? `<${typeParameters.map((each) => each.name.text).join(', ')}>` : '');
+function exportedIndirectly({ name, end }, exported) {
   const shared = `${name.text}$shared`;
   return [
-    { start: end, end, replacement: `\ntype ${shared}${parametersOf(declaration)} = [${type}][0];` },
+    { start: end, end, replacement: `\ntype ${shared} = [${name.text}][0];` },
     { start: exported.getStart(), end: exported.end, replacement: `${shared} as ${exported.name.text}` },
   ];
 }

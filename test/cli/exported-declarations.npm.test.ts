@@ -1,6 +1,6 @@
 // Whatever a project exports compiles with `declaration`. The compiler must then print each type that it infers, and
 // fails on a type of the package that it can neither import nor write out.
-import { readFileSync } from 'node:fs';
+import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript-6';
 import { expect, it } from 'vitest';
@@ -67,6 +67,23 @@ function receivedTypes(): string[] {
   );
 }
 
+/** The types of the chunks that the build lets the compiler write out. */
+function inlinedTypes(): string[] {
+  const folder = 'dist/cjs/src/chunks';
+  return readdirSync(join(PACKAGE, folder))
+    .filter((file) => file.endsWith('.d.ts'))
+    .flatMap((file) =>
+      [...readFileSync(join(PACKAGE, folder, file), 'utf8').matchAll(/\$shared as (\w+)/g)].map(
+        ([, name]) => `import('pulsework/${folder}/${file.replace('.d.ts', '')}').${name}`,
+      ),
+    );
+}
+
+function exportsOfValues(types: readonly string[]): string {
+  const lines = types.map((type, index) => `export const value${index} = receive<${type}>();`);
+  return ['declare function receive<T>(): T;', ...lines].join('\n');
+}
+
 it.each(['npm', 'pnpm'] as const)(
   'under %s, the samples of the manual and a new project compile with all their declarations exported',
   (manager) => {
@@ -90,9 +107,29 @@ it.each(Object.entries(LIBRARIES))('a library that imports only %s compiles in b
 
 it('each constant, and the result of each function, can be exported', () => {
   const types = receivedTypes();
-  const lines = types.map((type, index) => `export const value${index} = receive<${type}>();`);
-  const text = ['declare function receive<T>(): T;', ...lines].join('\n');
 
   expect(types).toContain("ReturnType<typeof import('pulsework').poison>");
-  expect(new UserProject(PACKAGE, 'pnpm').compile({ 'values.ts': text })).toEqual([]);
+  expect(new UserProject(PACKAGE, 'pnpm').compile({ 'values.ts': exportsOfValues(types) })).toEqual([]);
+});
+
+// This resolution ignores `exports`, so such a project could always name the types of the chunks.
+it('under node10, each inlined type can be exported, and generic wrappers of the client keep short declarations', () => {
+  const wrappers = `
+    import type { WorkflowClient, WorkflowDefinition } from 'pulsework/workflow';
+    declare const client: WorkflowClient;
+    export const query = <W extends WorkflowDefinition>(workflow: W, name: any) => client.query(workflow, 'a', name, name);
+    export const update = <W extends WorkflowDefinition>(workflow: W, name: any) => client.update(workflow, 'a', name, name);`;
+  const options = { module: 'commonjs', moduleResolution: 'node10', ignoreDeprecations: '6.0', noEmit: false };
+  const types = inlinedTypes();
+  const project = new UserProject(PACKAGE, 'npm');
+
+  const errors = project.compile(
+    { 'wrappers.ts': wrappers, 'values.ts': exportsOfValues(types) },
+    options,
+    'typescript-6',
+  );
+
+  expect(types.length).toBeGreaterThan(10);
+  expect(errors).toEqual([]);
+  expect(project.read('wrappers.d.ts').length).toBeLessThan(2_000);
 });

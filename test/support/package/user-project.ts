@@ -31,7 +31,7 @@ export class UserProject {
    * Compiles the files as one program with `declaration`.
    * @returns the first line of each error
    */
-  compile(files: Readonly<Record<string, string>>, options: object = {}): string[] {
+  compile(files: Readonly<Record<string, string>>, options: object = {}, compiler = 'typescript'): string[] {
     const compilerOptions = {
       strict: true,
       declaration: true,
@@ -49,9 +49,13 @@ export class UserProject {
       mkdirSync(dirname(join(this.#folder, path)), { recursive: true });
       writeFileSync(join(this.#folder, path), text);
     }
-    const args = [join(MODULES, 'typescript/bin/tsc'), '--pretty', 'false'];
+    const args = [join(MODULES, compiler, 'bin/tsc'), '--pretty', 'false'];
     const { stdout, stderr, status } = spawnSync(process.execPath, args, { cwd: this.#folder, encoding: 'utf8' });
     if (status !== 0 && stdout === '') throw new Error(`the compiler failed: ${stderr}`);
     return stdout.match(/^\S.*/gm) ?? [];
+  }
+
+  read(path: string): string {
+    return readFileSync(join(this.#folder, path), 'utf8');
   }
 }
