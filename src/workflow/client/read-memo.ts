@@ -3,7 +3,7 @@
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 
-/** Lasts for one preview. An action must read the current state instead. */
+/** Lasts for one preview or action. An action may keep only the answers that cannot change. */
 export class ReadMemo {
   readonly #answers: Map<string, Promise<unknown>> = new Map();
 
