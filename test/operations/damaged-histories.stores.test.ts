@@ -53,10 +53,10 @@ async function openShop(fleet: Fleet, execute: (sql: string) => unknown) {
       `UPDATE @workflow_${table} SET ${table} = '{bad' WHERE workflow IN (SELECT number FROM @workflow WHERE id = '${id}' AND ${condition})`,
     );
   };
-  const run = (line: string) =>
+  const run = (line: string, ownStore = fleet.newStore()) =>
     runCli(['workflows', ...line.split(' ')], {
       env: { PULSAR_URL: broker.serviceUrl },
-      config: { workflows: { store: fleet.newStore(), definitions } },
+      config: { workflows: { store: ownStore, definitions } },
     });
   return { fleet, runtime, store, workflows, statusOf, start, damage, run };
 }
@@ -221,19 +221,66 @@ onRealStores('a retry warns if the list of forks is damaged', async ({ workflows
   });
 });
 
+const DELETE_ALL = 'delete-all order --until 2999-01-01T00:00Z --yes';
+
 onRealStores(
-  '`delete-all` deletes a damaged run, and warns of its children',
+  '`delete-all` deletes the other runs, and keeps a damaged one',
   async ({ workflows, start, damage, run }) => {
-    for (const id of ['a', 'b']) await start('order', id, 'fails');
+    for (const id of ['a', 'b', 'c']) await start('order', id, 'fails');
     await damage('a');
+    await damage('of-c');
 
-    const { code, stderr } = await run('delete-all order --until 2999-01-01T00:00Z --yes');
+    const { code, stderr } = await run(DELETE_ALL);
 
-    expect(stderr).toContain('"order" "a" cannot be decoded, so its children are not known.');
+    expect(stderr).toMatch(/"order" "a" is kept, because its descendants are not known; "pulsework workflows delete"/);
     expect(code).toBe(1);
-    expect(await workflows.list({})).toMatchObject([{ id: 'of-a' }]);
+    expect((await workflows.list({})).map(({ id }) => id)).toEqual(['a', 'of-a', 'c', 'of-c']);
+    expect(await run('delete order a --yes')).toMatchObject({ code: 0 });
   },
 );
+
+onRealStores(
+  '`delete-all` passes over a child with a damaged list of forks',
+  async ({ workflows, start, damage, run }) => {
+    for (const id of ['a', 'b']) await start('order', id, 'fails');
+    await workflows.fork('item', 'of-a', { id: 'copy' });
+    await damage('of-a', 'event', `name <> 'item'`);
+
+    await run(DELETE_ALL);
+
+    expect((await workflows.list({})).map(({ id }) => id)).toEqual(['a', 'of-a', 'copy']);
+  },
+);
+
+onRealStores(
+  'a repeated `delete-all` finds the children after a garbled reply of a store',
+  async ({ fleet, workflows, start, run }) => {
+    await start('order', 'a', 'fails');
+    const inner = fleet.newStore();
+    const read: WorkflowStore['read'] = (key, limits) =>
+      key.id === 'a' ? (new Response('<html>Bad gateway').json() as Promise<never>) : inner.read(key, limits);
+
+    expect(await run(DELETE_ALL, storeWith(inner, { read }))).toMatchObject({ code: 1 });
+    expect(await run(DELETE_ALL)).toMatchObject({ code: 0 });
+    expect(await workflows.list({})).toEqual([]);
+  },
+);
+
+onRealStores('`retry-all` names the damaged parent of a healthy child', async ({ start, damage, run }) => {
+  await start('order', 'a', 'fails');
+  await damage('a');
+
+  expect((await run('retry-all item --yes')).stderr).toContain('its parent "order" "a" is damaged');
+});
+
+onRealStores('`purge` removes a run with a damaged inbox', async ({ runtime, start, damage, run }) => {
+  await start('item', 'a', 'waits');
+  await runtime.drain();
+  await run('cancel item a --yes');
+  await damage('a', 'event');
+
+  expect(await run('purge item a --yes')).toMatchObject({ code: 0, stdout: 'Workflows deleted: 1.\n' });
+});
 
 onRealStores(
   'a damaged run does not fail the lease of another run in the same turn',

@@ -1,5 +1,6 @@
 // Deletes records that no worker will ever finish or purge: those of a removed workflow type, or one whose key is lost.
 import { OptionChecker } from '../../core/base/options.js';
+import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { limiterKey, sendToLimiter } from '../limits/limit-protocol.js';
 import { heldPermits, permitRunIdOf } from '../records/permits.js';
@@ -31,11 +32,12 @@ export async function purgeWorkflows(host: ClientHost, workflow: string, id: str
   return count;
 }
 
-/** If the permits cannot be decoded, the next audit of their limiters frees them. */
+/** If the permits are damaged or cannot be decoded, the next audit of their limiters frees them. */
 async function announceEnd(records: WorkflowRecords, key: WorkflowKey, atMs: number): Promise<void> {
   const record = await records.runs.getOutline(key);
   if (record === undefined) return;
   const command = { kind: 'ending', id: key.id, ticket: permitRunIdOf(record), atMs } as const;
-  for (const { limiter } of heldPermits((await records.permits.read(key)) ?? []))
+  const events = await records.permits.read(key).catch(ignoreDamagedOrUnreadable);
+  for (const { limiter } of heldPermits(events ?? []))
     await sendToLimiter(records, limiterKey(key.name, limiter), command);
 }

@@ -55,8 +55,8 @@ export async function removeRecord({ plain, now }: StoreConnection, key: Workflo
   const nowMs = now();
   // The negative duration makes the lease end now, in case this process goes no further.
   const lease = { owner: 'removal', nowMs: nowMs + LEASE_OVERRIDE_MS, leaseMs: -LEASE_OVERRIDE_MS };
-  // The journal is left out, because it may be damaged.
-  const held = await plain.acquire(key, { ...lease, maxJournalBytes: 0 });
+  // The journal and the inbox are left out, because they may be damaged.
+  const held = await plain.acquire(key, { ...lease, omits: { journal: true, inbox: true } });
   if (held !== undefined) await plain.write(key, createRecordWrite(held, nowMs, { change: { status: 'terminated' } }));
   return plain.delete(key);
 }
