@@ -34,8 +34,8 @@ function pack(destination) {
   }
 }
 
-const [folder, ...surplus] = process.argv.slice(2);
-if (folder?.startsWith('-') || surplus.length > 0) {
+const folder = process.argv.at(2);
+if (folder?.startsWith('-') || process.argv.length > 3) {
   console.error('error: usage: npm run tarball -- [FOLDER]');
   process.exit(2);
 }
