@@ -77,8 +77,8 @@ export function postgresOutbox(options: PostgresOutboxOptions): AsyncOutbox<Post
 
 /**
  * Creates the store for `effects({ store })`. `effects.transaction(delivery)` returns a client with an open
- * transaction. Size the pool for one connection per concurrent run, plus one for the outbox. Commits are durable: these
- * transactions override `synchronous_commit = off`.
+ * transaction. Size the pool for one connection per concurrent run, plus those of the other stores that share it.
+ * Commits are durable: these transactions override `synchronous_commit = off`.
  * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function postgresEffects(options: PostgresStoreOptions): EffectStore<PostgresQuerier> {

@@ -19,7 +19,7 @@ export type WorkflowProgress = {
   /** The workflow's name. */
   readonly workflow: string;
   readonly id: string;
-  /** Starts at 1 and increases with each `continueAsNew`. */
+  /** Starts at 1 and increases with each `continueAsNew` and each retry. */
   readonly run: number;
   /** Epoch milliseconds. */
   readonly atMs: number;
@@ -59,7 +59,7 @@ export type WorkflowProgress = {
       /** The signal wait timed out. */
       readonly timedOut?: true | undefined;
     })
-  /** A command failed permanently. `stuck` means that a compensation needs manual intervention. */
+  /** A command failed permanently. `stuck` means that a compensation or a held step needs manual intervention. */
   | (ProgressCommand & {
       readonly kind: 'failed' | 'stuck';
       readonly attempt?: number | undefined;

@@ -62,6 +62,7 @@ export interface FindResult extends Findings {
 
 export interface ReplayOptions extends MessageRange {
   readonly handler: string;
+  /** The earliest publish time, inclusive. */
   readonly since: Date;
   /** A binary key is written in base64. */
   readonly key?: string | undefined;

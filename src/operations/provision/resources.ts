@@ -26,7 +26,10 @@ import {
 export interface ProvisionOptions {
   /** The role of the workers, which is granted the permissions that they need. @default no grants */
   readonly role?: string | undefined;
-  /** Partitions, or initial segments, of new source, output and workflow topics. Existing topics are not changed. @default not partitioned, unless the config names a partition */
+  /**
+   * Partitions, or initial segments, of new source, table, output and workflow topics. Existing topics are not changed.
+   * @default not partitioned, unless the config names a partition
+   */
   readonly partitions?: number | undefined;
 }
 

@@ -13,7 +13,10 @@ export interface PostgresStoreOptions {
    * @default pulsework
    */
   readonly schema?: string | undefined;
-  /** @default the system clock */
+  /**
+   * The time source, for tests. Idempotency and `effects` keys always follow the server's clock.
+   * @default the system clock, and the server's clock for workflows and attempt records
+   */
   readonly clock?: Clock | undefined;
 }
 

@@ -76,7 +76,10 @@ export type WorkflowStepStubs<Step = RunningStep> = Readonly<Record<string, (con
 export interface TestWorkflowOptions<Step = RunningStep> {
   /** As for `Workflows.start`. @default `new WorkflowClass()` */
   readonly resolve?: HandlerResolver | undefined;
-  /** Stubs that replace the named steps. Unused stubs produce a warning on close. @default none */
+  /**
+   * Stubs that replace the named steps. Closing the test warns of an unused stub if another step ran without one.
+   * @default none
+   */
   readonly steps?: WorkflowStepStubs<Step> | undefined;
   /** Handlers to run alongside the workflows. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
@@ -402,7 +405,7 @@ export class WorkflowTest implements AsyncDisposable {
     return () => (this.#isStoreDown = false);
   }
 
-  /** Shuts down gracefully. */
+  /** Closes the worker, and interrupts its running steps and handlers. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#warnOfUnusedStubs();

@@ -32,7 +32,10 @@ export interface WorkflowsOptions {
   readonly definitions: readonly DefinitionOrClass[];
   /** Starts workflows at set times. During a deploy, the newest config that a running worker has applies. @default none */
   readonly schedules?: readonly ScheduleDefinition[] | undefined;
-  /** Creates class instances, for example `inversifyResolver(container)`. @default `new WorkflowClass()` */
+  /**
+   * Creates class instances, for example `inversifyResolver(container)`.
+   * @default the config's `resolve`, or `new WorkflowClass()`
+   */
   readonly resolve?: HandlerResolver | undefined;
   /**
    * Maximum active workflows on this worker. Waiting workflows do not count. Each workflow type can always run a tenth
@@ -56,7 +59,7 @@ export interface WorkflowsOptions {
    * Detects workflow methods that directly use `Date.now()`, `new Date()`, `Math.random()`, random ids, timers or
    * `fetch`. `warn` logs each call site once, and `block` blocks the workflow. Both wrap these globals and slightly
    * slow all promises in the process.
-   * @default 'off'; 'warn' under `pulsework dev`, and 'block' with `testWorkflow`
+   * @default 'off'; 'warn' with `pulsework dev`, `testRuntime` and `testFleet`, and 'block' with `testWorkflow`
    */
   readonly determinismGuard?: DeterminismGuard | undefined;
   /** Applied to the errors of workflows, steps and triggers before they are stored or logged. @default nothing is redacted */

@@ -82,7 +82,7 @@ export interface WorkflowHandle<Out = unknown> {
   cancel(): Promise<void>;
   /** Ends the workflow without compensation; see `Workflows.terminate`. */
   terminate(): Promise<void>;
-  /** Resumes a stuck workflow; see `Workflows.resume`. */
+  /** Continues a paused, stuck or blocked workflow; see `Workflows.resume`. */
   resume(): Promise<void>;
   /** Returns the current state, or undefined if the workflow does not exist. */
   describe(): Promise<WorkflowRecord | undefined>;

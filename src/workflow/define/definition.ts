@@ -29,7 +29,10 @@ export interface WorkflowOptions<
   I extends StandardSchemaV1 = StandardSchemaV1,
   R extends StandardSchemaV1 = StandardSchemaV1,
 > {
-  /** A positive integer. Running workflows keep their version; new workflows use the highest one. */
+  /**
+   * A positive integer. Running workflows keep their version. New workflows use the highest one, except that a
+   * `WorkflowClient` starts the version of its contract.
+   */
   readonly version: number;
   /** Schema for the input. The history records its output. */
   readonly input: I;
@@ -56,6 +59,7 @@ export interface WorkflowOptions<
   readonly limits?: WorkflowLimits<NoInfer<StandardSchemaV1.InferOutput<I>>> | undefined;
   /**
    * Cancels the workflow this long after its start or latest `retry()`, across `continueAsNew`. Compensations then run.
+   * A pause or a held step extends the timeout by the time for which it delays work.
    * @default none
    */
   readonly timeoutMs?: number | undefined;
@@ -242,7 +246,7 @@ export interface StepPolicy {
   /**
    * Timeout per attempt, in milliseconds. On timeout the signal aborts. The attempt then fails when it ends, or at the
    * latest after another `timeoutMs`. A result that arrives in between is compensated if no later attempt succeeds.
-   * @default none
+   * @default the workflow's `stepTimeoutMs` for a local step without `heartbeatTimeoutMs`, otherwise none
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -276,10 +280,10 @@ export interface StepOptions<Done, OnCancel extends StepCancelMode = 'stop' | 'r
     | RemoteCompensation<Done>
     | undefined;
   /**
-   * What happens if a cancellation aborts the step, or finds it waiting for a retry. `stop` cancels the step without
-   * compensating it. `rerun` runs it again to its end, so that its result can be compensated, and makes the workflow
-   * `stuck` if its attempts run out. `finish` is for cleanup: no cancellation rejects or aborts the step, and only
-   * `graceMs` or a termination stops it.
+   * What happens if a cancellation aborts the step, or finds it waiting for a retry. `stop` cancels the step, and
+   * compensates it only if it still returns a result. `rerun` runs it again to its end, so that its result can be
+   * compensated, and makes the workflow `stuck` if its attempts run out. `finish` is for cleanup: no cancellation
+   * rejects or aborts the step, and only `graceMs` or a termination stops it.
    * @default 'stop'
    */
   readonly onCancel?: OnCancel | undefined;
@@ -398,9 +402,10 @@ export interface Flow {
   readonly cancelled: AbortSignal;
 
   /**
-   * Runs a function at least once, and never again after its result is recorded. The result may contain JSON
-   * data, Date, Map, Set, bigint and bytes; any other value blocks the workflow. Errors are retried according to the
-   * policy; after the last attempt the promise rejects with WORKFLOW_STEP_FAILED.
+   * Runs a function at least once, and never again after its result is recorded. The result may contain JSON data,
+   * Date, Map, Set, bigint and bytes. A class instance loses its methods, and a value that cannot be stored blocks the
+   * workflow. Errors are retried according to the policy; after the last attempt the promise rejects with
+   * WORKFLOW_STEP_FAILED.
    *
    * @example
    * const charge = await flow.step('charge', ({ idempotencyKey }) => payments.charge(order, idempotencyKey), {
@@ -567,6 +572,10 @@ export interface FullFlow<U extends DeclaredUpdates = DeclaredUpdates> extends W
 
 /** The step options apply to each item. */
 export interface MapOptions<Done> extends StepOptions<Done, StepCancelMode> {
-  /** How many items may be in progress at once, including those that wait for a retry. @default 10 */
+  /**
+   * How many items may run at once. An item that waits more than 5 s for a retry gives its slot to the next one, unless
+   * `concurrency` is 1. Up to ten times `concurrency` items can wait like this, in addition to the running ones.
+   * @default 10
+   */
   readonly concurrency?: number | undefined;
 }

@@ -69,7 +69,8 @@ export function asCallbackTrigger(trigger: WorkflowTrigger | CallbackTrigger): C
 type DefaultTriggerInput<S> = unknown extends PayloadOf<S> ? never : PayloadOf<S>;
 
 /**
- * Starts the workflow for each message on a topic, unless a workflow with that id exists.
+ * Starts the workflow for each message on a topic. Has no effect if a workflow with that id exists, unless it has ended
+ * and its `idReuse` option allows a new run.
  * @example
  * const triggers = [startOn(orders, { id: ({ payload }) => payload.orderId })];
  */

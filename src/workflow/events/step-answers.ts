@@ -86,7 +86,8 @@ export function stepResult(delivery: StepRequest, value?: unknown, ...messages: 
  * of the handler's. If no workflow sent the message, this returns `retry(reason)`, `retryAfter(ms, reason)` or
  * `poison(reason)`.
  *
- * Throwing or returning `retry` uses the handler's policy. If the request is dead-lettered, the step fails.
+ * Throwing or returning `retry` uses the handler's policy. List the reply topic in the handler's `publishes`, so that
+ * the step fails at once if the request is dead-lettered. Otherwise the step may keep waiting.
  * @throws ConfigurationError
  * @example
  * return stepFailure(delivery, 'unknown address', { retry: false });
