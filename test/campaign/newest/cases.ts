@@ -33,9 +33,9 @@ async function newModuleProject(lab: NewestLab, name: string): Promise<string> {
 async function tscInit(lab: NewestLab): Promise<void> {
   const project = await newModuleProject(lab, 'tsc-init');
   lab.addFiles(project, 'shared', 'tsc-init');
-  await lab.expectOutput(project, 'npx --no -- tsc && node --test src/functions.test.js', /pass 1/);
+  await lab.expectOutput(project, 'npx --no -- tsc && node --test src/functions-test.js', /pass 1/);
   // With the target "esnext" of `tsc --init`, standard decorators compile but stay in the output.
-  await lab.expectOutput(project, 'npx --no -- tsc --experimentalDecorators && node --test src/*.test.js', /pass 2/);
+  await lab.expectOutput(project, 'npx --no -- tsc --experimentalDecorators && node --test src/*-test.js', /pass 2/);
 }
 
 async function nestjs(lab: NewestLab): Promise<void> {
@@ -60,7 +60,7 @@ async function prisma(lab: NewestLab): Promise<void> {
   lab.addFiles(project, 'prisma');
   const server = await PostgresServer.start();
   try {
-    const command = 'npx --no -- tsc && node --test src/outbox.test.js';
+    const command = 'npx --no -- tsc && node --test src/outbox-test.js';
     await lab.expectOutput(project, command, /pass [1-9]/, { DATABASE_URL: server.url });
   } finally {
     await server.stop();
