@@ -184,12 +184,12 @@ describe('a topic migrated to another cluster', () => {
     await other.close();
   });
 
-  it('requires protocol version 20, which the client announces in CONNECT', async () => {
+  it('requires protocol version 20 or later, and the client announces 21 in CONNECT', async () => {
     const { client, server } = await startClient();
     await client.publisher(TOPIC);
 
     await expect(server.command('CONNECT')).resolves.toMatchObject({
-      protocolVersion: 20,
+      protocolVersion: 21,
       featureFlags: { supportsTopicWatchers: true },
     });
   });
