@@ -12,18 +12,19 @@ import { OFFER_LOCKS, outboxLockKeySql } from '../../src/stores/postgres/outbox-
 import { OutboxStatements } from '../../src/stores/postgres/outbox-statements.js';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
 import { PostgresOutboxStore } from '../../src/stores/postgres/postgres-outbox-store.js';
+import { grantStatements } from '../../src/stores/postgres/postgres-migrations.js';
 import { problemLog } from '../support/problem-log.js';
-import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { PostgresPlace, test } from '../support/servers/postgres/postgres-test.js';
 
 const RECORD = encodeOutboxRecord('orders', { payload: null, properties: {} });
 /** More than a leader needs to fall asleep. */
 const MANY_CLAIMS = 20;
 
 /** An outbox whose leader is driven by the test, and a session that hears its notifications. */
-async function openOutbox(postgres: PostgresPlace, { notifies = true } = {}) {
+async function openOutbox(postgres: PostgresPlace, { notifies = true, leaderUrl = postgres.url } = {}) {
   const { pool, schema } = postgres;
   const polls = new FakeClock();
-  const leaderPool = postgres.newPool();
+  const leaderPool = postgres.newPool({ connectionString: leaderUrl });
   const statements: string[] = [];
   leaderPool.on('connect', (client) => {
     const query = client.query.bind(client) as (text: string, ...rest: unknown[]) => unknown;
@@ -35,6 +36,7 @@ async function openOutbox(postgres: PostgresPlace, { notifies = true } = {}) {
   const store = new PostgresOutboxStore({ database, schema, notifies, realTimers: polls });
   await store.open();
   const writer = postgresOutbox({ pool, schema }).store;
+  await writer.open();
   const listener = await pool.connect();
   let notifications = 0;
   listener.on('notification', () => (notifications += 1));
@@ -221,6 +223,34 @@ test('a writer keeps no lock after its transaction, because a pooler may reuse i
   const { rows } = await pool.query(`SELECT FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()`);
   expect(rows).toEqual([]);
 });
+
+test.for(['pg_try_advisory_xact_lock_shared', 'pg_advisory_unlock'])(
+  'writers always notify in a database that has revoked %s',
+  async (name, { postgres }) => {
+    // Other tests need the function in the shared database.
+    await postgres.pool.query(`CREATE DATABASE ${postgres.schema}`);
+    const own = new PostgresPlace(Object.assign(new URL(postgres.url), { pathname: postgres.schema }).href);
+    onTestFinished(async () => {
+      await own.end();
+      const cleaner = postgres.newPool();
+      await cleaner.query(`DROP DATABASE ${postgres.schema} WITH (FORCE)`);
+      await cleaner.end();
+    });
+    await own.pool.query(`REVOKE EXECUTE ON FUNCTION ${name}(bigint) FROM PUBLIC`);
+    await postgresOutbox({ pool: own.pool, schema: own.schema }).open();
+    const { role, url } = await own.newRole();
+    await own.pool.query(grantStatements(own.schema, role));
+    const restricted = own.newPool({ connectionString: url });
+    const outbox = await openOutbox(own, { leaderUrl: url });
+    const leader = await outbox.lead();
+    await leader.seeBurst();
+
+    expect(await outbox.commit('', restricted)).toBe(true);
+    const unopened = postgresOutbox({ pool: restricted, schema: own.schema });
+    await unopened.store.append(restricted, [RECORD]);
+    expect(await leader.claim()).toBe(2);
+  },
+);
 
 test('bursts arrive although a test has installed fake timers', async ({ postgres }) => {
   const { pool, schema } = postgres;

@@ -43,6 +43,15 @@ export function mustNotifySql(schema: string): string {
   return `CASE WHEN ${share(offer)} THEN true ELSE NOT ${share(String(SLEEP_LOCK))} END`;
 }
 
+/**
+ * Returns a row if every role may call the functions that these locks add to those of the leader's lock. PUBLIC decides,
+ * because a writer's transaction can have another role than the outbox's pool. A writer's statement cannot check this
+ * itself, because PostgreSQL also demands the right for a branch that does not run.
+ */
+export const MAY_USE_SLEEP_LOCKS_SQL: string = `SELECT 1
+  WHERE has_function_privilege('public', 'pg_try_advisory_xact_lock_shared(bigint)', 'EXECUTE')
+    AND has_function_privilege('public', 'pg_advisory_unlock(bigint)', 'EXECUTE')`;
+
 /** The statements that the leader runs on its connection. */
 export interface OutboxSleepSession {
   /** @returns the locks that it took */
