@@ -119,6 +119,26 @@ describe('behind PgBouncer', () => {
     expect(await claim).toEqual([{ key: WORKFLOW_KEY, ...outgoing[0] }]);
   });
 
+  test.for<[string, (statement: string) => unknown]>([
+    ['tag SQL text', (text) => `/* shop */ ${text}`],
+    ['throw for anything but SQL text', (text) => text.trim()],
+    ['use only the text of a query object', (statement) => (statement as { text?: string }).text ?? statement],
+  ])('the workflow store works in transaction mode with clients that %s', async ([, rewrite], { postgres }) => {
+    const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction');
+    const pool = postgres.newPool({ connectionString });
+    pool.on('connect', (client) => {
+      const query = client.query.bind(client) as (...values: unknown[]) => unknown;
+      Object.assign(client, { query: (text: string, ...rest: unknown[]) => query(rewrite(text), ...rest) });
+    });
+    const store = postgresWorkflowStore({ pool, schema: postgres.schema });
+    await store.open();
+    onTestFinished(() => store.close());
+    const outgoing = [{ messageId: 'm1', message: { topic: 'mails', payload: null, properties: {} } }];
+    await store.write(WORKFLOW_KEY, createWorkflowWrite(await startAndAcquireLease(store), { outgoing }));
+
+    expect(await store.takeOutgoing({ ...LEASE_REQUEST, limit: 9 })).toEqual([{ key: WORKFLOW_KEY, ...outgoing[0] }]);
+  });
+
   test.for(['session', 'transaction'])(
     'a waiting caller and a full pool need no extra server session in %s mode',
     async (mode, { postgres }) => {

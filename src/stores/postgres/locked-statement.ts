@@ -32,7 +32,7 @@ export function runLocked(
   statement: LockedStatement,
 ): Promise<PostgresResult> {
   const { text, values, lockNames, lockTimeoutMs = LOCK_TIMEOUT_MS, isPrepared } = statement;
-  if (prepared.hasPgPool && canPipeline(connection.client, values)) {
+  if (prepared.acceptsPipelines && canPipeline(connection.client, values)) {
     const setUp = [
       { text: SET_LIMITS_SQL, values: [lockTimeoutMs] },
       { text: LOCK_SQL, values: [lockKeysOf(schema, lockNames)] },

@@ -29,6 +29,13 @@ export function canPipeline(client: PgClient, values: readonly unknown[]): boole
   return hasWriter && Reflect.get(client, 'pipeline') !== true && values.join().length <= MAX_PIPELINED_LENGTH;
 }
 
+/** Rejects if code around `client.query` needs SQL text. The statement also fails if that code sends only its text. */
+export async function probePipeline(connection: PostgresConnection): Promise<boolean> {
+  const probe = { name: '', text: 'SELECT $1::text AS answer', values: ['yes'] };
+  if (!canPipeline(connection.client, probe.values)) return false;
+  return (await runPipeline(connection, [probe], probe)).rows[0]?.['answer'] === 'yes';
+}
+
 /** @returns the rows of `main`, one of the statements, with every value as text */
 export async function runPipeline(
   connection: PostgresConnection,

@@ -23,7 +23,7 @@ export class PreparedStatements {
   readonly #clock: Clock;
   readonly #statementNameBySql: Map<string, string> = new Map();
   readonly #plansByClient: WeakMap<PostgresClient, { readonly madeMs: number; uses: number }> = new WeakMap();
-  #hasPgPool = false;
+  #acceptsPipelines = false;
   #isEnabled = false;
 
   constructor(clock: Clock) {
@@ -31,14 +31,20 @@ export class PreparedStatements {
   }
 
   /** Whether the pool's clients accept more than SQL text. */
-  get hasPgPool(): boolean {
-    return this.#hasPgPool;
+  get acceptsPipelines(): boolean {
+    return this.#acceptsPipelines;
   }
 
-  async enableIfSupported(pool: PostgresPool, sharesSessions: () => Promise<boolean>): Promise<void> {
+  async enableIfSupported(
+    pool: PostgresPool,
+    sharesSessions: () => Promise<boolean>,
+    probePipeline: () => Promise<boolean>,
+  ): Promise<void> {
     // Only a pool from `pg` has this member. Other implementations accept nothing but SQL text.
-    this.#hasPgPool = 'Client' in pool;
-    this.#isEnabled = this.#hasPgPool && !(await sharesSessions().catch(() => true));
+    if (!('Client' in pool)) return;
+    this.#isEnabled = !(await sharesSessions().catch(() => true));
+    // Behind a pooler, releases before 1.6 sent only SQL text, and a wrapper around the clients may rely on that.
+    this.#acceptsPipelines = this.#isEnabled || (await probePipeline().catch(() => false));
   }
 
   /** Stops preparing if `error` shows that sessions do not keep statements. @returns whether to retry the call */
@@ -56,8 +62,8 @@ export class PreparedStatements {
   }
 
   /**
-   * Runs a transaction in one round trip. Requires `hasPgPool` and `canPipeline`. Behind a pooler, the statements have
-   * no names, so they leave nothing in the session.
+   * Runs a transaction in one round trip. Requires `acceptsPipelines` and `canPipeline`. Behind a pooler, the statements
+   * have no names, so they leave nothing in the session.
    * @returns the rows of `last`
    */
   async transaction(
