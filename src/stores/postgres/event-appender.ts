@@ -62,10 +62,11 @@ export class EventAppender {
   /** Takes the next group from the queue, and settles its calls. */
   async #appendGroup({ key, events }: EventQueue): Promise<void> {
     const { appendOne, appendAll } = this.#options;
-    const group = events.splice(0, MAX_EVENTS_PER_STATEMENT);
+    const group = events.splice(0, nextGroupSize(events));
     let added: ReadonlySet<number> | undefined;
     try {
-      if (fitsOneStatement(group)) added = await appendAll(key, group);
+      // A single event shares a statement with the events of other workflows instead.
+      if (group.length > 1) added = await appendAll(key, group);
     } catch (error) {
       // After a lost connection, the group may have committed. Any other error may be the fault of a single event.
       if (error instanceof PulseworkError && error.code === 'STORE_UNREACHABLE') {
@@ -81,11 +82,13 @@ export class EventAppender {
   }
 }
 
-/** A single event shares a statement with the events of other workflows instead. */
-function fitsOneStatement(group: readonly QueuedCommand[]): boolean {
-  return (
-    group.length > 1 &&
-    new Set(group.map(({ event }) => event.eventId)).size === group.length &&
-    group.every(({ event }) => JSON.stringify(event).length <= MAX_GROUPED_CALL_JSON_LENGTH)
-  );
+/** A large event goes alone, and a repeated one begins the next group, so that the events around them keep their order. */
+function nextGroupSize(events: readonly QueuedCommand[]): number {
+  if (events.length === 1) return 1;
+  const ids = new Set<string>();
+  for (const { event } of events.slice(0, MAX_EVENTS_PER_STATEMENT)) {
+    if (ids.has(event.eventId) || JSON.stringify(event).length > MAX_GROUPED_CALL_JSON_LENGTH) break;
+    ids.add(event.eventId);
+  }
+  return Math.max(1, ids.size);
 }

@@ -34,6 +34,15 @@ test('250 concurrent events take three commits, and keep their order', async ({ 
   expect((await pool.query(`SELECT DISTINCT xmin::text FROM ${schema}.workflow_event`)).rowCount).toBe(3);
 });
 
+test('a large or repeated event does not reorder the events around it', async ({ postgres: { pool, schema } }) => {
+  const store = await open({ pool, schema, clock: new FakeClock() });
+  await store.start(KEY, NEW_WORKFLOW, 0);
+  const ids = [...range(20), 3, ...range(40).slice(20)];
+  await Promise.all(ids.map((id) => send(store, id, id === 10 ? 'x'.repeat(100_000) : id)));
+
+  expect((await store.inbox(KEY, 0)).map(({ eventId }) => Number(eventId))).toEqual(range(40));
+});
+
 test('groups of new, known and repeated events get the answers of the memory store', async ({ postgres }) => {
   async function observe(store: WorkflowStore) {
     const sendAll = (ids: number[]) => Promise.all(ids.map((id) => send(store, id)));
