@@ -90,7 +90,7 @@ export function parseRejectedReconnect(line: string): Error | undefined {
 
 /** The reason, if the line reports that a connection failed before the broker could answer. */
 export function parseConnectFailure(line: string): string | undefined {
-  return /(?:Handshake failed|Failed to establish connection|Resolve error)\b.*/.exec(line)?.[0];
+  return /(?:Handshake failed|Failed to establish connection|Resolve error|load_verify_file)\b.*/.exec(line)?.[0];
 }
 
 /** `ledger:entry`, if the line reports that the client acknowledged a corrupt entry instead of delivering it. */

@@ -63,22 +63,29 @@ export function toTransportError(subject: string, error: unknown): TransportErro
 
 const CHECK_CERTIFICATE_HINT =
   'set PULSAR_TLS_CA_FILE, or "tls.trustCertsFilePath" of pulsar(), to the PEM file of the broker\'s certificate authority, and use a host name that its certificate lists';
+const FILE_FORMAT_HINT = 'save the certificate authority as a PEM file in UTF-8';
 const CHECK_ADDRESS_HINT = 'check the service URL and the network';
 const CHECK_CREDENTIALS_HINT =
   'the broker may have rejected the credentials, so check the token, password or certificate';
 
 /**
- * Translates the error of a lookup, which is the first call to need a connection. The client reports a wrong address,
- * certificate and token alike as ConnectError.
+ * Translates the error of a lookup, which is the first call to need a connection. The client reports a wrong certificate
+ * and a wrong token alike as ConnectError, and retries a closed port until its timeout.
  * @param cause why the connection failed, from the client's log. A rejected token leaves no such line.
  */
 export function toLookupError(topic: string, error: unknown, cause: string | undefined): TransportError {
   const failure = toTransportError(`looking up the partitions of "${topic}"`, error);
-  if (resultCodeNameOf(error) !== 'ConnectError' && failure.code !== 'AUTHENTICATION_FAILED') return failure;
-  const hint = cause?.startsWith('Handshake') === true ? CHECK_CERTIFICATE_HINT : CHECK_ADDRESS_HINT;
-  const remedy = cause === undefined ? CHECK_CREDENTIALS_HINT : `${cause}; ${hint}`;
+  const result = resultCodeNameOf(error);
+  if (result !== 'ConnectError' && result !== 'TimeOut' && failure.code !== 'AUTHENTICATION_FAILED') return failure;
+  const hintWithoutCause = result === 'TimeOut' ? CHECK_ADDRESS_HINT : CHECK_CREDENTIALS_HINT;
+  const remedy = cause === undefined ? hintWithoutCause : `${cause}; ${hintForConnectFailure(cause)}`;
   const text = `${failure.message}; ${remedy}; "pulsework doctor" shows the exact cause`;
   return new TransportError(failure.code, text, { retriable: failure.retriable, cause: failure.cause });
+}
+
+function hintForConnectFailure(cause: string): string {
+  if (cause.startsWith('Handshake')) return CHECK_CERTIFICATE_HINT;
+  return cause.startsWith('load_verify_file') ? FILE_FORMAT_HINT : CHECK_ADDRESS_HINT;
 }
 
 /** Translates a send error. After a timeout the message may or may not be stored. */
