@@ -1,6 +1,6 @@
-// A vitest reporter that prints a line whenever another twentieth of the test files has ended.
+// A vitest reporter that prints a line whenever another tenth of the test files has ended.
 
-const MAX_LINES = 20;
+const MAX_LINES = 10;
 
 export class ProgressReporter {
   #files = 0;

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { hours, minutes, seconds } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, type FullFlow } from 'pulsework/workflow';
-import { describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from './story.js';
 
@@ -16,6 +16,12 @@ const reportedFields = (fleet: TestFleet) => [
     fleet.logs.filter(({ message }) => message.includes('read a getter')).map(({ fields }) => fields['field']),
   ),
 ];
+
+// The stories read the fleet's log. The test kit would also print each of their deliberate mistakes.
+beforeEach(() => {
+  const emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  return () => emitWarning.mockRestore();
+});
 
 async function startJob(release: Parameters<typeof startFleet>[0]) {
   const fleet = await startFleet(release);
