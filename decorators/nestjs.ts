@@ -45,9 +45,10 @@ const MAX_BOOTSTRAP_WAIT_MS = 10_000;
  * A global module that starts the runtime at bootstrap and drains it when the application closes. It provides
  * `RuntimeRef` and `WorkflowsRef`.
  *
- * The runtime and the workflows start after the `onModuleInit` hooks, and the handlers after the `onApplicationBootstrap`
- * hooks. At shutdown, the handlers and workflows drain first. Then the plugins' `onClose` and the config's `onStop` run,
- * then the shutdown hooks of the other modules, and last the publishers close.
+ * The runtime and the workflows start after the `onModuleInit` hooks, and the handlers after the
+ * `onApplicationBootstrap` hooks, for which they wait at most 10 s. At shutdown, the handlers and workflows drain
+ * first. Then the plugins' `onClose` and the config's `onStop` run, then the shutdown hooks of the other modules, and
+ * last the publishers close.
  * @example
  * const imports = [PulseworkModule.forRoot({ transport: embedded() })];
  */

@@ -16,7 +16,8 @@ export type { ProcessSignals } from './ports/process-signals.js';
 
 /**
  * Creates a plugin that shuts down gracefully on the first SIGTERM or SIGINT, and closes immediately on the second. A
- * third signal has its default effect. The plugin never exits the process; await `runtime.closed` to do that.
+ * repeat of the first signal within 500 ms is ignored. A third signal has its default effect. The plugin never exits
+ * the process; await `runtime.closed` to do that.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
  * const runtime = await Runtime.start({ transport, handlers, plugins: [drainOnSignals()] });

@@ -126,7 +126,10 @@ export class EmbeddedBroker {
     return !isDurable(this.#store);
   }
 
-  /** False until the durable store is loaded, and after close. Other operations fail while it is false. */
+  /**
+   * False until a durable store is loaded, and after it is closed. An in-memory broker is always open. Other operations
+   * fail while it is false.
+   */
   get isOpen(): boolean {
     return this.#lifecycle.isOpen;
   }

@@ -46,8 +46,8 @@ const HEALTH_ENDPOINT_OPTIONS = {
  * - `/livez` returns 200 while the process responds.
  * - `/runningz` returns 200 once the handlers and workflows have started, and 503 from the start of a shutdown. An
  *   outage does not affect it, so use it as the readiness probe on Kubernetes.
- * - `/readyz` returns 200, or 503 with reasons while the runtime is starting, shutting down or stalled, or has a degraded
- *   subscription. An operator pause does not fail readiness.
+ * - `/readyz` returns 200, or 503 with reasons while the runtime is starting, shutting down or stalled, or has a
+ *   degraded subscription. An operator pause or a stall with the `subkind` `workflow` does not fail readiness.
  *
  * The server listens only once the subscriptions are open. Startup fails with START_FAILED if it cannot bind. Any client can
  * exhaust its connections, so expose it only to the probe network.

@@ -18,7 +18,7 @@ export interface RateLimitOptions {
   /**
    * Runs that may start together after an idle period, 1 or more. In `t` seconds, at most `burst + perSecond × t`
    * start.
-   * @default a tenth of `perSecond` and at least 1, which compensates for late timers
+   * @default a tenth of `perSecond`, rounded up, which compensates for late timers
    */
   readonly burst?: number | undefined;
   /** `runtime`: all handlers share one limit. `handler`: each has its own. @default 'runtime' */

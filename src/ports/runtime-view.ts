@@ -10,7 +10,7 @@ import type { Stall } from './transport.js';
 /**
  * Why a subscription is paused.
  * - `operator`: it was paused explicitly.
- * - `outage`: a dependency is down.
+ * - `outage`: a dependency is down, or outgoing messages cannot be published.
  * - `held-full`: the limit on waiting deliveries is reached.
  * - `lane-full`: one key's queue is full.
  * - `abandoned-runs`: more than `concurrency` timed-out runs are still running.
@@ -30,7 +30,7 @@ export interface DeliveryPauseHealth {
 
 /** A key (or partition, with `ordering: 'partition'`) whose failed message needs manual intervention. */
 export interface BlockedKey {
-  /** The key as published, or the full name of the partition. */
+  /** The message's ordering key, else its key. With `ordering: 'partition'`, the full name of the partition. */
   readonly key: MessageKey;
   /** Full name, with its partition. */
   readonly topic: string;
@@ -55,7 +55,10 @@ export interface SubscriptionHealth {
   /** A risk to the subscription's messages that does not stop it, with a remedy. */
   readonly warning?: string | undefined;
   readonly pausedBy: readonly PauseReason[];
-  /** The handler's dependencies that any subscription has reported as down. */
+  /**
+   * The handler's dependencies that any subscription has reported as down, and `output topic` while publishing is
+   * stalled.
+   */
   readonly dependenciesDown: readonly string[];
   /** Deliveries that occupy a concurrency slot. */
   readonly running: number;
@@ -74,9 +77,12 @@ export interface SubscriptionHealth {
   readonly held: number;
   /** Milliseconds since the longest-failing message first failed in this process. Undefined if there is none. */
   readonly oldestFailureMs: number | undefined;
-  /** Deliveries kept in memory to retry the handler or the settlement. */
+  /** Deliveries that wait in memory for a retry or their delivery time, including blocked ones. */
   readonly kept: number;
-  /** Failed deliveries that need manual intervention (`deadLetter: 'block'`, `onDeadLetter: 'block-key'`). */
+  /**
+   * Failed deliveries that need manual intervention (`deadLetter: 'block'`, `onDeadLetter: 'block-key'`), and keys that
+   * wait for a timed-out handler.
+   */
   readonly blocked: number;
   /** Keys with messages waiting behind one that is not settled, with `ordering`. */
   readonly waitingKeys: number;

@@ -19,7 +19,7 @@ export interface SubscriptionHandle {
   /**
    * Applies the `deadLetter` option to the message that blocks `key`, then unblocks the key.
    * @param key a key from `blockedKeys()`.
-   * @returns false if the key is not blocked.
+   * @returns false if no failed message blocks the key. Use `release` for a key that waits for a timed-out handler.
    * @throws ConfigurationError for an invalid key.
    */
   skip(key: MessageKey): boolean;

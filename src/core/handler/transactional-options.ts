@@ -18,10 +18,11 @@ export interface TransactionalOptions {
    */
   readonly timeoutMs?: number | undefined;
   /**
-   * Commits the outcomes that are ready at the same time in one transaction, which is many times faster. No outcome waits
-   * for others to arrive. An abort can run the handler again for the whole group, without counting as an attempt.
-   * Outgoing messages are batched by key, unless their topic sets `producer.batching`. A group holds up to 250 outgoing
-   * messages and 1 MiB, and with `ordering` one message per key. Grouping needs `concurrency` above 1.
+   * Commits the outcomes that are ready at the same time in one transaction, which is many times faster. No outcome
+   * waits for others to arrive. An abort can run the handler again for the whole group, without counting as an attempt.
+   * Outgoing messages are batched by key, unless their topic's `producer` sets `batching`, `chunking`, `producerName`
+   * or an exclusive `accessMode`. A group holds up to 250 outgoing messages and 1 MiB, and with `ordering` one message
+   * per key. Grouping needs `concurrency` above 1.
    * @default false
    */
   readonly group?: boolean | undefined;

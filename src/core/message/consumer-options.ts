@@ -16,7 +16,10 @@ export interface ConsumerOptions {
    * @default false
    */
   readonly readCompacted?: boolean | undefined;
-  /** Replicates the subscription's position to the other clusters of the namespace. @default false */
+  /**
+   * Replicates the subscription's position to the other clusters of the namespace.
+   * @default for a handler, the runtime's `replicateSubscriptionState`; otherwise false
+   */
   readonly replicateSubscriptionState?: boolean | undefined;
   /** The key hashes that this consumer owns, from 0 to 65,535 inclusive. Key_Shared only. @default assigned by the broker */
   readonly stickyRanges?: readonly { readonly start: number; readonly end: number }[] | undefined;

@@ -21,7 +21,8 @@ export interface MessageOptions {
   readonly deliverAfterMs?: number | undefined;
   /**
    * Propagated to every message published as a result of this one.
-   * @default the correlation id of the handled delivery, else none
+   * @default the handled delivery's correlation id, else its `originId`; none outside handlers. `runtime.publisher()`
+   * inherits it only with `currentDelivery: true`.
    */
   readonly correlationId?: string | undefined;
 }

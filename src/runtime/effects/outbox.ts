@@ -26,7 +26,10 @@ export interface RefusedMessage {
   readonly id: number;
   /** The topic name that was used when the message was added. */
   readonly topic: string;
-  /** The key as JSON: a string, or `{ "base64": ... }` for bytes. Undefined if there is no key. */
+  /**
+   * The key as JSON: a string, or `{ "base64": ... }` for bytes. A message with only an ordering key has
+   * `{ "ordering": ... }`. Undefined if it has neither.
+   */
   readonly key: string | undefined;
   readonly payload: Uint8Array | null;
   readonly reason: string;
@@ -172,7 +175,7 @@ export abstract class Outbox<Tx = never> {
 export class AsyncOutbox<Tx> extends Outbox<Tx> {
   /**
    * Adds messages to your transaction `tx`. Await this before committing. The messages are published only if `tx`
-   * commits, in the order added for each topic and key.
+   * commits. Messages with the same topic and key stay in the order added, unless their transactions overlap.
    * @throws PulseworkError PUBLISH_REFUSED if any message is invalid, in which case none is added. Database errors
    * propagate.
    */

@@ -13,7 +13,9 @@ export interface WaitExplanation {
   /** The shortest delay in milliseconds. Equals `maxMs` if the backoff has no jitter. */
   readonly minMs: number;
   readonly maxMs: number;
-  /** How the retry is scheduled. Has two entries if that depends on jitter or topic persistence. */
+  /**
+   * How the retry is scheduled. Has two entries if that differs between persistent and non-persistent source topics.
+   */
   readonly strategies: readonly RedeliveryStrategy[];
   /** The error message, if the handler's backoff failed and the default is used. */
   readonly policyFailure: string | undefined;
@@ -72,7 +74,10 @@ export interface HandlerExplanation extends TopologyEntry {
   readonly deadLetter: DeadLetterChoice;
   /** Whether a permanent failure blocks the key until an operator intervenes. */
   readonly onDeadLetter: OnDeadLetter;
-  /** Whether ordered nacks (PIP-493) are used to preserve key order after a failure. */
+  /**
+   * The requested mode of ordered nacks (PIP-493), even if the transport lacks them. `disabled` except on Key_Shared
+   * with `ordering: 'key'`.
+   */
   readonly orderedNegativeAck: OrderedNegativeAckMode;
   /** The initial subscription on the dead letter topic, if any. */
   readonly deadLetterSubscription: string | undefined;

@@ -84,7 +84,7 @@ export interface EmbeddedOptions {
   readonly transactions?: CoordinatorOptions | undefined;
   /** The new broker's clock. If `broker` is set, this must be that broker's clock. @default systemClock */
   readonly clock?: Clock | undefined;
-  /** Logs chunked messages that cannot be reassembled. @default none */
+  /** Receives the logs of the transport and the broker. @default the runtime's logger */
   readonly logger?: Logger | undefined;
 }
 

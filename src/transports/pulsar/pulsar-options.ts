@@ -93,7 +93,10 @@ export interface PulsarOptions {
   readonly maxMessageBytes?: number | undefined;
   /** Also receives the client's logs, whose handler and level are process-wide. @default the runtime's logger */
   readonly logger?: Logger | undefined;
-  /** The client's log level. The first client in the process sets it for all. @default 'warn' */
+  /**
+   * The client's log level. The first client in the process sets it for all. Cannot be combined with `client`.
+   * @default 'warn'
+   */
   readonly logLevel?: 'debug' | 'info' | 'warn' | 'error' | undefined;
   /** @default systemClock */
   readonly clock?: Clock | undefined;

@@ -103,8 +103,9 @@ export interface WirePublisherOptions {
    */
   readonly maxPendingMessages?: number | undefined;
   /**
-   * The timeout from `publish` to the receipt. When the oldest message times out, all later ones also fail with
-   * CALL_TIMED_OUT, so that you can republish them in order. `Infinity` disables it.
+   * The timeout from `publish` to the receipt. When the oldest message times out, the later ones of its partition and
+   * those that wait for room also fail with CALL_TIMED_OUT, so that you can republish them in order. `Infinity`
+   * disables it.
    * @default 30 seconds
    */
   readonly sendTimeoutMs?: number | undefined;

@@ -42,7 +42,8 @@ export interface WireSubscribeOptions extends ConsumerOptions {
    * namespace is literal and defaults to `public/default`. New topics are added and deleted ones removed.
    *
    * System topics (`__...`) and this subscription's `-<subscription>-RETRY` and `-<subscription>-DLQ` topics never
-   * match. Use `topics` to read them.
+   * match. Use `topics` to read them. With `deadLetterPolicy` or `openSubscription`, the retry and dead letter topics
+   * that other subscriptions have on a matching topic are excluded too, unless the pattern contains `DLQ` or `RETRY`.
    */
   readonly pattern?: string | RegExp | undefined;
   /**
