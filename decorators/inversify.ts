@@ -55,14 +55,14 @@ export function inversifyResolver(container: Container): HandlerResolver {
   const workflowContainers = new Map<ResolvableClass, Promise<Container>>();
   const references = new Map<ResolvableClass, object>();
   const scopedServices = new Map<ResolvableClass, ScopedService[]>();
-  /** Only the first instance of a workflow class is observed, because observing slows a resolution. */
+  /** Only one instance of a workflow class is observed, because observing slows a resolution. */
   const observedOnce = (workflowClass: ResolvableClass, parent: Container): Container => {
     if (scopedServices.has(workflowClass)) return parent;
     const services: ScopedService[] = [];
     scopedServices.set(workflowClass, services);
     const observed = createChildContainer(parent);
     observeResolutions(observed, disposableTokens, (service, token) => {
-      // A factory may keep this container, and create services for as long as the worker runs.
+      // A token can have several bindings, and a service may resolve it again.
       if (!services.some((known) => known.token === token)) services.push({ token, service });
     });
     return observed;
@@ -82,9 +82,11 @@ export function inversifyResolver(container: Container): HandlerResolver {
     },
     resolve(handlerClass) {
       if (isWorkflowClass(handlerClass)) {
+        // Inversify 6 auto-binds singletons in the container that resolves first, which must not be the observed one.
+        const isFirst = !workflowContainers.has(handlerClass);
         const own = workflowContainers.get(handlerClass) ?? containerForWorkflow(handlerClass, child);
         workflowContainers.set(handlerClass, own);
-        return own.then((each) => resolveInstance(handlerClass, observedOnce(handlerClass, each)));
+        return own.then((each) => resolveInstance(handlerClass, isFirst ? each : observedOnce(handlerClass, each)));
       }
       const instance = instances.get(handlerClass) ?? resolveInstance(handlerClass, child);
       instances.set(handlerClass, instance);

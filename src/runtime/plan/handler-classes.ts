@@ -48,7 +48,7 @@ export type HandlerResolver =
       isScoped?(handlerClass: ResolvableClass, declared: boolean): boolean | Promise<boolean>;
       /** Creates the shared services of a message-scoped class. Called again after a failure. @internal */
       createSingletons?(handlerClass: ResolvableClass): Promise<void>;
-      /** Returns the request-scoped services that the first instance of a workflow class received. @internal */
+      /** Returns the request-scoped services of a workflow class, once it has been resolved twice. @internal */
       scopedServicesOf?(workflowClass: ResolvableClass): readonly ScopedService[];
       /** Returns the `RuntimeRef` or `WorkflowsRef` that it injects, so that an application started from a config sets it. */
       reference?(referenceClass: new () => object): object | undefined | Promise<object | undefined>;

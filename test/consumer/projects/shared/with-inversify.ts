@@ -1,12 +1,13 @@
-// Injection by type and message scope, on the project's version of Inversify.
+// Injection by type, message scope and workflow classes, on the project's version of Inversify.
 import 'reflect-metadata';
 import { deepStrictEqual, rejects } from 'node:assert';
 import { Container, inject, injectable } from 'inversify';
-import { retry, success } from 'pulsework';
+import { consoleLogger, retry, success } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { DELIVERY, inversifyResolver } from 'pulsework/inversify';
 import { testRuntime } from 'pulsework/testing';
+import { Workflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { orders } from './billing.js';
 
 @injectable()
@@ -46,7 +47,47 @@ class Singleton {
   }
 }
 
+let pools = 0;
+
+@injectable()
+class Pool {
+  readonly number = ++pools;
+}
+
+@injectable()
+class Connection {
+  constructor(readonly pool: Pool) {}
+  [Symbol.dispose](): void {}
+}
+
+const anything = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
+
+@Workflow('shipping', { version: 1, input: anything })
+class Shipping {
+  constructor(@inject(Connection) readonly connection: Connection) {}
+  async run(): Promise<void> {}
+}
+
+/** The search for disposable services finds `Connection`, and does not create the auto-bound singleton again. */
+async function startWorkflowWorker(): Promise<void> {
+  const optionsOfAllVersions = { defaultScope: 'Singleton', autoBindInjectable: true, autobind: true } as const;
+  const container = new Container(optionsOfAllVersions);
+  container.bind(Connection).toSelf().inRequestScope();
+  const warnings: { services?: string[] }[] = [];
+  const kit = await testRuntime({
+    workflows: { store: memoryWorkflowStore(), definitions: [Shipping] },
+    resolve: inversifyResolver(container),
+    logger: consoleLogger({ level: 'warn', write: (line) => void warnings.push(JSON.parse(line)) }),
+  });
+  await kit.close();
+  deepStrictEqual(
+    { pools, services: warnings.map(({ services }) => services) },
+    { pools: 1, services: [['Connection']] },
+  );
+}
+
 async function main(): Promise<void> {
+  await startWorkflowWorker();
   const container = new Container();
   container.bind(Session).toSelf().inRequestScope();
   await rejects(testRuntime({ handlers: [Scoped], resolve: inversifyResolver(container) }), {
