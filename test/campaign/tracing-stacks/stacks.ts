@@ -152,5 +152,7 @@ export const STACKS: Readonly<Record<string, Stack>> = {
   },
   'sentry-10': sentry('10.78.1'),
   'sentry-11': sentry('11.27.0'),
+  'sentry-11-api-1.10': { ...sentry('11.27.0'), api: '1.10' },
   datadog,
+  'datadog-api-1.10': { ...datadog, api: '1.10' },
 };

@@ -1,6 +1,6 @@
 // `openTelemetry()` validates its options, and does no work per message without an SDK.
 import { context, metrics, propagation, trace, type Tracer, type TracerProvider } from '@opentelemetry/api';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { ConfigurationError } from '../../../src/core/base/errors.js';
 import { openTelemetry, type OpenTelemetryOptions } from '../../../src/otel.js';
 import type { Telemetry } from '../../../src/ports/telemetry.js';
@@ -122,6 +122,30 @@ describe('openTelemetry with an SDK registered before the start', () => {
     openTelemetry().onStart?.(new RuntimeStub());
 
     expect([sdk.started, sdk.spans]).toEqual([0, []]);
+  });
+});
+
+describe('openTelemetry with metrics but no traces', () => {
+  function linesAtStart(): string[] {
+    const runtime = new RuntimeStub();
+    openTelemetry({ meterProvider: new OtelSdk().meterProvider }).onStart?.(runtime);
+    return runtime.lines.map(({ level, message: line }) => `${level}: ${line}`);
+  }
+
+  it('warns if the tracing SDK registered itself with an older copy of the API', () => {
+    // All copies of the API share this object, and a copy ignores it if it has an older version.
+    vi.stubGlobal(Symbol.for('opentelemetry.js.api.1'), { version: '1.8.0', trace: new OtelSdk().tracerProvider });
+    onTestFinished(() => void vi.unstubAllGlobals());
+
+    expect(linesAtStart()).toEqual([expect.stringMatching(/^warn: .*nothing is traced.*npm ls @opentelemetry\/api/)]);
+  });
+
+  it('does not warn if no tracing SDK is registered, or if its tracer is turned off', () => {
+    const withoutSdk = linesAtStart();
+    const noop = { startSpan: (_name, _options, parent) => trace.getSpan(parent!)! } as Tracer;
+    trace.setGlobalTracerProvider({ getTracer: () => noop });
+
+    expect([withoutSdk, linesAtStart()]).toEqual([[], []]);
   });
 });
 
