@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
-import process from 'node:process';
 import { Option, type Command } from 'commander';
+import { NODE_VERSION } from '../../system/environment.js';
 import { readTextFile } from '../../system/text-file.js';
 import type { Cli } from '../cli.js';
 import { CliError } from '../exit-codes.js';
@@ -147,7 +147,7 @@ function buildPackageJson(
       ?.join('-') ?? 'worker';
   const api = '@opentelemetry/api';
   const wanted = withCompatibleOpenTelemetry(template.dependencies, {
-    nodeVersion: process.versions.node,
+    nodeVersion: NODE_VERSION,
     // Another package may have installed it.
     apiVersion: readManifest(join(folder, 'node_modules', api)).version ?? { ...devDependencies, ...dependencies }[api],
   });
