@@ -69,7 +69,7 @@ export const MORE_TASK_QUERIES: Queries = {
   'zod defaults on publish': ['docs/guides/handlers'],
   'pulsar-client default differences': ['docs/guides/coming-from'],
   'nestjs consumer setup': ['docs/guides/nestjs'],
-  'minified handler names': ['docs/guides/production'],
+  'minified handler names': ['docs/guides/project-setup'],
   '64-bit id loses precision': ['docs/guides/handlers'],
   'nestjs graceful shutdown': ['docs/guides/nestjs'],
   'restart running workflow same id': ['docs/guides/workflow-client'],
