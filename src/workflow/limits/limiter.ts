@@ -118,7 +118,7 @@ class LimiterPass {
       await this.#audit();
     if (this.#hasWaiters && this.#nowMs >= this.#nextStrandedCheckMs) await this.#lendStrandedPermits();
     for (const queue of state.queues) await this.#grantPermits(queue);
-    await this.#shrinkState();
+    await this.#shrinkState(granted.length);
     const next = postponed.length > 0 ? 'now' : this.#nextRunTime();
     const checkMs = this.#hasWaiters ? Math.min(this.#nextAuditMs, this.#nextStrandedCheckMs) : undefined;
     state.isDormant = next === undefined;
@@ -313,14 +313,14 @@ class LimiterPass {
     }
   }
 
-  async #shrinkState(): Promise<void> {
+  async #shrinkState(deliveredCount: number): Promise<void> {
     const [state, deps] = [this.#state, this.#deps];
     const keepsHolders = this.#nowMs < (state.countedMs ?? -Infinity) + HOLDER_MEMORY_MS;
     compactState(state, this.#limit, keepsHolders, this.#nowMs);
     for (const queue of state.queues) await moveTailToPage(queue, state.usedPages, this.#pages);
     if (!keepsHolders) this.#pagedHolders.discardAll();
     else if (!this.#hasOlderWorkers) {
-      await this.#pagedHolders.reorganize();
+      await this.#pagedHolders.reorganize(deliveredCount);
       // These requests keep the lease from being released, so the next pass follows at once.
       await sendInOrder(
         takeInactiveKeys(state, this.#limit.concurrency ?? Infinity, this.#nowMs),

@@ -65,11 +65,19 @@ export class PagedHolders {
     for (const page of this.#contents.keys()) this.#discard(page);
   }
 
-  /** Merges pages of similar size, so that n holders need about log n pages, and each is copied about log n times. */
-  async reorganize(): Promise<void> {
+  /**
+   * Merges pages of similar size, so that n holders need about log n pages, and each is copied about log n times.
+   * @param deliveredCount the permits that this pass has delivered
+   */
+  async reorganize(deliveredCount: number): Promise<void> {
     const state = this.#state;
+    // A page costs several commits, and the workflows of a busy limiter often end within a pass or two. While another
+    // pass follows at once, the state therefore keeps as many holders as this pass has granted and delivered.
+    const grantedCount = state.permits.filter(({ status }) => status === 'granted').length;
+    const mayWait = grantedCount > 0 && state.permits.filter(isSettledPermit).length <= grantedCount + deliveredCount;
     for (const page of this.#contents.keys())
       if (page.count * 4 <= pageSizeOf(page.id)) state.permits.push(...this.#discard(page));
+    if (mayWait) return;
     for (const key of new Set(state.permits.map((permit) => permit.key))) {
       const isMoved = (permit: Permit): boolean => permit.key === key && isSettledPermit(permit);
       const holders = state.permits.filter(isMoved);
