@@ -62,8 +62,9 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
     unit: 'message',
     callers: perWorker(2 * HANDLER_CONCURRENCY),
     slowdown: 40,
-    warmUpMs: 80,
-    windowMs: 80,
+    // The relay sleeps at first, so the first transactions notify, and wait in one line for up to 3 ms each.
+    warmUpMs: 400,
+    windowMs: 100,
     startWorker: startEffects,
   },
   outbox: {
