@@ -66,8 +66,8 @@ export function remoteStep(delivery: StepRequest): RemoteStepCall | undefined {
 }
 
 /**
- * Completes a remote step with `value`. Only the first reply for an attempt counts. If no workflow sent the message,
- * this is the same as `success(...messages)`.
+ * Completes a remote step with `value`. Once the step has a result, it ignores further replies. If no workflow sent the
+ * message, this is the same as `success(...messages)`.
  * @param value any value that a local step may return
  * @param messages additional messages to publish
  * @throws WorkflowError WORKFLOW_VALUE_INVALID
@@ -148,7 +148,7 @@ function replyAddressOf({ properties }: StepRequest): StepAddress | undefined {
   return text === undefined ? undefined : parseStepAddress(text);
 }
 
-/** The event id is stable across redeliveries, so the workflow uses only the first reply. */
+/** The event id is stable across redeliveries. */
 function buildStepReply(
   { replyTo, name, id, run, at, attempt }: StepAddress,
   end: Pick<StepDonePayload, 'value' | 'error' | 'retry'>,

@@ -26,7 +26,7 @@ export function replyToParent(
   return { kind: 'reply', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
 }
 
-/** The parent repeats a start while it has no result. The event has its original id, so a duplicate is dropped. */
+/** The parent repeats a start while it has no result. A duplicate finds the parent's command closed. */
 export function resendChildResult(child: WorkflowRecord, { name, id, run, at }: WorkflowParent): IntakeResult {
   const eventId = messageIdOf({ record: child, idSeed: child.seed }, 'ended');
   const payload: ChildResult = { run, at, seed: child.parentSeed, value: child.result, error: child.error };

@@ -104,8 +104,8 @@ async function seedFromCause(
     parent && parentSeed !== undefined
       ? `${parentSeed}/${parent.run}/${parent.at}`
       : pulseworkCause && `${await ensureSeedSecret(name, deps)}/${pulseworkCause}`;
-  // The event topic names the application's namespace and the workflow.
-  return cause === undefined ? undefined : derivedSeed(deps.outgoing.fullName(eventTopicName(name)), id, cause);
+  // The event topic names the application's namespace and the workflow. Another service may send null for no cause.
+  return cause ? derivedSeed(deps.outgoing.fullName(eventTopicName(name)), id, cause) : undefined;
 }
 
 function startFactsOf(

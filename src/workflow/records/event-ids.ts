@@ -40,6 +40,18 @@ export function storedEventId(event: WorkflowEvent): string {
   return isUnique || (kind === 'cancel' && !eventId.includes('/')) ? eventId : `/${kind}/${eventId}`;
 }
 
+/**
+ * Gives each published copy of a step's or child's result its own stored id. After a database restore, an old copy can
+ * arrive before its request and is dropped, so it must not suppress the next one. A true repeat finds its command closed.
+ */
+export function resultIdSuffix(event: WorkflowEvent): string {
+  const item = decodeEvent(event);
+  const isStepResult = item.kind === 'step-done' && item.reply.hasBegun !== true && item.reply.isExpired !== true;
+  return (isStepResult || item.kind === 'child-ended') && event.publishedMs !== undefined
+    ? `/${event.publishedMs}`
+    : '';
+}
+
 /** The id under which earlier releases store an event. */
 export function releasedEventId({ kind, name = '', eventId }: WorkflowEvent): string {
   return kind === 'signal' ? `${name}/${eventId}` : eventId;
