@@ -33,7 +33,11 @@ export function* missingRetentionFindings(
 
 function replayNote(topic: string, policies: TopicPolicies): Finding {
   const need = '"find" and "replay" need retention, without which Pulsar deletes acknowledged messages';
-  return createNote('retention', `${need}; to keep them for a week, run: ${replayRetentionCommand(topic, policies)}`);
+  const restore = 'a database restore needs it for at least the age of the oldest backup that you would use';
+  return createNote(
+    'retention',
+    `${need}; ${restore}; to keep them for a week, run: ${replayRetentionCommand(topic, policies)}`,
+  );
 }
 
 /** If only the topic has turned retention off, the namespace's command could shorten that of all its other topics. */

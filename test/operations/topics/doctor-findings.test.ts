@@ -38,7 +38,12 @@ describe('retention', () => {
   const discards = [/^warning: the backlog quota of \S+orders discards/, /^warning: .*orders-billing-DLQ discards/];
 
   it.each<[string, Config, object, RegExp[]]>([
-    ['a source without retention', charge, {}, [/^ok: "find" and "replay" need retention.* public\/default$/]],
+    [
+      'a source without retention',
+      charge,
+      {},
+      [/^ok: "find" and "replay" need retention.* restore .* oldest backup .* public\/default$/],
+    ],
     ['a source with retention', charge, retained, []],
     ['a broadcast without retention', broadcast, {}, [/^warning: .* the broadcast "charge" can miss messages/]],
     ['a broadcast with retention', broadcast, retained, []],
