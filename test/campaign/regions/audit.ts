@@ -1,8 +1,11 @@
 // Compares the confirmed orders with the database, the bank and the topics. It uses no part of a worker.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { minutes, seconds } from 'pulsework';
-import { listTopics, readTopic, type Region } from './regions.js';
-import { TICK_MS, isStolen } from './shop.js';
+import { readTopic } from '../drills/cluster.js';
+import { backlogProblems, letterProblems, listed, notOnce } from '../drills/problems.js';
+import { tickProblems } from '../drills/ticks.js';
+import type { Region } from './regions.js';
+import { isStolen } from './shop.js';
 import type { Site } from './site.js';
 import { paymentsOf } from './traffic.js';
 
@@ -12,7 +15,7 @@ const LETTERS = 'orders-billing-DLQ';
 export async function audit(site: Site, regions: readonly Region[]): Promise<string[]> {
   const [startMs, endMs] = [Date.now(), Date.now() + minutes(4)];
   for (;;) {
-    const problems = [...(await orderProblems(site)), ...tickProblems(site, startMs)];
+    const problems = [...(await orderProblems(site)), ...tickProblems(site.bank, startMs)];
     const isOver = Date.now() > endMs;
     // A repeat could still be in a backlog.
     if (problems.length === 0 || isOver) problems.push(...(await topicProblems(site, regions)));
@@ -24,10 +27,6 @@ export async function audit(site: Site, regions: readonly Region[]): Promise<str
 
 export async function rowsOf({ database }: Site, table: 'orders' | 'counted'): Promise<string[]> {
   return (await database.query<{ id: string }>(`SELECT id FROM ${table}`)).map(({ id }) => id);
-}
-
-export function notOnce(problem: string, expected: Iterable<string>, found: readonly string[]): string[] {
-  return listed(problem, expected, (id) => found.filter((each) => each === id).length !== 1);
 }
 
 async function orderProblems(site: Site): Promise<string[]> {
@@ -51,14 +50,6 @@ async function orderProblems(site: Site): Promise<string[]> {
   ];
 }
 
-function tickProblems({ bank }: Site, untilMs: number): string[] {
-  const ticks = [...bank.subjectByKey.values()].filter((subject) => subject.startsWith('tick-'));
-  if (ticks.length === 0) return ['the schedule never ticked'];
-  const firstMs = Math.min(...ticks.map((tick) => Number(tick.slice('tick-'.length))));
-  const due = Array.from({ length: (untilMs - firstMs) / TICK_MS }, (_, at) => `tick-${firstMs + at * TICK_MS}`);
-  return notOnce('ticks did not report once', due, ticks);
-}
-
 async function topicProblems({ tenant, traffic, fullName }: Site, regions: readonly Region[]): Promise<string[]> {
   const ordersOn = async (topic: string): Promise<Set<string>> => {
     const messages = await Promise.all(regions.map((region) => readTopic(region, topic)));
@@ -73,20 +64,6 @@ async function topicProblems({ tenant, traffic, fullName }: Site, regions: reado
       (id) => isStolen(id) !== letters.has(id),
     ),
   ];
-  const active = regions.at(-1)!;
-  for (const topic of await listTopics(active, `${tenant}/shop`)) {
-    if (topic.endsWith('-DLQ') && topic !== fullName(LETTERS))
-      problems.push(...listed(`messages are on ${topic}`, await ordersOn(topic), () => true));
-    for (const [name, { msgBacklog, consumers }] of Object.entries(
-      (await active.broker.admin.stats(topic)).subscriptions,
-    ))
-      if (msgBacklog > 0 && consumers.some(({ consumerName }) => consumerName.includes('@')))
-        problems.push(`"${name}" on ${topic} has a backlog of ${msgBacklog}`);
-  }
-  return problems;
-}
-
-function listed(problem: string, items: Iterable<string>, isWrong: (item: string) => boolean): string[] {
-  const wrong = [...items].filter(isWrong);
-  return wrong.length === 0 ? [] : [`${wrong.length} ${problem}, such as ${wrong.slice(0, 3).join(', ')}`];
+  for (const region of regions) problems.push(...(await letterProblems(region, `${tenant}/shop`, fullName(LETTERS))));
+  return [...problems, ...(await backlogProblems(regions.at(-1)!, `${tenant}/shop`))];
 }

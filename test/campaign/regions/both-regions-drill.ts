@@ -2,12 +2,12 @@
 import { consoleLogger, retryAfter, seconds, success, type Delivery } from 'pulsework';
 import { startApplication, type PulseworkConfig } from 'pulsework/operations';
 import { wire } from 'pulsework/wire';
-import { notOnce } from './audit.js';
+import { notOnce } from '../drills/problems.js';
 import { loadSample } from './guide.js';
 import { createTenant, type Region, type Regions } from './regions.js';
 import type { DrillResult } from './site.js';
 import { Traffic } from './traffic.js';
-import { until } from './until.js';
+import { until } from '../drills/until.js';
 
 const SALES = Array.from({ length: 20 }, (_, at) => `sale-${at}`);
 

@@ -2,11 +2,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seconds } from 'pulsework';
 import { audit, rowsOf } from './audit.js';
-import { blockOf } from './guide.js';
-import { isReplicated, listTopics, readTopic, waitForSubscription } from './regions.js';
+import { Guide } from '../drills/guide.js';
+import { standbyCommands } from './guide.js';
+import { listTopics, readTopic } from '../drills/cluster.js';
+import { isReplicated, waitForSubscription } from './regions.js';
 import { isStolen } from './shop.js';
 import type { DrillResult, Site } from './site.js';
-import { until } from './until.js';
+import { until } from '../drills/until.js';
+
+/** The failover refers to the guide to restores. No message of the drill is a day old. */
+const resetCommands = (tenant: string): string[] =>
+  new Guide('restore.md', tenant).commandsOf('Reset the cursors for a large window', { AGE: '1d' });
 
 /** With an even seed, the database's replica is further behind than the standby cluster. With an odd one, it is ahead. */
 export async function failoverDrill(site: Site, seed: number): Promise<DrillResult> {
@@ -42,9 +48,9 @@ export async function failoverDrill(site: Site, seed: number): Promise<DrillResu
   return { counts, problems };
 }
 
-async function prepare({ east, west, database, operator, traffic }: Site): Promise<void> {
+async function prepare({ east, west, tenant, database, operator, traffic }: Site): Promise<void> {
   await database.addReplica();
-  await operator.follow('Prepare a standby', east);
+  await operator.follow(standbyCommands(tenant), east);
   const { code, text } = await operator.run(['doctor', '--strict'], west);
   if (
     code === 0 ||
@@ -52,7 +58,7 @@ async function prepare({ east, west, database, operator, traffic }: Site): Promi
     !text.includes('has no retention')
   )
     throw new Error(`doctor did not find that west is not ready:\n${text}`);
-  await operator.follow('Prepare a standby', west);
+  await operator.follow(standbyCommands(tenant), west);
   traffic.moveTo(east);
   await traffic.publish('prices', 'tea', 100);
   await operator.startWorkers(east);
@@ -80,8 +86,8 @@ async function failOver(site: Site): Promise<number> {
   const { west, tenant, database, operator, traffic } = site;
   await database.promoteReplica();
   const rows = await rowsOf(site, 'orders');
-  await operator.follow('Fail over', west);
-  await database.query(blockOf('Fail over', 'sql', tenant));
+  await operator.follow(resetCommands(tenant), west);
+  await database.query(new Guide('restore.md', tenant).blockOf('Give the outbox a new id', 'sql'));
   await operator.startWorkers(west);
   traffic.moveTo(west);
   return rows.length;
@@ -97,9 +103,10 @@ async function failBack({ east, west, tenant, database, operator, traffic }: Sit
       for (const topic of await listTopics(region, `${tenant}/shop`))
         await until(`the replication of ${topic} from ${region.name}`, () => isReplicated(region, topic));
   });
-  const resets = blockOf('Fail over', 'sh', tenant).matchAll(/reset-cursor (\S+) --subscription (\S+)/g);
+  const resets = resetCommands(tenant)
+    .join('\n')
+    .matchAll(/reset-cursor (\S+) --subscription (\S+)/g);
   for (const [, topic, subscription] of resets) await waitForSubscription(west, topic!, subscription!);
-  await waitForSubscription(west, `${tenant}/shop/pulsework-workflow-checkout`, 'pulsework-workflows');
   await operator.stopWorkers('SIGTERM');
   await database.waitForReplica();
   await Promise.all([database.cutOffReplica(), database.crashPrimary()]);

@@ -1,6 +1,4 @@
-// Reads the config and the commands of docs/guides/regions.md, as they are printed. Each drill has a tenant of its own.
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+// Reads the commands and runs the samples of docs/guides/regions.md, as they are printed.
 import { compileFunction } from 'node:vm';
 import { transformSync } from 'esbuild';
 import pg from 'pg';
@@ -8,17 +6,10 @@ import * as pulsework from 'pulsework';
 import * as operations from 'pulsework/operations';
 import * as postgres from 'pulsework/postgres';
 import * as workflow from 'pulsework/workflow';
-import { ROOT } from '../../support/repository-root.js';
+import { Guide } from '../drills/guide.js';
 
-const GUIDE = readFileSync(join(ROOT, 'docs/guides/regions.md'), 'utf8');
-
-/** The first code block of a language in a section. */
-export function blockOf(heading: string, language: 'ts' | 'sh' | 'sql', tenant: string): string {
-  const section = GUIDE.split('\n## ').find((text) => text.startsWith(`${heading}\n`)) ?? '';
-  const code = new RegExp(`^\`\`\`${language}\n(.*?)\n\`\`\``, 'ms').exec(section)?.[1];
-  if (code === undefined) throw new Error(`the guide has no ${language} block under "${heading}"`);
-  return code.replaceAll('acme/', `${tenant}/`);
-}
+export const standbyCommands = (tenant: string): string[] =>
+  new Guide('regions.md', tenant).commandsOf('Prepare a standby');
 
 export interface SampleOptions {
   /** Replaces the `PG*` variables, which the sample's pool would read. */
@@ -29,7 +20,10 @@ export interface SampleOptions {
 
 /** Runs the TypeScript sample of a section, and returns its exports. */
 export function loadSample(heading: string, tenant: string, { databaseUrl, declared }: SampleOptions): unknown {
-  const { code } = transformSync(blockOf(heading, 'ts', tenant), { loader: 'ts', format: 'cjs' });
+  const { code } = transformSync(new Guide('regions.md', tenant).blockOf(heading, 'ts'), {
+    loader: 'ts',
+    format: 'cjs',
+  });
   class Pool extends pg.Pool {
     constructor(options: pg.PoolConfig) {
       super({ ...options, connectionString: databaseUrl });

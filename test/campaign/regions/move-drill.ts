@@ -1,8 +1,11 @@
 // A planned move without replication, to an empty cluster that gives new messages the ids of old ones.
-import { audit, notOnce, rowsOf } from './audit.js';
-import { createTopicWithSameIds, readTopic, type Region } from './regions.js';
+import { readTopic } from '../drills/cluster.js';
+import { notOnce } from '../drills/problems.js';
+import { audit, rowsOf } from './audit.js';
+import { standbyCommands } from './guide.js';
+import { createTopicWithSameIds, type Region } from './regions.js';
 import type { DrillResult, Site } from './site.js';
-import { until } from './until.js';
+import { until } from '../drills/until.js';
 
 const ORDERS_PER_CLUSTER = 50;
 
@@ -17,7 +20,7 @@ export async function moveDrill(site: Site): Promise<DrillResult> {
   const used: Region[] = [];
   for (const region of [east, west]) {
     used.push(region);
-    await operator.follow('Prepare a standby', region);
+    await operator.follow(standbyCommands(site.tenant), region);
     traffic.moveTo(region);
     await traffic.publish('prices', 'tea', 100);
     await operator.startWorkers(region);

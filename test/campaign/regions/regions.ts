@@ -1,14 +1,12 @@
 // Two real clusters that replicate to each other. They share no configuration store, so each gets every setting.
 import { randomUUID } from 'node:crypto';
-import { consoleLogger, type MessageId } from 'pulsework';
-import { WireClient } from 'pulsework/wire';
 import { FaultyProxy } from '../../support/servers/real-pulsar/faulty-proxy.js';
-import { startPulsar, type RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
-import { until } from './until.js';
+import { startPulsar } from '../../support/servers/real-pulsar/real-pulsar.js';
+import type { Cluster } from '../drills/cluster.js';
+import { until } from '../drills/until.js';
 
-export interface Region {
+export interface Region extends Cluster {
   readonly name: 'east' | 'west';
-  readonly broker: RealPulsar;
 }
 
 export interface Regions {
@@ -18,18 +16,11 @@ export interface Regions {
   readonly link: FaultyProxy;
 }
 
-export interface StoredMessage {
-  readonly id: MessageId;
-  readonly orderId: string;
-}
-
 /** Each position has the form `ledger:entry`. */
 interface InternalStats {
   readonly lastConfirmedEntry: string;
   readonly cursors: Readonly<Record<string, { readonly markDeletePosition: string }>>;
 }
-
-const READ_LIMIT_MS = 60_000;
 
 export async function startRegions(): Promise<Regions> {
   const start = async (name: Region['name']): Promise<Region> => {
@@ -82,33 +73,6 @@ export async function createTopicWithSameIds({ east, west }: Regions, topic: str
     if ((await takeLedger(east, topic)) === (await takeLedger(west, topic))) return;
     for (const { broker } of [east, west]) await broker.admin.deleteTopic(topic);
   }
-}
-
-export function connectTo({ broker }: Region): WireClient {
-  return new WireClient({ serviceUrl: broker.serviceUrl, logger: consoleLogger({ level: 'silent' }) });
-}
-
-/** Every message that a cluster has on a topic. */
-export async function readTopic(region: Region, topic: string): Promise<StoredMessage[]> {
-  const client = connectTo(region);
-  try {
-    const reader = await client.reader({ topic, start: 'earliest' });
-    const messages: StoredMessage[] = [];
-    while (await reader.hasMessageAvailable()) {
-      const message = await reader.read(AbortSignal.timeout(READ_LIMIT_MS));
-      if (message === undefined) throw new Error(`${topic} in ${region.name} did not deliver its last message`);
-      const { orderId } = JSON.parse(Buffer.from(message.payload ?? []).toString()) as StoredMessage;
-      messages.push({ id: message.id, orderId });
-    }
-    return messages;
-  } finally {
-    await client.close();
-  }
-}
-
-export async function listTopics({ broker }: Region, namespace: string): Promise<string[]> {
-  const topics = (await broker.admin.call('GET', `/persistent/${namespace}`)) as string[];
-  return topics.filter((topic) => !topic.includes('/__'));
 }
 
 /** Whether the other cluster has everything that was published here. */

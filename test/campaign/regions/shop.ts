@@ -17,8 +17,10 @@ import {
 } from 'pulsework';
 import { defineConfig, type PulseworkConfig } from 'pulsework/operations';
 import { postgresEffects, postgresOutbox, postgresWorkflowStore, type PostgresQuerier } from 'pulsework/postgres';
-import { defineWorkflow, scheduledTime, startOn, type WorkflowTrigger } from 'pulsework/workflow';
+import { defineWorkflow, startOn, type WorkflowTrigger } from 'pulsework/workflow';
 import { z } from 'zod';
+import { callBank } from '../drills/bank.js';
+import { tickSchedule } from '../drills/ticks.js';
 import { loadSample } from './guide.js';
 
 export interface ShopSettings {
@@ -41,7 +43,6 @@ interface GuideExports {
   readonly onPayment: WorkflowTrigger<never>;
 }
 
-export const TICK_MS: number = seconds(5);
 /** Long enough to wait on the retry topic. */
 const RETRY_MS = seconds(15);
 
@@ -55,9 +56,6 @@ export function openShop(settings: ShopSettings): { readonly config: PulseworkCo
   const outbox = postgresOutbox({ pool });
   const prices = table(topic<number>('prices'));
   const receipts = topic<Order>('receipts');
-  const callBank = async (call: Record<string, string>): Promise<void> => {
-    await (await fetch(`${bankUrl}?${new URLSearchParams(call).toString()}`, { method: 'POST' })).text();
-  };
 
   const record = defineHandler({
     name: 'record',
@@ -94,7 +92,9 @@ export function openShop(settings: ShopSettings): { readonly config: PulseworkCo
       const payload = z.object({ paymentId: z.string() });
       const paid = [await flow.signal('paid', { payload }), await flow.signal('paid', { payload })];
       await flow.sleep('cooling off', seconds(1));
-      await flow.step('charge', ({ idempotencyKey }) => callBank({ subject: orderId, key: orderId, idempotencyKey }));
+      await flow.step('charge', ({ idempotencyKey }) =>
+        callBank(bankUrl, { subject: orderId, key: orderId, idempotencyKey }),
+      );
       return paid
         .map(({ paymentId }) => paymentId)
         .toSorted()
@@ -102,24 +102,15 @@ export function openShop(settings: ShopSettings): { readonly config: PulseworkCo
     },
   });
 
-  const report = defineWorkflow({
-    name: 'report',
-    version: 1,
-    input: z.null(),
-    async run(flow) {
-      const subject = `tick-${scheduledTime(flow)?.getTime()}`;
-      await flow.step('send', ({ idempotencyKey }) => callBank({ subject, key: idempotencyKey, idempotencyKey }));
-    },
-  });
-
+  const ticks = tickSchedule(bankUrl);
   const config = defineConfig({
     ...guide.default,
     handlers: hasKeylessHandler ? [record, keylessHandler(guide)] : [record],
     outbox,
     workflows: {
       store: postgresWorkflowStore({ pool }),
-      definitions: [checkout, report],
-      schedules: [{ workflow: report, id: 'ticks', everyMs: TICK_MS, input: null, catchUp: 'all' }],
+      definitions: [checkout, ticks.workflow],
+      schedules: [ticks],
     },
   });
   return { config, pool };

@@ -1,75 +1,16 @@
-// The producers: plain clients that publish orders and payments, and repeat each one until a cluster confirms it.
+// The customers: each places an order, and pays it in two instalments.
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Publisher } from 'pulsework';
-import type { WireClient } from 'pulsework/wire';
-import { connectTo, type Region } from './regions.js';
+import { Customers } from '../drills/customers.js';
 import { isStolen } from './shop.js';
 
 export const paymentsOf = (orderId: string): string[] => [`${orderId}/1`, `${orderId}/2`];
 
-export class Traffic {
+export class Traffic extends Customers {
   readonly confirmedOrders: Set<string> = new Set();
-  readonly #namespace: string;
-  readonly #random: () => number;
-  readonly #publisherByTopic: Map<string, Promise<Publisher>> = new Map();
-  readonly #customers: Promise<void>[] = [];
-  #client: WireClient | undefined;
-  #timer: NodeJS.Timeout | undefined;
-  #isClosed = false;
 
-  constructor(namespace: string, random: () => number) {
-    this.#namespace = namespace;
-    this.#random = random;
-  }
-
-  /** With a region that is gone, the old client rejects its pending messages, which then go to the new one. */
-  moveTo(region: Region): void {
-    void this.#client?.close().catch(() => undefined);
-    this.#client = connectTo(region);
-    this.#publisherByTopic.clear();
-  }
-
-  start(): void {
-    this.#timer = setInterval(() => this.#customers.push(this.#orderAndPay(this.#customers.length)), 400);
-  }
-
-  /** Resolves once every order that has begun is confirmed, with its payments. */
-  async finish(): Promise<void> {
-    clearInterval(this.#timer);
-    await Promise.all(this.#customers);
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    clearInterval(this.#timer);
-    await this.#client?.close();
-  }
-
-  async publish(name: string, key: string, value: unknown): Promise<void> {
-    const message = { payload: Buffer.from(JSON.stringify(value)), key, properties: {} };
-    while (!this.#isClosed) {
-      const opening = this.#publisherOf(name);
-      try {
-        const publisher = await opening;
-        await publisher.publish(message, publisher.nextSequenceId());
-        return;
-      } catch {
-        if (this.#publisherByTopic.get(name) === opening) this.#publisherByTopic.delete(name);
-        await sleep(1_000);
-      }
-    }
-  }
-
-  #publisherOf(name: string): Promise<Publisher> {
-    const topic = `persistent://${this.#namespace}/${name}`;
-    const opening = this.#publisherByTopic.get(name) ?? this.#client!.publisher(topic, { batching: false });
-    this.#publisherByTopic.set(name, opening);
-    return opening;
-  }
-
-  async #orderAndPay(number: number): Promise<void> {
+  protected async orderAndPay(number: number): Promise<void> {
     const orderId = `${{ 3: 'locked', 7: 'stolen' }[number % 10] ?? 'order'}-${number}`;
-    const delaysMs = [3_000 * this.#random(), 3_000 * this.#random()];
+    const delaysMs = [3_000 * this.random(), 3_000 * this.random()];
     await this.publish('orders', orderId, { orderId });
     this.confirmedOrders.add(orderId);
     if (isStolen(orderId)) return;

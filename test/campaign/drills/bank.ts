@@ -1,4 +1,4 @@
-// An external service that deduplicates by key. It is in neither region, so it remembers everything.
+// An external service that deduplicates by key. No drill harms it, so it remembers everything.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -28,4 +28,8 @@ export class Bank {
   stop(): void {
     this.#server.close().closeAllConnections();
   }
+}
+
+export async function callBank(url: string, call: Record<'subject' | 'key' | 'idempotencyKey', string>): Promise<void> {
+  await (await fetch(`${url}?${new URLSearchParams(call).toString()}`, { method: 'POST' })).text();
 }

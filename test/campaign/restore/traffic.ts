@@ -1,0 +1,68 @@
+// The customers. They order through the topic, through the shop's API and its outbox, or through a partner's service.
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Customers } from '../drills/customers.js';
+import { openShop, orders, type ShopSettings } from './shop.js';
+
+const EVENTS = 'pulsework-workflow-checkout';
+const KINDS = ['web', 'web', 'locked', 'api', 'api', 'partner', 'partner'];
+
+/** A partner's order starts its workflow by an event, and passes no handler. */
+export const isFromPartner = (orderId: string): boolean => orderId.startsWith('partner');
+export const isFromApi = (orderId: string): boolean => orderId.startsWith('api');
+
+export class Traffic extends Customers {
+  /** When each confirmed order was placed. */
+  readonly placedMsByOrder: Map<string, number> = new Map();
+  readonly #settings: ShopSettings;
+  readonly #apiCalls: Promise<unknown>[] = [];
+  #api: ReturnType<typeof openShop> | undefined;
+
+  constructor(settings: ShopSettings, random: () => number) {
+    super(settings.namespace, random);
+    this.#settings = settings;
+  }
+
+  startApi(): void {
+    this.#api = openShop(this.#settings);
+  }
+
+  async stopApi(): Promise<void> {
+    const api = this.#api;
+    this.#api = undefined;
+    await Promise.allSettled(this.#apiCalls.splice(0));
+    await api?.pool.end();
+  }
+
+  async placeDelayedOrder(orderId: string, delayMs: number): Promise<void> {
+    const placedMs = Date.now();
+    await this.publish('orders', orderId, { orderId }, placedMs + delayMs);
+    this.placedMsByOrder.set(orderId, placedMs);
+    await this.publish('payments', orderId, { orderId });
+  }
+
+  protected async orderAndPay(number: number): Promise<void> {
+    const id = `${KINDS[Math.floor(this.random() * KINDS.length)]}-${number}`;
+    const [placedMs, payAfterMs, order] = [Date.now(), 3_000 * this.random(), { orderId: id }];
+    const send = (event: object): Promise<void> => this.publish(EVENTS, id, { v: 1, id, ...event });
+    if (isFromPartner(id)) await send({ kind: 'start', input: order, pulseworkCause: randomUUID() });
+    else if (!isFromApi(id)) await this.publish('orders', id, order);
+    else if (!(await this.#orderThroughApi(id))) return;
+    this.placedMsByOrder.set(id, placedMs);
+    await sleep(payAfterMs);
+    if (isFromPartner(id)) await send({ kind: 'signal', name: 'paid', eventId: id, payload: order });
+    else await this.publish('payments', id, order);
+  }
+
+  /** @returns whether the API confirmed the order */
+  async #orderThroughApi(orderId: string): Promise<boolean> {
+    if (this.#api === undefined) return false;
+    const { pool, outbox } = this.#api;
+    const call = pool.connect().then(async (client) => {
+      await outbox.add(client, orders.message({ orderId }, { key: orderId })).finally(() => client.release());
+    });
+    this.#apiCalls.push(call);
+    await call;
+    return true;
+  }
+}
