@@ -1,15 +1,13 @@
 // The start time and the timeout that a caller gives to one run. Release 1.1.0 knows neither, so the stored journal of
 // such a run has a fence: a format marker that makes those workers leave the run alone. Reads remove it again.
 import {
-  createFormatVersionEntry,
+  createMarker,
   readFormatVersion,
   type JournalEntry,
   type RunStartOptions,
   type WorkflowWait,
 } from '../../core/records/workflow-journal.js';
 import type { RestoredWorkflow, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
-
-const FORMAT_WITH_START_OPTIONS = 5;
 
 export function hasStartOptions({ startAtMs, timeoutMs }: RunStartOptions = {}): boolean {
   return startAtMs !== undefined || timeoutMs !== undefined;
@@ -56,7 +54,7 @@ export function awaitsDelayedStart({ record, journal }: Pick<WorkflowSnapshot, '
 }
 
 export function createFence(atMs: number): JournalEntry {
-  return { ...createFormatVersionEntry(FORMAT_WITH_START_OPTIONS, atMs), isFence: true };
+  return createMarker('startOptions', atMs, { isFence: true });
 }
 
 export function withoutFence<T extends WorkflowSnapshot>(snapshot: T): T {

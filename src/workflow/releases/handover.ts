@@ -4,7 +4,8 @@
 //
 // A run of another workflow version needs no handover, because the store leases it only to workers with that version.
 import { seconds, minutes } from '../../core/base/options.js';
-import { readFormatVersion, JOURNAL_FORMAT_VERSION, hasEnded } from '../../core/records/workflow-journal.js';
+import { UNMARKED_FORMAT } from '../../core/records/journal-features.js';
+import { formatOfEntry, JOURNAL_FORMAT_VERSION, hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot, WorkflowRecord, WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
@@ -56,7 +57,7 @@ export async function findMissingForReplay(
   deps: HandoverDependencies,
 ): Promise<string | undefined> {
   if (journal.length === 0) return undefined;
-  const format = journal.reduce((newest, entry) => Math.max(newest, readFormatVersion(entry) ?? 1), 1);
+  const format = journal.reduce<number>((newest, entry) => Math.max(newest, formatOfEntry(entry)), UNMARKED_FORMAT);
   if (format > JOURNAL_FORMAT_VERSION) return `journal format ${format}`;
   const { version } = record;
   const presence = deps.presenceOf?.(record.name);

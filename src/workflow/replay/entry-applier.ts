@@ -173,7 +173,7 @@ export class EntryApplier {
   async #handleSignal(signal: HandledSignal, atMs: number): Promise<void> {
     const { name, keptMs, freedItem } = signal;
     if (freedItem !== undefined) {
-      this.#format.require(6);
+      this.#format.require('freedMapSlot');
       return this.#code.runUntilWaiting(() => this.#host.maps.freeSlot(freedItem));
     }
     const payload = this.#host.signalHandlers.handlers.has(name)

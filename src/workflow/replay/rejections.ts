@@ -1,6 +1,6 @@
 // The operations that a cancellation has kept from running. They may have been the code's cleanup, so their names go
 // into the log and the timeline.
-import { createFormatVersionEntry, type CommandEntry } from '../../core/records/workflow-journal.js';
+import { createMarker, type CommandEntry } from '../../core/records/workflow-journal.js';
 import { describeWait, waitFlagsOf, type Command } from './command.js';
 
 /** Per run, because a fan-out may have thousands of steps. */
@@ -21,7 +21,7 @@ export class Rejections {
 
   newMarkers(atMs: number): readonly CommandEntry[] {
     if (this.#steps.length + this.#others.length === 0) return [];
-    const marker = createFormatVersionEntry(2, atMs);
+    const marker = createMarker('rejectedOperation', atMs);
     return [
       ...this.#steps.slice(this.recordedSteps).map((rejectedStep) => ({ ...marker, rejectedStep })),
       ...this.#others.slice(this.recordedOthers).map((rejectedOperation) => ({ ...marker, rejectedOperation })),

@@ -2,7 +2,7 @@
 // A failing retry also dropped the kept results that it had yet to receive.
 // A run adopts the present rule in the first new turn in which it makes a difference, and records that in a marker.
 // Earlier turns replay as they were, and a run that never needs the rule stays open to older workers.
-import { createFormatVersionEntry, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
+import { createMarker, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type { JournalFormat } from './journal-format.js';
 import { lastFinishedTurn } from './turns.js';
 
@@ -35,6 +35,6 @@ export class SettlingRule {
   takeNewMarkers(atMs: number): readonly CommandEntry[] {
     if (this.#state !== 'adopted') return [];
     this.#state = 'recorded';
-    return [{ ...createFormatVersionEntry(6, atMs), settlesFromTurn: this.#firstTurn }];
+    return [createMarker('settlingAfterStop', atMs, { settlesFromTurn: this.#firstTurn })];
   }
 }

@@ -1,8 +1,8 @@
 // Ends a blocked run once its grace period is over.
 import {
   JOURNAL_FORMAT_VERSION,
+  formatOfEntry,
   isCommandEntry,
-  readFormatVersion,
   type JournalEntry,
 } from '../../../core/records/workflow-journal.js';
 import { Execution, type ExecutionDependencies } from '../../replay/execution.js';
@@ -24,7 +24,7 @@ export async function planEndOfBlockedRun(
   nowMs: number,
 ): Promise<BlockedRunEnd | undefined> {
   const timeout = blocked.problem && timeoutEntry(blocked, nowMs);
-  const isReadable = journal.every((entry) => (readFormatVersion(entry) ?? 1) <= JOURNAL_FORMAT_VERSION);
+  const isReadable = journal.every((entry) => formatOfEntry(entry) <= JOURNAL_FORMAT_VERSION);
   if (timeout?.graceMs === undefined || !isReadable || !blocked.has('boundsDeadlines')) return undefined;
   if (!journal.filter(isCommandEntry).some(({ command }) => command === 'step' || command === 'child'))
     return { kind: 'end' };

@@ -1,11 +1,11 @@
 // Lets the items of `flow.map` wait out a backoff without a slot, and keeps their next attempts within its concurrency.
 import { seconds } from '../../../core/base/options.js';
-import { createFormatVersionEntry, type JournalEntry } from '../../../core/records/workflow-journal.js';
+import { createMarker, type JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { MapSlots } from '../../replay/command-specs.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 
-/** A freed slot needs format 6, which would let one brief failure stop the run after a rollback. */
+/** A freed slot needs a newer journal format, which would let one brief failure stop the run after a rollback. */
 const MAX_BACKOFF_WITH_SLOT_MS = seconds(5);
 
 /** Returns the entry that gives the slot of a waiting item to the next one. */
@@ -18,7 +18,7 @@ export function freedSlotEntry(execution: Execution, atMs: number): JournalEntry
     if (role?.kind !== 'item' || command.stopReason !== undefined || !role.map.mayFreeSlot(role.index)) continue;
     if (!execution.acceptsUpdates || execution.resultsFromEarlierRun?.isActive === true) return undefined;
     const freedItem = { map: role.map.name, ordinal: role.map.ordinal, index: role.index };
-    return { ...createFormatVersionEntry(6, atMs), note: { kind: 'signal', name: 'pulsework/map-slot', freedItem } };
+    return createMarker('freedMapSlot', atMs, { note: { kind: 'signal', name: 'pulsework/map-slot', freedItem } });
   }
   return undefined;
 }

@@ -4,7 +4,7 @@ import { formatDuration } from '../../../core/base/format-duration.js';
 import { hours, minutes, seconds } from '../../../core/base/options.js';
 import { STEP_ADDRESS_PROPERTY, type StepAddress, type StepDonePayload } from '../../../core/records/step-address.js';
 import {
-  createFormatVersionEntry,
+  createMarker,
   createNoteEntry,
   type JournalEntry,
   type ParsedValue,
@@ -115,7 +115,7 @@ function isNewReceipt(receipt: StepDonePayload, command: StepCommand, { record }
 }
 
 function receiptEntry(receipt: StepReceipt, { nowMs }: TimeAndRandom): JournalEntry {
-  return { ...createFormatVersionEntry(4, nowMs), receipt };
+  return createMarker('remoteReceipt', nowMs, { receipt });
 }
 
 /** A service that deduplicates by key repeats its final reply, which has the address of the terminated run. */
@@ -209,7 +209,7 @@ export function extendedTimeoutEntry(
   const afterRecoveryMs = nowMs - dueMs > OUTAGE_THRESHOLD_MS ? nowMs + Math.min(timeoutMs, MAX_RECOVERY_MS) : 0;
   const extendedMs = Math.max(afterOutageMs, afterRecoveryMs);
   return extendedMs > nowMs
-    ? { ...createFormatVersionEntry(4, nowMs), extendedStep: at, dueMs: extendedMs }
+    ? createMarker('extendedRemoteTimeout', nowMs, { extendedStep: at, dueMs: extendedMs })
     : undefined;
 }
 
@@ -221,7 +221,7 @@ export function replyTimeoutEntry(command: StepCommand, environment: TimeAndRand
   const { at, attempt, hasBegun } = command;
   if (attempt.kind === 'overdue')
     return hasBegun && attempt.retryMs !== undefined && environment.nowMs < graceEndMs
-      ? { ...createFormatVersionEntry(7, environment.nowMs), askingStep: at }
+      ? createMarker('repeatedRemoteRequest', environment.nowMs, { askingStep: at })
       : overdueEndEntry(command, environment);
   const entry = attemptFailedEntry(command, noReplyError(command), environment, undefined);
   if (entry.kind !== 'failed' || !command.compensatesLateReply) return entry;

@@ -1,7 +1,7 @@
 // Decides what each kind of event means for a run: the entry that it becomes, or that it must stay in the inbox.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import {
-  createFormatVersionEntry,
+  createMarker,
   createNoteEntry,
   type JournalEntry,
   type UnreadSignal,
@@ -109,7 +109,7 @@ function effectOfResume(execution: Execution, atMs: number): InboxEffect {
 
 function effectOfStarts(given: readonly string[], { record }: Execution, atMs: number): InboxEffect {
   const startIds = given.filter((id) => id !== record.startId);
-  return startIds.length === 0 ? {} : { entry: { ...createFormatVersionEntry(2, atMs), startIds } };
+  return startIds.length === 0 ? {} : { entry: createMarker('joinedStarts', atMs, { startIds }) };
 }
 
 /**
