@@ -12,6 +12,7 @@ import { randomSeed } from '../events/workflow-ids.js';
 import { DirectEventWriter } from '../intake/direct-event-writer.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
 import { QueuedCalls } from '../intake/queued-calls.js';
+import { StartRanks } from '../intake/start-ranks.js';
 import { historyLimitsFor } from '../records/history-limits.js';
 import { WorkflowRecords } from '../records/workflow-records.js';
 import { ProgressFeed } from '../reporting/progress-feed.js';
@@ -65,6 +66,8 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
   readonly queuedCalls: QueuedCalls = new QueuedCalls(this, (key, callId) =>
     this.#barrierPublisher.sendWithReceipt(key, callId),
   );
+  readonly startRanks: StartRanks = new StartRanks();
+  readonly seedSecretByWorkflow: Map<string, string> = new Map();
   readonly outgoing: ClientHost['outgoing'];
 
   readonly #declaredWorkflows: readonly DeclaredWorkflow[];

@@ -12,10 +12,14 @@ import type { ReleasePresence } from '../releases/release-presence.js';
 import type { ProgressFeed } from '../reporting/progress-feed.js';
 import type { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
 import type { QueuedCalls } from './queued-calls.js';
+import type { StartRanks } from './start-ranks.js';
 
 export interface IntakeDependencies {
   readonly records: WorkflowRecords;
   readonly queuedCalls: QueuedCalls;
+  readonly startRanks: StartRanks;
+  /** The secrets that `ensureSeedSecret` has read from the store. */
+  readonly seedSecretByWorkflow: Map<string, string>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly feed: ProgressFeed;

@@ -3,6 +3,7 @@ import type { WorkflowVersion } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
 import type { ReleasePresence } from '../releases/release-presence.js';
+import type { LimiterPageCache } from './limiter-pages.js';
 
 export interface LimitDependencies extends Pick<
   IntakeDependencies,
@@ -11,6 +12,7 @@ export interface LimitDependencies extends Pick<
   /** Identifies this worker as the owner of a lease. */
   readonly owner: string;
   readonly leaseMs: number;
+  readonly limiterPageCache: LimiterPageCache;
   workflowFor(record: WorkflowVersion): RunnableWorkflow | undefined;
   /** Returns the highest registered version. */
   newest(name: string): RunnableWorkflow | undefined;

@@ -1,24 +1,27 @@
 // Immutable records that list waiters or holders, so that a limiter's pass neither reads nor writes all of them.
-import type { LimitDependencies } from './limit-dependencies.js';
+import type { IntakeDependencies } from '../intake/intake-dependencies.js';
 import type { Permit, PermitWaiter } from './limiter-state.js';
 
 /** About 15 MB for each worker. */
 const MAX_CACHED_ENTRIES = 50_000;
 
-type Dependencies = Pick<LimitDependencies, 'records' | 'clock' | 'newSeed' | 'owner' | 'leaseMs'>;
+interface Dependencies extends Pick<IntakeDependencies, 'records' | 'clock' | 'newSeed'> {
+  readonly owner: string;
+  readonly leaseMs: number;
+  readonly limiterPageCache: LimiterPageCache;
+}
 
 export interface Page {
   readonly entries: readonly PermitWaiter[];
   readonly indexById: ReadonlyMap<string, number>;
 }
 
-interface PageCache {
+/** All limiters of a worker share one cache. */
+export interface LimiterPageCache {
   /** Least recently used first. */
   readonly pages: Map<string, Page>;
   entryCount: number;
 }
-
-const CACHE_BY_WORKER = new WeakMap<Dependencies, PageCache>();
 
 /** The pages of older releases have 100 entries, and no size in their id. */
 export function pageSizeOf(id: string): number {
@@ -28,13 +31,12 @@ export function pageSizeOf(id: string): number {
 export class LimiterPages {
   readonly #workflow: string;
   readonly #deps: Dependencies;
-  readonly #cache: PageCache;
+  readonly #cache: LimiterPageCache;
 
   constructor(workflow: string, deps: Dependencies) {
     this.#workflow = workflow;
     this.#deps = deps;
-    this.#cache = CACHE_BY_WORKER.get(deps) ?? { pages: new Map(), entryCount: 0 };
-    CACHE_BY_WORKER.set(deps, this.#cache);
+    this.#cache = deps.limiterPageCache;
   }
 
   /** A missing page is empty. */
