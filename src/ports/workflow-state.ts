@@ -50,7 +50,7 @@ export function applyStateChange(state: WorkflowState, change: WorkflowChange, n
   return { ...state, status, result, error, waits: [], endedMs: nowMs };
 }
 
-/** A write ends the lease if the workflow has ended, or if it asks for release and no unseen event has arrived. */
+/** A write ends the lease if the workflow has ended, or if it asks for release and no new event has arrived. */
 export function writeEndsLease(
   { status }: WorkflowState,
   release: { readonly seen: number } | undefined,

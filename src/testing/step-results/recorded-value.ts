@@ -1,10 +1,17 @@
-// The form in which the file of step results keeps a value, and its comparison with a new value. Both work on stored
-// forms. A placeholder stands for a part that differs in every test run.
+// Converts a step's result to the form that the file of step results keeps, and compares that form with a new result.
+//
+// Ids and times differ in every test run, so an exact copy would never match again. The file therefore has a
+// placeholder for each such part. For example, `{ id: randomUUID(), cents: 150 }` becomes
+// `{ id: '<any string>', cents: 150 }`. Any string then matches `id`, but only 150 matches `cents`.
+//
+// `placeholderOf` guesses these parts from one value: a time near the present, a string that contains such a time or a
+// random id, and an object with a UUID as a key. A part that it misses is reported as changed, and a constant that it
+// takes for random is compared only by its type. All functions here take values as `toStoredValue` returns them.
 import { days } from '../../core/base/options.js';
 
-/** An earlier time is a fixed value of the test, or comes from the virtual clock. */
+/** An older time is taken for a constant of the test or a time of the virtual clock, and is recorded as it is. */
 const MAX_AGE_MS = days(90);
-/** A larger number is no time. */
+/** A number that would be further in the future is not taken for a time. */
 const MAX_LEAD_MS = days(3_660);
 const TIME_PATTERN = /\d{4}-\d\d-\d\d|\b\d\d \w{3} \d{4}|\b\w{3} \d\d \d{4}/g;
 const UUID_PATTERN = /[\da-f]{8}(-[\da-f]{4}){3}/i;
@@ -31,7 +38,9 @@ export interface Difference {
   readonly after: unknown;
 }
 
-/** @param earlier a recorded form whose placeholders are kept where they still fit */
+/**
+ * @param earlier the form that the file has. Its placeholders stay where they match, even if the guess would differ.
+ */
 export function toRecorded(value: unknown, nowMs: number, earlier?: unknown): unknown {
   if (TYPE_BY_PLACEHOLDER.get(earlier)?.(value) === true) return earlier;
   const placeholder = placeholderOf(value, nowMs);
@@ -42,7 +51,11 @@ export function toRecorded(value: unknown, nowMs: number, earlier?: unknown): un
   return Array.isArray(value) ? parts.map(([, part]) => part) : Object.fromEntries(parts);
 }
 
-/** An array of another length, and a value such as a `Date` or a `Map`, differ as a whole. */
+/**
+ * Lists the innermost parts that differ. An array of another length is one difference, and so is a tagged value such as
+ * a `Date` or a `Map`.
+ * @param before the recorded form
+ */
 export function findDifferences(before: unknown, after: unknown, path: readonly string[] = []): Difference[] {
   if (before === after || TYPE_BY_PLACEHOLDER.get(before)?.(after) === true) return [];
   if (!isRecord(before) || !isRecord(after) || lengthOf(before) !== lengthOf(after)) return [{ path, before, after }];

@@ -57,24 +57,24 @@ class ProgressReader {
 
   readNewProgress({ record, journal }: WorkflowSnapshot): readonly WorkflowProgress[] {
     const { name: workflow, id, run, version, createdMs, runStartedMs, status, error } = record;
-    const unseen: WorkflowProgress[] = [];
+    const missed: WorkflowProgress[] = [];
     const about = { workflow, id, run };
     const firstRun = (record.runOffset ?? 0) + 1;
-    if (this.#runNumber === 0) unseen.push({ ...about, run: firstRun, atMs: createdMs, kind: 'started', version });
+    if (this.#runNumber === 0) missed.push({ ...about, run: firstRun, atMs: createdMs, kind: 'started', version });
     if (run !== this.#runNumber) {
       if (run > firstRun && readRunOrigin(journal) === undefined)
-        unseen.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
+        missed.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
       this.#runNumber = run;
       this.#seenEntryCount = 0;
       this.#progress = new JournalProgressMapper();
     }
     for (const progress of this.#progress.toProgressEvents(record, journal.slice(this.#seenEntryCount)))
-      unseen.push(progress);
+      missed.push(progress);
     const isBlocked = status === 'blocked' && error !== undefined;
     if (isBlocked && !this.#wasBlocked)
-      unseen.push({ ...about, atMs: journal.at(-1)?.atMs ?? runStartedMs, kind: 'blocked', error });
+      missed.push({ ...about, atMs: journal.at(-1)?.atMs ?? runStartedMs, kind: 'blocked', error });
     this.#wasBlocked = isBlocked;
     this.#seenEntryCount = journal.length;
-    return unseen;
+    return missed;
   }
 }

@@ -320,7 +320,10 @@ function commandsRunningAt(journal: Run['journal'], index: number): readonly Com
   return before.filter(isCommandEntry).filter((command) => isRunning(command));
 }
 
-/** Finds the turns that no kept work depends on. New patches apply there, and a step that runs again has a new time. */
+/**
+ * Marks a turn as open to new patches if it issued a command that runs again, or is the last one, and none of its
+ * commands has a kept turn. A step that runs again keeps its old time only if a kept result or message follows it.
+ */
 function markTurns(
   turns: readonly KeptTurn[],
   places: Readonly<Record<'retried' | 'rerunByFrom' | 'running', ReadonlySet<number>>>,

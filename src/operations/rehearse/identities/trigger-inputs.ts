@@ -1,5 +1,11 @@
-// Compares the inputs that a start trigger now derives from recent messages with those that their runs have stored. A run
-// does not record which fields came from a default of the topic's schema.
+// Finds out whether a start trigger would give new runs another input than the running release does.
+//
+// For example, a topic's schema changes the default of `currency` from EUR to USD. A message without that field is still
+// valid, but now starts its run in dollars. A run does not record which fields came from a default, so this derives the
+// input of recent messages again, and compares it with the input that their runs have stored.
+//
+// The rule guesses, because an input also differs if it contains a generated value, or if an earlier release derived it.
+// A difference is reported only if at least two runs show the same one, and one of them is among the latest three.
 import { groupBy } from '../../dead-letters/queues.js';
 import { latestOf } from './identity-check.js';
 import type { FieldUsage } from '../base/field-usage.js';
@@ -7,7 +13,7 @@ import type { StoredWorkflows } from '../base/stored-workflows.js';
 import { findDifferences, showPart } from '../base/value-comparison.js';
 
 const MAX_RUNS_READ = 20;
-/** Runs before these may be from before an earlier deploy. */
+/** A difference that only older runs show may come from an earlier deploy. */
 const LATEST_RUNS = 3;
 
 export interface TriggeredStart {
@@ -16,11 +22,11 @@ export interface TriggeredStart {
   readonly publishTimeMs: number;
 }
 
-/** Keeps the latest starts. */
+/** Collects the starts that the new trigger derives from the latest messages. */
 export class TriggerInputs {
   #starts: TriggeredStart[] = [];
   readonly #seenIds: Set<string> = new Set();
-  /** It is not known which of their messages started the run. */
+  /** The ids that several messages map to. They are skipped, because any of those messages may have started the run. */
   readonly #repeatedIds: Set<string> = new Set();
 
   add(start: TriggeredStart): void {
@@ -29,7 +35,7 @@ export class TriggerInputs {
   }
 
   /**
-   * @param fields learns which defaults the running release has too
+   * @param fields is told which stored fields are unchanged, so that it does not take an old default for a renamed field
    * @returns phrases such as `from 1 to 2`, with the runs that show them
    */
   async findChanges(
@@ -42,9 +48,10 @@ export class TriggerInputs {
     for (const { id, input, publishTimeMs } of this.#starts.filter((each) => !this.#repeatedIds.has(each.id))) {
       // An unreadable run has a finding of its own.
       const run = await stored.records.runs.get({ name, id }).catch(() => undefined);
+      // Skips a run whose input may not come from this message and version, such as one that has continued as new.
       if (run?.run !== 1 || run.version !== version || run.createdMs < publishTimeMs) continue;
       fields.compareOutputs(run.input, input);
-      // A field that the schema has dropped is not read either.
+      // If the new input lacks a field, the new code is assumed not to read it.
       const differences = findDifferences(run.input, input).filter(({ after }) => after !== undefined);
       compared.push(
         differences.map(({ path, before, after }) => ({
@@ -56,7 +63,7 @@ export class TriggerInputs {
     const current = new Set(compared.slice(0, LATEST_RUNS).flatMap((changes) => changes.map(({ text }) => text)));
     return [...groupBy(compared.flat(), ({ text }) => text)].flatMap(([text, group]) => {
       const ids = [...new Set(group.map(({ id }) => id))];
-      // A generated value, such as a time, differs in each run.
+      // A generated value, such as a time, differs in each run, so no two runs share its difference.
       return current.has(text) && ids.length > 1 ? { text, ids } : [];
     });
   }

@@ -1,4 +1,17 @@
 // Replays one completed run on the new code, and notes how it would differ.
+//
+// The replay of a waiting run stops at its wait, so it says nothing about the code after it. A completed run has been
+// through that code. For example, an order waits for approval, and the new code then returns `cents + tax`, although
+// stored inputs have no `tax`. The waiting order replays without a problem, but a completed one returns NaN.
+//
+// The replay has three kinds of finding:
+// - Harm: the code blocks or fails, or produces a value that is broken or that its schema rejects.
+// - A change: an output is valid but different, such as a result of 160 instead of 150. It is sought only without harm.
+// - A divergence: the code issues other commands. It then continues with the recorded results of commands that have the
+//   same names, so harm and changes are still found.
+//
+// A finding is only a guess about waiting runs, whose data may differ. `future-harm.ts` and `future-changes.ts` decide
+// which of them it affects.
 import {
   createInputEntry,
   isCommandEntry,
@@ -30,7 +43,10 @@ import type { Replayer } from '../base/replayer.js';
 import type { StoredWorkflows } from '../base/stored-workflows.js';
 import { describePath, findDifferences, showPart, type Difference } from '../base/value-comparison.js';
 
-/** Such as `approved`. Ids and times change when commands are added or removed, but such a word does not. */
+/**
+ * Guesses which strings state an outcome, such as `approved`. Generated ids and times change whenever commands are
+ * added or removed, so strings with digits do not count.
+ */
 const OUTCOME_WORD_PATTERN = /^[a-z][a-z_ -]*$/i;
 
 export interface ReplayContext {
@@ -73,8 +89,13 @@ export interface CompletedReplay {
 }
 
 /**
- * A waiting run receives a new default only for the values that are still to come. Harm is therefore sought in the history
- * as it is, and changes in the history with the defaults.
+ * A replay gives the code the values that were recorded, so they lack a default that a schema has gained since. A
+ * waiting run lacks it too in the values that it has received, but gets it in later ones. For example, a signal's
+ * schema gains `tax` with a default of 10. A run that has the signal computes NaN, and a run that waits for it charges
+ * 10 more.
+ *
+ * A run that shows any finding is therefore replayed again with the defaults added. Harm counts in both replays, and
+ * changes count only in `withDefaults`.
  * @throws store errors
  */
 export async function replayCompleted(
@@ -89,7 +110,11 @@ export async function replayCompleted(
   return { plain, withDefaults: journal === undefined ? plain : await compareRun({ ...run, journal }, context) };
 }
 
-/** A completed run skips the patches that came after it, but a waiting run takes them. Only harm counts there. */
+/**
+ * A replay skips the code under a new patch, because `flow.patched` is false in turns that the run has finished. A
+ * waiting run will take that code. If any patch was false, the run therefore starts again as a new one, with its
+ * recorded results. A patch is meant to change the outputs, so this looks only for harm.
+ */
 export async function replayPatched(replay: CompletedReplay, replayer: Replayer): Promise<CompletedReplay> {
   const { run, search } = replay;
   if ([...replay.projection.execution.patches.answers.values()].every(Boolean)) return replay;
@@ -135,7 +160,12 @@ async function compareRun(run: WorkflowSnapshot, context: ReplayContext): Promis
   return { ...replay, changes, divergence };
 }
 
-/** @param edited set if the commands differ. Code that has lost its last step may rightly return nothing. */
+/**
+ * An output that had a value and is now undefined counts as harm. But code that ended with `return flow.step(...)`
+ * rightly returns nothing once that step is removed. If the commands differ, a missing result is therefore taken as
+ * intended.
+ * @param edited the execution of the new code, if its commands differ
+ */
 function valuesOf(earlier: ReadonlyMap<string, SentValue>, edited: Execution | undefined): HarmSearch['earlier'] {
   const values = new Map([...earlier].map(([key, { value }]) => [key, value]));
   if (edited?.ending?.kind === 'completed' && edited.ending.value === undefined) values.delete(RESULT);
@@ -160,7 +190,7 @@ async function findChangesOnSamePath(
     changes.length === 0 ? [] : await findDrawnParts(run, matching, replayer, (name) => stored.versions(name));
   const unmet = (await findUnmetConditions(run, at, replayer)).map((name) => {
     const text = `never meet condition ${JSON.stringify(name)}, which the same signals and results used to meet`;
-    // A run that has issued the condition may still wait for it.
+    // The key of the condition would leave out the runs that have issued it, although they may still wait for it.
     return { key: RESULT, kind: text, text };
   });
   return [...changes.map((change) => withDrawnCause(change, drawn)), ...unmet];
@@ -180,7 +210,7 @@ async function findChanges(outputs: readonly Output[], earlier: ReadonlyMap<stri
     const after = before && (await asSent(output));
     if (before === undefined || after === undefined) continue;
     for (const each of findDifferences(before.value, after.value)) changes.push(changeOf(output, each));
-    // The engine gives the request of a remote step a key.
+    // Only the key of a publish is compared. A remote step's request was sent with a default key that its output lacks.
     if (output.command?.kind === 'publish' && before.key !== undefined && before.key !== after.key) {
       const subject = `the key of ${output.subject}`;
       changes.push(changeOf({ key: output.key, subject }, { path: [], before: before.key, after: after.key }));
@@ -189,7 +219,11 @@ async function findChanges(outputs: readonly Output[], earlier: ReadonlyMap<stri
   return changes;
 }
 
-/** A trigger changes with the code, but another sender may keep the old name. */
+/**
+ * If the code waits for `approved` where it waited for `accepted`, a sender that keeps the old name never wakes it.
+ * This guesses a rename when one signal wait replaces another that the code never issues. A signal that comes from a
+ * trigger is not reported, because the trigger is deployed with the code.
+ */
 function findRenamedSignal({ key, recorded, requested, skipsRecorded }: Divergence, { workflow }: Replayer): Change[] {
   const isSignal =
     recorded.command === 'signal' &&
@@ -207,7 +241,11 @@ function findRenamedSignal({ key, recorded, requested, skipsRecorded }: Divergen
   ];
 }
 
-/** Code after a wait may change freely. Only a lost message or another outcome is worth a warning. */
+/**
+ * A release may add and remove commands after a wait, so other commands alone are no finding. Two differences are
+ * reported: a topic to which the code no longer publishes, and another outcome, such as `declined` instead of
+ * `approved`. The outcome is compared only if the first different command is gone.
+ */
 async function findChangesOfPath(
   { run, projection, search }: Pick<CompletedReplay, 'run' | 'projection' | 'search'>,
   { at, skipsRecorded }: Divergence,
@@ -222,7 +260,8 @@ async function findChangesOfPath(
     .filter((entry) => entry.command === 'publish' && !labels.has(labelOf(entry)))
     .map((entry) => ({ key: keys[entry.at] ?? '', kind: labelOf(entry), text: `no longer ${labelOf(entry)}` }));
   if (!skipsRecorded) return changes;
-  // A renamed step returns what it did before, and the outcome may depend on that.
+  // The command may only have been renamed, and the outcome may depend on its result. A second projection therefore
+  // gives that result to the commands that the history lacks. An outcome counts as changed only if it changes in both.
   const result = run.journal.find((entry) => entry.kind === 'completed' && entry.at === at);
   const unknownResult = { value: result?.kind === 'completed' ? result.value : undefined };
   const renamed = await project(replayer, rewound(run, at), { donor: run.journal, parsesAgain: false, unknownResult });
@@ -243,7 +282,7 @@ function changeOf({ key, subject }: Pick<Output, 'key' | 'subject'>, { path, bef
   return { key, kind: `${subject} ${describePath(path)}`, text };
 }
 
-/** Returns undefined if the new schemas add nothing. */
+/** Adds the missing fields that the new schemas supply to each recorded value. Returns undefined if there are none. */
 async function withDefaults(
   { record, journal }: WorkflowSnapshot,
   execution: Execution,

@@ -28,8 +28,8 @@ export async function isInevitable(
   { replayer, mayLackSetup }: ReplayContext,
 ): Promise<boolean> {
   // The use of a failure, or of a handler's message, cannot be seen.
-  const hasUnseenEvents = donor.journal.some((entry) => entry.kind === 'failed' || messageOf(entry) !== undefined);
-  if (mayLackSetup || hasUnseenEvents) return false;
+  const hasUntrackedEvents = donor.journal.some((entry) => entry.kind === 'failed' || messageOf(entry) !== undefined);
+  if (mayLackSetup || hasUntrackedEvents) return false;
   let reads = 0;
   const onRead = (): void => void (reads += 1);
   const projection = await project(replayer, run, {

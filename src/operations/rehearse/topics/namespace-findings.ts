@@ -1,5 +1,10 @@
-// Finds the unfinished runs that belong to another namespace than the release uses. Their signals and answers would keep
-// arriving there, where no worker would read them.
+// Finds the unfinished runs that belong to another namespace than the release uses.
+//
+// For example, production runs in `shop/prod`, and a release loses its `namespace` option but keeps the database. Its
+// workers then read `public/default`, while the signals and answers for the stored runs keep arriving in `shop/prod`.
+//
+// A run does not record its namespace, so `findOtherNamespace` guesses it from trigger topics and live consumers. Without
+// such evidence, there is no finding.
 import type { WireTransport } from '../../../transports/wire/wire-transport.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../../workflow/events/event-message.js';
 import { groupBy } from '../../dead-letters/queues.js';
@@ -44,7 +49,13 @@ export async function namespaceFindings(
   return findings;
 }
 
-/** @param triggerTopics the topics whose messages started the runs */
+/**
+ * A trigger has moved if runs were started from `shop/prod/orders`, but the release reads `orders` only in its own
+ * namespace. The workflow's event topic shows whether it has ever run in that own namespace.
+ * - If it has not, the answer is the namespace of a moved trigger, or else any listed one in which it has workers.
+ * - If it has, the answer is the namespace of a moved trigger only while the workflow has workers there.
+ * @param triggerTopics the topics whose messages started the runs
+ */
 async function findOtherNamespace(
   workflow: string,
   triggerTopics: readonly string[],
@@ -53,7 +64,7 @@ async function findOtherNamespace(
   const { plans, options } = inspection.start;
   const eventTopicIn = (namespace: string): string => `persistent://${namespace}/${eventTopicName(workflow)}`;
   const hasRunHere = (await existingTopics([eventTopicIn(options.namespace)], inspection)).length > 0;
-  // A trigger may name a topic of another namespace in full.
+  // A trigger that the release still reads has not moved, even if it names a topic of another namespace.
   const moved = triggerTopics.filter((topic) => {
     const here = topic.replace(namespaceOf(topic), options.namespace);
     return !plans.some((plan) => readsSource(plan, topic)) && plans.some((plan) => readsSource(plan, here));
@@ -65,13 +76,14 @@ async function findOtherNamespace(
   return undefined;
 }
 
-/** The role may have no rights in another namespace. */
+/** Whether the event topic has consumers. False if its statistics cannot be read, as when the role has no rights there. */
 async function hasWorkers(eventTopic: string, { transport, signal }: Inspection): Promise<boolean> {
   const readStats = createStatsReader(transport, signal);
   const partitions = typeof readStats === 'function' ? await readStats(eventTopic).catch(() => []) : [];
   return partitions.some(({ subscriptions }) => (subscriptions[EVENT_SUBSCRIPTION]?.consumers.length ?? 0) > 0);
 }
 
+/** The namespaces of an embedded broker. With an admin URL, the default namespace and the first ones of the tenant. */
 async function listNamespaces({ transport, start, signal }: Inspection): Promise<readonly string[]> {
   const { broker, client } = transport as Partial<
     Pick<WireTransport, 'client'> & { broker: { topics(): readonly string[] } }
