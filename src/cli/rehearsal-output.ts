@@ -1,5 +1,5 @@
 // Prints the progress and the findings of a rehearsal.
-import { counted } from '../operations/rehearse/base/tally.js';
+import { pluralizeCount } from '../core/base/pluralize.js';
 import type { Rehearsal, RehearsalFinding, RehearsalProgress } from '../operations/rehearse/base/types.js';
 import type { Output } from './output.js';
 
@@ -27,15 +27,15 @@ export function printRehearsal(out: Output, { ok, findings, checked, notChecked 
   if (findings.length > 0) out.printLine();
   const { runs, completedRuns = 0, schedules, schemas, subscriptions, topics } = checked;
   out.printLine(
-    `Checked ${counted(runs, 'unfinished run')}, ${counted(schedules, 'schedule')}, ${counted(schemas, 'schema')} and ${counted(subscriptions, 'subscription')}.`,
+    `Checked ${pluralizeCount(runs, 'unfinished run')}, ${pluralizeCount(schedules, 'schedule')}, ${pluralizeCount(schemas, 'schema')} and ${pluralizeCount(subscriptions, 'subscription')}.`,
   );
   if (completedRuns > 0)
-    out.printLine(`Replayed ${counted(completedRuns, 'completed run')} to see what awaits the unfinished ones.`);
+    out.printLine(`Replayed ${pluralizeCount(completedRuns, 'completed run')} to see what awaits the unfinished ones.`);
   for (const { handler, topic, waiting, hasMoreWaiting, recent } of topics.filter(
     (each) => each.waiting + each.recent > 0 || each.hasMoreWaiting,
   ))
     out.printLine(
-      `Decoded ${waiting.toLocaleString('en-US')} waiting and ${counted(recent, 'recent message')} of ${topic} for "${handler}".${hasMoreWaiting ? ' More may be waiting.' : ''}`,
+      `Decoded ${waiting.toLocaleString('en-US')} waiting and ${pluralizeCount(recent, 'recent message')} of ${topic} for "${handler}".${hasMoreWaiting ? ' More may be waiting.' : ''}`,
     );
   if (ok)
     out.printLine(

@@ -1,7 +1,7 @@
 // What the bulk commands on workflows share: their filters, and the order of preview, confirmation and report.
 import { Option, type Command } from 'commander';
+import { pluralizeCount } from '../core/base/pluralize.js';
 import type { WorkflowStatus } from '../core/records/workflow-journal.js';
-import { pluralizeCount } from '../operations/monitor/handler-status.js';
 import { MAX_SELECTED_WORKFLOWS, type BulkFilter, type BulkResult } from '../operations/workflows/bulk-actions.js';
 import { nameValueCollector, parsePointInTime, rejectRepeatedFilters } from './arguments.js';
 import type { Cli } from './cli.js';

@@ -1,5 +1,5 @@
 // The warning of `workflows cancel` and `cancel-all` about steps that may have moved money.
-import { pluralizeCount } from '../operations/monitor/handler-status.js';
+import { pluralizeCount } from '../core/base/pluralize.js';
 import { listSome } from '../operations/workflows/rerun-warnings.js';
 import { StepsAtRiskFinder, type StepAtRisk } from '../operations/workflows/steps-at-risk.js';
 import type { WorkflowOperations } from '../operations/workflows/workflow-operations.js';

@@ -1,7 +1,7 @@
 // `pulsework workflows export`: the history of one workflow, or of all that match the filters.
 import type { Command } from 'commander';
+import { pluralizeCount } from '../core/base/pluralize.js';
 import { WORKFLOW_STATUSES } from '../core/records/workflow-journal.js';
-import { pluralizeCount } from '../operations/monitor/handler-status.js';
 import { searchAll, skipReasonOf } from '../operations/workflows/bulk-actions.js';
 import { limitHeapGrowth } from '../system/heap-growth.js';
 import { waitForRealEventLoopTurn } from '../system/real-event-loop.js';

@@ -1,7 +1,7 @@
 // `pulsework workflows fork-all`.
 import type { Command } from 'commander';
+import { pluralizeCount } from '../core/base/pluralize.js';
 import { WORKFLOW_STATUSES, hasEnded, type WorkflowEndStatus } from '../core/records/workflow-journal.js';
-import { pluralizeCount } from '../operations/monitor/handler-status.js';
 import {
   DEFAULT_FORK_SUFFIX,
   forkOriginals,

@@ -1,6 +1,6 @@
 // `pulsework workflows pause | resume`.
 import type { Command } from 'commander';
-import { pluralizeCount } from '../operations/monitor/handler-status.js';
+import { pluralizeCount } from '../core/base/pluralize.js';
 import { checkActionApplies, performAction, requireWorkflowRecord } from '../operations/workflows/actions.js';
 import type { WorkflowOperations } from '../operations/workflows/workflow-operations.js';
 import type { Cli } from './cli.js';

@@ -4,7 +4,7 @@ import { open, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { addAbortSignal, type Readable } from 'node:stream';
-import { pluralizeCount } from '../operations/monitor/handler-status.js';
+import { pluralizeCount } from '../core/base/pluralize.js';
 import { InputError, type ByteSource } from '../operations/text-lines.js';
 import { checkStartList, startList, type StartCounts, type StartList } from '../operations/workflows/bulk-start.js';
 import { limitHeapGrowth } from '../system/heap-growth.js';

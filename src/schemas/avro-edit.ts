@@ -20,7 +20,7 @@ import {
   definedEntries,
   fieldValueOrDefault,
   findAcceptingBranch,
-  isPlainObject,
+  isLiteralOrInstance,
   mapValues,
   type Fields,
 } from './record-values.js';
@@ -74,7 +74,7 @@ function applyEditToContainer(
     withFieldNameInErrors(name, () =>
       applyEdit(binary, part.avscValue === undefined ? undefined : part, value ?? null, partType),
     );
-  if (type.type === 'record' && isPlainObject(edited)) {
+  if (type.type === 'record' && isLiteralOrInstance(edited)) {
     const unknown = definedEntries(edited).find(([key]) => !type.fields.some(({ name }) => name === key));
     if (unknown !== undefined) throw new UnknownFieldError(unknown[0]);
     const stored = (original.avscValue ?? {}) as Fields;
@@ -87,7 +87,7 @@ function applyEditToContainer(
     });
     return binary.avscValueBuilder.buildRecord(values, type, edited);
   }
-  if (type.type === 'map' && isPlainObject(edited)) {
+  if (type.type === 'map' && isLiteralOrInstance(edited)) {
     const stored = new Map((original.avscValue as AvscMap | undefined)?.entries.map(({ key, item }) => [key, item]));
     return binary.avscValueBuilder.buildMap?.(
       mapValues(edited, (item, key) =>

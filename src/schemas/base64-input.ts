@@ -5,7 +5,7 @@ import type { SchemaInfo } from '../core/message/schema-info.js';
 import { unwrapBase64Object, withFieldNameInErrors } from './edits.js';
 import { JSON_WRITER } from './json-values.js';
 import { parseRegisteredSchema } from './record-schema.js';
-import { findAcceptingBranch, isPlainObject, mapValues } from './record-values.js';
+import { findAcceptingBranch, isLiteralOrInstance, mapValues } from './record-values.js';
 import { declaresPath, typesOfPart } from './union-branches.js';
 
 /**
@@ -16,7 +16,7 @@ export function decodeBase64Objects(value: unknown, schema: SchemaInfo): unknown
   if (schema.type === 'bytes') return decodeObject(value);
   if (schema.type === 'avro' || schema.type === 'json')
     return decodeParts(value, [parseRegisteredSchema(schema).rootType]);
-  if (schema.type !== 'key-value' || !isPlainObject(value)) return value;
+  if (schema.type !== 'key-value' || !isLiteralOrInstance(value)) return value;
   const parts = splitKeyValueSchema(schema);
   return mapValues(value, (part, name) =>
     name === 'key' || name === 'value'
@@ -30,7 +30,7 @@ function decodeParts(value: unknown, types: readonly AvroType[]): unknown {
   const decodePart = (part: unknown, key: string | number): unknown =>
     withFieldNameInErrors(key, () => decodeParts(part, typesOfPart(types, key)));
   if (Array.isArray(value)) return value.map(decodePart);
-  if (!isPlainObject(value)) return value;
+  if (!isLiteralOrInstance(value)) return value;
   return meansBytes(value, types.flatMap(unionBranchesOf)) ? decodeObject(value) : mapValues(value, decodePart);
 }
 

@@ -1,6 +1,6 @@
 // Compares an edited value with the value that was shown, so that codecs can keep the stored form of all other parts.
 import { RawJsonNumber, unwrapRawJsonNumbers } from './lossless-json-codec.js';
-import { FieldError, definedEntries, isPlainObject, type Fields } from './record-values.js';
+import { FieldError, definedEntries, isLiteralOrInstance, type Fields } from './record-values.js';
 
 /**
  * Ignores the order of keys, and accepts the JSON form of a shown value that JSON lacks, such as the text of a Date. It
@@ -13,16 +13,16 @@ export function isUnchanged(shown: unknown, edited: unknown): boolean {
       shown.length === edited.length &&
       shown.every((item, at) => isUnchanged(item, edited[at]))
     );
-  if (isPlainObject(shown) && typeof shown['toJSON'] !== 'function') return hasUnchangedFields(shown, edited);
+  if (isLiteralOrInstance(shown) && typeof shown['toJSON'] !== 'function') return hasUnchangedFields(shown, edited);
   if (shown instanceof Uint8Array || shown instanceof Date) return canonicalJson(shown) === canonicalJson(edited);
   if (shown instanceof RawJsonNumber || typeof shown === 'number' || typeof shown === 'bigint')
-    return !isPlainObject(edited) && canonicalJson(shown) === canonicalJson(edited);
+    return !isLiteralOrInstance(edited) && canonicalJson(shown) === canonicalJson(edited);
   // Other objects, such as a Map from a custom codec, are encoded again.
   return (shown ?? null) === (edited ?? null);
 }
 
 function hasUnchangedFields(shown: Fields, edited: unknown): boolean {
-  if (!isPlainObject(edited)) return false;
+  if (!isLiteralOrInstance(edited)) return false;
   const [before, after] = [definedEntries(shown), new Map(definedEntries(edited))];
   return (
     before.length === after.size &&
@@ -37,14 +37,15 @@ function canonicalJson(given: unknown): string {
   if (typeof value === 'number') return JSON.stringify(String(value));
   if (value instanceof Uint8Array) return JSON.stringify(Buffer.from(value).toString('base64'));
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join()}]`;
-  if (!isPlainObject(value)) return JSON.stringify(value ?? null);
+  if (!isLiteralOrInstance(value)) return JSON.stringify(value ?? null);
   const fields = definedEntries(value).map(([name, field]) => `${JSON.stringify(name)}:${canonicalJson(field)}`);
   return `{${fields.sort().join()}}`;
 }
 
 /** The commands print bytes as `{ base64 }`. */
 export function unwrapBase64Object(value: unknown): unknown {
-  const isWrapped = isPlainObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1;
+  const isWrapped =
+    isLiteralOrInstance(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1;
   return isWrapped ? value['base64'] : value;
 }
 

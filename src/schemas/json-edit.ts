@@ -10,7 +10,13 @@ import {
   fieldOrItemType,
 } from './json-values.js';
 import { RawJsonNumber, decodeJson, stringifyLossless, unwrapRawJsonNumbers } from './lossless-json-codec.js';
-import { convertValue, definedEntries, fieldValueOrDefault, isPlainObject, type Fields } from './record-values.js';
+import {
+  convertValue,
+  definedEntries,
+  fieldValueOrDefault,
+  isLiteralOrInstance,
+  type Fields,
+} from './record-values.js';
 
 interface JsonEditSchema {
   /** Undefined if nothing describes the value. */
@@ -40,7 +46,7 @@ function applyEdit(
   // An Instant that was copied from the stored JSON may have lost the fraction that marks it as seconds.
   if (stored instanceof RawJsonNumber && !isQuoted && isUnchanged(stored, edited)) return stored;
   const type = declared && findContainerType(edited, declared);
-  if (isPlainObject(edited) && (type !== undefined || isPlainObject(stored)))
+  if (isLiteralOrInstance(edited) && (type !== undefined || isLiteralOrInstance(stored)))
     return applyEditToObject(stored, shown, edited, { type, fillsMissingFields });
   if (!Array.isArray(edited) || (type === undefined && !Array.isArray(shown)))
     return convertEditedScalar(stored, edited, declared);
@@ -81,7 +87,7 @@ function checkAndFillMissingFields(
   for (const field of type.fields) {
     const { name, aliases, omitNull, mayBeMissing } = field;
     if (omitNull && fields.get(name) === null) fields.delete(name);
-    const wasMissing = isPlainObject(stored) && ownProperty(stored, name) === undefined;
+    const wasMissing = isLiteralOrInstance(stored) && ownProperty(stored, name) === undefined;
     if (mayBeMissing || [name, ...aliases].some((key) => fields.has(key)) || (wasMissing && !addsDefaults)) continue;
     const value = withFieldNameInErrors(name, () =>
       convertValue(fieldValueOrDefault({}, field), field.type, JSON_WRITER),
@@ -107,5 +113,5 @@ function asArrayOrEmpty(list: unknown): readonly unknown[] {
 }
 
 function ownProperty(object: unknown, key: string): unknown {
-  return isPlainObject(object) && Object.hasOwn(object, key) ? object[key] : undefined;
+  return isLiteralOrInstance(object) && Object.hasOwn(object, key) ? object[key] : undefined;
 }

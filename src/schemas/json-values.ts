@@ -11,7 +11,7 @@ import {
   parseAvroDefault,
   findAcceptingBranch,
   fromAvro,
-  isPlainObject,
+  isLiteralOrInstance,
   toPlainRecord,
   toAvro,
   FieldError,
@@ -163,7 +163,7 @@ function readObjectLeniently(value: Fields, type: AvroType, conversions: Convers
 
 /** The record, map or array type that describes the value, if any. */
 export function findContainerType(value: unknown, declared: AvroType): AvroType | undefined {
-  if (!Array.isArray(value) && !isPlainObject(value)) return undefined;
+  if (!Array.isArray(value) && !isLiteralOrInstance(value)) return undefined;
   const kinds = Array.isArray(value) ? ['array'] : ['record', 'map'];
   const ranked = rankUnionBranches(value, unionBranchesOf(declared)).filter(
     (type) => kinds.includes(type.type) && !isPassedThroughAsJson(type),

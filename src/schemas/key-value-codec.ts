@@ -11,7 +11,7 @@ import {
 import type { MessageKey } from '../core/message/message.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
 import { UnknownFieldError, withFieldNameInErrors, isUnchanged } from './edits.js';
-import { isPlainObject } from './record-values.js';
+import { isLiteralOrInstance } from './record-values.js';
 import { memoizePerSchema, requireWriterSchemaType, type SchemaCodec } from './schema-codec.js';
 
 /** Pulsar allows null on both sides. A null value usually marks a deleted row. */
@@ -79,7 +79,7 @@ export function createKeyValueCodec<K, V>(
         : encodeKeyValuePair(encodeKeyOrValue(key, pair.key), encodeKeyOrValue(value, pair.value)),
     decode: (bytes) => decoderFor(schema)(bytes) as KeyValue<K, V>,
     edit({ payload, key: messageKey }, shown, edited) {
-      if (!isPlainObject(edited)) throw new TypeError('must be an object with a key and a value');
+      if (!isLiteralOrInstance(edited)) throw new TypeError('must be an object with a key and a value');
       for (const name of Object.keys(edited)) if (name !== 'key' && name !== 'value') throw new UnknownFieldError(name);
       const before = (shown ?? {}) as Partial<KeyValue<K, V>>;
       const [keyBytes, valueBytes] =

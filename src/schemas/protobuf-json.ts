@@ -13,7 +13,7 @@ import { FeatureSet_FieldPresence, type DescriptorProto, type FieldDescriptorPro
 import { withFieldNameInErrors, isUnchanged, findOriginalItemIndexes } from './edits.js';
 import { parseIsoTime } from './iso-time.js';
 import { unwrapRawJsonNumbers } from './lossless-json-codec.js';
-import { isPlainObject, type Fields } from './record-values.js';
+import { isLiteralOrInstance, type Fields } from './record-values.js';
 import { isNonEmptyMapOrSet } from './protobuf-binary.js';
 
 const TIMESTAMP_PATTERN = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
@@ -88,7 +88,11 @@ export function editMessage(
 ): Message {
   if (isUnchanged(shown, edited)) return stored;
   // The JSON objects of these three types do not consist of their fields.
-  if (!isPlainObject(shown) || !isPlainObject(edited) || /^google\.protobuf\.(Any|Struct|Value)$/.test(type.typeName))
+  if (
+    !isLiteralOrInstance(shown) ||
+    !isLiteralOrInstance(edited) ||
+    /^google\.protobuf\.(Any|Struct|Value)$/.test(type.typeName)
+  )
     return parseMessage(type, edited, registry);
   const before = reflect(type, stored);
   const isReused = (field: DescField): boolean => {

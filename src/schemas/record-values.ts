@@ -186,7 +186,7 @@ function chooseBranch(
     try {
       const choice = { branch, converted: convertValue(value, branch, builder, changes), changes };
       // The ranking is final for a scalar.
-      if (changes.cost === 0 || !isPlainObject(value)) return choice;
+      if (changes.cost === 0 || !isLiteralOrInstance(value)) return choice;
       accepting.push(choice);
     } catch (error) {
       rejecting.push({ branch, error: toError(error) });
@@ -235,12 +235,13 @@ export function definedEntries(fields: Fields): [string, unknown][] {
   return Object.entries(fields).filter(([, value]) => value !== undefined);
 }
 
-export function isPlainObject(value: unknown): value is Fields {
+/** False for arrays, and for built-in objects such as a `Date`, a `Map` or bytes. */
+export function isLiteralOrInstance(value: unknown): value is Fields {
   return Object.prototype.toString.call(value) === '[object Object]';
 }
 
 function asFields(value: unknown): Fields {
-  if (!isPlainObject(value)) throw new TypeError('must be a plain object');
+  if (!isLiteralOrInstance(value)) throw new TypeError('must be a plain object');
   return value;
 }
 

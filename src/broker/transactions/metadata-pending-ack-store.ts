@@ -1,5 +1,6 @@
 // Stores a segment subscription's pending acknowledgements as operations in a metadata store (PIP-473, T-38 to T-42).
 // The store discovers transaction results itself; see `OpenTransactions`.
+import { groupBy } from '../../core/base/group-by.js';
 import type { SequenceWatch } from '../../ports/metadata-store.js';
 import { OpenTransactions } from './open-transactions.js';
 import { pendingAckStoreClosedError } from './pending-ack-errors.js';
@@ -94,7 +95,7 @@ export class MetadataPendingAckStore implements PendingAckStore {
 
   async #recover(target: PendingAckReplayTarget): Promise<void> {
     const { topic, subscription } = this.#owner;
-    const ops = groupOpsByTransaction(await this.#metadataStore.acksOf(topic, subscription));
+    const ops = groupBy(await this.#metadataStore.acksOf(topic, subscription), ({ transaction }) => transaction);
     const states = new Map<string, TransactionState>();
     await Promise.all(
       [...ops.keys()].map(async (each) => states.set(each, await this.#openTransactions.stateOf(each))),
@@ -148,14 +149,4 @@ function restoreAcks(target: PendingAckReplayTarget, transaction: string, ops: r
   const individual = ops.filter(({ op }) => op.cumulative === null).map(({ op }) => op);
   if (individual.length > 0) target.individual(transaction, individual);
   for (const { op } of ops) if (op.cumulative !== null) target.cumulative(transaction, op);
-}
-
-function groupOpsByTransaction(ops: readonly StoredOp<AckOp>[]): ReadonlyMap<string, readonly StoredOp<AckOp>[]> {
-  const all = new Map<string, StoredOp<AckOp>[]>();
-  for (const op of ops) {
-    const own = all.get(op.transaction);
-    if (own === undefined) all.set(op.transaction, [op]);
-    else own.push(op);
-  }
-  return all;
 }

@@ -1,7 +1,7 @@
 // `pulsework erase-outcomes`: removes the payloads from idempotency records.
 import type { Command } from 'commander';
+import { pluralizeCount } from '../../core/base/pluralize.js';
 import type { EraseOutcomesOptions } from '../../operations/messages/types.js';
-import { pluralizeCount } from '../../operations/monitor/handler-status.js';
 import { rejectRepeatedFilters } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { openMessages, reportFindings } from '../open-messages.js';

@@ -1,6 +1,6 @@
 // `pulsework pause`, `resume`, `release` and `skip`: control a handler on all workers.
 import type { Command } from 'commander';
-import { pluralizeCount } from '../../operations/monitor/handler-status.js';
+import { pluralizeCount } from '../../core/base/pluralize.js';
 import type { HandlerRow } from '../../operations/workers/status-summary.js';
 import { sendCommand, type CommandResult } from '../../operations/workers/worker-commands.js';
 import type { CommandAction, BlockedKeySelection } from '../../runtime/status/report-types.js';

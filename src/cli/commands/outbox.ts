@@ -1,5 +1,6 @@
 // `pulsework outbox`: lists, retries or drops the outbox messages that the broker has rejected. It needs only the store.
 import type { Command } from 'commander';
+import { pluralize } from '../../core/base/pluralize.js';
 import type { Outbox, RefusedMessage } from '../../runtime/effects/outbox.js';
 import { parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
@@ -61,7 +62,7 @@ async function retryOrDropRejectedRows(
     : [...new Set(given)];
   if (ids.length === 0) cli.out.printToStderr('The outbox has no rejected messages.');
   else if (action === 'drop')
-    await cli.confirm(`Delete ${ids.length} rejected outbox message${ids.length === 1 ? '' : 's'} without publishing?`);
+    await cli.confirm(`Delete ${ids.length} rejected outbox ${pluralize(ids.length, 'message')} without publishing?`);
   for (const id of ids) {
     const changed = await (action === 'drop' ? outbox.skip(id) : outbox.release(id));
     const text = changed ? (action === 'drop' ? 'dropped' : 'queued again') : 'not a rejected message';

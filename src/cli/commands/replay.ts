@@ -1,9 +1,9 @@
 // `pulsework replay`: runs one handler again on retained messages.
 import { randomUUID } from 'node:crypto';
 import type { Command } from 'commander';
+import { pluralizeCount } from '../../core/base/pluralize.js';
 import { formatFlags, formatReplayCommand } from '../../operations/messages/replay/command-line.js';
 import type { ReplayOptions, ReplayProgress, ReplayResult } from '../../operations/messages/types.js';
-import { pluralizeCount } from '../../operations/monitor/handler-status.js';
 import { systemClock } from '../../system/system-clock.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { collectValues, parsePointInTime, rejectRepeatedFilters } from '../arguments.js';

@@ -1,7 +1,7 @@
 // `pulsework retries list | run`: the messages that wait for another attempt.
 import type { Command } from 'commander';
+import { pluralizeCount } from '../../core/base/pluralize.js';
 import type { RetriesOptions } from '../../operations/messages/types.js';
-import { pluralizeCount } from '../../operations/monitor/handler-status.js';
 import { parsePositiveInteger } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { openMessages, reportFindings } from '../open-messages.js';

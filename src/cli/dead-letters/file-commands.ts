@@ -5,6 +5,7 @@ import type { Writable } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
+import { pluralize } from '../../core/base/pluralize.js';
 import { InputError, type ByteSource } from '../../operations/text-lines.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT, exitCodeOf } from '../exit-codes.js';
@@ -92,7 +93,7 @@ async function importDeadLetters(cli: Cli, file: string, { subscription, dryRun 
     dryRun,
     signal: cli.interruptSignal,
   });
-  const skipped = existing === 0 ? '' : ` Skipped ${existing} that ${existing === 1 ? 'is' : 'are'} already there.`;
+  const skipped = existing === 0 ? '' : ` Skipped ${existing} that ${pluralize(existing, 'is', 'are')} already there.`;
   cli.printResult(
     { imported, existing, dryRun, failure: failure && { line: failure.line, message: failure.error.message } },
     () => cli.out.printLine(`${dryRun ? 'Would import' : 'Imported'} ${formatDeadLetterCount(imported)}.${skipped}`),

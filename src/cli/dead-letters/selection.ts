@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import { isError } from '../../core/base/errors.js';
 import { withoutUndefined } from '../../core/base/options.js';
+import { pluralize } from '../../core/base/pluralize.js';
 import { DeadLetters } from '../../operations/dead-letters/dead-letters.js';
 import type { DeadLetterQuery } from '../../operations/dead-letters/types.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
@@ -81,7 +82,7 @@ export async function openDeadLetters(cli: Cli): Promise<DeadLetters> {
 }
 
 export function formatDeadLetterCount(count: number): string {
-  return count === 1 ? '1 dead letter' : `${count} dead letters`;
+  return `${count} ${pluralize(count, 'dead letter')}`;
 }
 
 /** Shows warnings and the failures of handlers on standard error. */

@@ -1,5 +1,6 @@
 // Routes calls on a multi-topic subscription to its parts, one per topic or partition. Shared by all transports.
 import { PulseworkError, describeValue } from '../base/errors.js';
+import { groupBy } from '../base/group-by.js';
 import { checkMessageId, checkMessageIdList, type MessageId } from '../message/message-id.js';
 
 /** Parts by full topic name. A Map satisfies this interface. */
@@ -32,14 +33,7 @@ export function foreignMessageIdError(subscription: string, id: MessageId): Puls
 /** Groups ids by part, preserving order. @throws PulseworkError MESSAGE_ID_INVALID if `ids` is not an array. */
 export function groupIdsByTopic<P>(ids: readonly MessageId[], partFor: (id: MessageId) => P): Map<P, MessageId[]> {
   checkMessageIdList(ids);
-  const byPart = new Map<P, MessageId[]>();
-  for (const id of ids) {
-    const part = partFor(id);
-    const own = byPart.get(part);
-    if (own === undefined) byPart.set(part, [id]);
-    else own.push(id);
-  }
-  return byPart;
+  return groupBy(ids, partFor);
 }
 
 /**

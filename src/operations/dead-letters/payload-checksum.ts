@@ -1,7 +1,7 @@
 // Detects a change to the decoded payload of an exported letter. An import publishes the bytes, and would ignore it.
 import { crc32 } from 'node:zlib';
 import { RawJsonNumber, identifiesDouble, parseLossless } from '../../schemas/lossless-json-codec.js';
-import { isPlainObject } from '../../schemas/record-values.js';
+import { isLiteralOrInstance } from '../../schemas/record-values.js';
 import { toJson } from '../json-text.js';
 
 /** The checksums of the bytes, of the payload, and of the payload after a tool such as jq has rounded its numbers. */
@@ -28,7 +28,7 @@ function canonicalJson(value: unknown, rounds: boolean): string {
     return rounds || identifiesDouble(text) ? String(Number(text)) : text;
   }
   if (Array.isArray(value)) return `[${value.map((item) => canonicalJson(item, rounds)).join()}]`;
-  if (!isPlainObject(value)) return JSON.stringify(value ?? null);
+  if (!isLiteralOrInstance(value)) return JSON.stringify(value ?? null);
   const fields = Object.entries(value).map(
     ([name, field]) => `${JSON.stringify(name)}:${canonicalJson(field, rounds)}`,
   );

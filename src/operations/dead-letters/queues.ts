@@ -1,5 +1,6 @@
 // Finds the dead letter queues of an application, without creating topics.
 import { ConfigurationError, PulseworkError } from '../../core/base/errors.js';
+import { groupBy } from '../../core/base/group-by.js';
 import { deadLetterTopicName, fullTopicName, partitionOf, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
@@ -60,12 +61,6 @@ export class TopicDirectory {
 
 function namespaceOf(topic: string): string {
   return topic.split('/').slice(2, 4).join('/');
-}
-
-export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, [T, ...T[]]> {
-  const groups = new Map<string, [T, ...T[]]>();
-  for (const item of items) if (groups.get(keyOf(item))?.push(item) === undefined) groups.set(keyOf(item), [item]);
-  return groups;
 }
 
 /** Sorted by topic, so that concurrent operations lock their queues in the same order. */

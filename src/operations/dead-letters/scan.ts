@@ -1,4 +1,5 @@
 // One pass over the queues of a query: selection, progress and cancellation.
+import { groupBy } from '../../core/base/group-by.js';
 import { Alarm } from '../../core/base/timers.js';
 import { fullTopicName } from '../../core/message/topic-name.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
@@ -6,7 +7,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import type { BacklogCursor } from './backlog-cursor.js';
 import { createLetterMatcher } from './query.js';
-import { TopicDirectory, findQueues, groupBy } from './queues.js';
+import { TopicDirectory, findQueues } from './queues.js';
 import type { StoredLetter } from './stored-letter.js';
 import { TopicBacklog, type BacklogEntry } from './topic-backlog.js';
 import type { DeadLetterProgress, DeadLetterQuery, DeadLetterSnapshot } from './types.js';

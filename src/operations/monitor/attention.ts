@@ -1,11 +1,11 @@
 // Lists the problems of an application, most serious first.
+import { pluralizeCount } from '../../core/base/pluralize.js';
 import { localName } from '../../core/message/topic-name.js';
 import { affectedWorkflowsOf } from '../../ports/affected-workflows.js';
 import { exactKindOf, type ExactStallKind } from '../../ports/operation-stall-tracker.js';
 import type { StallHealth } from '../../ports/runtime-view.js';
 import type { KnownWorker } from '../workers/worker-status-watcher.js';
 import type { ReadResult } from './cached-read.js';
-import { pluralizeCount } from './handler-status.js';
 import { buildTableItems } from './table-figures.js';
 import type {
   AttentionItem,

@@ -1,6 +1,7 @@
 // Picks the most serious condition of a handler and explains its cause.
 import { formatDuration } from '../../core/base/format-duration.js';
 import { minutes, seconds } from '../../core/base/options.js';
+import { pluralizeCount } from '../../core/base/pluralize.js';
 import type { OutcomeCounts } from '../../runtime/hooks/outcome-counter.js';
 import type { AllWorkersPause } from '../../runtime/status/pause-state.js';
 import type { WorkerHandlerReport } from './combined-figures.js';
@@ -239,8 +240,4 @@ function backlogsInTrendWindow(history: readonly SubscriptionSample[]): [number,
 
 function appendErrorText(text: string, error: string | undefined): string {
   return error === undefined ? text : `${text} Error: ${error}`;
-}
-
-export function pluralizeCount(count: number, one: string, many = `${one}s`): string {
-  return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`;
 }

@@ -2,13 +2,13 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import { formatDuration } from '../../core/base/format-duration.js';
 import { seconds } from '../../core/base/options.js';
+import { pluralize, pluralizeCount } from '../../core/base/pluralize.js';
 import { PENDING_ROW_COUNT_LIMIT } from '../../core/records/outbox-record.js';
 import type { Clock } from '../../ports/clock.js';
 import type { OutboxStore } from '../../ports/outbox-store.js';
 import { databaseOf } from '../../ports/store-database.js';
 import type { ReportedOutbox } from '../../runtime/status/report-types.js';
 import type { ReadResult } from './cached-read.js';
-import { pluralizeCount } from './handler-status.js';
 import type { OutboxBacklog, OutboxFigures } from './types.js';
 
 /** Longer than a change of the relay's leader takes. */
@@ -74,7 +74,7 @@ function findProblem(
   if (readError !== undefined) return { title: 'Cannot read the outbox', cause: readError };
   if (oldestAgeMs < BEHIND_AFTER_MS) return undefined;
   const age = formatDuration(seconds(Math.floor(oldestAgeMs / 1_000)));
-  const cause = `${formatWaitingCount(waiting)} ${waiting === 1 ? 'message is' : 'messages are'} waiting, the oldest for ${age}. Check the workers' logs.`;
+  const cause = `${formatWaitingCount(waiting)} ${pluralize(waiting, 'message is', 'messages are')} waiting, the oldest for ${age}. Check the workers' logs.`;
   return { title: 'The outbox is behind', cause };
 }
 

@@ -1,8 +1,8 @@
 // Combines the workers' copies of each table, and lists the problems that have not stopped a table yet.
+import { pluralizeCount } from '../../core/base/pluralize.js';
 import { isNearlyFull } from '../../core/handler/table.js';
 import { localName } from '../../core/message/topic-name.js';
 import type { TableHealth } from '../../ports/runtime-view.js';
-import { pluralizeCount } from './handler-status.js';
 import type { AttentionItem, TableFigures, WorkerScope } from './types.js';
 
 export function combineTables(copies: readonly TableHealth[]): TableFigures[] {

@@ -1,7 +1,7 @@
 // The problems of running workflows. Each counts the workflows of one type, whichever workers report them.
+import { pluralizeCount } from '../../core/base/pluralize.js';
 import { MAX_AFFECTED_WORKFLOWS, affectedWorkflowsOf, type AffectedWorkflows } from '../../ports/affected-workflows.js';
 import type { StallHealth } from '../../ports/runtime-view.js';
-import { pluralizeCount } from './handler-status.js';
 import type { AttentionItem, WaitRow } from './types.js';
 import { LONG_WAIT_MS, formatWait } from './waiting.js';
 

@@ -1,6 +1,6 @@
 // Starts the workflows of a list, whose JSON records each have an id and an input. Only the ids are kept in memory.
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import { isPlainObject } from '../../schemas/record-values.js';
+import { isLiteralOrInstance } from '../../schemas/record-values.js';
 import type { ClientHost } from '../../workflow/client/client-host.js';
 import { buildStartEvent, validateStart, type StartOptions } from '../../workflow/client/start-call.js';
 import type { RuntimeClientRegistration } from '../../workflow/client/workflow-client.js';
@@ -93,7 +93,7 @@ function parseStart({ text, line }: JsonRecord): Pick<StartOptions, 'id' | 'inpu
   } catch (error) {
     throw new InputError(line, toError(error).message);
   }
-  if (!isPlainObject(value)) throw new InputError(line, `it is not an object; ${RECORD_FORM}`);
+  if (!isLiteralOrInstance(value)) throw new InputError(line, `it is not an object; ${RECORD_FORM}`);
   const { id, input, ...others } = value;
   const [unknownField] = Object.keys(others);
   if (unknownField !== undefined)

@@ -1,7 +1,7 @@
 // Reads the JSON that an operator gives to a workflow, as an input or as the payload of a signal.
 import { parseIsoTime } from '../../schemas/iso-time.js';
 import { RawJsonNumber, identifiesDouble } from '../../schemas/lossless-json-codec.js';
-import { isPlainObject, mapValues } from '../../schemas/record-values.js';
+import { isLiteralOrInstance, mapValues } from '../../schemas/record-values.js';
 import { parseJsonInput } from '../json-input.js';
 
 /**
@@ -20,7 +20,7 @@ function toExactValue(value: unknown, path: readonly (string | number)[]): unkno
   if (value instanceof RawJsonNumber)
     return toExactNumber(value.text) ?? reject('would be rounded; write it as a string');
   if (Array.isArray(value)) return value.map((item, index) => toExactValue(item, [...path, index]));
-  if (!isPlainObject(value)) return value;
+  if (!isLiteralOrInstance(value)) return value;
   if (value['$pulsework'] !== 'Date' || typeof value['value'] !== 'string')
     return mapValues(value, (field, name) => toExactValue(field, [...path, name]));
   const epochMs = parseIsoTime(value['value']);

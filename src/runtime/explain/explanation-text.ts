@@ -1,5 +1,6 @@
 // Formats the `explain` report and the log line for each handler at startup.
 import { formatDuration } from '../../core/base/format-duration.js';
+import { pluralize } from '../../core/base/pluralize.js';
 import type { RedeliveryStrategy } from '../../core/outcome/settlement.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { LogFields } from '../../ports/logger.js';
@@ -77,9 +78,9 @@ export function startupLogFields(explained: HandlerExplanation): LogFields {
 }
 
 function formatConcurrency({ concurrency, batch }: ExplanationData): string {
-  if (batch === undefined) return pluralize(concurrency, 'run');
+  if (batch === undefined) return `${concurrency} ${pluralize(concurrency, 'run')}`;
   const { maxMessages, maxWaitMs } = batch;
-  return `${pluralize(concurrency, 'batch', 'batches')} of up to ${pluralize(maxMessages, 'message')} (each waits up to ${formatDuration(maxWaitMs)} to fill)`;
+  return `${concurrency} ${pluralize(concurrency, 'batch', 'batches')} of up to ${maxMessages} ${pluralize(maxMessages, 'message')} (each waits up to ${formatDuration(maxWaitMs)} to fill)`;
 }
 
 function formatErrorRuleLines({ errorRules, outageRules }: ExplanationData): readonly string[] {
@@ -194,7 +195,7 @@ function formatDelayedDeliveryLine({ delayedDelivery, type, ordering, keptByBrok
 }
 
 function formatWaitingMessageLimit({ maxHeld }: ExplanationData): string {
-  return `${pluralize(maxHeld, 'message')} may wait for a retry or delay in this worker; at that limit, the subscription pauses`;
+  return `${maxHeld} ${pluralize(maxHeld, 'message')} may wait for a retry or delay in this worker; at that limit, the subscription pauses`;
 }
 
 function formatFinalFailureLines(explained: ExplanationData): string[] {
@@ -236,15 +237,11 @@ function formatWorstCaseDuration({ worstCaseMs, timeoutMs, maxDeliveries, waits 
   if (worstCaseMs === undefined) return `the total time is not calculated for ${maxDeliveries} deliveries`;
   const parts = [
     ...(waits.length > 0 || worstCaseMs > 0 ? [formatDuration(worstCaseMs)] : []),
-    ...(timeoutMs === undefined ? [`the time of ${pluralize(maxDeliveries, 'run')}`] : []),
+    ...(timeoutMs === undefined ? [`the time of ${maxDeliveries} ${pluralize(maxDeliveries, 'run')}`] : []),
   ];
   return `the last attempt ends at most ${parts.join(' and ')} after the first delivery began, excluding deferrals, outages, pauses, queueing, and delays set by an outcome`;
 }
 
 function formatDurationRange({ minMs, maxMs }: Pick<WaitExplanation, 'minMs' | 'maxMs'>): string {
   return minMs === maxMs ? formatDuration(minMs) : `${formatDuration(minMs)} to ${formatDuration(maxMs)}`;
-}
-
-function pluralize(count: number, noun: string, plural = `${noun}s`): string {
-  return `${count} ${count === 1 ? noun : plural}`;
 }

@@ -1,4 +1,5 @@
 // Converts decorated classes to handler definitions and binds their methods to instances.
+import { pluralize } from '../../core/base/pluralize.js';
 import {
   hasHandlerDecorator,
   hasStraySubscribe,
@@ -166,7 +167,7 @@ export function normalizeResolver(given: HandlerResolver = (handlerClass) => new
 }
 
 function describeArgumentCount(count: number): string {
-  return count === 1 ? '1 argument' : `${count} arguments`;
+  return `${count} ${pluralize(count, 'argument')}`;
 }
 
 function invalidClassResult(problem: string): { readonly handlers: undefined; readonly problems: readonly string[] } {

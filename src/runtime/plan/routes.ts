@@ -1,6 +1,6 @@
 // Merges the definitions that have `when` or `whenProperty` into one handler per subscription, and plans its routes.
 import { describeValue } from '../../core/base/errors.js';
-import { isPlainObject } from '../../core/base/is-plain-object.js';
+import { isObjectLiteral } from '../../core/base/is-object-literal.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type {
   HandlerDefinition,
@@ -143,7 +143,7 @@ function readMatch({ when, whenProperty }: RouteDefinition): RouteMatch | string
   const by = when === undefined ? 'property' : 'field';
   const path: string[] = [];
   let value: unknown = when === undefined ? whenProperty : when;
-  while (isPlainObject(value) && Object.keys(value).length === 1) {
+  while (isObjectLiteral(value) && Object.keys(value).length === 1) {
     const [name = ''] = Object.keys(value);
     path.push(name);
     value = value[name];
@@ -152,7 +152,7 @@ function readMatch({ when, whenProperty }: RouteDefinition): RouteMatch | string
   const types: EventType[] = values.filter(isEventType).filter((type) => by === 'field' || typeof type === 'string');
   const isPathValid = by === 'field' ? path.length > 0 : path.length === 1;
   if (isPathValid && types.length > 0 && types.length === values.length) return { by, path, types };
-  const got = isPlainObject(value) ? `${Object.keys(value).length} names` : describeValue(value);
+  const got = isObjectLiteral(value) ? `${Object.keys(value).length} names` : describeValue(value);
   return by === 'field'
     ? `"when" must name one field and its value or values, such as { type: 'paid' }, got ${got}`
     : `"whenProperty" must name one property and its string or strings, such as { type: 'paid' }, got ${got}`;
@@ -183,6 +183,6 @@ function isSameValue(a: unknown, b: unknown, depth = 0): boolean {
   if (depth > 4) return false;
   if (Array.isArray(a) && Array.isArray(b))
     return a.length === b.length && a.every((item, at) => isSameValue(item, b[at], depth + 1));
-  if (!isPlainObject(a) || !isPlainObject(b)) return false;
+  if (!isObjectLiteral(a) || !isObjectLiteral(b)) return false;
   return Object.keys({ ...a, ...b }).every((name) => isSameValue(a[name], b[name], depth + 1));
 }

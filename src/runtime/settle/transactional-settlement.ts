@@ -1,6 +1,7 @@
 // Publishes outgoing messages and acknowledges their inputs in one transaction. A failure before the acknowledgement is
 // sent (`TransportError.sent`) retries the same outcome in a new transaction. After that, an abort causes redelivery.
 import { TransportError, toError, isError } from '../../core/base/errors.js';
+import { groupBy } from '../../core/base/group-by.js';
 import { endsWithin, deferred } from '../../core/base/waits.js';
 import { PartialConflictError, entryKey } from '../../core/client/partial-conflict.js';
 import type { ResolvedTransactionalOptions } from '../../core/handler/transactional-options.js';
@@ -237,7 +238,7 @@ export class TransactionalSettlement {
 
   async #acknowledgeThenCommitOrAbort(transaction: Transaction, members: readonly TransactionMember[]): Promise<void> {
     const byTopic = groupBy(members, ({ record }) => record.message.id.topic);
-    const callsByTopic = await Promise.all(byTopic.map((part) => this.#acknowledge(transaction, part)));
+    const callsByTopic = await Promise.all([...byTopic.values()].map((part) => this.#acknowledge(transaction, part)));
     const ackCalls = callsByTopic.flatMap(splitByResult);
     const abortCause = ackCalls.find(({ failure }) => failure !== undefined)?.failure;
     for (const call of ackCalls)
@@ -385,17 +386,6 @@ function resolveAllMembers(members: readonly TransactionMember[], end: Transacti
   for (const { resolve } of members) resolve(end);
 }
 
-function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): readonly T[][] {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return [...groups.values()];
-}
-
 /**
  * Separates the accepted inputs of a call from each rejected entry. The abort redelivers the accepted ones, possibly to
  * another worker. A retry from memory would conflict with that worker, and abort a group of its inputs in turn.
@@ -404,13 +394,12 @@ function splitByResult(call: AckCall): readonly AckCall[] {
   const { members, ackedMessages, failure } = call;
   if (!(failure instanceof PartialConflictError)) return [call];
   const inputs = members.map((member, index) => ({ member, message: ackedMessages[index] ?? member.record.message }));
-  return groupBy(inputs, ({ message: { id } }) => (failure.wasRejected(id) ? entryKey(id) : 'accepted')).map(
-    (part) => ({
-      members: part.map(({ member }) => member),
-      ackedMessages: part.map(({ message }) => message),
-      failure: part.some(({ message }) => failure.wasRejected(message.id)) ? failure : undefined,
-    }),
-  );
+  const parts = groupBy(inputs, ({ message: { id } }) => (failure.wasRejected(id) ? entryKey(id) : 'accepted'));
+  return [...parts.values()].map((part) => ({
+    members: part.map(({ member }) => member),
+    ackedMessages: part.map(({ message }) => message),
+    failure: part.some(({ message }) => failure.wasRejected(message.id)) ? failure : undefined,
+  }));
 }
 
 function toAcknowledgedMembers(

@@ -69,7 +69,7 @@ export function deepCopyData<T>(value: T, above: readonly unknown[] = []): T {
   if (value instanceof Map) return new Map([...value].map(copy) as never) as T;
   if (value instanceof Set) return new Set([...value].map(copy)) as T;
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value) as T;
-  if (!isPlainObject(value)) return value;
+  if (!hasNoClass(value)) return value;
   const fields = mapFields(value, copy);
   watchCopy(value, fields);
   return fields as T;
@@ -149,12 +149,13 @@ function encodeObject(value: object, path: Path, above: Set<object>): unknown {
 function hasUnserializableState(value: object): boolean {
   if (Symbol.iterator in value || isError(value)) return true;
   if (typeof (value as { readonly toJSON?: unknown }).toJSON === 'function') return true;
-  if (isPlainObject(value) || Object.keys(value).length > 0) return false;
+  if (hasNoClass(value) || Object.keys(value).length > 0) return false;
   // An instance with methods or getters but no visible fields keeps its state in private fields.
   return Object.getOwnPropertyNames(Object.getPrototypeOf(value)).some((name) => name !== 'constructor');
 }
 
-function isPlainObject(value: object): boolean {
+/** An object without a prototype, or a literal from any realm, such as the sandbox of a test runner. */
+function hasNoClass(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === null || Object.getPrototypeOf(prototype) === null;
 }

@@ -3,8 +3,9 @@ import { isError } from '../../core/base/errors.js';
 import { truncateErrorText } from '../../core/outcome/failure-report.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import { toRedactedJournalError, type JournalError } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { toStoredValue, fromStoredValue } from './plain-value.js';
-import { WorkflowError } from './workflow-errors.js';
+import { WorkflowError, describeKey } from './workflow-errors.js';
 
 const MAX_CUSTOM_FIELDS_BYTES = 8 * 1024;
 const MAX_CAUSE_DEPTH = 3;
@@ -45,6 +46,19 @@ export function stepFailedError(step: string, error: JournalError): WorkflowErro
 export function childFailedError(child: string, error: JournalError): WorkflowError {
   const message = `child ${JSON.stringify(child)} did not complete: ${error.message}`;
   return new WorkflowError('WORKFLOW_FAILED', message, { step: child, cause: fromJournalError(error) });
+}
+
+/** Journals store this text, and `isChildIdTaken` depends on it. */
+export function describeTakenChildId(key: WorkflowKey): string {
+  return `workflow ${describeKey(key)} already exists and was not started by this parent; use a different child id`;
+}
+
+/**
+ * Only the text identifies this rejection in a journal, because other failures of a child have the same code. The id
+ * may be redacted. If the id of a grandchild was taken, the message begins with "child".
+ */
+export function isChildIdTaken({ code, message }: JournalError): boolean {
+  return code === 'WORKFLOW_FAILED' && /^workflow .* already exists/.test(message);
 }
 
 function storableCustomFieldsOf(error: Error, redact: Redact | undefined): (readonly [string, unknown])[] {

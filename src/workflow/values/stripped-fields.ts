@@ -1,13 +1,13 @@
 // Finds and restores the fields that a schema has removed from a value.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { isPlainObject } from '../../core/base/is-plain-object.js';
+import { isObjectLiteral } from '../../core/base/is-object-literal.js';
 import { fieldsOfSchema, type FieldTree } from './schema-shape.js';
 
 /** Returns a copy of `parsed` that also has the fields of `original` that it lacks, at any depth. */
 export function withStrippedFields(parsed: unknown, original: unknown): unknown {
   if (Array.isArray(parsed) && Array.isArray(original) && parsed.length === original.length)
     return parsed.map((item, at) => withStrippedFields(item, original[at]));
-  if (!isPlainObject(parsed) || !isPlainObject(original)) return parsed;
+  if (!isObjectLiteral(parsed) || !isObjectLiteral(original)) return parsed;
   const fields = Object.entries(parsed).map(([name, value]) => [name, withStrippedFields(value, original[name])]);
   return { ...original, ...Object.fromEntries(fields) };
 }
@@ -37,5 +37,5 @@ function strippedPaths(original: unknown, parsed: unknown, declared: FieldTree):
 
 /** False for the stored forms of built-in types and class instances. */
 function hasFields(value: unknown): value is Readonly<Record<string, unknown>> {
-  return isPlainObject(value) && !('$pulsework' in value) && !('$instance' in value);
+  return isObjectLiteral(value) && !('$pulsework' in value) && !('$instance' in value);
 }

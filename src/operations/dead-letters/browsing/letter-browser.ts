@@ -1,11 +1,12 @@
 // Answers repeated questions about dead letters from shared indexes. It contacts the broker only while it is being asked.
+import { groupBy } from '../../../core/base/group-by.js';
 import { endsWithin } from '../../../core/base/waits.js';
 import { toError } from '../../../core/base/errors.js';
 import { compareMessageIds } from '../../../core/message/message-id.js';
 import type { BrowsingTransport } from '../../../ports/backlog-browsing.js';
 import type { StartPlan } from '../../../runtime/plan/start-checks.js';
 import type { CursorDependencies } from '../backlog-cursor.js';
-import { TopicDirectory, findQueues, groupBy, type DeadLetterQueue } from '../queues.js';
+import { TopicDirectory, findQueues, type DeadLetterQueue } from '../queues.js';
 import { StoredLetter } from '../stored-letter.js';
 import type { DeadLetterQuery } from '../types.js';
 import { readTopicFrom } from './letter-reader.js';

@@ -1,5 +1,6 @@
 // Follows the outputs of a replayed handler to the triggers that read them. A worker ignores the start of an existing
 // workflow, so a corrected output alone corrects no workflow.
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { keyAsString } from '../../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { subscribesTo } from '../../../core/message/topic-pattern.js';
@@ -9,7 +10,6 @@ import { allowsReuse } from '../../../workflow/define/id-reuse-policy.js';
 import type { StartEvent } from '../../../workflow/events/event-message.js';
 import { anyVersionPermitsIdReuse, idReuseOf } from '../../../workflow/intake/id-reuse.js';
 import { hasEnded } from '../../../core/records/workflow-journal.js';
-import { pluralizeCount } from '../../monitor/handler-status.js';
 import type { Inspection } from '../inspection.js';
 import { readRange } from '../topic-range.js';
 import type { ReplayOptions } from '../types.js';

@@ -1,6 +1,6 @@
 // Compares the input of a run with that of a start, as the workflow's code would receive them.
 import { isDeepStrictEqual } from 'node:util';
-import { isPlainObject } from '../../../core/base/is-plain-object.js';
+import { isObjectLiteral } from '../../../core/base/is-object-literal.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
 import { toStoredValue } from '../../../workflow/define/plain-value.js';
 import { findVersion, validateStoredValue, type DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
@@ -35,7 +35,7 @@ async function parse(input: unknown, workflow: DeclaredWorkflow | undefined): Pr
 }
 
 function changesBetween(before: unknown, after: unknown): string[] {
-  if (!isPlainObject(before) || !isPlainObject(after)) return isSameJson(before, after) ? [] : ['input'];
+  if (!isObjectLiteral(before) || !isObjectLiteral(after)) return isSameJson(before, after) ? [] : ['input'];
   return Object.keys({ ...before, ...after })
     .filter((field) => !isSameJson(Reflect.get(before, field), Reflect.get(after, field)))
     .map((field) => `input.${field}`);

@@ -1,6 +1,6 @@
 // Explains the effect of a replay to a trigger, and chooses the replays that finish the repair.
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { updateNameOf } from '../../../workflow/records/update-events.js';
-import { pluralizeCount } from '../../monitor/handler-status.js';
 import type { Inspection } from '../inspection.js';
 import type { ReplayOptions } from '../types.js';
 import type { TriggerReplay } from './trigger-replay.js';

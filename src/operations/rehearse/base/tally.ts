@@ -38,11 +38,6 @@ export function displayText(text: string, redact: Redact | undefined): string {
   return truncateErrorText(redactText(text, redact));
 }
 
-/** Such as `1 run` and `2,100 runs`. */
-export function counted(count: number, noun: string): string {
-  return `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`;
-}
-
 /** The finding of a check that was tried and failed. */
 export function failedCheck(
   check: RehearsalFinding['check'],

@@ -1,11 +1,12 @@
 // Checks that the `resolveOn` triggers of the new release give recent messages the keys that callbacks have had.
 import { toError } from '../../../core/base/errors.js';
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import type { CallbackTrigger } from '../../../workflow/define/triggers.js';
 import { requireString } from '../../../workflow/intake/trigger-events.js';
 import { recordNameOf } from '../../../workflow/records/record-kinds.js';
 import { hasCallbackKey } from '../base/callback-key-lookup.js';
 import { latestOf, type IdentityCheck } from './identity-check.js';
-import { counted, displayText } from '../base/tally.js';
+import { displayText } from '../base/tally.js';
 import type { TriggerContext } from './trigger-ids.js';
 
 /** @param triggers those of the newest version come first */
@@ -39,7 +40,7 @@ export function createCallbackKeyCheck(
         {
           check: 'workflows',
           status: 'warning',
-          message: `the trigger of callback ${JSON.stringify(newest.callback)} of "${workflow}" would give ${counted(latest.length, 'recent message')} on ${topic} keys that no callback has had, such as ${displayText(JSON.stringify(newest.key), redact)}, so waiting runs may miss their answers`,
+          message: `the trigger of callback ${JSON.stringify(newest.callback)} of "${workflow}" would give ${pluralizeCount(latest.length, 'recent message')} on ${topic} keys that no callback has had, such as ${displayText(JSON.stringify(newest.key), redact)}, so waiting runs may miss their answers`,
           identity: ['callback keys', workflow, topic, triggers.map(({ callback }) => callback)],
           count: latest.length,
           fix: 'keep the "key" function for this version, and change it in a new one',

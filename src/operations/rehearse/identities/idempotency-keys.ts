@@ -1,16 +1,17 @@
 // Checks that the new release finds the idempotency records of the messages that the running one has finished.
 import { toError } from '../../../core/base/errors.js';
 import { formatDuration } from '../../../core/base/format-duration.js';
+import { groupBy } from '../../../core/base/group-by.js';
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { formatMessageId } from '../../../core/message/message-id.js';
 import { originIdOf } from '../../../core/message/origin.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
 import { idempotencyScopeOf } from '../../../runtime/status/handler-identity.js';
-import { groupBy } from '../../dead-letters/queues.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { latestOf, type IdentityCheck } from './identity-check.js';
 import type { LiveSubscription } from '../base/live-subscriptions.js';
 import { withinCallTimeout } from '../base/stored-workflows.js';
-import { MAX_EXAMPLES, counted, displayText } from '../base/tally.js';
+import { MAX_EXAMPLES, displayText } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 
 interface HandledMessage {
@@ -64,7 +65,7 @@ export function createIdempotencyCheck(
       {
         check: 'handlers',
         status: 'warning',
-        message: `"${plan.name}" would find no record under its idempotency key, such as ${example}, for ${missing.length} of ${counted(finished.length, 'finished message')} on ${topic}, so their duplicates would run again`,
+        message: `"${plan.name}" would find no record under its idempotency key, such as ${example}, for ${missing.length} of ${pluralizeCount(finished.length, 'finished message')} on ${topic}, so their duplicates would run again`,
         identity: ['idempotency keys', plan.name, topic],
         count: missing.length,
         examples: missing.slice(0, MAX_EXAMPLES).map(({ id }) => id),
@@ -110,7 +111,7 @@ function keylessFinding({ name, redact }: HandlerPlan, topic: string, causes: re
   return {
     check: 'messages',
     status: 'warning',
-    message: `"${name}" would skip ${counted(causes.length, 'recent message')} on ${topic}: ${displayText(causes[0] ?? '', redact)}`,
+    message: `"${name}" would skip ${pluralizeCount(causes.length, 'recent message')} on ${topic}: ${displayText(causes[0] ?? '', redact)}`,
     identity: ['no idempotency key', name, topic],
     count: causes.length,
     fix: 'correct the "key" function, unless the running release skips these messages too',
@@ -126,7 +127,7 @@ function shortPeriodFinding(
   return {
     check: 'handlers',
     status: 'warning',
-    message: `"${name}" would keep its idempotency records for a "ttlMs" of ${formatDuration(ttlMs)}, but ${counted(repeats.length, 'recent duplicate')} on ${topic} came later than that, and would run again`,
+    message: `"${name}" would keep its idempotency records for a "ttlMs" of ${formatDuration(ttlMs)}, but ${pluralizeCount(repeats.length, 'recent duplicate')} on ${topic} came later than that, and would run again`,
     identity: ['ttlMs', name, topic, ttlMs],
     count: repeats.length,
     examples: repeats.slice(0, MAX_EXAMPLES).map(({ id }) => id),

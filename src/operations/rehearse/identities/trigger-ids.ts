@@ -1,5 +1,6 @@
 // Checks that the triggers of the new release map recent messages to the runs that those messages started or signalled.
 import { minutes } from '../../../core/base/options.js';
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import type { Redact } from '../../../core/outcome/redaction.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
 import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE } from '../../../workflow/define/triggers.js';
@@ -10,7 +11,7 @@ import { storedEventId } from '../../../workflow/records/event-ids.js';
 import { latestOf, type IdentityCheck } from './identity-check.js';
 import type { FieldUsage } from '../base/field-usage.js';
 import { isStored, type StoredWorkflows } from '../base/stored-workflows.js';
-import { MAX_EXAMPLES, counted, displayText } from '../base/tally.js';
+import { MAX_EXAMPLES, displayText } from '../base/tally.js';
 import { TriggerInputs } from './trigger-inputs.js';
 import type { RehearsalFinding } from '../base/types.js';
 
@@ -112,7 +113,7 @@ async function startFindings(messages: readonly MappedMessage[], context: Trigge
       ...{ check, count: orphans.length, examples: shownIds(orphans, context), fix: FIX },
       ...(losesSignals ? { status: 'error', acceptName: context.acceptName } : { status: 'warning' }),
       identity: ['start ids', name, context.topic],
-      message: `the start trigger of "${name}" would give ${missing.length} of ${counted(latest.length, 'recent message')} on ${context.topic} a workflow id such as ${shown(newest.id, context)}, but their runs have ids such as ${shown(example.id, context)}, so ${harm}`,
+      message: `the start trigger of "${name}" would give ${missing.length} of ${pluralizeCount(latest.length, 'recent message')} on ${context.topic} a workflow id such as ${shown(newest.id, context)}, but their runs have ids such as ${shown(example.id, context)}, so ${harm}`,
     },
   ];
 }
@@ -123,7 +124,7 @@ async function inputFindings(inputs: TriggerInputs, context: TriggerContext): Pr
     ...{ check, status: 'warning', count: ids.length },
     examples: ids.slice(0, MAX_EXAMPLES).map((id) => displayText(id, redact)),
     identity: ['start input', workflow, topic, text],
-    message: `the start trigger of "${workflow}" would change the input for ${counted(ids.length, 'recent message')} on ${topic} ${displayText(text, redact)}`,
+    message: `the start trigger of "${workflow}" would change the input for ${pluralizeCount(ids.length, 'recent message')} on ${topic} ${displayText(text, redact)}`,
     fix: 'keep the default or the "input" function, unless new runs should receive this value',
   }));
 }
@@ -162,7 +163,7 @@ async function signalFindings(
         ...{ check, count: moved.length, examples: shownIds(moved, context), fix: FIX },
         ...(isCertain ? { status: 'error', acceptName: context.acceptName } : { status: 'warning' }),
         identity: ['signal ids', subject, topic],
-        message: `${subject} would not send ${moved.length} of ${counted(known.length, 'recent message')} on ${topic} to the workflow ids that received them, so waiting runs would miss their signals: the message for ${shown(newest.id, context)} ${fate}`,
+        message: `${subject} would not send ${moved.length} of ${pluralizeCount(known.length, 'recent message')} on ${topic} to the workflow ids that received them, so waiting runs would miss their signals: the message for ${shown(newest.id, context)} ${fate}`,
       },
     ];
   }
@@ -174,7 +175,7 @@ async function signalFindings(
     {
       ...{ check, status: 'warning', count: repeated.length, examples: shownIds(repeated, context) },
       identity: ['event ids', subject, topic],
-      message: `${subject} would give ${counted(repeated.length, 'recent message')} on ${topic} event ids that their runs do not know, so a duplicate would signal a run again`,
+      message: `${subject} would give ${pluralizeCount(repeated.length, 'recent message')} on ${topic} event ids that their runs do not know, so a duplicate would signal a run again`,
       fix: 'keep the "eventId" function for this version, and change it in a new one',
     },
   ];

@@ -1,12 +1,12 @@
 // Finds out whether a start trigger would give new runs another input than the running release does.
 //
-// For example, a topic's schema changes the default of `currency` from EUR to USD. A message without that field is still
-// valid, but now starts its run in dollars. A run does not record which fields came from a default, so this derives the
-// input of recent messages again, and compares it with the input that their runs have stored.
+// For example, a topic's schema changes the default of `currency` from EUR to USD. A message without that field is
+// still valid, but now starts its run in dollars. A run does not record which fields came from a default, so this
+// derives the input of recent messages again, and compares it with the input that their runs have stored.
 //
-// The rule guesses, because an input also differs if it contains a generated value, or if an earlier release derived it.
-// A difference is reported only if at least two runs show the same one, and one of them is among the latest three.
-import { groupBy } from '../../dead-letters/queues.js';
+// The rule guesses, because an input also differs if it contains a generated value, or if an earlier release derived
+// it. A difference is reported only if at least two runs show the same one, and one of them is among the latest three.
+import { groupBy } from '../../../core/base/group-by.js';
 import { latestOf } from './identity-check.js';
 import type { FieldUsage } from '../base/field-usage.js';
 import type { StoredWorkflows } from '../base/stored-workflows.js';
@@ -35,7 +35,8 @@ export class TriggerInputs {
   }
 
   /**
-   * @param fields is told which stored fields are unchanged, so that it does not take an old default for a renamed field
+   * @param fields is told which stored fields are unchanged, so that it does not take an old default for a renamed
+   * field
    * @returns phrases such as `from 1 to 2`, with the runs that show them
    */
   async findChanges(

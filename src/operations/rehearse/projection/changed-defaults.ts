@@ -1,7 +1,7 @@
 // Finds the defaults that the new schemas change. A sender that leaves out such a field relies on the earlier default.
 import { isDeepStrictEqual } from 'node:util';
+import { groupBy } from '../../../core/base/group-by.js';
 import { parseOnce } from '../../../workflow/values/parsed-values.js';
-import { groupBy } from '../../dead-letters/queues.js';
 import type { DefinitionRisk, ReplayedHistory } from './changed-durations.js';
 import { isPlainData } from '../base/stand-ins.js';
 import { storedValuesOf } from './stored-values.js';

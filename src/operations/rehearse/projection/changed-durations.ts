@@ -1,12 +1,12 @@
 // Compares the timers and timeouts of the new code with those that runs have recorded, and with the time that they needed.
 import { formatDuration } from '../../../core/base/format-duration.js';
+import { groupBy } from '../../../core/base/group-by.js';
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { isCommandEntry } from '../../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import { decodeEvent, itemsOfKind } from '../../../workflow/records/inbox-item.js';
 import type { Execution } from '../../../workflow/replay/execution.js';
-import { groupBy } from '../../dead-letters/queues.js';
 import { keysOfCommands, labelOf } from './run-projection.js';
-import { counted } from '../base/tally.js';
 
 /** Tuning rarely changes a duration by this factor, but a wrong unit does. */
 const SUSPICIOUS_FACTOR = 10;
@@ -46,7 +46,8 @@ export function findChangedTimers(histories: readonly ReplayedHistory[]): Defini
     const [{ id, label, beforeMs, afterMs }] = group;
     const late = group.filter(({ isTooShort }) => isTooShort);
     if (beforeMs === afterMs || (late.length === 0 && !differsGreatly(beforeMs, afterMs))) return [];
-    const evidence = late.length === 0 ? '' : `, although it came later than that for ${counted(late.length, 'run')}`;
+    const evidence =
+      late.length === 0 ? '' : `, although it came later than that for ${pluralizeCount(late.length, 'run')}`;
     const isSameForAllRuns = group.every((each) => each.afterMs === afterMs);
     return {
       kind: isSameForAllRuns ? `${label} ${afterMs}` : label,
@@ -90,7 +91,7 @@ export function findShortTimeout(completed: readonly WorkflowSnapshot[], timeout
   return [
     {
       kind: `timeoutMs ${timeoutMs}`,
-      text: `would time out after ${formatDuration(timeoutMs)}, but ${slow.length} of ${counted(comparable.length, 'completed run')} took longer than this "timeoutMs", up to ${formatDuration(Math.max(...slow.map(workingTimeOf)))}`,
+      text: `would time out after ${formatDuration(timeoutMs)}, but ${slow.length} of ${pluralizeCount(comparable.length, 'completed run')} took longer than this "timeoutMs", up to ${formatDuration(Math.max(...slow.map(workingTimeOf)))}`,
       ids: slow.map(({ record }) => record.id),
       fix: 'check "timeoutMs", which is in milliseconds',
     },

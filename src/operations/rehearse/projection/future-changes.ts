@@ -1,7 +1,7 @@
 // Selects the changes in completed runs that also await the runs that wait.
+import { groupBy } from '../../../core/base/group-by.js';
 import { isCommandEntry } from '../../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
-import { groupBy } from '../../dead-letters/queues.js';
 import type { Change, CompletedReplay, Divergence } from './completed-replay.js';
 import { MissingPartSearch, describeMissingPart, sourcesOf } from './missing-parts.js';
 import { keysOfCommands, labelOf, recordedKeysOf } from './run-projection.js';

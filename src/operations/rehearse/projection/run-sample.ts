@@ -1,11 +1,11 @@
 // Chooses and reads the runs of one version that a rehearsal examines closely: some that wait at each point of the
 // code, and some that have completed along each path.
+import { groupBy } from '../../../core/base/group-by.js';
 import { isCommandEntry, readRunOrigin, type JournalEntry } from '../../../core/records/workflow-journal.js';
 import { isUnreadableData } from '../../../core/records/workflow-codec.js';
 import { toError } from '../../../core/base/errors.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot, WorkflowVersion } from '../../../ports/workflow-store.js';
 import { isHistoryTooLarge } from '../../../workflow/records/history-limits.js';
-import { groupBy } from '../../dead-letters/queues.js';
 import type { StoredWorkflows } from '../base/stored-workflows.js';
 
 const MAX_POSITIONS = 20;

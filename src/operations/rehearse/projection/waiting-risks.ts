@@ -1,11 +1,11 @@
 // Compares the schemas and callback keys of the new code with what waiting runs have stored, and with what senders have
 // sent to completed runs.
+import { groupBy } from '../../../core/base/group-by.js';
 import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import { fromStoredValue } from '../../../workflow/define/plain-value.js';
 import { validateStoredValue } from '../../../workflow/define/runnable-workflow.js';
 import { isOpenCallback } from '../../../workflow/replay/commands/waits.js';
 import { normalizeReason } from '../../dead-letters/fingerprint.js';
-import { groupBy } from '../../dead-letters/queues.js';
 import { hasCallbackKey } from '../base/callback-key-lookup.js';
 import type { CompletedReplay, ReplayContext } from './completed-replay.js';
 import { FieldUsage } from '../base/field-usage.js';

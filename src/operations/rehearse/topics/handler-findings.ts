@@ -1,4 +1,5 @@
 // Compares the handlers of the new release with the subscriptions and the running workers.
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { defaultIdempotencyScope } from '../../../runtime/effects/idempotency-key.js';
 import { deadLetterTopics } from '../../../runtime/plan/destination-warnings.js';
 import { isRetryIndexTopic } from '../../../runtime/plan/former-retry-topics.js';
@@ -12,7 +13,6 @@ import { BROADCASTS, readsSource, type LiveSubscription, type LiveSubscriptions 
 import { lostBroadcastFindings, lostConsumerFinding, type TrafficContext } from './lost-consumers.js';
 import { mayHavePublished } from './lost-producers.js';
 import { routeFindings } from './route-findings.js';
-import { counted } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 import type { TypeOwner } from '../workflows/workflow-findings.js';
 
@@ -127,7 +127,7 @@ function coverageFindings({
     });
   }
   if (unreadTopicCount > 0) {
-    const message = `did not look for removed handlers on ${counted(unreadTopicCount, 'other topic')}`;
+    const message = `did not look for removed handlers on ${pluralizeCount(unreadTopicCount, 'other topic')}`;
     const fix = 'set "status", so that the workers name their topics';
     findings.push({ check, status: 'warning', message, fix, identity: ['unread topics'] });
   }
@@ -234,7 +234,7 @@ async function newSubscriptionFinding(
   if (initialPosition === 'latest') return undefined;
   const { count, isLowerBound } = await countRetained(topic);
   if (count === 0) return undefined;
-  const amount = `${isLowerBound ? 'at least ' : ''}${counted(count, 'old message')}`;
+  const amount = `${isLowerBound ? 'at least ' : ''}${pluralizeCount(count, 'old message')}`;
   // Messages that no subscription has seen are waiting for their first consumer.
   const isFirst = hasStatistics && !all.some((each) => each.topic === topic);
   return {

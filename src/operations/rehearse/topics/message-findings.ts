@@ -1,5 +1,6 @@
 // Decodes the waiting, retrying and recent messages of each handler with the new schemas, and words the result.
 import { toError } from '../../../core/base/errors.js';
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { formatMessageId } from '../../../core/message/message-id.js';
 import { originIdOf, readOrigin, readSourceRedrive } from '../../../core/message/origin.js';
 import { readRetryLetter } from '../../../core/outcome/retry-letter.js';
@@ -17,7 +18,7 @@ import { existingTopics, type LiveSubscriptions } from '../base/live-subscriptio
 import { SILENT_LOGGER, createMessageJudge, type IntakeCheck, type MessageProblem } from './message-judge.js';
 import { sampleTopic, type SampleRequest } from '../base/message-sample.js';
 import { retryLimitFindings } from './retry-limits.js';
-import { addToTally, counted, displayText, failedCheck, type Group, type Tally } from '../base/tally.js';
+import { addToTally, displayText, failedCheck, type Group, type Tally } from '../base/tally.js';
 import type { PartialReport, RehearsalFinding, RehearseOptions, TopicSample } from '../base/types.js';
 
 const MAX_DEAD_LETTERS_READ = 100_000;
@@ -148,7 +149,7 @@ function unreadBacklogFindings(
     {
       check: 'messages',
       status: 'unchecked',
-      message: `could not tell which messages of ${topic} wait for "${plan.name}"; it has a backlog of ${backlog.toLocaleString('en-US')}, but only ${counted(recent, 'recent message')}`,
+      message: `could not tell which messages of ${topic} wait for "${plan.name}"; it has a backlog of ${backlog.toLocaleString('en-US')}, but only ${pluralizeCount(recent, 'recent message')}`,
       fix: 'pass a --since that reaches the oldest waiting message',
       acceptName: acceptNameOf(plan.spec.subscription, topic),
     },
@@ -179,7 +180,7 @@ function findingOf(
 ): RehearsalFinding {
   const total = isWaiting ? waiting : recent;
   const percent = (100 * count) / total;
-  const share = `${count.toLocaleString('en-US')} of ${counted(total, isWaiting ? 'waiting message' : 'recent message')} (${percent < 1 ? 'under 1' : Math.floor(percent)}%) on ${topic}`;
+  const share = `${count.toLocaleString('en-US')} of ${pluralizeCount(total, isWaiting ? 'waiting message' : 'recent message')} (${percent < 1 ? 'under 1' : Math.floor(percent)}%) on ${topic}`;
   const base = { check: 'messages', count, examples } as const;
   if (kind === 'unknown') {
     const fix = 'a rehearsal starts no plugin, so let onReceive work without onStart';

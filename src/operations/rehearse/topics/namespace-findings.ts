@@ -3,17 +3,17 @@
 // For example, production runs in `shop/prod`, and a release loses its `namespace` option but keeps the database. Its
 // workers then read `public/default`, while the signals and answers for the stored runs keep arriving in `shop/prod`.
 //
-// A run does not record its namespace, so `findOtherNamespace` guesses it from trigger topics and live consumers. Without
-// such evidence, there is no finding.
+// A run does not record its namespace, so `findOtherNamespace` guesses it from trigger topics and live consumers.
+// Without such evidence, there is no finding.
+import { groupBy } from '../../../core/base/group-by.js';
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import type { WireTransport } from '../../../transports/wire/wire-transport.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../../workflow/events/event-message.js';
-import { groupBy } from '../../dead-letters/queues.js';
 import { namespaceOf } from '../../doctor/topic-uses.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { createStatsReader } from '../../monitor/topic-stats.js';
 import { existingTopics, readsSource } from '../base/live-subscriptions.js';
 import type { TrafficContext } from './lost-consumers.js';
-import { counted } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 import type { VersionUsage } from '../workflows/workflow-scan.js';
 
@@ -40,7 +40,7 @@ export async function namespaceFindings(
     findings.push({
       check: 'workflows',
       status: 'error',
-      message: `the store has ${counted(count, 'unfinished run')} of workflow "${name}" from namespace ${other}, but the release uses namespace ${own}, so they would miss their signals and answers`,
+      message: `the store has ${pluralizeCount(count, 'unfinished run')} of workflow "${name}" from namespace ${other}, but the release uses namespace ${own}, so they would miss their signals and answers`,
       count,
       fix: `set "namespace" to ${other}, or give the release the store that belongs to ${own}`,
       acceptName: `namespace:${other}`,
@@ -76,7 +76,9 @@ async function findOtherNamespace(
   return undefined;
 }
 
-/** Whether the event topic has consumers. False if its statistics cannot be read, as when the role has no rights there. */
+/**
+ * Whether the event topic has consumers. False if its statistics cannot be read, as when the role has no rights there.
+ */
 async function hasWorkers(eventTopic: string, { transport, signal }: Inspection): Promise<boolean> {
   const readStats = createStatsReader(transport, signal);
   const partitions = typeof readStats === 'function' ? await readStats(eventTopic).catch(() => []) : [];

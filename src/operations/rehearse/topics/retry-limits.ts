@@ -1,9 +1,9 @@
 // Checks a handler's new attempt limit against the attempts that its recent messages needed. Only a retry topic shows them.
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { readRetryLetter } from '../../../core/outcome/retry-letter.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { readRecentMessages } from '../base/message-sample.js';
-import { counted } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 
 const MAX_RETRIES_READ = 200;
@@ -28,7 +28,7 @@ export async function retryLimitFindings(
     {
       check: 'handlers',
       status: 'warning',
-      message: `"${name}" would give up after ${counted(maxDeliveries, 'attempt')}, but ${counted(beyondLimit.size, 'recent message')} on ${retryTopic} needed more, up to ${mostAttempts}`,
+      message: `"${name}" would give up after ${pluralizeCount(maxDeliveries, 'attempt')}, but ${pluralizeCount(beyondLimit.size, 'recent message')} on ${retryTopic} needed more, up to ${mostAttempts}`,
       identity: ['maxDeliveries', name, retryTopic, maxDeliveries],
       count: beyondLimit.size,
       fix: 'keep "maxDeliveries", unless such messages should be dead-lettered',

@@ -1,4 +1,5 @@
 // Decodes the latest value of each key of each table with the new schemas, and compares its size with the new limit.
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { formatMessageId } from '../../../core/message/message-id.js';
 import { keyAsString } from '../../../core/message/message-key.js';
 import { DecodeFailure } from '../../../runtime/base/payload.js';
@@ -12,7 +13,7 @@ import type { Inspection } from '../../messages/inspection.js';
 import { acceptNameOf } from '../base/acceptance.js';
 import { FieldUsage, renameFindings } from '../base/field-usage.js';
 import { existingTopics } from '../base/live-subscriptions.js';
-import { addToTally, counted, failedCheck, type Tally } from '../base/tally.js';
+import { addToTally, failedCheck, type Tally } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 
 const check = 'messages';
@@ -80,7 +81,7 @@ async function checkTable(plan: TablePlan, inspection: Inspection): Promise<Rehe
       { id: idByFailure.get(failure) ?? '', cause: redactAndTruncate(failure.error.message, start.plans) },
       undefined,
     );
-  const total = counted(contents.size + contents.invalidKeyCount, 'key');
+  const total = pluralizeCount(contents.size + contents.invalidKeyCount, 'key');
   const rejections = Object.values(tally).map(({ cause, count, examples }): RehearsalFinding => ({
     ...{ check, status: 'error', count, examples },
     message: `table ${topic} would reject the values of ${count.toLocaleString('en-US')} of ${total}: ${cause}`,

@@ -1,4 +1,5 @@
 // Finds the unfinished runs that a trigger of the running release signals, and that the new release would not.
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { findVersion, type DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
 import { eventTopicName } from '../../../workflow/events/event-message.js';
 import { handlerNameOf } from '../../../workflow/intake/trigger-versions.js';
@@ -6,7 +7,6 @@ import type { Inspection } from '../../messages/inspection.js';
 import { acceptNameOf } from '../base/acceptance.js';
 import { isAbandoned } from './handler-findings.js';
 import type { LiveSubscription, LiveSubscriptions } from '../base/live-subscriptions.js';
-import { counted } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 import { describeWorkflow } from '../workflows/workflow-findings.js';
 import type { VersionUsage } from '../workflows/workflow-scan.js';
@@ -71,7 +71,7 @@ function lostSignalFinding(
   return {
     check: 'versions',
     status: waiting === undefined ? 'unchecked' : 'error',
-    message: `${counted(count, 'run')} of ${describeWorkflow(usage)} ${waiting === undefined ? 'may still need' : 'would keep waiting for'} signal ${JSON.stringify(signal)}, which no trigger would send from ${topic} any more`,
+    message: `${pluralizeCount(count, 'run')} of ${describeWorkflow(usage)} ${waiting === undefined ? 'may still need' : 'would keep waiting for'} signal ${JSON.stringify(signal)}, which no trigger would send from ${topic} any more`,
     count,
     fix: FIX,
     acceptName: acceptNameOf(subscription, topic),
@@ -82,7 +82,7 @@ function removedTriggerFinding({ subscription, topic }: LiveSubscription, usage:
   return {
     check: 'versions',
     status: 'unchecked',
-    message: `${counted(usage.runs, 'run')} of ${describeWorkflow(usage)} may still need a signal from the removed trigger on ${topic}`,
+    message: `${pluralizeCount(usage.runs, 'run')} of ${describeWorkflow(usage)} may still need a signal from the removed trigger on ${topic}`,
     count: usage.runs,
     fix: FIX,
     acceptName: acceptNameOf(subscription, topic),

@@ -1,15 +1,16 @@
 // Compares each added or lowered limit of a workflow with the load that its stored runs show.
 import { toError } from '../../../core/base/errors.js';
 import { formatDuration } from '../../../core/base/format-duration.js';
+import { groupBy } from '../../../core/base/group-by.js';
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import type { Redact } from '../../../core/outcome/redaction.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
 import { isLimited, type WorkflowLimit } from '../../../workflow/define/limit-options.js';
 import { validateStoredValue, type DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
 import { isSlower, type LimitScope } from '../../../workflow/limits/live-limits.js';
 import type { PresenceEntry, ReleaseTrait } from '../../../workflow/releases/presence-entries.js';
-import { groupBy } from '../../dead-letters/queues.js';
 import type { StoredWorkflows } from '../base/stored-workflows.js';
-import { counted, displayText } from '../base/tally.js';
+import { displayText } from '../base/tally.js';
 import type { PartialReport, RehearsalFinding } from '../base/types.js';
 
 /** Of the latest runs, and again of the running ones. */
@@ -69,7 +70,7 @@ async function findExceededLimits(
   if (unfinished > concurrency)
     texts.push([
       `"${option}.concurrency" is ${concurrency}`,
-      `${counted(unfinished, 'run')}${ofKey} were unfinished at once`,
+      `${pluralizeCount(unfinished, 'run')}${ofKey} were unfinished at once`,
     ]);
   if (rate === undefined) return texts;
   const periodOf = ({ fromMs }: Span): Span => ({ fromMs, untilMs: fromMs + rate.perMs });
@@ -77,7 +78,7 @@ async function findExceededLimits(
   if (started > rate.limit)
     texts.push([
       `"${option}.rate" is ${rate.limit} per ${formatDuration(rate.perMs)}`,
-      `${counted(started, 'run')}${ofKey} started within that time`,
+      `${pluralizeCount(started, 'run')}${ofKey} started within that time`,
     ]);
   return texts;
 }

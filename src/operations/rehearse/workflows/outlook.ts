@@ -1,10 +1,11 @@
 // Looks past the point where the runs of one version wait. Completed runs show what is still to come.
+import { groupBy } from '../../../core/base/group-by.js';
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { entriesOfKind } from '../../../core/records/decoded-entry.js';
 import type { Redact } from '../../../core/outcome/redaction.js';
 import { isCommandEntry } from '../../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import { normalizeReason } from '../../dead-letters/fingerprint.js';
-import { groupBy } from '../../dead-letters/queues.js';
 import { findChangedDefaults } from '../projection/changed-defaults.js';
 import { findChangedTimers, findShortTimeout, type DefinitionRisk } from '../projection/changed-durations.js';
 import {
@@ -18,7 +19,7 @@ import { findFutureHarm, findHarmWithoutDonor, type FutureHarm } from '../projec
 import { recordedKeysOf } from '../projection/run-projection.js';
 import { readRuns, type RunSample } from '../projection/run-sample.js';
 import { findAbsentFields, storedResultsOf } from '../projection/stored-results.js';
-import { MAX_EXAMPLES, counted, displayText } from '../base/tally.js';
+import { MAX_EXAMPLES, displayText } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 import { findWaitingRisks } from '../projection/waiting-risks.js';
 import { describeWorkflow } from './workflow-findings.js';
@@ -54,7 +55,7 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
   const workflow = describeWorkflow(usage);
   const shown = (ids: readonly string[]): string[] => ids.slice(0, MAX_EXAMPLES).map((id) => displayText(id, redact));
   const runs = (count: number): string =>
-    `${usage.runs > waiting.length ? 'at least ' : ''}${counted(count, 'run')} of ${workflow}`;
+    `${usage.runs > waiting.length ? 'at least ' : ''}${pluralizeCount(count, 'run')} of ${workflow}`;
   const findings: RehearsalFinding[] = [];
   const harms = await findHarms([...new Set([...plain, ...withDefaults, ...patched])], waiting, context);
   for (const group of groupBy(harms, ({ text, isCertain }) => `${isCertain} ${normalizeReason(text)}`).values()) {
@@ -71,7 +72,7 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
     findings.push({
       ...{ check, status: 'warning', count: ids.length, examples: shown(ids) },
       identity: ['change', workflow, kind],
-      message: `${workflow} has ${counted(usage.runs, 'unfinished run')}, and in ${ids.length} of ${counted(plain.length, 'completed run')} the new code would ${displayText(text, redact)}`,
+      message: `${workflow} has ${pluralizeCount(usage.runs, 'unfinished run')}, and in ${ids.length} of ${pluralizeCount(plain.length, 'completed run')} the new code would ${displayText(text, redact)}`,
       fix: 'if the unfinished runs must keep the old behaviour, put the change in a new version',
     });
   const differing = plain.filter(({ harm, changes, divergence }) => (harm ?? divergence ?? changes[0]) !== undefined);

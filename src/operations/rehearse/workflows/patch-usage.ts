@@ -1,10 +1,11 @@
 // Follows which runs need each patch, to tell when it can be retired and whether it was retired too early.
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { entriesOfKind } from '../../../core/records/decoded-entry.js';
 import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import type { Execution } from '../../../workflow/replay/execution.js';
 import { LARGE_HISTORY_PATCH, recordedPatches } from '../../../workflow/replay/patches.js';
 import { lastFinishedTurn } from '../../../workflow/replay/turns.js';
-import { MAX_EXAMPLES, counted } from '../base/tally.js';
+import { MAX_EXAMPLES } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 
 /** Per version, in case the names are generated. */
@@ -89,7 +90,7 @@ export function patchFindings(usage: PatchUsage, workflow: string): RehearsalFin
       {
         check,
         status: 'info',
-        message: `${patch} is still needed by ${counted(unpatched.count, 'run')}`,
+        message: `${patch} is still needed by ${pluralizeCount(unpatched.count, 'run')}`,
         ...unpatched,
       },
     ];
@@ -109,7 +110,7 @@ export function patchFindings(usage: PatchUsage, workflow: string): RehearsalFin
       check,
       status: isCertain ? 'error' : (usage.isInBranch ?? usage.wasRetired) ? 'warning' : 'unchecked',
       identity: ['retired patch', patch],
-      message: `${patch} is retired, but ${counted(count, 'run')} ${isCertain ? 'passed' : 'may have passed'} it unpatched and would switch to the patched code`,
+      message: `${patch} is retired, but ${pluralizeCount(count, 'run')} ${isCertain ? 'passed' : 'may have passed'} it unpatched and would switch to the patched code`,
       count,
       examples: past.flatMap(({ examples }) => examples).slice(0, MAX_EXAMPLES),
       fix: 'keep the condition and the name in "patches.current" until these runs have ended and will not be retried',

@@ -1,8 +1,9 @@
 // Words the result of a workflow scan.
+import { pluralizeCount } from '../../../core/base/pluralize.js';
 import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
 import { normalizeReason } from '../../dead-letters/fingerprint.js';
 import { patchFindings } from './patch-usage.js';
-import { counted, type Group } from '../base/tally.js';
+import type { Group } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 import type { RunSubject, ScanState } from './workflow-scan.js';
 
@@ -166,7 +167,7 @@ function findingOf(
   { subject, cause, count, examples }: Group<RunSubject>,
   ownerOf: (name: string) => TypeOwner,
 ): RehearsalFinding | undefined {
-  const words = { runs: counted(count, 'run'), schedules: counted(count, 'schedule'), cause };
+  const words = { runs: pluralizeCount(count, 'run'), schedules: pluralizeCount(count, 'schedule'), cause };
   const [check, status, message, fix] = WORDING_BY_KIND[subject.kind]({
     ...words,
     workflow: describeWorkflow(subject),
