@@ -3,7 +3,7 @@ import ts from 'typescript-6';
 import { expect, it } from 'vitest';
 import { groupBy } from '../../src/core/base/group-by.js';
 import { FORMAT_BY_FEATURE } from '../../src/core/records/journal-features.js';
-import { filesUnder, isTypeScript, parse, textOf } from './source-files.js';
+import { filesUnder, isTypeScript, parse, syntaxOf, textOf } from './source-files.js';
 
 const JOURNAL_CODE = /\/(workflow-journal|decoded-entry|journal-format|journal-features)\.js'/;
 /** Events and internal records have formats of their own. */
@@ -36,6 +36,15 @@ function bareFormatsIn(source: ts.SourceFile): string[] {
   visit(source);
   return found;
 }
+
+it('no code outside the table has a journal format number', () => {
+  const bare = journalSources
+    .filter((path) => /format/i.test(textOf(path)))
+    .flatMap((path) => bareFormatsIn(syntaxOf(path)).map((code) => `${path}: ${code}`));
+
+  expect(journalSources).toContain('src/core/records/workflow-journal.ts');
+  expect(bare).toEqual([]);
+});
 
 it('features create their markers by name', () => {
   expect(journalSources.filter((path) => textOf(path).includes('createFormatVersionEntry')).toSorted()).toEqual([

@@ -3,7 +3,8 @@
 // An id is remembered for as long as its event counts. `continueAsNew`, id reuse and retries keep the latest ids, but a
 // retry forgets the signals and updates that it does not keep. A fork remembers those that it copies. A deletion
 // forgets everything.
-import { noteOf, readFormatVersion, type JournalEntry, type JournalNote } from '../../core/records/workflow-journal.js';
+import { MIN_INITIAL_FORMAT_BY_RULE } from '../../core/records/journal-features.js';
+import { formatOfEntry, noteOf, type JournalEntry, type JournalNote } from '../../core/records/workflow-journal.js';
 import type {
   RestoredWorkflow,
   WorkflowEvent,
@@ -15,8 +16,6 @@ import { decodeEvent } from './inbox-item.js';
 import { createSeenIdEvent, createTakenStartsEvent } from './waiting-starts.js';
 import { signalNameForUpdate, updateNameOf } from './update-events.js';
 
-/** The first journal format that records the id of every signal. */
-const FORMAT_WITH_EVENT_IDS = 4;
 /** How many starts a run passes on to its continuation or retry, for handles that do not know their run yet. */
 const MAX_CARRIED_START_IDS = 100;
 
@@ -66,7 +65,7 @@ export function mayHoldReleasedId(snapshot: WorkflowSnapshot, event: WorkflowEve
 }
 
 export function recordsEventIds([first]: readonly JournalEntry[]): boolean {
-  return first === undefined || (readFormatVersion(first) ?? 1) >= FORMAT_WITH_EVENT_IDS;
+  return first === undefined || formatOfEntry(first) >= MIN_INITIAL_FORMAT_BY_RULE.recordsEventIds;
 }
 
 /** The starts that joined the run, oldest first. Any signal may have come with a start. */
