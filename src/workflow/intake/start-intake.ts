@@ -3,6 +3,7 @@ import type { MessageProperties } from '../../core/message/properties.js';
 import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type { NewWorkflow, WorkflowEvent, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { permitsIdReuse, allowsReuse } from '../define/id-reuse-policy.js';
+import { describeTakenChildId } from '../define/recorded-error.js';
 import { findVersion, isRunnable } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, unsupportedByStoreError } from '../define/workflow-errors.js';
 import { signalOfStartEvent, eventTopicName, optionsOfStartEvent, type StartEvent } from '../events/event-message.js';
@@ -310,7 +311,7 @@ async function handleExistingWorkflow(start: Start, deps: IntakeDependencies): P
     deps.logger.warn(`child workflow starts again once ${earlier} has ended`, about);
     return EXISTS_RESULT;
   }
-  const rule = `workflow ${describeKey(key)} already exists and was not started by this parent; use a different child id`;
+  const rule = describeTakenChildId(key);
   return rejectChildStart(key, command, new WorkflowError('WORKFLOW_FAILED', rule, { workflow: key }), deps);
 }
 
