@@ -16,6 +16,11 @@ export interface GroupedCall {
   readonly key: string;
   /** The arguments, as a JSON object. */
   readonly argumentsJson: string;
+  /**
+   * Consecutive calls of one series keep their order, if there are at most as many as a group holds. Two groups can run
+   * at once, so a full group also takes the rest of its last series.
+   */
+  readonly series?: string | undefined;
 }
 
 export interface CallBatcherOptions<Call, Result> {
@@ -71,8 +76,10 @@ export class CallBatcher<Call extends GroupedCall, Result> {
   #takeGroup(): readonly QueuedCall<Call, Result>[] {
     const group: QueuedCall<Call, Result>[] = [];
     for (const [key, waiting] of this.#queuedCallByKey) {
+      const maxCalls = isSameSeries(group.at(-1)?.call, waiting.call) ? 2 * MAX_CALLS_PER_GROUP : MAX_CALLS_PER_GROUP;
+      if (group.length >= maxCalls) break;
       this.#queuedCallByKey.delete(key);
-      if (group.push(waiting) === MAX_CALLS_PER_GROUP) break;
+      group.push(waiting);
     }
     return group;
   }
@@ -86,9 +93,18 @@ export class CallBatcher<Call extends GroupedCall, Result> {
     } catch (error) {
       // After a lost connection, the group may have committed. Any other error may be the fault of a single call.
       const isOutage = error instanceof PulseworkError && error.code === 'STORE_UNREACHABLE';
-      for (const { call, resolve } of group) resolve(isOutage ? Promise.reject(error) : runSingle(call));
+      if (isOutage) for (const { resolve } of group) resolve(Promise.reject(error));
+      else this.#runSingly(group);
     } finally {
       release();
+    }
+  }
+
+  #runSingly(group: readonly QueuedCall<Call, Result>[]): void {
+    for (const [index, { call, resolve }] of group.entries()) {
+      const run = (): Promise<Result> => this.#options.runSingle(call);
+      const previous = group[index - 1];
+      resolve(previous !== undefined && isSameSeries(previous.call, call) ? previous.result.then(run, run) : run());
     }
   }
 
@@ -106,4 +122,8 @@ export class CallBatcher<Call extends GroupedCall, Result> {
     this.#runningGroupCount += 1;
     return release;
   }
+}
+
+function isSameSeries(previous: GroupedCall | undefined, { series }: GroupedCall): boolean {
+  return series !== undefined && series === previous?.series;
 }

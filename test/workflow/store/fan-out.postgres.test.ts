@@ -189,3 +189,51 @@ test.for([
   expect(worker.ran).toEqual(range(6));
   expect((await pool.query(`SELECT FROM ${schema}.faults WHERE last_value > ${times}`)).rowCount).toBe(1);
 });
+
+test('after an error in a group, a slow start is not overtaken by the later ones', async ({ postgres }) => {
+  const { pool, schema } = postgres;
+  const worker = await startWorker(postgres, fanOut(4));
+  await pool.query(`CREATE SEQUENCE ${schema}.inserts;
+    CREATE FUNCTION ${schema}.fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN
+      IF NEW.id = ''0'' THEN PERFORM pg_sleep(0.1); END IF;
+      NEW.inserted_by := nextval(''${schema}.inserts'');
+      IF NEW.inserted_by = 1 THEN RAISE EXCEPTION ''rejected''; END IF;
+      RETURN NEW; END';
+    CREATE TRIGGER fail BEFORE INSERT ON ${schema}.workflow
+      FOR EACH ROW WHEN (NEW.name = 'child') EXECUTE FUNCTION ${schema}.fail()`);
+
+  expect(await worker.result()).toEqual(range(4));
+  expect((await worker.children()).map(({ id, inserted_by }) => [id, inserted_by])).toEqual([
+    ['0', '2'],
+    ['1', '3'],
+    ['2', '4'],
+    ['3', '5'],
+  ]);
+});
+
+test('other starts at the same moment do not split a group of children over two commits', async ({ postgres }) => {
+  const { pool, schema } = postgres;
+  const store = closedAfterTest(postgresWorkflowStore({ pool, schema }));
+  await store.open();
+  await pool.query(`ALTER TABLE ${schema}.workflow ADD inserted_by bigint DEFAULT txid_current()`);
+  const start = (name: string, n: number, parentId?: string) => {
+    const parent = parentId === undefined ? undefined : { name: 'parent', id: parentId, run: 1, at: n };
+    return store.start({ name, id: String(n) }, { version: 1, input: n, seed: 'seed', attributes: {}, parent }, 0);
+  };
+
+  await Promise.all([
+    ...range(3).map((n) => start('other', n)),
+    ...range(32).map((n) => start('child-of-a', n, 'A')),
+    ...range(32).map((n) => start('child-of-b', n, 'B')),
+    ...range(40).map((n) => start('later', n)),
+  ]);
+
+  const { rows } = await pool.query(`SELECT name, count(DISTINCT inserted_by)::int AS commits,
+    array_agg(id::int ORDER BY number) AS ids FROM ${schema}.workflow GROUP BY name ORDER BY name`);
+  expect(rows).toMatchObject([
+    { name: 'child-of-a', commits: 1, ids: range(32) },
+    { name: 'child-of-b', commits: 1, ids: range(32) },
+    { name: 'later', commits: 2 },
+    { name: 'other', commits: 1 },
+  ]);
+});
