@@ -61,24 +61,40 @@ export class EventAppender {
 
   /** Takes the next group from the queue, and settles its calls. */
   async #appendGroup({ key, events }: EventQueue): Promise<void> {
-    const { appendOne, appendAll } = this.#options;
     const group = events.splice(0, nextGroupSize(events));
     let added: ReadonlySet<number> | undefined;
     try {
       // A single event shares a statement with the events of other workflows instead.
-      if (group.length > 1) added = await appendAll(key, group);
+      if (group.length > 1) added = await this.#options.appendAll(key, group);
     } catch (error) {
       // After a lost connection, the group may have committed. Any other error may be the fault of a single event.
-      if (error instanceof PulseworkError && error.code === 'STORE_UNREACHABLE') {
+      if (error instanceof PulseworkError && error.code === 'STORE_UNREACHABLE')
         for (const { reject } of group) reject(error);
-        return;
-      }
+      else await this.#appendInOrder(key, group);
+      return;
     }
-    if (added === undefined)
-      await Promise.all(
-        group.map(({ event, times, resolve, reject }) => appendOne(key, event, times).then(resolve, reject)),
-      );
+    if (added === undefined) await Promise.all(group.map((queued) => this.#appendOne(key, queued)));
     else for (const [index, { resolve }] of group.entries()) resolve(added.has(index) ? 'added' : 'known');
+  }
+
+  /** Once an event has failed, the others go at once, so that they do not wait for a locked row one after another. */
+  async #appendInOrder(key: WorkflowKey, group: readonly QueuedCommand[]): Promise<void> {
+    for (const [index, queued] of group.entries()) {
+      if (await this.#appendOne(key, queued)) continue;
+      await Promise.all(group.slice(index + 1).map((later) => this.#appendOne(key, later)));
+      return;
+    }
+  }
+
+  /** Settles the event's call. @returns whether it has succeeded */
+  async #appendOne(key: WorkflowKey, { event, times, resolve, reject }: QueuedCommand): Promise<boolean> {
+    try {
+      resolve(await this.#options.appendOne(key, event, times));
+      return true;
+    } catch (error) {
+      reject(error);
+      return false;
+    }
   }
 }
 

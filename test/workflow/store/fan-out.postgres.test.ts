@@ -99,6 +99,23 @@ test('detached children are confirmed in order, with one commit for a group', as
   expect((await pool.query(`SELECT DISTINCT id FROM ${schema}.commits`)).rowCount).toBe(2);
 });
 
+test('after an error in a group of confirmations, detached children are confirmed in order', async ({ postgres }) => {
+  const { pool, schema } = postgres;
+  const worker = await startWorker(postgres, async (flow) => {
+    const confirmed: number[] = [];
+    await flow.all(range(6).map(async (n) => (await flow.startChild(CHILD, n), confirmed.push(n))));
+    return confirmed;
+  });
+  await pool.query(`CREATE SEQUENCE ${schema}.faults;
+    CREATE FUNCTION ${schema}.fail() RETURNS trigger LANGUAGE plpgsql AS
+      'BEGIN IF nextval(''${schema}.faults'') = 1 THEN RAISE EXCEPTION ''rejected''; END IF; RETURN NEW; END';
+    CREATE TRIGGER fail BEFORE INSERT ON ${schema}.workflow_event
+      FOR EACH ROW WHEN (NEW.event_id LIKE '/reply/started/%') EXECUTE FUNCTION ${schema}.fail()`);
+
+  expect(await worker.result()).toEqual(range(6));
+  expect((await pool.query(`SELECT FROM ${schema}.faults WHERE last_value > 6`)).rowCount).toBe(1);
+});
+
 const passThrough: Plugin = { name: 'pass', aroundPublish: (request, next) => next(request) };
 
 test.for<[string, Setup]>([
