@@ -98,8 +98,8 @@ export const FORMAT_BY_FEATURE = {
   reopenedRaceLoser: 5,
 
   /**
-   * A scope has `onCancel: 'finish'`, so its operations run in spite of a cancellation. Release 1.2 would treat it as
-   * an ordinary scope, and reject them.
+   * A scope has `onCancel: 'finish'`, so its operations run in spite of a cancellation. Release 1.2 does not know
+   * that option, and would block the run.
    */
   cleanupScope: 6,
   /**

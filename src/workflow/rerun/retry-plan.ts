@@ -321,8 +321,10 @@ function commandsRunningAt(journal: Run['journal'], index: number): readonly Com
 }
 
 /**
- * Marks a turn as open to new patches if it issued a command that runs again, or is the last one, and none of its
- * commands has a kept turn. A step that runs again keeps its old time only if a kept result or message follows it.
+ * Opens two kinds of turn to new patches: a turn that issued a command which runs again, and the last turn, unless it
+ * is a handler's. An update's turn stays closed. So does a turn with a command that has a kept turn or resumes a child.
+ *
+ * A step that runs again keeps its old time only if a kept result or message follows it.
  */
 function markTurns(
   turns: readonly KeptTurn[],

@@ -190,7 +190,8 @@ async function findChangesOnSamePath(
     changes.length === 0 ? [] : await findDrawnParts(run, matching, replayer, (name) => stored.versions(name));
   const unmet = (await findUnmetConditions(run, at, replayer)).map((name) => {
     const text = `never meet condition ${JSON.stringify(name)}, which the same signals and results used to meet`;
-    // The key of the condition would leave out the runs that have issued it, although they may still wait for it.
+    // A change affects only the runs that have yet to issue its key. A run may already wait for the condition, so the
+    // change gets the key of the result, which no waiting run has issued.
     return { key: RESULT, kind: text, text };
   });
   return [...changes.map((change) => withDrawnCause(change, drawn)), ...unmet];

@@ -52,7 +52,8 @@ export async function namespaceFindings(
 /**
  * A trigger has moved if runs were started from `shop/prod/orders`, but the release reads `orders` only in its own
  * namespace. The workflow's event topic shows whether it has ever run in that own namespace.
- * - If it has not, the answer is the namespace of a moved trigger, or else any listed one in which it has workers.
+ * - If it has not, the answer is the namespace of a moved trigger, or else the first of `listNamespaces` in which the
+ *   workflow has workers.
  * - If it has, the answer is the namespace of a moved trigger only while the workflow has workers there.
  * @param triggerTopics the topics whose messages started the runs
  */
