@@ -75,12 +75,7 @@ export class ScriptedTopic {
           (sum, command) => sum + (command.name === 'FLOW' ? command.body.messagePermits : 0),
           0,
         ),
-      /** Resolves once everything that was said before has been read and answered. */
-      settled: async (): Promise<void> => {
-        const pongs = this.#server.received.filter(({ name }) => name === 'PONG').length;
-        this.#server.peers.at(-1)?.send('PING', {});
-        await this.#server.command('PONG', pongs + 1);
-      },
+      settled: (): Promise<void> => this.#server.settled(),
     };
   }
 }

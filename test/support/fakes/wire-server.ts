@@ -94,6 +94,20 @@ export class WireServer {
     }
   }
 
+  /**
+   * Pings the newest connection until the client sends nothing but its answer. Await it before asserting that a command
+   * was not sent, because that command may still be in the socket, or behind a request such as a lookup.
+   */
+  async settled(): Promise<void> {
+    for (;;) {
+      const { length } = this.received;
+      const pongs = this.received.filter(({ name }) => name === 'PONG').length;
+      this.peers.at(-1)?.send('PING', {});
+      await this.command('PONG', pongs + 1);
+      if (this.received.slice(length).every(({ name }) => name === 'PONG')) return;
+    }
+  }
+
   close(): Promise<void> {
     return this.#close();
   }

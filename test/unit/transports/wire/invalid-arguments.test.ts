@@ -20,6 +20,7 @@ describe('invalid arguments to the wire client', () => {
         await expect(calling(() => consumer[settle]?.([wrong]))).rejects.toMatchObject(ID_INVALID);
       }
       await expect(calling(() => consumer['negativeAcknowledge']?.(wrong))).rejects.toMatchObject(ID_INVALID);
+      await server.settled();
       expect(server.received.some(({ name }) => name === 'ACK')).toBe(false);
     },
   );

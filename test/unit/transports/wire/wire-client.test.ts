@@ -167,6 +167,7 @@ describe('consumer', () => {
     });
     const opening = subscribe(client);
     await server.command('SUBSCRIBE');
+    await server.settled();
     expect(server.received.some(({ name }) => name === 'FLOW')).toBe(false);
     confirm();
     await opening;

@@ -284,6 +284,7 @@ describe('a failed transactional ack', () => {
       },
     );
     expect(await acknowledge()).toMatchObject({ code: 'TRANSACTION_ENDED', sent: false });
+    await server.settled();
     expect(count(server, 'ACK')).toBe(0);
   });
 
@@ -305,6 +306,7 @@ describe('a failed transactional ack', () => {
     say('CLOSE_CONSUMER', { consumerId, requestId: -1 });
     answer();
     expect(await failure).toMatchObject({ code: 'CONNECTION_LOST', sent: false });
+    await server.settled();
     expect(count(server, 'ACK')).toBe(0);
   });
 

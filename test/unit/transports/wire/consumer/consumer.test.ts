@@ -242,11 +242,12 @@ describe('acknowledgements of messages in a batched entry', () => {
   });
 
   it('fail with MESSAGE_ID_INVALID and send nothing if an id has a batch index but no batch size', async () => {
-    const { subscription, all } = await startSubscription();
+    const { subscription, all, settled } = await startSubscription();
     const id = { ledgerId: 9, entryId: 9, partition: -1, batchIndex: 1, batchSize: 0, topic: TOPIC };
     const whole = { ...id, batchIndex: -1 };
 
     await expect(subscription.acknowledge([whole, id])).rejects.toMatchObject({ code: 'MESSAGE_ID_INVALID' });
+    await settled();
     expect(all('ACK')).toEqual([]);
   });
 

@@ -23,8 +23,9 @@ it('a delayed message that arrives early is held until it is due, without a rede
 });
 
 it('a cumulative ack is rejected if it covers a delayed message that is not yet due', async () => {
-  const { subscription, now, all } = await withEarlyMessage();
+  const { subscription, now, all, settled } = await withEarlyMessage();
   await expect(subscription.acknowledgeCumulative(now.id)).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
+  await settled();
   expect(all('ACK')).toEqual([]);
 });
 

@@ -28,23 +28,17 @@ async function receiveTwo(
   const { consumerId } = await server.command('FLOW');
   const frameOf = (ledgerId: number, entryId: number) =>
     messageFrame({ consumerId, messageId: { ledgerId, entryId } }, section('text'));
-  let pongs = 0;
-  /** Resolves once the client has handled all that the server has sent. */
-  const settled = async () => {
-    server.peers[0]!.send('PING', {});
-    await server.command('PONG', ++pongs);
-  };
   server.peers[0]!.raw(Buffer.concat([frameOf(1, 0), frameOf(1, 1)]));
-  await settled();
+  await server.settled();
   await reader.read(never);
   await reader.read(never);
   const receiveNextLedger = async () => {
     server.peers[0]!.raw(frameOf(3, 0));
     await reader.read(never);
-    await settled();
+    await server.settled();
   };
   const warnings = () => lines.filter(({ text }) => text.includes('fell behind')).length;
-  return { server, peeks, settled, receiveNextLedger, warnings };
+  return { server, peeks, receiveNextLedger, warnings };
 }
 
 describe('a reader that has run out of permits', () => {
@@ -52,13 +46,10 @@ describe('a reader that has run out of permits', () => {
     { name: 'warns if its ledger is gone', oldestLedger: 3, expected: 1 },
     { name: 'does not warn if its ledger is still stored', oldestLedger: 1, expected: 0 },
   ])('$name', async ({ oldestLedger, expected }) => {
-    const { server, settled, receiveNextLedger, warnings } = await receiveTwo(2, oldestLedger, {
-      ledgerId: 3,
-      entryId: 0,
-    });
+    const { server, receiveNextLedger, warnings } = await receiveTwo(2, oldestLedger, { ledgerId: 3, entryId: 0 });
     await receiveNextLedger();
     await server.command('CLOSE_CONSUMER');
-    await settled();
+    await server.settled();
 
     expect(warnings()).toBe(expected);
   });
@@ -70,9 +61,9 @@ describe('a reader that has run out of permits', () => {
   });
 
   it('checks no ledger once it has read the last message', async () => {
-    const { server, peeks, settled, receiveNextLedger, warnings } = await receiveTwo(2, 3, { ledgerId: 1, entryId: 1 });
+    const { server, peeks, receiveNextLedger, warnings } = await receiveTwo(2, 3, { ledgerId: 1, entryId: 1 });
     await server.command('GET_LAST_MESSAGE_ID');
-    await settled();
+    await server.settled();
     await receiveNextLedger();
 
     expect([peeks.size, warnings()]).toEqual([0, 0]);

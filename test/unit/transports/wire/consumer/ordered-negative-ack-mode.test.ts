@@ -56,12 +56,6 @@ async function start({ second = keepsOrder, partitions = 2 } = {}) {
   };
 }
 
-/** Resolves once the server has read what the client sent so far over the newest connection. */
-async function allRead(server: WireServer): Promise<void> {
-  const pongs = named(server, 'PONG');
-  server.peers.at(-1)?.send('PING', {});
-  await server.command('PONG', pongs + 1);
-}
 const named = (server: WireServer, name: CommandName): number =>
   server.received.filter((command) => command.name === name).length;
 const stateOf = (states: readonly SubscriptionState[], topic: string) => states.find((state) => state.topic === topic);
@@ -99,7 +93,7 @@ describe('requiring nacks that keep key order (orderedNegativeAck: required)', (
     await moved(cannot, 'suspended');
     subscription.pause();
     subscription.resume();
-    await allRead(otherServer);
+    await otherServer.settled();
     const suspended = subscription.states();
     const grantedWhileSuspended = named(otherServer, 'FLOW');
     await moved(keepsOrder, 'connected');
@@ -142,7 +136,7 @@ describe('requiring nacks that keep key order (orderedNegativeAck: required)', (
 
     await passing(() => expect(subscription.topics()).toEqual([FIRST, SECOND]), 5_000);
 
-    await allRead(otherServer);
+    await otherServer.settled();
     expect(subscription.states()).toMatchObject([{ state: 'connected' }, { state: 'suspended' }]);
     expect(named(otherServer, 'SUBSCRIBE')).toBe(1);
     expect(named(otherServer, 'FLOW')).toBe(0);

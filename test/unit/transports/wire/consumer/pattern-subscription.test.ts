@@ -218,6 +218,7 @@ describe('a pattern subscription without a topic watcher', () => {
     const asked = await server.command('GET_TOPICS_OF_NAMESPACE');
     expect(asked).toMatchObject({ mode: 1, namespace: 'public/default' });
     expect(asked.topicsPattern).toBeUndefined();
+    await server.settled();
     expect(server.received.some(({ name }) => name === 'WATCH_TOPIC_LIST')).toBe(false);
   });
 });

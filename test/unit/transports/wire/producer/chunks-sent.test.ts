@@ -127,6 +127,7 @@ describe('a message published with chunking', () => {
     const full = message(LIMIT, { properties: { filler: 'x'.repeat(60_000) } });
 
     await expect(publisher.publish(full, 0)).rejects.toMatchObject({ code: 'MESSAGE_TOO_LARGE', retriable: false });
+    await server.settled();
     expect(count(server, 'SEND')).toBe(0);
   });
 

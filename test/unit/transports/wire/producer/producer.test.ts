@@ -293,6 +293,7 @@ describe('producer timers', () => {
     const publisher = await client.publisher(TOPIC, { batching: { maxDelayMs: 10 } });
     const receipt = publisher.publish(hello, 0);
     await clock.advanceBy(9);
+    await server.settled();
     expect(count(server, 'SEND')).toBe(0);
 
     await clock.advanceBy(1);

@@ -92,6 +92,7 @@ it('a publish that waits for the transaction coordinator times out, with the pub
   await time.clock.advanceBy(1_000);
 
   expect(await codes).toEqual(['CALL_TIMED_OUT', 'CALL_TIMED_OUT']);
+  await server.settled();
   expect(count(server, 'SEND')).toBe(0);
 });
 
