@@ -79,6 +79,16 @@ describe('a handler that reports an outage after its timeout', () => {
     expect(longestGoodWaitMs()).toBeLessThan(minutes(1));
   });
 
+  it('does not keep a hanging order in memory if it alone would fill maxHeldBytes', async () => {
+    const maxHeldBytes = 16_000;
+    const { fleet, sendOrders, longestGoodWaitMs } = await openShop('hangs', { retryTopic: true, maxHeldBytes });
+    await sendOrders(minutes(3), BAD.slice(0, 5), seconds(4));
+    await fleet.publish(orders, 'bad-large'.padEnd(maxHeldBytes), { key: 'large' });
+    await sendOrders(minutes(30), [], seconds(4));
+
+    expect(longestGoodWaitMs()).toBeLessThan(minutes(1));
+  });
+
   it('dead-letters three orders that always hang within minutes', async () => {
     const { fleet, sendOrders } = await openShop('hangs', { redelivery: { maxDeliveries: 3 } });
     await sendOrders(minutes(10), BAD.slice(0, 3));

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { on, seconds, skip, success, type Delivery, type Outcome } from '../../../src/index.js';
+import { AttemptMemory, memoryAttemptStore } from '../../../src/testing.js';
 import { BatchWorld } from '../../support/fixtures/batch-world.js';
 
 let world: BatchWorld;
@@ -181,6 +182,52 @@ describe('a graceful shutdown with a batch handler', () => {
       expect(world.batches).toEqual(['a#1']);
       expect(world.backlog('orders', 's')).toBe(backlog);
       expect(world.broker.stats('orders').subscriptions.get('s')).toMatchObject({ unacked: 0, redeliveries: 0 });
+    },
+  );
+});
+
+describe.each(['drain', 'close'] as const)('runtime.%s() with a batch handler that has an attempt store', (method) => {
+  /** Stops a worker one second after it has received a batch, and starts another with the same records. */
+  async function restart(slowCall?: 'find' | 'begin') {
+    const memory = new AttemptMemory();
+    const attemptStore = memoryAttemptStore({ memory });
+    const [find, begin] = [attemptStore.find.bind(attemptStore), attemptStore.begin.bind(attemptStore)];
+    let calls = 0;
+    const latency = (call: typeof slowCall) => world.wait(call === slowCall && ++calls === 1 ? seconds(2) : 0);
+    attemptStore.find = (key) => latency('find').then(() => find(key));
+    attemptStore.begin = (key, start) => latency('begin').then(() => begin(key, start));
+    const options = { concurrency: 1, batch: { maxWaitMs: seconds(10) }, redelivery: { maxDeliveries: 1 } };
+    const first = await world.startBatches(([head]) => once(head!.signal, 'abort').then(() => success()), {
+      ...options,
+      runtime: { attemptStore },
+    });
+    await world.publishAll('a b c');
+    await world.clock.advanceBy(seconds(1));
+
+    const stopping = method === 'close' ? first.close() : first.drain({ deadlineMs: 0 });
+    await world.clock.advanceBy(seconds(40));
+    await stopping;
+    expect(world.clock.pendingTimers).toEqual([]);
+    const before = world.batches.splice(0);
+
+    await world.startBatches(() => success(), {
+      ...options,
+      runtime: { attemptStore: memoryAttemptStore({ memory }) },
+    });
+    await world.clock.advanceBy(seconds(20));
+    expect(await world.deadLetterPayloads()).toEqual([]);
+    expect(world.backlog('orders', 's')).toBe(0);
+    return { before, after: world.batches };
+  }
+
+  it('counts no attempt for the running batch, and does not suspect it of a crash', async () => {
+    expect(await restart()).toEqual({ before: ['a#1 b#1 c#1'], after: ['a#1 b#1 c#1'] });
+  });
+
+  it.each(['find', 'begin'] as const)(
+    'starts no batch that waits for "%s", and counts no attempt',
+    async (slowCall) => {
+      expect(await restart(slowCall)).toEqual({ before: [], after: ['a#1 b#1 c#1'] });
     },
   );
 });

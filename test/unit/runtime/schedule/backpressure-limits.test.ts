@@ -1,4 +1,4 @@
-// The status of a paused subscription names the limit that it has reached, and the keys if their queues are the cause.
+// The limits on messages that wait in memory: which one a paused subscription has reached, and whether one more fits.
 import { expect, it } from 'vitest';
 import {
   BackpressureLimits,
@@ -25,5 +25,26 @@ it.each([
     } as unknown as BackpressureLimitsOptions);
 
     expect(limits.explain('held-full')).toEqual({ limit, keys });
+  },
+);
+
+it.each([
+  { retries: 0, retryBytes: 0, payloadBytes: 512, hasRoom: true },
+  { retries: 0, retryBytes: 0, payloadBytes: 513, hasRoom: false },
+  { retries: 1, retryBytes: 256, payloadBytes: 256, hasRoom: true },
+  { retries: 1, retryBytes: 256, payloadBytes: 257, hasRoom: false },
+  { retries: 3, retryBytes: 3, payloadBytes: 1, hasRoom: true },
+  { retries: 4, retryBytes: 4, payloadBytes: 1, hasRoom: false },
+])(
+  'a message of $payloadBytes bytes beside $retries retries of $retryBytes bytes leaves half of each limit free: $hasRoom',
+  ({ retries, retryBytes, payloadBytes, hasRoom }) => {
+    const limits = new BackpressureLimits({
+      plan: { maxHeld: 8, maxHeldBytes: 1_024, maxLaneMessages: 8 },
+      registry: { delayedNackCount: 0 },
+      delayedDeliveries: { size: retries, totalPayloadBytes: retryBytes, awaitingDeliverAtCount: 0 },
+      readyDeliveries: { throttledCount: 0, throttledBytes: 0 },
+    } as unknown as BackpressureLimitsOptions);
+
+    expect(limits.hasSpareRoomFor({ payloadBytes })).toBe(hasRoom);
   },
 );
