@@ -1,8 +1,9 @@
 // `publish` accepts bytes in the form that `tail` prints.
-import { bytesCodec, defineHandler, success, topic, type Codec } from 'pulsework';
+import { bytesCodec, defineHandler, success, textCodec, topic, type Codec } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
-import { jsonSchemaCodec, keyValueCodec } from 'pulsework/schemas';
+import { jsonSchemaCodec, keyValueCodec, stringCodec } from 'pulsework/schemas';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { decodeBase64Objects } from '../../src/schemas/base64-input.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
 
@@ -46,6 +47,16 @@ it.each([
     text: `{"data":${BYTES}}`,
   },
   {
+    name: 'a record with bytes in a union with bytes, beside a null',
+    codec: avro({ data: ['bytes', record({ inner: 'bytes' }, 'Box')], note: ['null', 'string'] }),
+    text: `{"data":{"inner":${BYTES}},"note":null}`,
+  },
+  {
+    name: 'a field beside a union whose map accepts the object',
+    codec: avro({ data: 'bytes', tags: ['bytes', STRING_MAP] }),
+    text: `{"data":${BYTES},"tags":{"base64":"not bytes"}}`,
+  },
+  {
     name: 'arrays and maps, beside a large number',
     codec: avro({ id: 'long', parts: { type: 'array', items: { type: 'map', values: 'bytes' } } }),
     text: `{"id":9007199254740993,"parts":[{"base64":${BYTES}}]}`,
@@ -86,4 +97,23 @@ it.each([
   const { errors } = await publishTwice(avro({ data: type }), `{"data":${value}}`);
 
   expect(errors[0]).toContain(error);
+});
+
+it.each<{ name: string; codec: Codec; value: unknown }>([
+  { name: 'a string schema', codec: stringCodec, value: { base64: 'AP8Q' } },
+  { name: 'a string field', codec: avro({ data: 'string' }), value: { data: { base64: 'AP8Q' } } },
+  { name: 'a key-value schema without a pair', codec: keyValueCodec(bytesCodec, stringCodec), value: 'base64' },
+  { name: 'a bytes key that is a number', codec: keyValueCodec(bytesCodec, stringCodec), value: { key: 5 } },
+])('a value for $name reaches the codec unchanged, so that the codec names the mistake', ({ codec, value }) => {
+  expect(decodeBase64Objects(value, codec.pulsar!.schema!)).toEqual(value);
+});
+
+it("publish shows a custom codec's error for a value with a base64 field", async () => {
+  const encode = () => {
+    throw new Error('files need a name');
+  };
+
+  const { errors } = await publishTwice({ ...textCodec, encode }, `{"data":${BYTES}}`);
+
+  expect(errors[0]).toContain('files need a name');
 });

@@ -1,23 +1,32 @@
 // `workflows show` and the dashboard name the stuck runs below a workflow's children.
-import { seconds } from 'pulsework';
+import { hours, seconds } from 'pulsework';
 import { memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, vi } from 'vitest';
 import { relatedView } from '../../src/dashboard/routes/workflow-views.js';
 import { findRelatedRuns } from '../../src/operations/workflows/related-runs.js';
 import { buildWorkflowSpans } from '../../src/operations/workflows/spans.js';
 import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import type { WorkflowKey, WorkflowRecord } from '../../src/ports/workflow-store.js';
 import { running, startFleet } from '../stories/story.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { define } from '../support/workflow/fleet-tools.js';
 
 /** A list stands for a run that waits for these children. */
-type Tree = 'stuck' | 'waiting' | 'detaching' | readonly Tree[];
+type Tree = 'stuck' | 'waiting' | 'detaching' | 'busy' | 'stuck parent' | readonly Tree[];
 
 async function grow(flow: ExtendedFlow, input: unknown): Promise<unknown> {
   const tree = input as Tree;
   if (typeof tree !== 'string')
     return flow.all(tree.map((each, n) => flow.child('node', each, { id: `${flow.id}.${n}` })));
   if (tree === 'detaching') await flow.startChild('node', 'stuck', { id: 'detached' });
+  if (tree === 'busy') {
+    // It waits for one healthy child, and for many operations that are no children.
+    await flow.startChild('node', 'stuck', { id: `${flow.id}.detached` });
+    await flow.startChild('node', ['stuck'], { id: `${flow.id}.detached parent` });
+    const child = grow(flow, ['waiting']);
+    return flow.all([child, ...Array.from({ length: 101 }, (_, n) => flow.sleep(`sleep ${n}`, hours(1)))]);
+  }
+  if (tree === 'stuck parent') return flow.all([grow(flow, ['stuck']), grow(flow, 'stuck')]);
   if (tree !== 'stuck') return flow.signal('go');
   return flow.step('pay', () => Promise.reject(new Error('closed')), {
     redelivery: { maxDeliveries: 1 },
@@ -51,15 +60,42 @@ it('names stuck descendants of any level, nearest first', async () => {
   expect(relatedView(related, undefined)).toMatchObject({ stuckDescendants });
 });
 
-it('names no descendant for which the run does not wait', async () => {
-  const { show } = await withTree(['detaching', ['detaching', 'waiting']]);
+const chainOf = (length: number, end: Tree) => Array.from({ length }).reduce<Tree>((tree) => [tree], end);
+const LEAVES = Array.from({ length: 21 }, () => 'waiting' as const);
+
+it.each<{ name: string; tree: Tree }>([
+  { name: 'that a child has detached', tree: ['detaching', ['detaching', 'waiting']] },
+  { name: 'that a child has detached while it waits for another', tree: ['busy'] },
+  { name: 'below a detached child', tree: 'busy' },
+  { name: 'below a child that is stuck itself', tree: ['stuck parent'] },
+  { name: 'in a healthy family with many leaves', tree: [...LEAVES, LEAVES] },
+  { name: 'in a healthy family of the greatest depth that it reads', tree: chainOf(21, 'waiting') },
+])('names no descendant $name', async ({ tree }) => {
+  const { show } = await withTree(tree);
 
   expect(await show()).toMatchObject({ code: 0 });
   expect((await show()).stdout + (await show('--json')).stdout).not.toMatch(/descendant/i);
 });
 
+it.each<{ name: string; id: string; change: Partial<WorkflowRecord> | undefined }>([
+  { name: 'the run has ended', id: 'r', change: { status: 'terminated' } },
+  { name: 'its child is deleted', id: 'r.0', change: undefined },
+  { name: "another workflow has taken the descendant's id", id: 'r.0.0', change: { parent: undefined } },
+])('names no descendant if $name', async ({ id, change }) => {
+  const { fleet, store } = await withTree([['stuck']]);
+  const history = await fleet.workflows.history('node', 'r');
+  const get = store.get.bind(store);
+  const read = async (key: WorkflowKey) => (key.id === id ? change && { ...(await get(key))!, ...change } : get(key));
+  vi.spyOn(store, 'get').mockImplementation(read);
+  const operations = new WorkflowOperations(fleet.worker(1).runtime);
+
+  const related = findRelatedRuns(operations, (await read(history.record))!, buildWorkflowSpans(history));
+
+  expect((await fleet.run(related)).stuckDescendants).toBeUndefined();
+});
+
 it.each<{ shape: string; tree: Tree }>([
-  { shape: 'deep', tree: Array.from({ length: 40 }).reduce<Tree>((tree) => [tree], 'stuck') },
+  { shape: 'deep', tree: chainOf(40, 'stuck') },
   { shape: 'wide', tree: [Array.from({ length: 150 }, () => 'waiting' as const)] },
 ])('limits its reads of a $shape family, and says so', async ({ tree }) => {
   const { store, show } = await withTree(tree);

@@ -76,6 +76,11 @@ it.each<{ name: string; options: HandlerOptions; outcome: string }>([
     options: { outage: [{ dependency: 'blobs', errors: [BlobStoreDown] }] },
     outcome: 'dependency-down',
   },
+  {
+    name: "yields to the handler's onError, which precedes its outage rule",
+    options: { onError: [on(BlobStoreDown, poison)], outage: [{ dependency: 'blobs', errors: [BlobStoreDown] }] },
+    outcome: 'poison',
+  },
 ])('a rule of the config $name', async ({ options, outcome }) => {
   await using kit = await testRuntime({ ...billing(fail, options), onError: [skipRule] });
 
@@ -205,4 +210,14 @@ it('startup and explain reject rules that on() did not create', async () => {
 
   await expect(testRuntime({ handlers: [Billing], onError })).rejects.toThrow('results of on(ErrorClass, outcome)');
   expect(() => explain([Billing], { onError })).toThrow('results of on(ErrorClass, outcome)');
+});
+
+it('the dead letter names a rule that returns no outcome', async () => {
+  const onError = [on(BlobStoreDown, () => 'skip' as never)];
+  await using kit = await testRuntime({ ...billing(fail, { redelivery: { maxDeliveries: 1 } }), onError });
+
+  await kit.publish(orders, 'A');
+  await kit.settled();
+
+  expect(kit.deadLetters(orders)[0]?.reason).toContain('rule for BlobStoreDown must return an outcome, got "skip"');
 });

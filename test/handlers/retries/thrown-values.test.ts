@@ -1,5 +1,5 @@
 // A handler that throws something other than an Error is retried, and its dead letter says what was thrown.
-import { defineHandler, hours, poison } from 'pulsework';
+import { defineHandler, hours, poison, success } from 'pulsework';
 import { testRuntime } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { problemLog } from '../../support/problem-log.js';
@@ -30,6 +30,7 @@ it.each([
   { name: 'a string code', thrown: { message: 'denied', code: '42501' }, text: 'denied (code 42501)' },
   { name: 'a numeric code', thrown: { message: 'denied', code: 0 }, text: 'denied (code 0)' },
   { name: 'an empty code', thrown: { message: 'fetch failed', code: '' }, text: 'fetch failed' },
+  { name: 'an empty message', thrown: { message: '', code: 1 }, text: 'an object' },
   { name: 'no code', thrown: { message: 'a private chat line' }, text: 'an object' },
   { name: 'a message that is no string', thrown: { message: { to: 'ann' }, code: 1 }, text: 'an object' },
   {
@@ -60,6 +61,10 @@ it('a thrown poison() is retried like an error, and the dead letter has its reas
 
   expect(runs).toBe(3);
   expect(reason).toContain('the outcome "poison" (card stolen); return it');
+});
+
+it('a thrown success(), which has no reason, is reported with the remedy', async () => {
+  expect((await deadLetterAfterThrowing(success())).reason).toContain('the outcome "success"; return it');
 });
 
 it.each([

@@ -1,11 +1,17 @@
 // The connection settings that `pulsework run --client official` passes to the adapter, or rejects.
+import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { afterAll, expect, it } from 'vitest';
 import { toPulsarOptions } from '../../../src/cli/official-transport.js';
-import { basicAuthentication, tokenFileAuthentication, type WireOptions } from '../../../src/wire.js';
+import {
+  basicAuthentication,
+  tlsAuthentication,
+  tokenFileAuthentication,
+  type WireOptions,
+} from '../../../src/wire.js';
 
 const serviceUrl = 'pulsar+ssl://127.0.0.1:6651';
 const folder = mkdtempSync(join(tmpdir(), 'pulsework-official-'));
@@ -17,6 +23,8 @@ function writeFile(name: string, text: string): string {
 }
 
 const ca = rootCertificates[0]!;
+const pemOf = ({ privateKey }: { privateKey: KeyObject }) =>
+  String(privateKey.export({ type: 'pkcs8', format: 'pem' }));
 const caFile = writeFile('ca.pem', ca);
 
 it('passes on the TLS files, the timeouts and the listener, and leaves out what tunes the built-in client', async () => {
@@ -44,6 +52,18 @@ it('reads a token file again for each connection', async () => {
   expect(await token()).toBe('second');
 });
 
+it('authenticates with the certificate and key of the TLS files', async () => {
+  // OpenSSL compares a key only with a certificate of the same algorithm.
+  const tls = { certFile: caFile, keyFile: writeFile('key.pem', pemOf(generateKeyPairSync('ed25519'))) };
+  const { authentication } = await toPulsarOptions({ serviceUrl, tls, authentication: tlsAuthentication() });
+
+  expect(authentication).toEqual({ method: 'tls', certificatePath: tls.certFile, privateKeyPath: tls.keyFile });
+});
+
+it('accepts an empty certificate text, which an unset variable may produce', async () => {
+  expect(await toPulsarOptions({ serviceUrl, tls: { ca: '' } })).toEqual({ serviceUrl, tls: {} });
+});
+
 it('passes on a password that contains a colon', async () => {
   const credentials = { username: 'billing', password: 'a:b' };
   const { authentication } = await toPulsarOptions({ serviceUrl, authentication: basicAuthentication(credentials) });
@@ -54,6 +74,11 @@ it('passes on a password that contains a colon', async () => {
 it.each<{ name: string; settings: Partial<WireOptions>; error: string }>([
   { name: 'a certificate as text', settings: { tls: { ca } }, error: 'replace "tls.ca" with "tls.caFile"' },
   { name: 'a passphrase', settings: { tls: { passphrase: 'secret' } }, error: 'cannot use a passphrase' },
+  {
+    name: 'encryption keys',
+    settings: { encryptionKeys: { orders: pemOf(generateKeyPairSync('rsa', { modulusLength: 1_024 })) } },
+    error: 'cannot decrypt messages',
+  },
   { name: 'a missing file', settings: { tls: { caFile: join(folder, 'missing.pem') } }, error: 'missing.pem' },
   { name: 'an HTTP URL', settings: { serviceUrl: 'http://127.0.0.1:8080' }, error: 'use pulsar:// or pulsar+ssl://' },
   {

@@ -11,7 +11,7 @@ import {
   type Outcome,
 } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 
 const orders = topic('orders');
 const refunds = topic('refunds');
@@ -245,4 +245,36 @@ it('a static @Subscribe method is recorded on its own class, so that the runtime
 
   expect(sourcesOf(Odd)).toEqual([['charge', orders]]);
   expect(Object.hasOwn(Function, HANDLER_CLASS)).toBe(false);
+});
+
+describe('Handler(options)(Class), after standard decorators have recorded the methods', () => {
+  function declareClass() {
+    const metadata = {};
+    class Billing {
+      charge(): Outcome {
+        return success();
+      }
+    }
+    const context = { kind: 'method', name: 'charge', static: false, private: false, metadata };
+    Reflect.apply(Subscribe(orders), undefined, [success, context]);
+    return Object.defineProperty(Billing, Reflect.get(Symbol, 'metadata') as symbol, { value: metadata });
+  }
+
+  it('finds the methods in the metadata of the class', () => {
+    const Billing = declareClass();
+
+    Handler({ subscription: 'billing' })(Billing);
+
+    expect(sourcesOf(Billing)).toEqual([['charge', orders]]);
+  });
+
+  it('keeps a subscription that was applied to the class itself, also in a subclass', () => {
+    const Billing = declareClass();
+    Reflect.apply(Subscribe(refunds), undefined, [Billing.prototype, 'charge', {}]);
+    class Regional extends Billing {}
+
+    for (const each of [Regional, Billing]) Handler({ subscription: 'billing' })(each);
+
+    for (const each of [Regional, Billing]) expect(sourcesOf(each)).toEqual([['charge', refunds]]);
+  });
 });

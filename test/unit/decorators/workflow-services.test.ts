@@ -1,7 +1,7 @@
 // Workflow classes that inject request-scoped services, in Inversify and NestJS.
 import { Inject, Module, Scope, type Provider } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { Container, inject, injectable, optional } from 'inversify';
+import { Container, inject, injectable, multiInject, optional } from 'inversify';
 import { consoleLogger, minutes, type Delivery } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { DELIVERY, inversifyResolver } from 'pulsework/inversify';
@@ -132,6 +132,46 @@ it.each<{ name: string; provider: Provider; warns: boolean }>([
   expect(disposals).toBe(0);
 });
 
+it('Inversify: the warning names each token once, although one has two bindings', async () => {
+  @injectable()
+  class Warehouse {
+    constructor(
+      @multiInject('pool') readonly pools: object[],
+      @inject(UnitOfWork) readonly work: UnitOfWork,
+    ) {}
+  }
+
+  const kit = await startWithInversify((container) => {
+    container.bind('work').to(Warehouse).inTransientScope();
+    for (const token of ['pool', 'pool', UnitOfWork]) container.bind(token).to(UnitOfWork).inRequestScope();
+  });
+  await kit.close();
+
+  expect(startupWarnings()).toMatchObject([{ ...WARNING, services: ['pool', 'UnitOfWork'] }]);
+});
+
+it('NestJS: a workflow class that is itself disposable causes no warning', async () => {
+  @Workflow('packing', { version: 1, input: z.null() })
+  class Packing extends UnitOfWork {
+    async run(): Promise<void> {}
+  }
+  const options = { transport: embedded(), workflows: { store: memoryWorkflowStore() }, logger };
+  const provider = { provide: Packing, useClass: Packing, scope: Scope.REQUEST };
+  @Module({ imports: [PulseworkModule.forRoot(options)], providers: [provider] })
+  class AppModule {}
+
+  await (await NestFactory.createApplicationContext(AppModule, { logger: false })).close();
+
+  expect(startupWarnings()).toEqual([]);
+});
+
+it('startup names a missing binding of a workflow, and does not blame DELIVERY', async () => {
+  const error = await startWithInversify(() => undefined).catch(String);
+
+  expect(error).toContain('work');
+  expect(error).not.toContain('DELIVERY');
+});
+
 it('startup says that a workflow has no DELIVERY for its services', async () => {
   @injectable()
   class Tenant {
@@ -141,6 +181,16 @@ it('startup says that a workflow has no DELIVERY for its services', async () => 
   const starting = startWithInversify((container) => container.bind('work').to(Tenant).inRequestScope());
 
   await expect(starting).rejects.toThrow(/workflow class Shipping: .*DELIVERY, but workflows have no delivery/);
+});
+
+it('a handler class that lacks DELIVERY is not called a workflow', async () => {
+  @injectable()
+  class Billing {
+    constructor(@inject(DELIVERY) readonly delivery: Delivery) {}
+  }
+  const resolver = inversifyResolver(new Container()) as { resolve(handlerClass: object): Promise<object> };
+
+  await expect(resolver.resolve(Billing)).rejects.toThrow('handler class Billing');
 });
 
 it("a workflow's service may inject DELIVERY as optional", async () => {

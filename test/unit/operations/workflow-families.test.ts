@@ -1,16 +1,24 @@
 // Bulk operations on workflows whose children, forks or histories are out of the ordinary.
 import { describe, expect, it, vi } from 'vitest';
 import { PulseworkError, defer, hours, poison, retryAfter, seconds } from '../../../src/index.js';
+import { runFactsOf } from '../../../src/dashboard/routes/run-facts.js';
+import { MAX_SELECTED_WORKFLOWS, selectWorkflows } from '../../../src/operations/workflows/bulk-actions.js';
 import { selectForDeletion } from '../../../src/operations/workflows/bulk-delete.js';
-import { describeCancelledChildren } from '../../../src/operations/workflows/bulk-eligibility.js';
-import { forkOriginals, selectOriginals } from '../../../src/operations/workflows/bulk-forks.js';
+import { describeCancelledChildren, isHandledByParent } from '../../../src/operations/workflows/bulk-eligibility.js';
+import { descendantForksOf, forkOriginals, selectOriginals } from '../../../src/operations/workflows/bulk-forks.js';
 import { describeFailingStep } from '../../../src/operations/workflows/failing-steps.js';
+import { findForks } from '../../../src/operations/workflows/fork-search.js';
 import { describeRerun } from '../../../src/operations/workflows/rerun-warnings.js';
 import { runDetailsOf } from '../../../src/operations/workflows/run-details.js';
 import { buildWorkflowSpans } from '../../../src/operations/workflows/spans.js';
 import { startMessageOf } from '../../../src/operations/workflows/start-message.js';
+import { StepsAtRiskFinder } from '../../../src/operations/workflows/steps-at-risk.js';
 import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
+import { ReadMemo } from '../../../src/workflow/client/read-memo.js';
+import { listPreview, logPreview } from '../../../src/workflow/client/rerun-preview.js';
+import { memoryWorkflowStore } from '../../../src/workflow.js';
 import { running, startFleet } from '../../stories/story.js';
+import { problemLog } from '../../support/problem-log.js';
 import { define, withCleanup } from '../../support/workflow/fleet-tools.js';
 import { storedRecord } from '../../support/workflow/stored-workflows.js';
 
@@ -19,18 +27,21 @@ type Code = Parameters<typeof define>[1];
 const STORE_DOWN = new PulseworkError('STORE_FAILED', 'the store is down');
 const part = define('part', async (flow, kind) => {
   if (kind === 'done') return 5;
+  if (kind === 'idle') return flow.signal('go');
+  if (kind === 'detach') return void (await flow.startChild('part', 'idle', { id: 'leaf' }));
   const fail = () => flow.step('unlock', () => poison('locked'), { onCancel: 'finish' });
   return kind === 'fail' ? fail() : withCleanup(flow.signal('go'), fail);
 });
 
 /** Starts the order "a". */
 async function withOrder(code: Code) {
-  const fleet = await startFleet(running(define('order', code), part), { workers: 1 });
+  const store = memoryWorkflowStore();
+  const fleet = await startFleet(running(define('order', code), part), { workers: 1, workflowStore: store });
   const operations = new WorkflowOperations(fleet.worker(1).runtime);
   await fleet.workflows.start('order', { id: 'a', input: null, attributes: { customer: '42' } });
   await fleet.advanceBy(seconds(1));
   const record = async () => (await fleet.workflows.describe('order', 'a'))!;
-  return { fleet, operations, record, client: operations.clientFor('order') };
+  return { fleet, store, operations, record, client: operations.clientFor('order') };
 }
 
 describe('a failed order', () => {
@@ -77,6 +88,237 @@ describe('a failed order', () => {
 
     expect(await fleet.run(describeCancelledChildren(operations, await record()))).toBeUndefined();
   });
+
+  it.each(['cancel', 'terminate'] as const)('gets a warning of a deleted child after its %s', async (stop) => {
+    const { fleet, operations, record } = await withOrder((flow) => flow.child(part, 'idle', { id: 'p' }));
+    await fleet.workflows[stop](part, 'p');
+    await fleet.advanceBy(seconds(1));
+    await fleet.workflows.handle(part, 'p').delete();
+
+    expect(await fleet.run(describeCancelledChildren(operations, await record()))).toContain('"part" "p"');
+  });
+
+  it('gets a warning of a handled cancellation only for a rerun from an earlier step', async () => {
+    const { fleet, operations, record } = await withOrder(async (flow) => {
+      await flow.step('begin', () => 1);
+      await flow.child(part, 'idle', { id: 'p' }).catch(() => undefined);
+      await flow.step('pack', () => 1);
+      await flow.step('ship', () => poison('closed'));
+    });
+    await fleet.workflows.cancel(part, 'p');
+    await fleet.advanceBy(seconds(1));
+    const memo = new ReadMemo();
+    const warningFrom = async (step: string) =>
+      fleet.run(describeCancelledChildren(operations, await record(), step, memo));
+
+    expect(await warningFrom('pack')).toBeUndefined();
+    expect(await warningFrom('begin')).toContain('"part" "p"');
+  });
+
+  it('does not look into a failed child that has completed since', async () => {
+    const { fleet, operations, record } = await withOrder((flow) => flow.child(part, 'fail', { id: 'p' }));
+    const failed = await record();
+    const client = operations.clientFor('part');
+    const child = (await fleet.workflows.describe(part, 'p'))!;
+    vi.spyOn(client, 'describe').mockResolvedValue({ ...child, status: 'completed' });
+    const history = vi.spyOn(client, 'history');
+
+    expect(await fleet.run(describeCancelledChildren(operations, failed))).toBeUndefined();
+    expect(history).not.toHaveBeenCalledWith('part', 'p');
+  });
+});
+
+describe("the check whether a parent has handled its child's failure", () => {
+  async function withChild(code: Code) {
+    const order = await withOrder(code);
+    const child = (await order.fleet.workflows.describe(part, 'p'))!;
+    const memo = new ReadMemo();
+    const isHandled = (purpose?: 'action') =>
+      order.fleet.run(isHandledByParent(order.operations, child, memo, purpose));
+    return { ...order, isHandled };
+  }
+  const failing: Code = (flow) => flow.child(part, 'fail', { id: 'p' });
+
+  it('is false for a detached child, whose start succeeded', async () => {
+    const { isHandled } = await withChild(async (flow) => {
+      await flow.startChild(part, 'fail', { id: 'p' });
+      await flow.step('pack', () => 1);
+    });
+
+    expect(await isHandled()).toBe(false);
+  });
+
+  it('is false once the parent is deleted', async () => {
+    const { fleet, isHandled } = await withChild(failing);
+    await fleet.workflows.handle('order', 'a').delete();
+
+    expect(await isHandled()).toBe(false);
+  });
+
+  it('reads a running parent once for a preview, and again for each action', async () => {
+    const { store, isHandled } = await withChild(async (flow) => {
+      await flow.child(part, 'fail', { id: 'p' }).catch(() => undefined);
+      await flow.signal('go');
+    });
+    const read = vi.spyOn(store, 'read');
+
+    for (const purpose of [undefined, undefined, 'action', 'action'] as const) await isHandled(purpose);
+
+    expect(read).toHaveBeenCalledTimes(3);
+  });
+
+  it('does not mistake a failure of the store for a damaged parent', async () => {
+    const { store, isHandled } = await withChild(failing);
+    const error = new PulseworkError('STORE_FORMAT_UNKNOWN', 'no key');
+    vi.spyOn(store, 'read').mockRejectedValue(error);
+
+    await expect(isHandled()).rejects.toBe(error);
+  });
+});
+
+it('a bulk retry leaves out a stuck workflow that has yet to read an earlier request', async () => {
+  const { fleet, operations } = await withOrder((flow) =>
+    flow.step('pay', () => Promise.reject(new Error('closed')), {
+      redelivery: { maxDeliveries: 1 },
+      onExhausted: 'hold',
+    }),
+  );
+  const select = async () => (await fleet.run(selectWorkflows(operations, 'retry', { status: 'stuck' }))).workflows;
+  expect(await select()).toHaveLength(1);
+
+  vi.spyOn(operations, 'hasPendingEvent').mockImplementation(async (_, kind) => kind === 'resume');
+
+  expect(await select()).toEqual([]);
+});
+
+it('a bulk retry selects a failed workflow although its inbox has an unread request', async () => {
+  const { fleet, operations } = await withOrder((flow) => flow.step('ship', () => poison('closed')));
+  vi.spyOn(operations, 'hasPendingEvent').mockImplementation(async (_, kind) => kind === 'resume');
+
+  expect((await fleet.run(selectWorkflows(operations, 'retry', { status: 'failed' }))).workflows).toHaveLength(1);
+});
+
+describe('the forks of an order', () => {
+  async function withFork() {
+    const order = await withOrder((flow) => flow.step('pack', () => 1));
+    await order.fleet.workflows.fork('order', 'a', { id: 'b', from: 'pack' });
+    await order.fleet.advanceBy(seconds(1));
+    return order;
+  }
+
+  it("do not include a workflow that has taken a deleted fork's id", async () => {
+    const { fleet, client, record } = await withFork();
+    await fleet.workflows.handle('order', 'b').delete();
+    await fleet.workflows.start('order', { id: 'b', input: null });
+    await fleet.advanceBy(seconds(1));
+
+    expect(await fleet.run(descendantForksOf(client, await record(), new ReadMemo()))).toEqual([]);
+  });
+
+  it('do not include one that is deleted during the search', async () => {
+    const { fleet, operations, client, record } = await withFork();
+    const search = async () => (await fleet.run(findForks(operations, [await record()], 10))).forks.size;
+    expect(await search()).toBe(1);
+
+    vi.spyOn(client, 'history').mockRejectedValue(new PulseworkError('WORKFLOW_NOT_FOUND', 'deleted'));
+
+    expect(await search()).toBe(0);
+  });
+
+  it.each([
+    { kind: 'retry', hasUnreadableForks: true, warns: true },
+    { kind: 'retry', hasUnreadableForks: undefined, warns: false },
+    { kind: 'fork', hasUnreadableForks: true, warns: false },
+  ] as const)('are named before a $kind if unreadable: $hasUnreadableForks', async ({ kind, warns, ...facts }) => {
+    const { fleet, client, record } = await withOrder((flow) => flow.step('ship', () => poison('closed')));
+    const preview = { ...(await fleet.run(client.previewRerun('order', 'a', { kind }))), ...facts };
+    vi.spyOn(client, 'previewRerun').mockResolvedValue(preview);
+    const { logger, problems } = problemLog();
+
+    const { text = '' } = await describeRerun(client, await record(), { kind });
+    logPreview(logger, await record(), preview, { kind });
+
+    expect(text.includes('its forks cannot be read')).toBe(facts.hasUnreadableForks === true);
+    expect(listPreview(preview).includes('forks cannot be read')).toBe(facts.hasUnreadableForks === true);
+    expect(problems().includes('its forks cannot be read')).toBe(warns);
+  });
+});
+
+describe('the failed child of an order', () => {
+  const withFailedChild = () => withOrder((flow) => flow.child(part, 'fail', { id: 'p' }));
+
+  it('is lost to a retry once it is deleted, but not to a fork, which starts new children', async () => {
+    const { fleet, client } = await withFailedChild();
+    await fleet.workflows.handle(part, 'p').delete();
+    const lostTo = async (kind: 'retry' | 'fork') =>
+      (await fleet.run(client.previewRerun('order', 'a', { kind }))).lostChildren;
+
+    expect(await lostTo('retry')).toEqual(['child "part" "p"']);
+    expect(await lostTo('fork')).toEqual([]);
+  });
+
+  it('is not reported as lost if its record is damaged', async () => {
+    const { fleet, store, client } = await withFailedChild();
+    const get = store.get.bind(store);
+    vi.spyOn(store, 'get').mockImplementation((key) => (key.id === 'p' ? Promise.reject(new SyntaxError()) : get(key)));
+
+    expect((await fleet.run(client.previewRerun('order', 'a', { kind: 'retry' }))).lostChildren).toEqual([]);
+  });
+
+  it('does not fail the preview if it is deleted between two reads', async () => {
+    const { fleet, store, client } = await withFailedChild();
+    const read = store.read.bind(store);
+    vi.spyOn(store, 'read').mockImplementation(async (key, limits) => (key.id === 'p' ? undefined : read(key, limits)));
+
+    expect((await fleet.run(client.previewRerun('order', 'a', { kind: 'retry' }))).lostChildren).toEqual([]);
+  });
+
+  it('is not called damaged if a retry lacks its key', async () => {
+    const { fleet, store } = await withFailedChild();
+    const [read, error] = [store.read.bind(store), new PulseworkError('STORE_FORMAT_UNKNOWN', 'no key')];
+    vi.spyOn(store, 'read').mockImplementation((key, limits) =>
+      key.id === 'p' ? Promise.reject(error) : read(key, limits),
+    );
+
+    await expect(fleet.run(fleet.workflows.retry('order', 'a'))).rejects.toBe(error);
+  });
+});
+
+describe('the search for steps that a cancellation leaves at risk', () => {
+  it('reads neither a detached child nor one that has failed', async () => {
+    const { fleet, operations, record } = await withOrder(async (flow) => {
+      await flow.startChild(part, 'idle');
+      await flow.child(part, 'fail').catch(() => undefined);
+      await flow.signal('go');
+    });
+    const finder = new StepsAtRiskFinder(operations, 0);
+
+    expect(await fleet.run(finder.find(await record()))).toEqual([]);
+    expect(finder.hasSkippedDescendants).toBe(false);
+  });
+
+  it('does not count a deleted workflow as unreadable', async () => {
+    const { fleet, operations, client, record } = await withOrder((flow) => flow.signal('go'));
+    vi.spyOn(client, 'history').mockRejectedValue(new PulseworkError('WORKFLOW_NOT_FOUND', 'deleted'));
+    const finder = new StepsAtRiskFinder(operations);
+
+    await fleet.run(finder.find(await record()));
+
+    expect(finder.unreadableCount).toBe(0);
+  });
+});
+
+it('the dashboard does not show a run as paused once it is terminated', async () => {
+  const { fleet, operations, record } = await withOrder((flow) => flow.signal('go'));
+  const isPaused = async () => (await fleet.run(runFactsOf(operations, await record()))).isPaused;
+  await fleet.workflows.pause('order', 'a');
+  await fleet.advanceBy(seconds(1));
+  expect(await isPaused()).toBe(true);
+
+  await fleet.workflows.terminate('order', 'a');
+  await fleet.advanceBy(seconds(1));
+
+  expect(await isPaused()).toBe(false);
 });
 
 describe('a bulk fork', () => {
@@ -150,6 +392,32 @@ it('a deletion warns that the children of an unreadable workflow are unknown', a
     workflows: [{ id: 'a' }],
     warnings: ['"order" "a" cannot be decoded, so its children are not known.'],
   });
+});
+
+it('a deletion stops if the store fails while it looks for children', async () => {
+  const { fleet, operations, client } = await withOrder((flow) => flow.child(part, 'done'));
+  vi.spyOn(client, 'history').mockRejectedValue(STORE_DOWN);
+
+  await expect(fleet.run(selectForDeletion(operations, { name: 'order' }))).rejects.toBe(STORE_DOWN);
+});
+
+it.each([
+  { name: 'whose family has ended', kind: 'done', counts: true },
+  { name: 'with a running grandchild', kind: 'detach', counts: false },
+])('an order $name counts towards the limit of a deletion: $counts', async ({ kind, counts }) => {
+  const { fleet, operations, client, record } = await withOrder((flow) => flow.child(part, kind));
+  const others = Array.from({ length: MAX_SELECTED_WORKFLOWS }, (_, number) => storedRecord('order', number));
+  vi.spyOn(operations, 'search').mockResolvedValue({
+    records: [await record(), ...others],
+    hasMore: false,
+    order: 'newest',
+  });
+  const history = client.history.bind(client);
+  vi.spyOn(client, 'history').mockImplementation(async (name, id) =>
+    id.startsWith('w-') ? ({ journal: [] } as never) : history(name, id),
+  );
+
+  expect((await fleet.run(selectForDeletion(operations, { status: 'completed' }))).hasMore).toBe(counts);
 });
 
 describe('the description of a failing step', () => {

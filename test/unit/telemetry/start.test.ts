@@ -116,6 +116,15 @@ describe('openTelemetry with an SDK registered before the start', () => {
     ]);
   });
 
+  it('does not warn if the SDK only traces', () => {
+    new OtelSdk().register();
+    metrics.disable();
+    const runtime = new RuntimeStub();
+    openTelemetry().onStart?.(runtime);
+
+    expect(runtime.lines).toEqual([]);
+  });
+
   it('exports no span for its startup check', () => {
     const sdk = new OtelSdk();
     sdk.register();

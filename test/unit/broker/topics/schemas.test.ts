@@ -76,6 +76,20 @@ describe('the schema of a consumer', () => {
     expect(await outcomeOf(subscribe(transport))).toBe('accepts');
   });
 
+  it('is accepted without a warning on a non-persistent topic, whose messages Pulsar does not store', async () => {
+    const { logger, problems } = problemLog();
+    const transport = closedAfterTest(embedded({ clock: new FakeClock(), logger }));
+    const topic = 'non-persistent://public/default/prices';
+    const reader = await transport.subscribe(specOf(topic, { acceptsAnySchema: true }));
+    const received = reader.receive(new AbortController().signal);
+    await transport.broker.publish(topic, message('plain'));
+    await received;
+
+    await transport.subscribe(specOf(topic, { subscription: 'typed', schema: holding('int') }));
+
+    expect(problems()).toBe('');
+  });
+
   it.each<[string, (transport: ReturnType<typeof embedded>) => Promise<unknown>]>([
     ['a message', ({ broker }) => broker.publish(TOPIC, message('plain'))],
     ['a producer', (transport) => transport.publisher(TOPIC)],

@@ -1,5 +1,6 @@
 // A seeded model of the locks that let a busy outbox stop notifying. The leader's side is the real one. The model plays
 // the server, the writers and the relay's loop, which has no slow poll here: a row that would need it is never claimed.
+import { FakeClock } from 'pulsework/testing';
 import { describe, expect, test } from 'vitest';
 import type { Timers } from '../../../../src/core/base/timers.js';
 import { OFFER_LOCKS, OutboxSleep, SLEEP_LOCK } from '../../../../src/stores/postgres/outbox-sleep.js';
@@ -218,5 +219,103 @@ describe('a model of the outbox locks', () => {
     let forgottenRows = 0;
     for (const seed of SEEDS) forgottenRows ||= (await runModel(seed, release, flaw)).waitingRows;
     expect(forgottenRows).toBeGreaterThan(0);
+  });
+});
+
+describe('the leader of an outbox', () => {
+  /** @param writerLocks the locks that open transactions hold */
+  async function startLeader(writerLocks: readonly number[] = []) {
+    const clock = new FakeClock();
+    const locks = new Set<number>();
+    const statements: string[] = [];
+    const backlog = { lastId: 0 };
+    const session = {
+      tryLock: async (wanted: readonly number[]) => {
+        statements.push('lock');
+        const taken = wanted.filter((lock) => !writerLocks.includes(lock));
+        for (const lock of taken) locks.add(lock);
+        return taken;
+      },
+      unlock: async (held: readonly number[]) => {
+        statements.push('unlock');
+        for (const lock of held) locks.delete(lock);
+      },
+      readLastWaitingId: async () => (statements.push('read'), backlog.lastId),
+    };
+    const sleep = new OutboxSleep(session, clock, () => undefined);
+    async function claim({ notifications = 0, rows = 0, skipsTopics = false } = {}) {
+      statements.length = 0;
+      for (let count = 0; count < notifications; count++) sleep.countNotification();
+      await sleep.beforeClaim(skipsTopics);
+      sleep.afterClaim(rows);
+      return {
+        isAsleep: locks.has(SLEEP_LOCK),
+        isPolling: clock.pendingTimers.length > 0,
+        statements: [...statements],
+      };
+    }
+    await claim();
+    return { claim, locks, backlog };
+  }
+
+  test.each([
+    { notifications: 1, skipsTopics: false, isAsleep: true },
+    { notifications: 2, skipsTopics: false, isAsleep: false },
+    { notifications: 0, skipsTopics: true, isAsleep: true },
+    { notifications: 1, skipsTopics: true, isAsleep: false },
+  ])(
+    'stays asleep after $notifications notifications, with skipsTopics $skipsTopics: $isAsleep',
+    async ({ isAsleep, ...news }) => {
+      const { claim } = await startLeader();
+
+      expect(await claim(news)).toMatchObject({ isAsleep, isPolling: !isAsleep });
+    },
+  );
+
+  test('runs no extra statement while it sleeps, even if a writer holds an offer lock', async () => {
+    const { claim } = await startLeader([OFFER_LOCKS[0]!]);
+
+    for (const skipsTopics of [false, true])
+      expect(await claim({ rows: 5, skipsTopics })).toEqual({ isAsleep: true, isPolling: false, statements: [] });
+  });
+
+  test('takes the offer locks before it first sleeps, so that a burst can silence the writers', async () => {
+    expect((await startLeader()).locks).toEqual(new Set([SLEEP_LOCK, ...OFFER_LOCKS]));
+  });
+
+  test('runs no extra statement while it stays busy', async () => {
+    const { claim } = await startLeader();
+    await claim({ notifications: 2, rows: 2 });
+
+    expect((await claim({ rows: 2 })).statements).toEqual([]);
+  });
+
+  test.each([
+    { name: 'claims that find no row', rows: 0, skipsTopics: false, growth: 0, busyClaims: 8 },
+    { name: 'claims that find one row', rows: 1, skipsTopics: false, growth: 1, busyClaims: 8 },
+    { name: 'claims that find two rows', rows: 2, skipsTopics: false, growth: 0, busyClaims: 20 },
+    { name: 'claims that skip a topic without writers', rows: 0, skipsTopics: true, growth: 0, busyClaims: 8 },
+    { name: 'claims that skip a topic with writers', rows: 0, skipsTopics: true, growth: 1, busyClaims: 20 },
+  ])('stays busy for $busyClaims of 20 $name', async ({ rows, skipsTopics, growth, busyClaims }) => {
+    const { claim, backlog } = await startLeader();
+    await claim({ notifications: 2, rows: 2 });
+
+    let count = 0;
+    for (let turn = 0; turn < 20; turn++) {
+      backlog.lastId += growth;
+      if (!(await claim({ rows, skipsTopics })).isAsleep) count += 1;
+    }
+
+    expect(count).toBe(busyClaims);
+  });
+
+  test('keeps polling, and lets new writers notify, while a silent writer keeps it from sleeping', async () => {
+    const { claim, locks } = await startLeader([SLEEP_LOCK]);
+    await claim({ notifications: 2, rows: 2 });
+    expect([...locks]).toEqual(OFFER_LOCKS);
+    for (let turn = 0; turn < 8; turn++) await claim();
+
+    expect(await claim()).toMatchObject({ isAsleep: false, isPolling: true });
+    expect([...locks]).toEqual([]);
   });
 });

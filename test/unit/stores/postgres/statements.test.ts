@@ -1,11 +1,22 @@
-// How the workflow store groups, prepares and pipelines its statements.
+// How the PostgreSQL stores group, prepare and pipeline their statements.
+import { PulseworkError } from 'pulsework';
+import { fromPrisma } from 'pulsework/postgres';
 import { describe, expect, it } from 'vitest';
 import { CallBatcher, MAX_GROUPED_CALL_JSON_LENGTH } from '../../../../src/stores/postgres/call-batcher.js';
+import { EventAppender } from '../../../../src/stores/postgres/event-appender.js';
+import { OutboxStatements } from '../../../../src/stores/postgres/outbox-statements.js';
 import { runningSql, type PgClient } from '../../../../src/stores/postgres/pg-driver.js';
-import { canPipeline } from '../../../../src/stores/postgres/pipeline.js';
+import { canPipeline, probePipeline } from '../../../../src/stores/postgres/pipeline.js';
+import type { PostgresConnection } from '../../../../src/stores/postgres/postgres-connection.js';
+import { PostgresOutboxStore } from '../../../../src/stores/postgres/postgres-outbox-store.js';
+import { PreparedStatements } from '../../../../src/stores/postgres/prepared-statements.js';
 import { WorkflowCallBatcher } from '../../../../src/stores/postgres/workflow-call-batcher.js';
 import { buildWorkflowCall, buildWriteCall } from '../../../../src/stores/postgres/workflow-calls.js';
-import { createWorkflowWrite } from '../../../../src/testing/conformance/workflow-store/workflow-store-case.js';
+import {
+  SIGNAL_RETENTION,
+  createSignalEvent,
+  createWorkflowWrite,
+} from '../../../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { ScriptedServer, serverError } from './scripted-server.js';
 
 const FIND_LZ4 = 'enumvals';
@@ -130,5 +141,154 @@ describe('a large journal entry', () => {
     server.answer(FIND_LZ4, serverError('XX000'));
 
     await expect(write(server)).rejects.toMatchObject({ code: 'STORE_FAILED' });
+  });
+});
+
+describe('the concurrent events of one workflow', () => {
+  const eventOfLength = (id: string, length: number) =>
+    createSignalEvent(id, 'x'.repeat(length - JSON.stringify(createSignalEvent(id, '')).length));
+  const eventsOf = (...ids: string[]) => ids.map((id) => createSignalEvent(id, null));
+
+  async function append(events: ReturnType<typeof eventsOf>, groupError?: Error) {
+    const statements: string[] = [];
+    const appender = new EventAppender({
+      clock: new ScriptedServer().clock,
+      nextTick: () => Promise.resolve(),
+      appendOne: async (_key, { eventId }) => (statements.push(`${eventId} alone`), 'added'),
+      appendAll: async (_key, group) => {
+        statements.push(group.map(({ event }) => event.eventId).join('+'));
+        if (groupError !== undefined) throw groupError;
+        return new Set(group.keys());
+      },
+    });
+    const answers = events.map((event) => appender.append(KEY, event, SIGNAL_RETENTION).catch(() => 'failed'));
+    return { answers: await Promise.all(answers), statements };
+  }
+
+  it.each([
+    { name: 'a single event', events: eventsOf('a'), statements: ['a alone'] },
+    { name: 'two events', events: eventsOf('a', 'b'), statements: ['a+b'] },
+    { name: 'a repeated id', events: eventsOf('a', 'b', 'a', 'c'), statements: ['a+b', 'a+c'] },
+    {
+      name: 'the largest event of a group',
+      events: [...eventsOf('a'), eventOfLength('b', MAX_GROUPED_CALL_JSON_LENGTH)],
+      statements: ['a+b'],
+    },
+    {
+      name: 'a larger event',
+      events: [...eventsOf('a'), eventOfLength('b', MAX_GROUPED_CALL_JSON_LENGTH + 1)],
+      statements: ['a alone', 'b alone'],
+    },
+  ])('take the statements $statements for $name', async ({ events, statements }) => {
+    expect(await append(events)).toEqual({ answers: events.map(() => 'added'), statements });
+  });
+
+  it.each([
+    { name: 'a lost connection', error: new PulseworkError('STORE_UNREACHABLE', 'reset'), answer: 'failed' },
+    { name: 'a rejected statement', error: new PulseworkError('STORE_FAILED', 'rejected'), answer: 'added' },
+    { name: 'a foreign error', error: serverError('STORE_UNREACHABLE'), answer: 'added' },
+  ])('are $answer after $name of their group', async ({ error, answer }) => {
+    expect((await append(eventsOf('a', 'b'), error)).answers).toEqual([answer, answer]);
+  });
+});
+
+describe('pipelines', () => {
+  async function open(pool: object, sharesSessions: boolean, probeResult: boolean) {
+    const { clock } = new ScriptedServer();
+    const prepared = new PreparedStatements(clock);
+    await prepared.enableIfSupported(
+      pool as never,
+      async () => sharesSessions,
+      async () => probeResult,
+    );
+    return { prepared, clock };
+  }
+
+  it.each([
+    { name: 'a direct connection', pool: { Client: 1 }, isPooled: false, passesProbe: false, isUsed: true },
+    { name: 'a pooler', pool: { Client: 1 }, isPooled: true, passesProbe: true, isUsed: true },
+    { name: 'a wrapper behind a pooler', pool: { Client: 1 }, isPooled: true, passesProbe: false, isUsed: false },
+    { name: "another driver's pool", pool: {}, isPooled: false, passesProbe: true, isUsed: false },
+  ])('are used with $name: $isUsed', async ({ pool, isPooled, passesProbe, isUsed }) => {
+    expect((await open(pool, isPooled, passesProbe)).prepared.acceptsPipelines).toBe(isUsed);
+  });
+
+  it.each([
+    { name: 'a client that runs it', client: { connection: { parse: true } }, rows: [{ answer: 'yes' }], passes: true },
+    { name: 'a wrapper that drops the rows', client: { connection: { parse: true } }, rows: [], passes: false },
+    { name: 'the native client', client: {}, rows: [{ answer: 'yes' }], passes: false },
+  ])('pass the probe with $name: $passes', async ({ client, rows, passes }) => {
+    const connection = { client, query: async () => ({ rows }) };
+
+    expect(await probePipeline(connection as unknown as PostgresConnection)).toBe(passes);
+  });
+
+  it.each([
+    { name: 'keep their plans for a minute on a direct connection', isPooled: false, named: 3, discards: [0, 0, 1] },
+    { name: 'leave nothing in the session of a pooler', isPooled: true, named: 0, discards: [0, 0, 0] },
+  ])('$name', async ({ isPooled, named, discards }) => {
+    const { prepared, clock } = await open({ Client: 1 }, isPooled, true);
+    const [texts, names] = [[] as string[], new Set<string>()];
+    const ignore = () => undefined;
+    const protocol = {
+      ...{ stream: {}, close: ignore, bind: ignore, describe: ignore, execute: ignore, sync: ignore },
+      parse: ({ name }: { name: string }) => names.add(name),
+    };
+    const query = async (sent: string | { submit(to: object): void }) =>
+      typeof sent === 'string' ? texts.push(sent) : sent.submit(protocol);
+    const connection = { client: {}, query } as unknown as PostgresConnection;
+
+    const counts: number[] = [];
+    for (const ms of [0, 60_000, 1]) {
+      await clock.advanceBy(ms);
+      await prepared.transaction(connection, [], { text: 'SELECT 1', values: [], isPrepared: true });
+      counts.push(texts.length);
+    }
+
+    expect(counts).toEqual(discards);
+    expect([...names].filter((name) => name !== '')).toHaveLength(named);
+  });
+});
+
+it.each([
+  { notifies: true, checks: 1 },
+  { notifies: false, checks: 0 },
+])('an outbox with notify $notifies checks its right to take locks $checks times', async ({ notifies, checks }) => {
+  const server = new ScriptedServer();
+  const store = new PostgresOutboxStore({
+    database: server.database,
+    schema: 'app',
+    notifies,
+    realTimers: server.clock,
+  });
+  await store.open();
+  await store.open();
+  await store.append({ query: (text, values = []) => server.run({ text, values, isPrepared: false }) }, []);
+
+  expect(server.received('has_function_privilege')).toHaveLength(checks);
+  expect(server.received('pg_notify')).toHaveLength(checks);
+});
+
+// The `newest` campaign runs Prisma 8 itself, which needs a newer Node than these tests.
+describe('fromPrisma with the interface of Prisma 8', () => {
+  const raw = {
+    sql: (strings: readonly string[]) => ({
+      returnsRow: (columns: object) => ({ build: () => ({ text: strings.join('?'), columns: Object.keys(columns) }) }),
+    }),
+  };
+
+  it('declares the column that each statement of the outbox returns', async () => {
+    const query = async ({ text, columns }: { text: string; columns: string[] }) => [
+      Object.fromEntries(columns.filter((name) => text.includes(` AS ${name}`)).map((name) => [name, '1'])),
+    ];
+    const tx = { raw, query, invalidated: false };
+    const querier = fromPrisma(tx);
+
+    expect((await querier.query('SELECT txid_current()::text AS id')).rows).toEqual([{ id: '1' }]);
+    expect(await new OutboxStatements('app', true).appendWhenReady(querier, Promise.resolve([]))).toBe(true);
+  });
+
+  it('rejects a client outside a transaction', () => {
+    expect(() => fromPrisma({ raw, query: () => [] })).toThrow('db.transaction');
   });
 });

@@ -3,6 +3,7 @@ import { TransportError } from 'pulsework';
 import { expect, it } from 'vitest';
 import {
   ignoreAlreadyClosed,
+  toLookupError,
   toPublishError,
   resultCodeNameOf,
   toTransportError,
@@ -55,4 +56,18 @@ it('closeQuietly ignores AlreadyClosed and reports other errors', async () => {
   await ignoreAlreadyClosed(Promise.reject(new Error('Failed to close consumer: AlreadyClosed')), 'x');
   const failing = ignoreAlreadyClosed(Promise.reject(new Error('Failed to close consumer: UnknownError')), 'closing');
   await expect(failing).rejects.toMatchObject({ code: 'BROKER_ERROR' });
+});
+
+it.each([
+  { result: 'TimeOut', cause: undefined, advice: /TimeOut; check the service URL/ },
+  { result: 'ConnectError', cause: undefined, advice: /ConnectError; the broker may have rejected the credentials/ },
+  { result: 'AuthenticationError', cause: undefined, advice: /check the token, password or certificate/ },
+  { result: 'ConnectError', cause: 'Handshake failed: verify', advice: /verify; set PULSAR_TLS_CA_FILE/ },
+  { result: 'ConnectError', cause: 'load_verify_file: empty', advice: /empty; save .* as a PEM file/ },
+  { result: 'TimeOut', cause: 'Resolve error: no host', advice: /no host; check the service URL/ },
+  { result: 'TopicNotFound', cause: 'Handshake failed: verify', advice: /TopicNotFound$/ },
+])('a lookup that ends with $result after the log line $cause gets its advice', ({ result, cause, advice }) => {
+  const error = new Error(`GetPartitionsForTopic: ${result}`);
+
+  expect(toLookupError('t', error, cause).message).toMatch(advice);
 });

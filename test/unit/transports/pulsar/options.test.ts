@@ -5,7 +5,8 @@ import { pulsar, type OfficialClient, type OfficialModule, type PulsarOptions } 
 import { expect, it } from 'vitest';
 import { safeTokenSupplier } from '../../../../src/transports/pulsar/token-supplier.js';
 import { loadOfficialModule } from '../../../../src/transports/pulsar/official-client.js';
-import { SILENT } from '../../../support/pulsar-client/message-kit.js';
+import { problemLog } from '../../../support/problem-log.js';
+import { SILENT, specOf } from '../../../support/pulsar-client/message-kit.js';
 import { ScriptedClient, moduleMaking, turn } from '../../../support/pulsar-client/scripted-client.js';
 
 const serviceUrl = 'pulsar://localhost:6650';
@@ -197,4 +198,26 @@ it("the types of pulsar-client are assignable to the adapter's interfaces", () =
   const fits = (real: typeof RealModule): OfficialModule => real;
   const client = (real: RealModule.Client): OfficialClient => real;
   expect([fits, client]).toHaveLength(2);
+});
+
+it.each<{ name: string; more: Partial<SubscriptionSpec>; warnings: number }>([
+  { name: 'an ordered Key_Shared subscription', more: { type: 'key-shared' }, warnings: 1 },
+  { name: 'a Shared subscription', more: { type: 'shared' }, warnings: 0 },
+  { name: 'a subscription without order', more: { type: 'key-shared', isUnordered: true }, warnings: 0 },
+  { name: 'a subscription that needs no keys', more: { type: 'key-shared', mayLackKeys: true }, warnings: 0 },
+])('two messages without a key on $name cause $warnings warnings', async ({ more, warnings }) => {
+  const client = new ScriptedClient();
+  const { logger, problems } = problemLog();
+  const transport = pulsar({ serviceUrl, module: moduleMaking(client), logger });
+  const subscription = await transport.subscribe(specOf('persistent://public/default/t', more));
+  for (const entryId of [0, 1]) {
+    const received = subscription.receive(new AbortController().signal);
+    await turn();
+    await client.consumers[0]!.deliver(entryId, 'text');
+    await received;
+  }
+  client.letGo();
+  await transport.close();
+
+  expect(problems().match(/without a key/g) ?? []).toHaveLength(warnings);
 });

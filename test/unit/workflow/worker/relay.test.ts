@@ -1,7 +1,7 @@
 // The workflow relay while the broker rejects some or all messages.
 import { FakeClock } from 'pulsework/testing';
 import { memoryWorkflowStore, type OutgoingRequest, type OutgoingRow, type WorkflowStore } from 'pulsework/workflow';
-import { beforeEach, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import type { MessageId } from '../../../../src/core/message/message-id.js';
 import type { PendingPublish } from '../../../../src/runtime/state/pending-settlement.js';
 import type { PublishFailure } from '../../../../src/runtime/base/publish-failure.js';
@@ -174,4 +174,76 @@ it('the workflow relay does not republish a message when marking it as sent fail
 
   expect(arrived).toEqual(['w/0', 'w/1']);
   expect(await store.takeOutgoing({ owner: 'one', nowMs: 0, leaseMs: 1, limit: 9 })).toEqual([]);
+});
+
+describe('the workflow relay with a store that groups starts', () => {
+  /** The first message of each group. */
+  let groups: string[];
+  let stallReports: number;
+
+  /** A group has three messages at most, and stores those before the first that fails. */
+  beforeEach(() => {
+    [groups, stallReports] = [[], 0];
+    relay = new WorkflowOutboxRelay({
+      deps: { records: WorkflowRecords.of(store, { clock }), clock, logger, owner: 'one', leaseMs: 30_000 },
+      publish,
+      publishStarts: async (messages) => {
+        const group = [...messages].slice(0, 3);
+        groups.push(String(group[0]?.message.properties['id']));
+        let sentCount = 0;
+        while (sentCount < group.length && !failing.has('groups') && (await publish(group[sentCount]!)) === undefined)
+          sentCount += 1;
+        return { size: group.length, sentCount };
+      },
+      stalls: {
+        stalled: () => {
+          [stalls, stallReports] = [stalls + 1, stallReports + 1];
+          return () => void (stalls -= 1);
+        },
+      },
+    });
+  });
+
+  it.each([
+    { name: 'in groups, and the last one alone', fails: false },
+    { name: 'singly after their group has failed', fails: true },
+  ])('sends seven messages $name', async ({ fails }) => {
+    if (fails) failing.set('groups', 'transient');
+    await write('w', 7);
+    await pass(1);
+
+    expect(groups).toEqual(['w/0', 'w/3']);
+    expect(arrived).toEqual(Array.from({ length: 7 }, (_, n) => `w/${n}`));
+  });
+
+  it('does not repeat a group when marking it as sent fails', async () => {
+    await write('w', 2);
+    store.sent = () => Promise.reject(new Error('not now'));
+    await pass(11);
+
+    expect(arrived).toEqual(['w/0', 'w/1']);
+  });
+
+  it('tries no group on a topic that waits for its retry', async () => {
+    failing.set('a', 'topic-rejected');
+    await write('v', 2);
+    await pass(1);
+    await write('w', 2);
+    await pass(1);
+
+    expect(groups).toEqual(['v/0']);
+  });
+
+  it('reports one stall while groups fail, and ends it when a group is stored', async () => {
+    failing.set('a', 'topic-rejected');
+    await write('w', 3);
+    await pass(20);
+    expect([stalls, stallReports]).toEqual([1, 1]);
+
+    failing.clear();
+    // The rows stay in the store, so only the group's success can end the stall.
+    store.sent = () => Promise.reject(new Error('not now'));
+    await pass(6);
+    expect(stalls).toBe(0);
+  });
 });

@@ -181,3 +181,23 @@ describe('topic lookup', () => {
     expect(refused).toBe(4);
   });
 });
+
+it.each([
+  { protocolVersion: 0, pings: 0 },
+  { protocolVersion: 1, pings: 1 },
+])(
+  'an idle connection with protocol version $protocolVersion sends $pings pings',
+  async ({ protocolVersion, pings }) => {
+    const clock = new SocketClock();
+    const { client, server } = await startClient(
+      { CONNECT: (_, peer) => peer.send('CONNECTED', { serverVersion: 'scripted', protocolVersion }) },
+      { clock, keepAliveMs: 1_000 },
+    );
+    await client.publisher(TOPIC);
+
+    await clock.advanceBy(1_000);
+    await server.settled();
+
+    expect(server.received.filter(({ name }) => name === 'PING')).toHaveLength(pings);
+  },
+);

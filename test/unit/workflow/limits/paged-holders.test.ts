@@ -1,0 +1,25 @@
+// When a limiter moves the holders of its permits from its state into a page.
+import { expect, it } from 'vitest';
+import type { LimiterPages } from '../../../../src/workflow/limits/limiter-pages.js';
+import { settledPermit, type LimiterState, type Permit } from '../../../../src/workflow/limits/limiter-state.js';
+import { PagedHolders } from '../../../../src/workflow/limits/paged-holders.js';
+
+const HOLDERS = 20;
+
+it.each([
+  { name: 'has granted nothing', granted: 0, delivered: HOLDERS, paged: HOLDERS },
+  { name: 'has admitted as many as hold a permit', granted: 5, delivered: HOLDERS - 5, paged: 0 },
+  { name: 'has admitted fewer than hold a permit', granted: 5, delivered: HOLDERS - 6, paged: HOLDERS },
+])('a pass that $name moves $paged holders into a page', async ({ granted, delivered, paged }) => {
+  const permits = Array.from({ length: HOLDERS + granted }, (_, n): Permit => {
+    const permit = settledPermit({ id: `job-${n}`, ticket: 't' }, '');
+    return n < HOLDERS ? permit : { ...permit, status: 'granted', begunMs: undefined };
+  });
+  const state = { permits, queues: [] } as unknown as LimiterState;
+  const pages: Pick<LimiterPages, 'create'> = { create: async () => 'page' };
+
+  await new PagedHolders(state, pages as LimiterPages).reorganize(delivered);
+
+  expect(state.holderPages?.[0]?.count ?? 0).toBe(paged);
+  expect(state.permits).toHaveLength(HOLDERS + granted - paged);
+});
