@@ -210,3 +210,10 @@ it('lossless JSON writes what JSON.stringify writes', () => {
 
   expect(Buffer.from(losslessJsonCodec.encode(value)).toString()).toBe(JSON.stringify(value));
 });
+
+it('a union drops a field that no branch declares, although another branch rejects the value', () => {
+  const holding = (name: string, type: unknown) => ({ type: 'record', name, fields: [{ name: 'value', type }] });
+  const codec = avroCodec(holding('Reading', [holding('Count', 'int'), holding('Label', 'string')]));
+
+  expect(codec.decode(codec.encode({ value: { value: 1, note: 'extra' } }))).toEqual({ value: { value: 1 } });
+});
