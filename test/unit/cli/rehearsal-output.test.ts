@@ -4,10 +4,15 @@ import type { Output } from '../../../src/cli/output.js';
 import { printRehearsal } from '../../../src/cli/rehearsal-output.js';
 import type { RehearsalFinding } from '../../../src/operations/rehearse/base/types.js';
 
-function printed(ok: boolean, statuses: readonly RehearsalFinding['status'][], completedRuns = 0): string[] {
+function printed(
+  ok: boolean,
+  statuses: readonly RehearsalFinding['status'][],
+  completedRuns = 0,
+  topics: Parameters<typeof printRehearsal>[1]['checked']['topics'] = [],
+): string[] {
   const lines: string[] = [];
   const findings = statuses.map((status): RehearsalFinding => ({ status, check: 'workflows', message: 'text' }));
-  const checked = { runs: 1, completedRuns, schedules: 0, schemas: 0, subscriptions: 0, topics: [] };
+  const checked = { runs: 1, completedRuns, schedules: 0, schemas: 0, subscriptions: 0, topics };
   const out: Pick<Output, 'printLine'> = { printLine: (line?: string) => void lines.push(line ?? '') };
   printRehearsal(out as Output, { ok, findings, checked });
   return lines;
@@ -48,4 +53,10 @@ it.each([
   ],
 ])('a rehearsal %s', (_, count, lines) => {
   expect(printed(true, [], count).slice(1, -1)).toEqual(lines);
+});
+
+it.each([true, false])('a rehearsal says whether more messages may be waiting: %s', (hasMoreWaiting) => {
+  const topics = [{ handler: 'billing', topic: 'orders', waiting: 2, hasMoreWaiting, recent: 0 }];
+
+  expect(printed(true, [], 0, topics)[1]?.endsWith('More may be waiting.')).toBe(hasMoreWaiting);
 });

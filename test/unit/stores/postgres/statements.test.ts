@@ -292,3 +292,21 @@ describe('fromPrisma with the interface of Prisma 8', () => {
     expect(() => fromPrisma({ raw, query: () => [] })).toThrow('db.transaction');
   });
 });
+
+it.each([
+  { name: 'unrelated calls', series: undefined, sizes: [32, 8] },
+  { name: 'the calls of one series', series: 'parent', sizes: [40] },
+])('the batcher puts 40 of $name into groups of $sizes', async ({ series, sizes }) => {
+  const groups: number[] = [];
+  const batcher = new CallBatcher({
+    clock: new ScriptedServer().clock,
+    sharesResults: false,
+    nextTick: () => Promise.resolve(),
+    runBatch: async (group) => (groups.push(group.length), group.map(({ key }) => key)),
+    runSingle: async ({ key }) => key,
+  });
+
+  await Promise.all(Array.from({ length: 40 }, (_, n) => batcher.run({ key: String(n), argumentsJson: '', series })));
+
+  expect(groups).toEqual(sizes);
+});
