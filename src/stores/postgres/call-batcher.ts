@@ -1,5 +1,5 @@
 // Combines concurrent calls of one kind into one statement, so that they share a round trip and a commit.
-import { PulseworkError } from '../../core/base/errors.js';
+import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 
 /** With larger groups, the worker and the server take turns instead of working in parallel. */
@@ -10,6 +10,8 @@ export const MAX_GROUPED_CALL_JSON_LENGTH: number = 64 * 1024;
 const MAX_RUNNING_GROUPS = 2;
 /** A group stops counting as running after this time, so that a dead connection delays only its own calls. */
 const SLOW_GROUP_THRESHOLD_MS = 20;
+/** These also fail the rest of a series, which would otherwise overtake the failed call if the outage ended. */
+const SERIES_FAILURE_CODES: readonly ErrorCode[] = ['STORE_UNREACHABLE', 'STORE_FULL', 'STORE_NOT_WRITABLE'];
 
 export interface GroupedCall {
   /** A group has at most one call for each key, because a statement can update a row only once. */
@@ -103,8 +105,11 @@ export class CallBatcher<Call extends GroupedCall, Result> {
   #runSingly(group: readonly QueuedCall<Call, Result>[]): void {
     for (const [index, { call, resolve }] of group.entries()) {
       const run = (): Promise<Result> => this.#options.runSingle(call);
+      const runAfterError = (error: unknown): Promise<Result> =>
+        error instanceof PulseworkError && SERIES_FAILURE_CODES.includes(error.code) ? Promise.reject(error) : run();
       const previous = group[index - 1];
-      resolve(previous !== undefined && isSameSeries(previous.call, call) ? previous.result.then(run, run) : run());
+      const continuesSeries = previous !== undefined && isSameSeries(previous.call, call);
+      resolve(continuesSeries ? previous.result.then(run, runAfterError) : run());
     }
   }
 

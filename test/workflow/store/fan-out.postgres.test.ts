@@ -207,6 +207,25 @@ test.for([
   expect((await pool.query(`SELECT FROM ${schema}.faults WHERE last_value > ${times}`)).rowCount).toBe(1);
 });
 
+test.for([
+  { outage: 'a full disk', state: '53100' },
+  { outage: 'a read-only server', state: '25006' },
+])('after $outage in the middle of a group, children are created in order', async ({ state }, { postgres }) => {
+  const { pool, schema } = postgres;
+  const worker = await startWorker(postgres, fanOut(6));
+  // The first fault fails the group, and the second fails the single start.
+  await pool.query(`CREATE SEQUENCE ${schema}.faults;
+    CREATE FUNCTION ${schema}.fail() RETURNS trigger LANGUAGE plpgsql AS
+      'BEGIN IF nextval(''${schema}.faults'') <= 2 THEN RAISE SQLSTATE ''${state}''; END IF; RETURN NEW; END';
+    CREATE TRIGGER fail BEFORE INSERT ON ${schema}.workflow
+      FOR EACH ROW WHEN (NEW.id = '2') EXECUTE FUNCTION ${schema}.fail()`);
+
+  expect(await worker.result()).toEqual(range(6));
+  expect((await worker.children()).map(({ id }) => Number(id))).toEqual(range(6));
+  expect(worker.ran).toEqual(range(6));
+  expect((await pool.query(`SELECT FROM ${schema}.faults WHERE last_value > 2`)).rowCount).toBe(1);
+});
+
 test('after an error in a group, a slow start is not overtaken by the later ones', async ({ postgres }) => {
   const { pool, schema } = postgres;
   const worker = await startWorker(postgres, fanOut(4));
