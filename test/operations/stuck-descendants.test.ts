@@ -12,7 +12,7 @@ import { runCli } from '../support/fixtures/run-cli.js';
 import { define } from '../support/workflow/fleet-tools.js';
 
 /** A list stands for a run that waits for these children. */
-type Tree = 'stuck' | 'waiting' | 'detaching' | 'busy' | 'stuck parent' | readonly Tree[];
+type Tree = 'stuck' | 'waiting' | 'detaching' | 'busy' | 'late parent' | 'stuck parent' | readonly Tree[];
 
 async function grow(flow: ExtendedFlow, input: unknown): Promise<unknown> {
   const tree = input as Tree;
@@ -25,6 +25,10 @@ async function grow(flow: ExtendedFlow, input: unknown): Promise<unknown> {
     await flow.startChild('node', ['stuck'], { id: `${flow.id}.detached parent` });
     const child = grow(flow, ['waiting']);
     return flow.all([child, ...Array.from({ length: 101 }, (_, n) => flow.sleep(`sleep ${n}`, hours(1)))]);
+  }
+  if (tree === 'late parent') {
+    const sleeps = Array.from({ length: 100 }, (_, n) => flow.sleep(`sleep ${n}`, hours(1)));
+    return flow.all([...sleeps, grow(flow, ['stuck'])]);
   }
   if (tree === 'stuck parent') return flow.all([grow(flow, ['stuck']), grow(flow, 'stuck')]);
   if (tree !== 'stuck') return flow.signal('go');
@@ -58,6 +62,12 @@ it('names stuck descendants of any level, nearest first', async () => {
   expect((await show('--json')).json()).toMatchObject([{ stuckDescendants }]);
   const related = await fleet.run(findRelatedRuns(operations, history.record, buildWorkflowSpans(history)));
   expect(relatedView(related, undefined)).toMatchObject({ stuckDescendants });
+});
+
+it("names a stuck descendant that its parent's full list of waits omits", async () => {
+  const { show } = await withTree(['late parent']);
+
+  expect((await show()).stdout).toContain('status of descendant node "r.0.0": stuck');
 });
 
 const chainOf = (length: number, end: Tree) => Array.from({ length }).reduce<Tree>((tree) => [tree], end);

@@ -5,6 +5,7 @@ import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js'
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import type { KnownFork } from '../../workflow/records/fork-links.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
+import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/due-times.js';
 import { buildWorkflowSpans, type Span } from './spans.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
@@ -89,7 +90,7 @@ async function findStuckDescendants(
     mayMissDescendants = true;
     return undefined;
   };
-  const parents = awaited.filter(waitsForChild);
+  const parents = awaited.filter(mayWaitForChild);
   for (const parent of parents) {
     const history = await read('histories', () => operations.clientFor(parent.name).history(parent.name, parent.id));
     for (const { name, childId: id, endMs } of history ? buildWorkflowSpans(history) : []) {
@@ -97,7 +98,7 @@ async function findStuckDescendants(
       const child = await read('records', () => describeIfRegistered(operations, { name, id }));
       if (child === undefined || !isChildOf(child, parent)) continue;
       if (needsOperator(child)) stuck.push({ name, id, status: child.status });
-      else if (waitsForChild(child)) parents.push(child);
+      else if (mayWaitForChild(child)) parents.push(child);
     }
   }
   return {
@@ -106,8 +107,11 @@ async function findStuckDescendants(
   };
 }
 
-function waitsForChild({ status, waits }: WorkflowRecord): boolean {
-  return status === 'running' && waits.some(({ command }) => command === 'child');
+/** A full list of waits may omit a child. */
+function mayWaitForChild({ status, waits }: WorkflowRecord): boolean {
+  return (
+    status === 'running' && (waits.length >= MAX_REPORTED_WAITS || waits.some(({ command }) => command === 'child'))
+  );
 }
 
 /** A child may belong to another service. */
