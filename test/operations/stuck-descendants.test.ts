@@ -115,3 +115,11 @@ it.each<{ shape: string; tree: Tree }>([
   expect(histories.mock.calls.length).toBeLessThan(25);
   expect(records.mock.calls.length).toBeLessThan(110);
 });
+
+it("limits its reads of the run's own children", async () => {
+  const { store, show } = await withTree(Array.from({ length: 150 }, () => 'waiting' as const));
+  const records = vi.spyOn(store, 'get');
+
+  expect(await show()).toMatchObject({ code: 0 });
+  expect(records.mock.calls.length).toBeLessThan(110);
+});

@@ -277,3 +277,9 @@ it('a step fails instead of being retried once the deadline of its scope has pas
 
   expect(stateOf(await after(code, attempted(1), completed(0), retried(1)))).toBe('failed');
 });
+
+it('a history in a newer format blocks the run', async () => {
+  const execution = await replayed(work, [marker({ format: 99 })]);
+
+  expect(stateOf(execution)).toContain('a newer version of Pulsework wrote this history');
+});
