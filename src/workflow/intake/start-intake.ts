@@ -56,6 +56,7 @@ export async function storeStart(
 ): Promise<IntakeResult> {
   const options = optionsOfStartEvent(event);
   if (options === undefined) warnAboutIgnoredOptions(key, event, deps);
+  warnAboutEmptyCause(key, event, deps);
   if (options !== undefined && deps.records.capabilities.keepsStartOptions !== true) {
     const feature = 'the start options "startAt", "timeoutMs" and "ifRunning"';
     return {
@@ -78,6 +79,15 @@ function warnAboutIgnoredOptions({ name, id }: WorkflowKey, event: StartEvent, {
   const options = START_OPTION_NAMES.filter((option) => event.options?.[option] !== undefined);
   if (options.length === 0) return;
   logger.warn('the options of a start event are ignored in format 1; send "v": 3', { workflow: name, id, options });
+}
+
+/** Null or an empty string still counts as a cause, because a sender's runs keep their keys through a restore with it. */
+function warnAboutEmptyCause({ name, id }: WorkflowKey, event: StartEvent, { logger }: IntakeDependencies): void {
+  if (event.pulseworkCause === undefined || event.pulseworkCause) return;
+  logger.warn(
+    'an empty "pulseworkCause" gives every run of this id the same idempotency keys; send a unique string, or omit the field',
+    { workflow: name, id },
+  );
 }
 
 /** The run may have an `idReuse` option that this process does not know, because it has only a contract or another version. */
@@ -105,8 +115,8 @@ async function seedFromCause(
     parent && parentSeed !== undefined
       ? `${parentSeed}/${parent.run}/${parent.at}`
       : pulseworkCause && `${await ensureSeedSecret(name, deps)}/${pulseworkCause}`;
-  // The event topic names the application's namespace and the workflow. Another service may send null for no cause.
-  return cause ? derivedSeed(deps.outgoing.fullName(eventTopicName(name)), id, cause) : undefined;
+  // The event topic names the application's namespace and the workflow.
+  return cause === undefined ? undefined : derivedSeed(deps.outgoing.fullName(eventTopicName(name)), id, cause);
 }
 
 function startFactsOf(

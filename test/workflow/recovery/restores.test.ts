@@ -173,8 +173,9 @@ describe("another service's start", () => {
     { name: 'keeps its keys with a cause, if the workflow has a start trigger', triggers, cause: 'c', charges: 1 },
     { name: 'gets new keys if the backup has neither', cause: 'c', charges: 2 },
     { name: 'gets new keys without a cause', earlier: 'first', charges: 2 },
-    { name: 'gets new keys with a cause of null', earlier: 'first', cause: null, charges: 2 },
-  ])('$name', async ({ earlier, triggers: own = [], cause, charges }) => {
+    { name: 'keeps its keys with a cause of null, and causes a warning', cause: null, charges: 1, warns: true },
+    { name: 'keeps its keys with an empty cause, and causes a warning', cause: '', charges: 1, warns: true },
+  ])('$name', async ({ earlier, triggers: own = [], cause, charges, warns = false }) => {
     const keys: string[] = [];
     const shop = await openShop(orderThat(charging(keys), own));
     await shop.start('earlier', { pulseworkCause: earlier });
@@ -187,5 +188,6 @@ describe("another service's start", () => {
     expect(await shop.stateAfterAWhile('A')).toMatchObject({ status: 'completed' });
     expect(keys).toHaveLength(2);
     expect(new Set(keys).size).toBe(charges);
+    expect(shop.fleet.logs.some((line) => line.includes('empty "pulseworkCause"'))).toBe(warns);
   });
 });
