@@ -4,8 +4,7 @@
 //
 // A run of another workflow version needs no handover, because the store leases it only to workers with that version.
 import { seconds, minutes } from '../../core/base/options.js';
-import { UNMARKED_FORMAT } from '../../core/records/journal-features.js';
-import { formatOfEntry, JOURNAL_FORMAT_VERSION, hasEnded } from '../../core/records/workflow-journal.js';
+import { hasEnded, unreadableFormatOf } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot, WorkflowRecord, WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
@@ -57,8 +56,8 @@ export async function findMissingForReplay(
   deps: HandoverDependencies,
 ): Promise<string | undefined> {
   if (journal.length === 0) return undefined;
-  const format = journal.reduce<number>((newest, entry) => Math.max(newest, formatOfEntry(entry)), UNMARKED_FORMAT);
-  if (format > JOURNAL_FORMAT_VERSION) return `journal format ${format}`;
+  const format = unreadableFormatOf(journal);
+  if (format !== undefined) return `journal format ${format}`;
   const { version } = record;
   const presence = deps.presenceOf?.(record.name);
   const unknown = unlistedPatches(workflow, journal).filter(

@@ -1,10 +1,5 @@
 // Ends a blocked run once its grace period is over.
-import {
-  JOURNAL_FORMAT_VERSION,
-  formatOfEntry,
-  isCommandEntry,
-  type JournalEntry,
-} from '../../../core/records/workflow-journal.js';
+import { isCommandEntry, unreadableFormatOf, type JournalEntry } from '../../../core/records/workflow-journal.js';
 import { Execution, type ExecutionDependencies } from '../../replay/execution.js';
 import { timeoutEntry } from '../commands/workflow-timeout.js';
 
@@ -24,7 +19,7 @@ export async function planEndOfBlockedRun(
   nowMs: number,
 ): Promise<BlockedRunEnd | undefined> {
   const timeout = blocked.problem && timeoutEntry(blocked, nowMs);
-  const isReadable = journal.every((entry) => formatOfEntry(entry) <= JOURNAL_FORMAT_VERSION);
+  const isReadable = unreadableFormatOf(journal) === undefined;
   if (timeout?.graceMs === undefined || !isReadable || !blocked.has('boundsDeadlines')) return undefined;
   if (!journal.filter(isCommandEntry).some(({ command }) => command === 'step' || command === 'child'))
     return { kind: 'end' };
