@@ -43,12 +43,14 @@ export function storedEventId(event: WorkflowEvent): string {
  * Gives each published copy of a step's or child's result its own stored id. After a database restore, an old copy can
  * arrive before its request and is dropped, so it must not suppress the next one. A true repeat finds its command closed.
  */
-export function resultIdSuffix(event: WorkflowEvent): string {
+export function storedIdOfCopy(storedId: string, event: WorkflowEvent): string {
+  if (event.publishedMs === undefined) return storedId;
   const item = decodeEvent(event);
-  const isStepResult = item.kind === 'step-done' && item.reply.hasBegun !== true && item.reply.isExpired !== true;
-  return (isStepResult || item.kind === 'child-ended') && event.publishedMs !== undefined
-    ? `/${event.publishedMs}`
-    : '';
+  const copyId = `${storedId}/${event.publishedMs}`;
+  if (item.kind === 'child-ended') return copyId;
+  if (item.kind !== 'step-done' || item.reply.hasBegun === true || item.reply.isExpired === true) return storedId;
+  // The id must match `SINGLE_RUN_EVENT_ID_PATTERNS`, or replies would displace the remembered ids of signals.
+  return copyId.startsWith('/step-done/') ? copyId : `/step-done/${copyId}`;
 }
 
 /** The id under which earlier releases store an event. */
