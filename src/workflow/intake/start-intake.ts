@@ -85,7 +85,7 @@ function warnAboutIgnoredOptions({ name, id }: WorkflowKey, event: StartEvent, {
 function warnAboutEmptyCause({ name, id }: WorkflowKey, event: StartEvent, { logger }: IntakeDependencies): void {
   if (event.pulseworkCause === undefined || event.pulseworkCause) return;
   logger.warn(
-    'an empty "pulseworkCause" gives every run of this id the same idempotency keys; send a unique string, or omit the field',
+    'an empty "pulseworkCause" repeats the idempotency keys if this id is deleted and starts again; send a unique string, or omit the field',
     { workflow: name, id },
   );
 }

@@ -182,12 +182,12 @@ describe("another service's start", () => {
     await shop.backUp();
     keys.length = 0;
     await shop.start('A', { pulseworkCause: cause });
+    expect(shop.fleet.logs.some((line) => line.includes('empty "pulseworkCause"'))).toBe(warns);
 
     await shop.restore();
 
     expect(await shop.stateAfterAWhile('A')).toMatchObject({ status: 'completed' });
     expect(keys).toHaveLength(2);
     expect(new Set(keys).size).toBe(charges);
-    expect(shop.fleet.logs.some((line) => line.includes('empty "pulseworkCause"'))).toBe(warns);
   });
 });
