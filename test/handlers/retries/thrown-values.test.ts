@@ -11,7 +11,7 @@ async function deadLetterAfterThrowing(thrown: unknown) {
     source: 'orders',
     subscription: 'save',
     redelivery: { maxDeliveries: 3 },
-    redact: [/card "\d+"/g],
+    redact: [/card "[^"]+"/g],
     handle: () => {
       runs++;
       throw thrown;
@@ -34,9 +34,9 @@ it.each([
   { name: 'no code', thrown: { message: 'a private chat line' }, text: 'an object' },
   { name: 'a message that is no string', thrown: { message: { to: 'ann' }, code: 1 }, text: 'an object' },
   {
-    name: 'credentials in its message',
-    thrown: { message: 'cannot reach postgres://app:sesame@db/shop', code: 1 },
-    text: 'cannot reach postgres://[redacted]@db/shop (code 1)',
+    name: 'a URL before an address',
+    thrown: { message: 'https://crm.example rejected sales@shop.example', code: 1 },
+    text: 'https://crm.example rejected sales@shop.example (code 1)',
   },
   {
     name: 'a getter that throws',
@@ -69,6 +69,8 @@ it('a thrown success(), which has no reason, is reported with the remedy', async
 
 it.each([
   { name: 'object', thrown: { message: 'card "4242424242" declined', code: 1 } },
+  { name: 'object that mentions a token', thrown: { message: 'card "4242424242 token=1" declined', code: 1 } },
+  { name: 'object with a long message', thrown: { message: `card "${'42'.repeat(3_000)}" declined`, code: 1 } },
   { name: 'outcome', thrown: poison('card "4242424242" declined') },
 ])('redact applies to the text of a thrown $name', async ({ thrown }) => {
   const { reason, properties, log } = await deadLetterAfterThrowing(thrown);
