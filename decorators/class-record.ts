@@ -13,14 +13,22 @@ export function recordDefaults(
   defaults: HandlerClassDefinition['defaults'],
   metadata: object | undefined,
 ): void {
-  // `Handler(options)(Class)` passes no metadata, although standard decorators may have left the methods only there.
-  const isUnrecorded = !Object.hasOwn(handlerClass, HANDLER_CLASS) && Object.hasOwn(handlerClass, METADATA_SYMBOL);
-  const own = isUnrecorded ? (Reflect.get(handlerClass, METADATA_SYMBOL) as object | null) : null;
-  const standard = recordOf(metadata ?? own).methods;
+  const standard = metadata === undefined ? methodsOnlyInMetadata(handlerClass) : recordOf(metadata).methods;
   const others = recordOf(handlerClass).methods.filter(
     (known) => !standard.some(({ method }) => method === known.method),
   );
   storeRecord(handlerClass, { defaults, methods: [...others, ...standard] });
+}
+
+/** `Handler(options)(Class)` passes no metadata, although standard decorators may have left the methods only there. */
+function methodsOnlyInMetadata(handlerClass: object): readonly HandlerMethod[] {
+  if (Object.hasOwn(handlerClass, HANDLER_CLASS) || !Object.hasOwn(handlerClass, METADATA_SYMBOL)) return [];
+  const metadata = (Reflect.get(handlerClass, METADATA_SYMBOL) ?? {}) as object;
+  // The record of a parent class is newer than the parent's metadata.
+  const outdated = recordOf(Reflect.getPrototypeOf(metadata)).methods.filter((inherited) =>
+    recordOf(handlerClass).methods.some(({ method }) => method === inherited.method),
+  );
+  return recordOf(metadata).methods.filter((known) => !outdated.includes(known));
 }
 
 /** Uses the registered symbol, so that a container integration does not have to load the workflow engine. */

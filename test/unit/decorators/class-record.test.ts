@@ -268,6 +268,32 @@ describe('Handler(options)(Class), after standard decorators have recorded the m
     expect(sourcesOf(Billing)).toEqual([['charge', orders]]);
   });
 
+  /** Any standard decorator gives a subclass metadata that inherits from its parent's. */
+  function decoratedSubclassOf(Billing: ReturnType<typeof declareClass>) {
+    const key = Reflect.get(Symbol, 'metadata') as symbol;
+    const metadata = Object.create(Reflect.get(Billing, key) as object) as object;
+    return { Regional: Object.defineProperty(class extends Billing {}, key, { value: metadata }), metadata };
+  }
+
+  it.each([
+    { name: "inherits the parent's decorator", expected: orders },
+    { name: 'inherits a subscription that was applied to the parent', applied: refunds, expected: refunds },
+    { name: 'replaces such a subscription with its own', applied: refunds, own: orders, expected: orders },
+  ])('a decorated subclass $name', ({ applied, own, expected }) => {
+    const Billing = declareClass();
+    if (applied) Reflect.apply(Subscribe(applied), undefined, [Billing.prototype, 'charge', {}]);
+    const { Regional, metadata } = decoratedSubclassOf(Billing);
+    if (own)
+      Reflect.apply(Subscribe(own), undefined, [
+        success,
+        { kind: 'method', name: 'charge', static: false, private: false, metadata },
+      ]);
+
+    Handler({ subscription: 'billing' })(Regional);
+
+    expect(sourcesOf(Regional)).toEqual([['charge', expected]]);
+  });
+
   it('keeps a subscription that was applied to the class itself, also in a subclass', () => {
     const Billing = declareClass();
     Reflect.apply(Subscribe(refunds), undefined, [Billing.prototype, 'charge', {}]);
