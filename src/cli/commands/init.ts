@@ -150,6 +150,7 @@ function buildPackageJson(
     nodeVersion: NODE_VERSION,
     // Another package may have installed it.
     apiVersion: readManifest(join(folder, 'node_modules', api)).version ?? { ...devDependencies, ...dependencies }[api],
+    hasOtherPackages: hasOtherPackages(folder),
   });
   const ownScripts = Object.entries(scripts).filter(([, script]) => !script.includes('no test specified'));
   return {

@@ -17,14 +17,17 @@ export interface OpenTelemetryHost {
   readonly nodeVersion: string;
   /** The version or range of `@opentelemetry/api` that the project already has. */
   readonly apiVersion: string | undefined;
+  /** They may need API 1.9 although it cannot be seen, as in a workspace or before an install. */
+  readonly hasOtherPackages: boolean;
 }
 
 /** The templates name SDK 3, which needs API 1.10 and Node 22.15. A project that already has the API keeps its line. */
 export function withCompatibleOpenTelemetry(
   dependencies: Template['dependencies'],
-  { nodeVersion, apiVersion }: OpenTelemetryHost,
+  { nodeVersion, apiVersion, hasOtherPackages }: OpenTelemetryHost,
 ): Template['dependencies'] {
-  const needsSdk2 = apiVersion === undefined ? isBefore(nodeVersion, 22, 15) : isBefore(apiVersion, 1, 10);
+  const needsSdk2 =
+    apiVersion === undefined ? hasOtherPackages || isBefore(nodeVersion, 22, 15) : isBefore(apiVersion, 1, 10);
   if (!needsSdk2) return dependencies;
   return Object.fromEntries(Object.entries(dependencies).map(([name, version]) => [name, SDK_2[name] ?? version]));
 }
