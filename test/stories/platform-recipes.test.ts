@@ -35,7 +35,7 @@ function load(guide: string, file: string, declared: object = {}, transport?: ()
 const DESK = `
   @Roles('clerk', 'admin')
   @Handler({ subscription: 'desk' })
-  class Desk {
+  class Desk extends Base {
     @Roles('admin')
     @Subscribe('commands', { whenProperty: { type: 'refund' } })
     refund({ properties }) { return ran('refund by ' + properties.role); }
@@ -45,15 +45,20 @@ const DESK = `
   }`;
 
 it.each([
-  { file: 'roles.ts', experimentalDecorators: true },
-  { file: 'standard-roles.ts', experimentalDecorators: false },
+  { file: 'roles.ts', experimentalDecorators: true, base: 'no' },
+  { file: 'roles.ts', experimentalDecorators: true, base: 'standard' },
+  { file: 'standard-roles.ts', experimentalDecorators: false, base: 'no' },
 ])(
-  "read your own decorators: $file guards each route by its roles or its class's",
-  async ({ file, ...compilerOptions }) => {
+  "read your own decorators: $file guards each route by its roles or its class's, if its base class has $base decorators",
+  async ({ file, base, ...compilerOptions }) => {
     const { roleGuard } = load('plugins', 'roles.ts') as { roleGuard: pulsework.Plugin };
     const { Roles } = load('plugins', file) as { Roles: unknown };
     const calls: string[] = [];
-    const scope = { Roles, Handler, Subscribe, ran: (call: string) => (calls.push(call), success()) };
+    class Base {
+      readonly team = 'support';
+    }
+    if (base === 'standard') Reflect.set(Base, Reflect.get(Symbol, 'metadata') as symbol, {});
+    const scope = { Base, Roles, Handler, Subscribe, ran: (call: string) => (calls.push(call), success()) };
     const { code } = transformSync(DESK, { loader: 'ts', target: 'es2022', tsconfigRaw: { compilerOptions } });
     const define = compileFunction(`${code}\nreturn Desk;`, Object.keys(scope));
     const Desk = Reflect.apply(define, undefined, Object.values(scope)) as pulsework.HandlerClass;
