@@ -15,26 +15,22 @@ interface Prisma8Transaction {
   query(plan: unknown): PromiseLike<unknown>;
 }
 
+type Prisma7Transaction = { $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown> };
+
 /**
- * Adapts a Prisma 8 transaction for `outbox.add`.
+ * Adapts a Prisma transaction for `outbox.add`.
  * @throws ConfigurationError if `tx` is not a transaction.
  */
-export function fromPrisma(tx: {
-  readonly raw: { readonly sql: unknown };
-  query(plan: never): unknown;
-}): PostgresQuerier;
-/**
- * Adapts an interactive transaction of Prisma 7 or earlier for `outbox.add`.
- * @throws ConfigurationError if `tx` is not a transaction.
- */
-export function fromPrisma(tx: {
-  $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown>;
-}): PostgresQuerier;
+export function fromPrisma(
+  tx: Prisma7Transaction | { readonly raw: { readonly sql: unknown }; query(plan: never): unknown },
+): PostgresQuerier;
+/** Programs derive their transaction type from this last signature, with `Parameters<typeof fromPrisma>`. */
+export function fromPrisma(tx: Prisma7Transaction): PostgresQuerier;
 export function fromPrisma(tx: object): PostgresQuerier {
-  if (!hasMethod(tx, '$queryRawUnsafe')) return fromPrisma8(tx as Prisma8Transaction);
+  // A test's fake may have the members of neither version.
+  if ('raw' in tx && !hasMethod(tx, '$queryRawUnsafe')) return fromPrisma8(tx as Prisma8Transaction);
   requireTransaction(!hasMethod(tx, '$connect'), 'fromPrisma', 'prisma.$transaction');
-  const client = tx as { $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown> };
-  return createQuerier((text, values) => client.$queryRawUnsafe(text, ...values));
+  return createQuerier((text, values) => (tx as Prisma7Transaction).$queryRawUnsafe(text, ...values));
 }
 
 function fromPrisma8(tx: Prisma8Transaction): PostgresQuerier {
