@@ -111,6 +111,11 @@ export interface OutboxLead {
   summary(): Promise<OutboxSummary>;
   /** `report` is called when rows may have been committed since the last claim. Calls may collapse or be missed. */
   onNews(report: () => void): void;
+  /**
+   * Whether a commit may go unreported until the leader's next poll. False before the first claim.
+   * @internal
+   */
+  readonly isPolling?: boolean;
   /** Releases leadership immediately. Idempotent, and never rejects. */
   end(): Promise<void>;
 }

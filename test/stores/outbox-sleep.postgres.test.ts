@@ -1,4 +1,5 @@
 // When a transaction with outbox messages notifies, and how the leader finds the rows of one that does not.
+import { once } from 'node:events';
 import type pg from 'pg';
 import { Runtime, defineHandler, success, systemClock, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
@@ -8,6 +9,7 @@ import { expect, onTestFinished, vi } from 'vitest';
 import { deferred } from '../../src/core/base/waits.js';
 import { encodeOutboxRecord } from '../../src/core/records/outbox-record.js';
 import type { OutboxLead } from '../../src/ports/outbox-store.js';
+import { AsyncOutbox } from '../../src/runtime/effects/outbox.js';
 import { OFFER_LOCKS, outboxLockKeySql } from '../../src/stores/postgres/outbox-sleep.js';
 import { OutboxStatements } from '../../src/stores/postgres/outbox-statements.js';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
@@ -74,6 +76,7 @@ async function openOutbox(postgres: PostgresPlace, { notifies = true, leaderUrl 
     return {
       claim,
       end: () => leadership.end(),
+      ignoreNews: () => void (hasNews = false),
       async seeBurst(): Promise<void> {
         await commit();
         await commit();
@@ -85,7 +88,7 @@ async function openOutbox(postgres: PostgresPlace, { notifies = true, leaderUrl 
       pollsWithin: (ms: number): Promise<boolean> => polls.advanceBy(ms).then(() => hasNews),
     };
   };
-  return { begin, commit, lead, statements };
+  return { store, begin, commit, lead, statements };
 }
 
 test.for(['READ COMMITTED', 'SERIALIZABLE'])(
@@ -174,6 +177,51 @@ test("a new leader polls for its predecessor's silent transactions", async ({ po
   expect(await second.claim()).toBe(1);
 });
 
+test('the polls continue if a wrapper around the leader skips a claim', async ({ postgres }) => {
+  const outbox = await openOutbox(postgres);
+  const leader = await outbox.lead();
+  await leader.seeBurst();
+  expect(await leader.pollsWithin(10)).toBe(true);
+
+  leader.ignoreNews();
+
+  expect(await leader.pollsWithin(100)).toBe(true);
+});
+
+test('a shutdown publishes the message of a silent transaction that committed since the last poll', async ({
+  postgres,
+}) => {
+  const outbox = await openOutbox(postgres);
+  const first = await outbox.lead();
+  await first.seeBurst();
+  const open = await outbox.begin();
+  await first.end();
+  // Neither clock moves, so the relay never polls.
+  const clock = new FakeClock();
+  const runtime = await Runtime.start({
+    transport: embedded({ clock }),
+    outbox: new AsyncOutbox(outbox.store, clock),
+    handlers: [],
+  });
+  onTestFinished(() => runtime.close());
+  const readRows = async () => (await postgres.pool.query(`SELECT FROM ${postgres.schema}.outbox`)).rows;
+  await expect.poll(() => clock.advanceBy(0).then(readRows)).toEqual([]);
+  expect(await open.commit()).toBe(false);
+
+  await runtime.drain();
+
+  expect(await readRows()).toEqual([]);
+});
+
+test('open() ends while a request that waits for it holds the only connection', async ({ postgres }) => {
+  const pool = postgres.newPool({ max: 1, connectionTimeoutMillis: 10_000 });
+  const ready = postgresOutbox({ pool, schema: postgres.schema }).open();
+  await once(pool, 'acquire');
+  const request = await pool.connect();
+
+  await expect(ready.finally(() => request.release())).resolves.toBeUndefined();
+});
+
 test('a new leader takes the offer locks that queued writers held, once they have ended', async ({ postgres }) => {
   const outbox = await openOutbox(postgres);
   const queued = await outbox.begin();
@@ -224,33 +272,34 @@ test('a writer keeps no lock after its transaction, because a pooler may reuse i
   expect(rows).toEqual([]);
 });
 
-test.for(['pg_try_advisory_xact_lock_shared', 'pg_advisory_unlock'])(
-  'writers always notify in a database that has revoked %s',
-  async (name, { postgres }) => {
-    // Other tests need the function in the shared database.
-    await postgres.pool.query(`CREATE DATABASE ${postgres.schema}`);
-    const own = new PostgresPlace(Object.assign(new URL(postgres.url), { pathname: postgres.schema }).href);
-    onTestFinished(async () => {
-      await own.end();
-      const cleaner = postgres.newPool();
-      await cleaner.query(`DROP DATABASE ${postgres.schema} WITH (FORCE)`);
-      await cleaner.end();
-    });
-    await own.pool.query(`REVOKE EXECUTE ON FUNCTION ${name}(bigint) FROM PUBLIC`);
-    await postgresOutbox({ pool: own.pool, schema: own.schema }).open();
-    const { role, url } = await own.newRole();
-    await own.pool.query(grantStatements(own.schema, role));
-    const restricted = own.newPool({ connectionString: url });
-    const outbox = await openOutbox(own, { leaderUrl: url });
-    const leader = await outbox.lead();
-    await leader.seeBurst();
+test.for([
+  'pg_try_advisory_xact_lock_shared(bigint)',
+  'pg_advisory_unlock(bigint)',
+  'has_function_privilege(name, text, text)',
+])('writers always notify in a database that has revoked %s', async (name, { postgres }) => {
+  // Other tests need the function in the shared database.
+  await postgres.pool.query(`CREATE DATABASE ${postgres.schema}`);
+  const own = new PostgresPlace(Object.assign(new URL(postgres.url), { pathname: postgres.schema }).href);
+  onTestFinished(async () => {
+    await own.end();
+    const cleaner = postgres.newPool();
+    await cleaner.query(`DROP DATABASE ${postgres.schema} WITH (FORCE)`);
+    await cleaner.end();
+  });
+  await own.pool.query(`REVOKE EXECUTE ON FUNCTION ${name} FROM PUBLIC`);
+  await postgresOutbox({ pool: own.pool, schema: own.schema }).open();
+  const { role, url } = await own.newRole();
+  await own.pool.query(grantStatements(own.schema, role));
+  const restricted = own.newPool({ connectionString: url });
+  const outbox = await openOutbox(own, { leaderUrl: url });
+  const leader = await outbox.lead();
+  await leader.seeBurst();
 
-    expect(await outbox.commit('', restricted)).toBe(true);
-    const unopened = postgresOutbox({ pool: restricted, schema: own.schema });
-    await unopened.store.append(restricted, [RECORD]);
-    expect(await leader.claim()).toBe(2);
-  },
-);
+  expect(await outbox.commit('', restricted)).toBe(true);
+  const unopened = postgresOutbox({ pool: restricted, schema: own.schema });
+  await unopened.store.append(restricted, [RECORD]);
+  expect(await leader.claim()).toBe(2);
+});
 
 test('bursts arrive although a test has installed fake timers', async ({ postgres }) => {
   const { pool, schema } = postgres;

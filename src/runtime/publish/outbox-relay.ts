@@ -213,6 +213,11 @@ export class OutboxRelay {
         if (polled - startedMs >= POLL_INTERVAL_MS) this.#storeStall.clear();
         if (!hasNewRows) await this.#sleep(polled + POLL_INTERVAL_MS - this.#deps.clock.elapsedMs());
       }
+      // A notification would have brought the rows that were committed just before the shutdown.
+      if (loss === undefined && lead.isPolling === true) {
+        await this.#persistPublishResults(lead, lanes);
+        await this.#claimRows(lead, lanes, lanes.topicsAtPendingLimit);
+      }
       return loss;
     } finally {
       this.#probe.cancelChecks();

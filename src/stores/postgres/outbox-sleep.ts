@@ -18,6 +18,8 @@
 // polls less often for that transaction alone.
 import { createHash } from 'node:crypto';
 import { Alarm, type Timers } from '../../core/base/timers.js';
+import type { PostgresQuerier } from './postgres-client.js';
+import { PERMISSION_DENIED, sqlState } from './postgres-errors.js';
 
 /** The ring turns once in 8 s. A new leader finds a free lock unless writers queue for longer than that. */
 const OFFER_LOCK_COUNT = 16;
@@ -44,13 +46,21 @@ export function mustNotifySql(schema: string): string {
 }
 
 /**
- * Returns a row if every role may call the functions that these locks add to those of the leader's lock. PUBLIC decides,
+ * Whether every role may call the functions that these locks add to those of the leader's lock. PUBLIC decides,
  * because a writer's transaction can have another role than the outbox's pool. A writer's statement cannot check this
  * itself, because PostgreSQL also demands the right for a branch that does not run.
  */
-export const MAY_USE_SLEEP_LOCKS_SQL: string = `SELECT 1
-  WHERE has_function_privilege('public', 'pg_try_advisory_xact_lock_shared(bigint)', 'EXECUTE')
-    AND has_function_privilege('public', 'pg_advisory_unlock(bigint)', 'EXECUTE')`;
+export async function mayUseSleepLocks(connection: PostgresQuerier): Promise<boolean> {
+  try {
+    const { rows } = await connection.query(`SELECT 1
+      WHERE has_function_privilege('public', 'pg_try_advisory_xact_lock_shared(bigint)', 'EXECUTE')
+        AND has_function_privilege('public', 'pg_advisory_unlock(bigint)', 'EXECUTE')`);
+    return rows.length > 0;
+  } catch (error) {
+    if (sqlState(error) === PERMISSION_DENIED) return false;
+    throw error;
+  }
+}
 
 /** The statements that the leader runs on its connection. */
 export interface OutboxSleepSession {
@@ -74,7 +84,11 @@ export class OutboxSleep {
   /** @param timers real ones, because a poll replaces a notification, which a test's fake clock does not hold back */
   constructor(session: OutboxSleepSession, timers: Timers, poll: () => void) {
     this.#session = session;
-    this.#nextPoll = new Alarm(timers, poll);
+    this.#nextPoll = new Alarm(timers, () => {
+      // A wrapper around the leader may skip the claim, which would set the next poll.
+      this.#nextPoll.set(MAX_POLL_PAUSE_MS);
+      poll();
+    });
   }
 
   countNotification(): void {
@@ -92,7 +106,7 @@ export class OutboxSleep {
     if (this.#isBusy) {
       await this.#unlock([SLEEP_LOCK]);
       await this.#tryLock(OFFER_LOCKS);
-    } else if (!this.#isAsleep) {
+    } else if (!this.isAsleep) {
       await this.#tryLock([SLEEP_LOCK]);
       if (this.#heldLocks.has(SLEEP_LOCK)) await this.#tryLock(OFFER_LOCKS);
       else await this.#unlock(OFFER_LOCKS);
@@ -102,7 +116,7 @@ export class OutboxSleep {
   afterClaim(rowCount: number): void {
     // A single row does not count, so that a writer that waits for each message gets its notifications back.
     this.#quietClaimCount = this.#isBusy && rowCount > 1 ? 0 : this.#quietClaimCount + 1;
-    if (this.#isAsleep) this.#nextPoll.cancel();
+    if (this.isAsleep) this.#nextPoll.cancel();
     else this.#nextPoll.set(Math.min(this.#quietClaimCount + 1, MAX_POLL_PAUSE_MS));
   }
 
@@ -114,7 +128,7 @@ export class OutboxSleep {
     return this.#quietClaimCount < QUIET_CLAIMS_BEFORE_SLEEP;
   }
 
-  get #isAsleep(): boolean {
+  get isAsleep(): boolean {
     return this.#heldLocks.has(SLEEP_LOCK);
   }
 

@@ -25,6 +25,7 @@ const ERROR_CODE_BY_SQLSTATE: Readonly<Record<string, ErrorCode>> = {
 const CONFLICT_SQLSTATES: readonly string[] = ['40001', '40P01'];
 
 export const UNIQUE_VIOLATION = '23505';
+export const PERMISSION_DENIED = '42501';
 
 const REMEDY_BY_ERROR_CODE: Readonly<Partial<Record<ErrorCode, string>>> = {
   STORE_FULL: 'free up disk space on the database server',
