@@ -103,8 +103,17 @@ function nextGroupSize(events: readonly QueuedCommand[]): number {
   if (events.length === 1) return 1;
   const ids = new Set<string>();
   for (const { event } of events.slice(0, MAX_EVENTS_PER_STATEMENT)) {
-    if (ids.has(event.eventId) || JSON.stringify(event).length > MAX_GROUPED_CALL_JSON_LENGTH) break;
+    if (ids.has(event.eventId) || !fitsGroup(event)) break;
     ids.add(event.eventId);
   }
   return Math.max(1, ids.size);
+}
+
+function fitsGroup(event: QueuedCommand['event']): boolean {
+  try {
+    return JSON.stringify(event).length <= MAX_GROUPED_CALL_JSON_LENGTH;
+  } catch {
+    // The event then goes alone, and its sender receives the error.
+    return false;
+  }
 }

@@ -19,6 +19,7 @@ export interface ChildStart {
 /**
  * A start that may reuse an id, or that follows a retry, takes several calls of the store. A limit would admit a group in
  * the order in which its requests happen to arrive. Only a worker that runs the type knows the limits of other releases.
+ * A child's timeout counts from its start, so a burst of children could spend it in a worker's queue.
  */
 export function canJoinGroup(name: string, event: StartEvent, deps: IntakeDependencies): boolean {
   const traits = deps.presenceOf?.(name)?.traits;
@@ -26,7 +27,8 @@ export function canJoinGroup(name: string, event: StartEvent, deps: IntakeDepend
   const versions = deps.versions(name);
   const isLimited =
     versions.some(({ options }) => options.limits !== undefined) || traits.some(({ kind }) => kind === 'limits');
-  return !isLimited && !anyVersionPermitsIdReuse(versions);
+  const hasTimeout = versions.some(({ options }) => options.timeoutMs !== undefined);
+  return !isLimited && !hasTimeout && !anyVersionPermitsIdReuse(versions);
 }
 
 /**

@@ -17,7 +17,7 @@ const range = (length: number) => Array.from({ length }, (_, n) => n);
 const notes = topic('notes', { payload: z.string() });
 
 interface Setup {
-  readonly child?: Partial<Pick<Parameters<typeof defineWorkflow>[0], 'idReuse' | 'limits'>>;
+  readonly child?: Partial<Pick<Parameters<typeof defineWorkflow>[0], 'idReuse' | 'limits' | 'timeoutMs'>>;
   readonly input?: z.ZodType<number>;
   readonly runtime?: Partial<Pick<RuntimeOptions, 'plugins' | 'workflowCodec' | 'handlers'>>;
   readonly wrap?: (store: WorkflowStore) => WorkflowStore;
@@ -79,6 +79,46 @@ test.for<[string, Setup]>([
   expect(await worker.result()).toEqual(range(40));
   expect(worker.ran).toEqual(range(40));
   expect(await worker.countStartCommits()).toBe(2);
+});
+
+test('children with a timeout start one by one, so that they do not spend it in a queue', async ({ postgres }) => {
+  const worker = await startWorker(postgres, fanOut(4), { child: { timeoutMs: 600_000 } });
+
+  expect(await worker.result()).toEqual(range(4));
+  expect(await worker.countStartCommits()).toBe(4);
+});
+
+test('a scan claims the children of one millisecond in the order of their starts', async ({
+  postgres: { pool, schema },
+}) => {
+  const store = closedAfterTest(postgresWorkflowStore({ pool, schema }));
+  await store.open();
+  const ids = range(12).map(String);
+  for (const [at, id] of ids.entries()) {
+    const parent = { name: 'parent', id: 'A', run: 1, at };
+    await store.start({ name: 'child', id }, { version: 1, input: null, seed: id, attributes: {}, parent }, 1);
+  }
+
+  const due = await store.due({ names: ['child'], beforeMs: 1, limit: 20, claim: { nowMs: 1, forMs: 1 } });
+
+  expect(due.map(({ id }) => id)).toEqual(ids);
+});
+
+test('an event that is not JSON fails alone', async ({ postgres: { pool, schema } }) => {
+  const store = postgresWorkflowStore({ pool, schema });
+  await store.open();
+  const key = { name: 'parent', id: 'A' };
+  await store.start(key, { version: 1, input: null, seed: 'A', attributes: {} }, 1);
+  const answers: string[] = [];
+
+  for (const payload of [1, 2n, 3])
+    void store
+      .append(key, { kind: 'signal', name: 'go', eventId: String(payload), payload }, { nowMs: 1, keepMs: 1 })
+      .catch(() => 'failed')
+      .then((answer) => answers.push(answer));
+
+  await eventually(() => answers).toEqual(['added', 'failed', 'added']);
+  await store.close();
 });
 
 test('detached children are confirmed in order, with one commit for a group', async ({ postgres }) => {
