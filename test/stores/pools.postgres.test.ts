@@ -1,4 +1,5 @@
 // The PostgreSQL stores behind PgBouncer, and on pools with unusual options.
+import { promisify } from 'node:util';
 import type { Duplex } from 'node:stream';
 import pg from 'pg';
 import { Runtime, consoleLogger, topic, type RuntimeOptions } from 'pulsework';
@@ -10,6 +11,7 @@ import {
   postgresOutbox,
   postgresWorkflowStore,
 } from 'pulsework/postgres';
+import { FakeClock } from 'pulsework/testing';
 import { describe, expect, onTestFinished } from 'vitest';
 import { beginWithLocksSql } from '../../src/stores/postgres/locked-statement.js';
 import {
@@ -137,6 +139,18 @@ describe('behind PgBouncer', () => {
     await store.write(WORKFLOW_KEY, createWorkflowWrite(await startAndAcquireLease(store), { outgoing }));
 
     expect(await store.takeOutgoing({ ...LEASE_REQUEST, limit: 9 })).toEqual([{ key: WORKFLOW_KEY, ...outgoing[0] }]);
+  });
+
+  test('the workflow store opens without a timeout if a wrapper uses the callbacks of pg', async ({ postgres }) => {
+    const pool = postgres.newPool({ connectionString: await startPgBouncer(postgres.url, 'pool_mode = transaction') });
+    pool.on('connect', (client) => Object.assign(client, { query: promisify(client.query.bind(client)) }));
+    // No timeout can pass on this clock.
+    const store = postgresWorkflowStore({ pool, schema: postgres.schema, clock: new FakeClock() });
+
+    await store.open();
+    onTestFinished(() => store.close());
+
+    expect(await startAndAcquireLease(store)).toMatchObject({ record: WORKFLOW_KEY });
   });
 
   test.for(['session', 'transaction'])(
