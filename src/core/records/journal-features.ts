@@ -143,7 +143,9 @@ export const MIN_INITIAL_FORMAT_BY_RULE = {
   seededIds: 2,
   /** Unanswered remote steps and remote children are sent again. */
   repeatsRequests: 2,
+  /** A patch is recorded at its first call, and later calls get the same answer. */
   recordsPatchOnce: 2,
+  /** A wait that has lost a race takes no signal while the run has other open work. */
   losingWaitsSkipSignals: 2,
   /** A bug in a branch that nothing awaited blocks the workflow when the method returns. */
   bugBlocksOnReturn: 2,
@@ -155,13 +157,15 @@ export const MIN_INITIAL_FORMAT_BY_RULE = {
   cancelsEveryBranch: 3,
   /** An update fails if the method throws or continues as new before the handler has finished. */
   exitFailsUpdates: 3,
+  /** `flow.run` rises with a retry, as it does with `continueAsNew`. */
   runCountsRetries: 3,
+  /** `flow.setAttributes()` blocks the workflow if the attributes exceed their limits. */
   limitsAttributes: 3,
   /** A command that waits for something else than the recorded one does not match it. */
   comparesAwaits: 3,
   /**
    * The journal records the output of schemas, and the turn of each command and patch. Random values depend on turns,
-   * and a retry keeps turns. The folder `released` holds the earlier rules.
+   * and a retry keeps turns. The folder `workflow/replay/released` holds the earlier rules.
    */
   recordsDecisions: 4,
   /** Remote steps and the handles of children name their run. */
@@ -182,6 +186,7 @@ export const MIN_INITIAL_FORMAT_BY_RULE = {
 export const MIN_CURRENT_FORMAT_BY_RULE = {
   /** A cancellation stops retries and `continueAsNew`, and a method that has not seen it cannot complete. */
   cancellationPersists: 2,
+  /** The result is copied when the method returns, so pending branches cannot change it. */
   copiesResultOnReturn: 2,
   /** Pending work counts as finished only at the end of a turn, once every branch has issued its next command. */
   closesAtEndOfTurn: 2,

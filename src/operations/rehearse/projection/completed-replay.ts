@@ -8,7 +8,7 @@
 // - Harm: the code blocks or fails, or produces a value that is broken or that its schema rejects.
 // - A change: an output is valid but different, such as a result of 160 instead of 150. It is sought only without harm.
 // - A divergence: the code issues other commands. It then continues with the recorded results of commands that have the
-//   same names, so harm and changes are still found.
+//   same names, so harm is still found. So are some changes, such as a dropped publish, but not a different number.
 //
 // A finding is only a guess about waiting runs, whose data may differ. `future-harm.ts` and `future-changes.ts` decide
 // which of them it affects.
