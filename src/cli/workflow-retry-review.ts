@@ -13,11 +13,12 @@ export async function readRerunWarning(
   request: RerunRequest,
 ): Promise<RerunWarning> {
   const { redact } = await cli.loadWorkflowsConfig();
-  const { text, newKeys, saferStarts, isSurprising } = await describeRerun(client, record, request);
+  const { text, newKeys, saferStarts, isSurprising, hasDamage } = await describeRerun(client, record, request);
   return {
     text: text && redactText(text, redact),
     newKeys: newKeys && redactText(newKeys, redact),
     isSurprising,
+    hasDamage,
     saferStarts: saferStarts.map((start) => ({ ...start, step: redactText(start.step, redact) })),
   };
 }

@@ -7,6 +7,7 @@ import type { WorkflowRecord } from '../ports/workflow-store.js';
 import type { WorkflowClient } from '../workflow/client/workflow-client.js';
 import { describeKey } from '../workflow/define/workflow-errors.js';
 import type { Cli } from './cli.js';
+import { CliError } from './exit-codes.js';
 
 /** @returns the fields for `--json` */
 export async function reviewStop(
@@ -16,23 +17,29 @@ export async function reviewStop(
   action: WorkflowAction,
 ): Promise<object> {
   const { redact } = await cli.loadWorkflowsConfig();
-  const unchecked =
-    (subject: string) =>
-    (error: unknown): undefined => {
-      ignoreDamagedOrUnreadable(error);
-      cli.out.printToStderr(`warning: ${subject} could not be checked, because stored data is unreadable.`);
-    };
-  const starts = (await client.waitingStartsOf(record).catch(unchecked('waiting starts'))) ?? [];
+  const warnOfUncheckedStarts = (error: unknown): undefined => {
+    ignoreDamagedOrUnreadable(error);
+    cli.out.printToStderr('warning: waiting starts could not be checked, because stored data is unreadable.');
+  };
+  const starts = (await client.waitingStartsOf(record).catch(warnOfUncheckedStarts)) ?? [];
   for (const { input } of starts)
     cli.out.printToStderr(
       `This drops an accepted start that waits for the end of this run. Start it again afterwards, with the input ${redactText(toJson(input), redact)}.`,
     );
   const family =
     action.kind === 'terminate' && action.children === true
-      ? await client.childrenOf(record).catch(unchecked('the children'))
+      ? await client.childrenOf(record).catch(rejectUnreadableFamily)
       : undefined;
   for (const child of family?.children ?? []) cli.out.printToStderr(`This also terminates ${describeKey(child)}.`);
   for (const child of family?.unreached ?? [])
     cli.out.printToStderr(`The child ${describeKey(child)} is in another store or has not started.`);
   return { ...(starts.length > 0 && { droppedStarts: starts }), ...family };
+}
+
+/** The termination needs the same reads, and would fail after it had ended only the parent. */
+function rejectUnreadableFamily(error: unknown): never {
+  ignoreDamagedOrUnreadable(error);
+  throw new CliError(
+    'nothing was terminated, because a history in this family is unreadable; terminate each run without --children',
+  );
 }

@@ -105,10 +105,11 @@ onRealStores('`cancel` reaches the parent of a damaged child', async ({ start, d
   await damage('of-a');
 
   expect(await run('show order a')).toMatchObject({ code: 0 });
-  expect(await run('cancel order a --terminate --children --dry-run')).toMatchObject({
-    code: 0,
-    stderr: expect.stringContaining('warning: the children could not be checked'),
-  });
+  for (const flag of ['--dry-run', '--yes'])
+    expect(await run(`cancel order a --terminate --children ${flag}`)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('nothing was terminated, because a history in this family is unreadable'),
+    });
   expect(await run('cancel order a --yes')).toMatchObject({ code: 0 });
   await eventually(() => statusOf('order', 'a')).toBe('cancelled');
 });
@@ -180,9 +181,10 @@ onRealStores(
     await start('order', 'a', 'fails');
     await damage('of-a');
 
-    expect((await run('retry order a --dry-run')).stdout).toContain(
-      'incomplete, because child "item" "of-a" cannot be read',
-    );
+    expect(await run('retry order a --dry-run')).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('incomplete, because child "item" "of-a" cannot be read'),
+    });
     await expect(workflows.retry('order', 'a')).rejects.toMatchObject({
       code: 'STORE_FAILED',
       message: expect.stringMatching(/child "item" "of-a" is damaged.*pulsework workflows purge/),
@@ -215,6 +217,7 @@ onRealStores('a retry warns if the list of forks is damaged', async ({ workflows
   // The list is in an internal record with the same id.
   await damage('a', 'event', `name <> 'item'`);
 
+  expect(await run('retry item a --dry-run')).toMatchObject({ code: 1 });
   expect(await run('retry item a --yes')).toMatchObject({
     code: 0,
     stderr: expect.stringContaining('its forks cannot be read'),

@@ -70,6 +70,17 @@ it("names a stuck descendant that its parent's full list of waits omits", async 
   expect((await show()).stdout).toContain('status of descendant node "r.0.0": stuck');
 });
 
+it('shows a run whose child has a history that is too large for the command', async () => {
+  const { store, show } = await withTree([['stuck']]);
+  const read = store.read.bind(store);
+  vi.spyOn(store, 'read').mockImplementation(async (key, limits) => {
+    const run = await read(key, limits);
+    return run && key.id === 'r.0' ? { ...run, journal: [], omittedJournalBytes: 2 ** 40 } : run;
+  });
+
+  expect(await show()).toMatchObject({ code: 0, stdout: expect.stringContaining('not all descendants were checked') });
+});
+
 const chainOf = (length: number, end: Tree) => Array.from({ length }).reduce<Tree>((tree) => [tree], end);
 const LEAVES = Array.from({ length: 21 }, () => 'waiting' as const);
 

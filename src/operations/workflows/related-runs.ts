@@ -1,9 +1,11 @@
 // The children and forks of a workflow, and its position while it is queued behind a limit.
+import { toError } from '../../core/base/errors.js';
 import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import type { KnownFork } from '../../workflow/records/fork-links.js';
+import { isHistoryTooLarge } from '../../workflow/records/history-limits.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
 import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/due-times.js';
 import { buildWorkflowSpans, type Span } from './spans.js';
@@ -85,7 +87,7 @@ async function findStuckDescendants(
     try {
       if (--left[kind] >= 0) return await call();
     } catch (error) {
-      ignoreOutOfReach(error);
+      if (!isHistoryTooLarge(toError(error))) ignoreOutOfReach(error);
     }
     mayMissDescendants = true;
     return undefined;
