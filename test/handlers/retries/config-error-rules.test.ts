@@ -13,6 +13,7 @@ import {
   seconds,
   skip,
   success,
+  type ErrorRule,
   type HandlerOptions,
   type Outcome,
   type Plugin,
@@ -206,14 +207,16 @@ it("explain lists the rules after a handler's own, for handlers and triggers", a
 });
 
 it('startup and explain reject rules that on() did not create', async () => {
-  const onError = [BlobStoreDown] as never;
+  // @ts-expect-error -- an error class is not a rule
+  const onError: ErrorRule[] = [BlobStoreDown];
 
   await expect(testRuntime({ handlers: [Billing], onError })).rejects.toThrow('results of on(ErrorClass, outcome)');
   expect(() => explain([Billing], { onError })).toThrow('results of on(ErrorClass, outcome)');
 });
 
 it('the dead letter names a rule that returns no outcome', async () => {
-  const onError = [on(BlobStoreDown, () => 'skip' as never)];
+  // @ts-expect-error -- a string is not an outcome
+  const onError = [on(BlobStoreDown, () => 'skip')];
   await using kit = await testRuntime({ ...billing(fail, { redelivery: { maxDeliveries: 1 } }), onError });
 
   await kit.publish(orders, 'A');

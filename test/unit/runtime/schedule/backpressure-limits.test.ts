@@ -1,9 +1,18 @@
 // The limits on messages that wait in memory: which one a paused subscription has reached, and whether one more fits.
+import { defineHandler, success } from 'pulsework';
+import { FakeClock } from 'pulsework/testing';
 import { expect, it } from 'vitest';
+import { planApplication } from '../../../../src/operations/application-plan.js';
 import {
   BackpressureLimits,
   type BackpressureLimitsOptions,
 } from '../../../../src/runtime/schedule/backpressure-limits.js';
+import { DelayedDeliveries } from '../../../../src/runtime/schedule/delayed-deliveries.js';
+import { ReadyDeliveries } from '../../../../src/runtime/schedule/ready-deliveries.js';
+import { DeliveryRecord } from '../../../../src/runtime/state/delivery-record.js';
+import { NO_FAILURES } from '../../../../src/runtime/state/failure-histories.js';
+import { receivedMessage } from '../../../support/fixtures/received-message.js';
+import { problemLog } from '../../../support/problem-log.js';
 
 const KEYS = [{ key: 'hot', waiting: 1 }];
 
@@ -28,6 +37,35 @@ it.each([
   },
 );
 
+function limitsWithRetries(count: number, totalBytes: number): BackpressureLimits {
+  const handler = defineHandler({
+    name: 'charge',
+    source: 'orders',
+    subscription: 'billing',
+    maxHeld: 8,
+    maxHeldBytes: 1_024,
+    handle: () => success(),
+  });
+  const plan = planApplication({ handlers: [handler] }).plans[0]!;
+  const clock = new FakeClock();
+  const { logger } = problemLog();
+  const delayedDeliveries = new DelayedDeliveries(clock, () => undefined);
+  for (let n = 0; n < count; n++) {
+    const message = receivedMessage({ payload: Buffer.alloc(totalBytes / count) });
+    delayedDeliveries.add(new DeliveryRecord(message, NO_FAILURES), clock.now() + 1_000);
+  }
+  const telemetry = { messageLogger: () => logger };
+  return new BackpressureLimits({
+    plan,
+    registry: { delayedNackCount: 0 },
+    delayedDeliveries,
+    keyQueues: undefined,
+    readyDeliveries: new ReadyDeliveries({ plan, clock, logger, telemetry, onRateLimitTimer: () => undefined }),
+    gate: { isDraining: false },
+    logger,
+  });
+}
+
 it.each([
   { retries: 0, retryBytes: 0, payloadBytes: 512, hasRoom: true },
   { retries: 0, retryBytes: 0, payloadBytes: 513, hasRoom: false },
@@ -38,12 +76,7 @@ it.each([
 ])(
   'a message of $payloadBytes bytes beside $retries retries of $retryBytes bytes leaves half of each limit free: $hasRoom',
   ({ retries, retryBytes, payloadBytes, hasRoom }) => {
-    const limits = new BackpressureLimits({
-      plan: { maxHeld: 8, maxHeldBytes: 1_024, maxLaneMessages: 8 },
-      registry: { delayedNackCount: 0 },
-      delayedDeliveries: { size: retries, totalPayloadBytes: retryBytes, awaitingDeliverAtCount: 0 },
-      readyDeliveries: { throttledCount: 0, throttledBytes: 0 },
-    } as unknown as BackpressureLimitsOptions);
+    const limits = limitsWithRetries(retries, retryBytes);
 
     expect(limits.hasSpareRoomFor({ payloadBytes })).toBe(hasRoom);
   },
