@@ -3,6 +3,7 @@ import { bytesCodec, defineHandler, success, textCodec, topic, type Codec } from
 import { avroCodec } from 'pulsework/avro';
 import { jsonSchemaCodec, keyValueCodec, stringCodec } from 'pulsework/schemas';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { createJsonEncoder, encodeRejectingUnknownFields } from '../../src/operations/json-encoder.js';
 import { decodeBase64Objects } from '../../src/schemas/base64-input.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
@@ -116,4 +117,24 @@ it("publish shows a custom codec's error for a value with a base64 field", async
   const { errors } = await publishTwice({ ...textCodec, encode }, `{"data":${BYTES}}`);
 
   expect(errors[0]).toContain('files need a name');
+});
+
+it("a value without bytes gets a custom codec's error, although the codec's JSON schema is not in Avro's format", async () => {
+  const json = jsonSchemaCodec(record({ name: 'string' }));
+  const codec: Codec = {
+    ...json,
+    pulsar: { ...json.pulsar, schema: { type: 'json', definition: '{"type":"object"}' } },
+  };
+
+  const encoder = await createJsonEncoder({ codec }, undefined);
+
+  expect(() => encoder.encode('{"name":5}')).toThrow('name must be a string');
+});
+
+it('the search for misspelled fields does not look inside bytes', () => {
+  const data = Object.assign(Buffer.from([7]), { fileName: 'a.png' });
+
+  const { payload } = encodeRejectingUnknownFields({ data }, avro({ data: 'bytes' }));
+
+  expect([...payload!]).toEqual([2, 7]);
 });

@@ -65,6 +65,17 @@ describe.each([
     expect(roundTrip(codecOf(...branches), { pay })).toEqual({ pay });
   });
 
+  it('tries no further branch after one that holds the value exactly', () => {
+    const countReads = (otherBranch: unknown): number => {
+      const get = vi.fn(() => 5);
+      const details = Object.defineProperty({ token: 't' }, 'cents', { get, enumerable: true });
+      codecOf(record('Debit', { details: card }), otherBranch).encode({ pay: { details } });
+      return get.mock.calls.length;
+    };
+
+    expect(countReads(record('Credit', { details: 'Card' }))).toBe(countReads('string'));
+  });
+
   it('converts a deep value of a recursive type without trying every combination of branches', () => {
     const right = record('Right', { next: ['null', 'Left', 'Right'], size: 'long' });
     const codec = createCodec(record('Left', { next: ['null', 'Left', right], size: 'long' }));
@@ -116,6 +127,15 @@ it('reading JSON rejects an invalid record of a union', () => {
   const codec = jsonSchemaCodec(record('Order', { pay: [card, cash] }));
 
   expect(() => read(codec, '{"pay":{"token":"t","cents":19.5}}')).toThrow('pay.cents must be a 32-bit integer');
+});
+
+it('JSON reads three numbers as an array, although a later branch would accept them as a date', () => {
+  const branches = [
+    { type: 'array', items: 'long' },
+    { type: 'int', logicalType: 'date' },
+  ];
+
+  expect(read(jsonSchemaCodec(record('R', { a: branches })), '{"a":[2025,3,1]}')).toEqual({ a: [2025n, 3n, 1n] });
 });
 
 it('JSON converts the fields of a record that shares a union with an empty record', () => {
@@ -250,11 +270,29 @@ it.each([
   [{ base64: 'QUJD' }, 'QUJD', false],
   ['QUJD', { base64: 'QUJD' }, false],
   [new Map([[1, 2]]), new Map([[1, 3]]), false],
+  [Infinity, { base64: 'Infinity' }, false],
+  [{}, [], false],
   [{ a: null }, {}, false],
   [Buffer.from('ABC'), { base64: 'QUJD' }, true],
   [{ at: new Date(0), id: 5n }, { id: 5, at: '1970-01-01T00:00:00.000Z' }, true],
 ])('an edit from %o to %o counts as unchanged: %s', (shown, edited, expected) => {
   expect(isUnchanged(shown, edited)).toBe(expected);
+});
+
+it('an edit of an instance that shows its state only through toJSON counts as a change', () => {
+  class Money {
+    readonly #cents: number;
+
+    constructor(cents: number) {
+      this.#cents = cents;
+    }
+
+    toJSON(): number {
+      return this.#cents;
+    }
+  }
+
+  expect(isUnchanged(new Money(1), new Money(2))).toBe(false);
 });
 
 it.each([

@@ -1,6 +1,6 @@
 // Values that other clients write although their schema says otherwise, and edits that must leave them alone.
 import { create, toBinary } from '@bufbuild/protobuf';
-import { OptionSchema, TypeSchema } from '@bufbuild/protobuf/wkt';
+import { OptionSchema, StructSchema, TypeSchema } from '@bufbuild/protobuf/wkt';
 import { describe, expect, it } from 'vitest';
 import { avroCodec } from '../../../src/avro.js';
 import { protobufFormat, protobufNativeCodec } from '../../../src/protobuf.js';
@@ -94,6 +94,7 @@ describe('an edit of a JSON message payload', () => {
     [{ ...DATE, 'connect.name': 'Date' }, '20148', '"2025-03-02"', '20149'],
     [DECIMAL, '1.00', '12345678901234567890.12', '12345678901234567890.12'],
     [CONNECT_DECIMAL, '"1234"', '"19.90"', '"B8Y="'],
+    [{ type: 'array', items: ['null', 'double'] }, '[null,1.50]', '[1.5,null]', '[1.50,null]'],
     [STATE, '"paid"', '"open"', '"open"'],
     [{ type: 'array', items: MILLIS }, '[1.000000001,2.000000002]', '["1970-01-01T00:00:02.000Z"]', '[2.000000002]'],
   ])(
@@ -106,9 +107,18 @@ describe('an edit of a JSON message payload', () => {
   it.each([
     ['int', '1', '"x"', 'a must be a 32-bit integer'],
     [['null', record('B', { id: 'int' })], 'null', '{"idd":1}', 'has no field "a.idd"'],
+    [['null', record('B', { id: 'int' })], 'null', '{}', 'a.id must be a 32-bit integer'],
+    [record('B', { id: 'int' }), '{"id":1}', '{"id":1,"constructor":2}', 'has no field "a.constructor"'],
     [record('B', { id: 'int' }), '{"id":1}', '{}', 'a.id must be a 32-bit integer'],
   ])('is rejected if the new value does not match the field type %j', (type, stored, json, message) => {
     expect(() => edit(type, stored, json)).toThrow(message);
+  });
+
+  it('keeps the digits of a moved array item whose keys were sorted', () => {
+    const lines = { type: 'array', items: record('Line', { price: 'double', id: 'int' }) };
+    const stored = '[{"price":1.10,"id":1},{"price":2.20,"id":2}]';
+
+    expect(edit(lines, stored, '[{"id":2,"price":2.2}]')).toBe('{"a":[{"price":2.20,"id":2}]}');
   });
 
   it('keeps the digits of untouched numbers in a payload without a schema', () => {
@@ -136,6 +146,16 @@ describe('an edit of an Avro message payload', () => {
     expect([...payload]).toEqual([6, 2, 6, 0, 2, 2, 8, 0, 2, 2, 255]);
   });
 
+  it.each([record('Note', { text: ['null', 'string'] }), { type: 'map', values: 'string' }])(
+    'rejects a number in place of a $type',
+    (type) => {
+      const notes = avroCodec(record('R', { note: type }));
+      const payload = notes.encode({ note: { text: 'fragile' } });
+
+      expect(() => edited(notes, payload, () => ({ note: 5 }))).toThrow('note must be a plain object');
+    },
+  );
+
   it('rejects a misspelled field', () => {
     expect(() => edited(codec, stored, () => ({ events: [{ idd: 1 }] }))).toThrow('has no field "events.0.idd"');
   });
@@ -148,6 +168,27 @@ it('editing a KeyValue message can change its key and leave its payload bytes un
   const { key, payload } = codec.edit!(original, { key: 'old', value: { a: 1 } }, { key: 'new', value: { a: 1 } });
 
   expect([Buffer.from(key!).toString(), payload]).toEqual(['new', original.payload]);
+});
+
+it('an edit of a KeyValue message is rejected if it is not a pair', () => {
+  const codec = keyValueCodec(stringCodec, stringCodec);
+  const pair = { key: 'a', value: 'b' };
+
+  expect(() => codec.edit!({ payload: codec.encode(pair) }, pair, 5)).toThrow('an object with a key and a value');
+});
+
+it('an edit of a Protobuf Struct changes and removes its entries', () => {
+  const codec = protobufFormat(protobufNativeCodec(StructSchema).pulsar.schema)!;
+
+  const payload = edited(codec, codec.encode({ cents: 1, note: 'a' }), () => ({ cents: 2 }));
+
+  expect(codec.decode(payload)).toEqual({ cents: 2 });
+});
+
+it('an edit that replaces a Protobuf message with a number is rejected', () => {
+  const codec = protobufFormat(protobufNativeCodec(TypeSchema).pulsar.schema)!;
+
+  expect(() => edited(codec, codec.encode({ name: 'a' }), () => 5)).toThrow('cannot decode message');
 });
 
 it('a Protobuf Any of an unknown type is decoded as base64 bytes, and is unchanged when a sibling field is edited', () => {
