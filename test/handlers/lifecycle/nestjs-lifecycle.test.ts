@@ -303,3 +303,61 @@ it('two failed bootstrap hooks stop the runtime with one error line', async () =
 
   expect(world.log.filter(({ level }) => level === 'error')).toHaveLength(1);
 });
+
+it('a handler runs on the instance whose hooks Nest has called', async () => {
+  const seen: string[] = [];
+  @Handler({ subscription: 's' })
+  class Billing {
+    #state = 'new';
+
+    onModuleInit() {
+      this.#state = 'initialized';
+    }
+
+    @Subscribe('orders')
+    charge() {
+      seen.push(this.#state);
+      return success();
+    }
+  }
+  await world.publish('orders', 1);
+  const app = await startApp({ providers: [Billing] });
+  await world.clock.advanceBy(seconds(1));
+  await whileTimePasses(app.close());
+
+  expect(seen).toEqual(['initialized']);
+});
+
+it('a request-scoped service whose constructor throws is not disposed, but its dependency is', async () => {
+  const disposed: string[] = [];
+  class Connection {
+    [Symbol.dispose]() {
+      disposed.push('connection');
+    }
+  }
+  class Session {
+    constructor(@Inject(Connection) readonly connection: Connection) {
+      throw new Error('unknown tenant');
+    }
+
+    [Symbol.dispose]() {
+      disposed.push('session');
+    }
+  }
+  @Handler({ subscription: 's', redelivery: { maxDeliveries: 1 } })
+  class Billing {
+    constructor(@Inject(Session) readonly session: Session) {}
+
+    @Subscribe('orders')
+    charge() {
+      return success();
+    }
+  }
+  const connection = { provide: Connection, useClass: Connection, scope: Scope.REQUEST };
+  await world.publish('orders', 1);
+  const app = await startApp({ providers: [Billing, Session, connection] });
+  await world.clock.advanceBy(seconds(1));
+  await whileTimePasses(app.close());
+
+  expect(disposed).toEqual(['connection']);
+});

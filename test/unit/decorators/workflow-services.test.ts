@@ -8,7 +8,7 @@ import { DELIVERY, inversifyResolver } from 'pulsework/inversify';
 import { PulseworkModule } from 'pulsework/nestjs';
 import { testRuntime } from 'pulsework/testing';
 import { Workflow, WorkflowsRef, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
-import { beforeEach, expect, it, onTestFinished } from 'vitest';
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 
 let warnings: unknown[];
@@ -148,6 +148,17 @@ it('Inversify: the warning names each token once, although one has two bindings'
   await kit.close();
 
   expect(startupWarnings()).toMatchObject([{ ...WARNING, services: ['pool', 'UnitOfWork'] }]);
+});
+
+it('Inversify: a run adds no activation hook, because only startup searches for disposable services', async () => {
+  await using kit = await startWithInversify((container) => container.bind('work').to(UnitOfWork).inRequestScope());
+  using onActivation = vi.spyOn(Container.prototype, 'onActivation');
+
+  await kit.workflows.start(Shipping, { id: 'A', input: null });
+  await kit.advanceBy(minutes(1));
+
+  expect((await kit.workflows.describe(Shipping, 'A'))?.status).toBe('completed');
+  expect(onActivation).not.toHaveBeenCalled();
 });
 
 it('NestJS: a workflow class that is itself disposable causes no warning', async () => {
