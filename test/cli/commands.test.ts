@@ -146,6 +146,30 @@ it.each([
   expect((await runCli(['run', '--no-health', ...flags], { env, config })).stdout).toContain(line);
 });
 
+it('`pulsework run --client official` rejects a setting that only the built-in client supports', async () => {
+  const env = { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl };
+  const connection = { authentication: { method: 'athenz', data: () => '' } };
+  const config = { handlers: [defineHandler({ ...base, handle: () => fatal('done') })], connection };
+  await runCli(['publish', 'orders', '-d', '1'], { env });
+
+  const { stderr } = await runCli(['run', '--no-health', '--client', 'official'], { env, config });
+
+  expect(stderr).toContain('the official client cannot use "athenz" authentication');
+});
+
+it('a command ignores the credentials in the environment only for the broker of `dev`', async () => {
+  const { serviceUrl: url } = closedAfterTest(await startDevBroker());
+  const cwd = emptyFolder();
+  const env = { PULSAR_URL: url, PULSAR_TOKEN: 'made-up', PULSAR_TOKEN_FILE: join(cwd, 'token') };
+  const publish = () => runCli(['publish', 'orders', '-d', '1'], { cwd, env });
+  expect((await publish()).stderr).toContain('PULSAR_TOKEN and PULSAR_TOKEN_FILE are set');
+
+  mkdirSync(join(cwd, '.pulsework'));
+  writeFileSync(join(cwd, '.pulsework/dev.json'), JSON.stringify({ url, pid: process.pid }));
+
+  expect((await publish()).code).toBe(0);
+});
+
 it('`dev` suggests --port 0 when its port is in use', async () => {
   const { port } = new URL(closedAfterTest(await startDevBroker()).serviceUrl);
 

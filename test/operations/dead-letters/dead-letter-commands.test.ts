@@ -188,6 +188,14 @@ it('dead-letters import undoes a purge', async () => {
   expect(await remaining()).toEqual([1, 0, 2]);
 });
 
+it('dead-letters import mentions no skipped letters if all are new', async () => {
+  await world.store(2);
+  await run('export --output purged.ndjson');
+  await run('purge --all --yes');
+
+  expect((await run('import purged.ndjson')).stdout).toBe('Imported 2 dead letters.\n');
+});
+
 it('dead-letters redrive leaves no unfinished line on the terminal while a handler runs', async () => {
   await world.store(2);
   const unfinishedLines: string[] = [];
