@@ -81,6 +81,8 @@ describe('startup', () => {
     [[paid, { whenProperty: { type: 'created' } }], 'so one message can match both'],
     [[paid, { name: 'all' }], 'make them routes of one handler with "when"'],
     [[paid, { ...created, timeoutMs: 5 }], 'differ in "timeoutMs"'],
+    [[paid, { ...created, redelivery: { maxDeliveries: 2 } }], 'differ in "redelivery"'],
+    [[{ ...paid, redelivery: { maxDeliveries: 2 } }, created], 'differ in "redelivery"'],
     [[paid, { ...created, source: topic('others') }], 'differ in "source"'],
     [[paid, created].map((each) => ({ ...each, idempotent: once() })), 'differ in "idempotent"'],
     [[paid, { ...created, handle: undefined }], '"handle"'],
@@ -89,6 +91,7 @@ describe('startup', () => {
     ...[{}, null, 'paid', { type: [] }, { type: undefined }, { type: 'paid', cents: 1 }].map(
       (when): [object[], string] => [[{ when }], '"when" must name one field'],
     ),
+    [[{ whenProperty: { type: 'paid', region: 'eu' } }], 'got 2 names'],
     [[{ whenProperty: { version: 1 } }], '"whenProperty" must name one property'],
     [[{ ...paid, unmatched: 'drop' }], '"unmatched"'],
     [[{ ...paid, publishes: [topic('receipts')] }, created], 'route 2 has no "publishes"'],

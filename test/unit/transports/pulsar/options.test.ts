@@ -1,6 +1,6 @@
 // Options of the adapter, and what is said when the package or its addon is missing.
 import type * as RealModule from 'pulsar-client';
-import { PulseworkError, type SubscriptionSpec } from 'pulsework';
+import { PulseworkError, Runtime, defineHandler, success, type SubscriptionSpec } from 'pulsework';
 import { pulsar, type OfficialClient, type OfficialModule, type PulsarOptions } from 'pulsework/pulsar';
 import { expect, it } from 'vitest';
 import { safeTokenSupplier } from '../../../../src/transports/pulsar/token-supplier.js';
@@ -220,4 +220,28 @@ it.each<{ name: string; more: Partial<SubscriptionSpec>; warnings: number }>([
   await transport.close();
 
   expect(problems().match(/without a key/g) ?? []).toHaveLength(warnings);
+});
+
+it('a handler with key ordering warns of a message without a key', async () => {
+  const client = new ScriptedClient();
+  const { logger, problems } = problemLog();
+  const transport = pulsar({ serviceUrl, module: moduleMaking(client), logger });
+  const handler = defineHandler({
+    name: 'charge',
+    source: 'orders',
+    subscription: 'billing',
+    type: 'key-shared',
+    ordering: 'key',
+    handle: () => success(),
+  });
+  const runtime = await Runtime.start({ transport, handlers: [handler], logger: SILENT });
+  const consumer = client.consumers[0]!;
+  await expect.poll(() => consumer.receives.open).not.toEqual([]);
+
+  await consumer.deliver(0, '1');
+  await expect.poll(() => consumer.acknowledged).toHaveLength(1);
+  client.letGo();
+  await runtime.close();
+
+  expect(problems()).toContain('without a key');
 });
