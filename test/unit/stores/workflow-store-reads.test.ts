@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import Database from 'libsql';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createInitialState } from '../../../src/ports/workflow-state.js';
 import type { WorkflowEvent, WorkflowRecord, WorkflowStore } from '../../../src/ports/workflow-store.js';
@@ -20,11 +21,13 @@ const NEW = { version: 1, seed: 's', attributes: {}, input: { n: 1 } };
 
 const signal = (eventId: string): WorkflowEvent => ({ kind: 'signal', name: 'go', eventId });
 
-function onSqlite(): WorkflowStore {
+function newSqlitePath(): string {
   const folder = mkdtempSync(join(tmpdir(), 'pulsework-workflows-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  return sqliteWorkflowStore({ path: join(folder, 'workflows.db') });
+  return join(folder, 'workflows.db');
 }
+
+const onSqlite = (): WorkflowStore => sqliteWorkflowStore({ path: newSqlitePath() });
 
 describe.each([
   ['memory', memoryWorkflowStore],
@@ -115,4 +118,25 @@ it('the SQLite store returns a journal that is exactly as large as the limit', a
   const { omittedJournalBytes: bytes } = (await store.read(KEY, { maxJournalBytes: 1 }))!;
 
   expect([bytes, (await store.read(KEY, { maxJournalBytes: bytes }))?.journal]).toEqual([expect.any(Number), entries]);
+});
+
+it('the SQLite store keeps no write of a shared transaction that a failed lease has rolled back', async () => {
+  const path = newSqlitePath();
+  const store = closedAfterTest(sqliteWorkflowStore({ path }));
+  await store.open();
+  await store.start(KEY, NEW, 0);
+  const database = new Database(path);
+  // A full disk can also end the transaction.
+  database.exec(`CREATE TRIGGER fail BEFORE UPDATE ON pulsework_workflow WHEN OLD.id = 'a'
+    BEGIN SELECT RAISE(ROLLBACK, 'failed'); END`);
+  database.close();
+  const other = { ...KEY, id: 'b' };
+
+  const results = await Promise.allSettled([
+    store.acquire(KEY, { owner: 'one', nowMs: 0, leaseMs: 1 }),
+    store.start(other, NEW, 0),
+  ]);
+
+  expect(results).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }]);
+  expect(await store.get(other)).toBeUndefined();
 });

@@ -1,12 +1,19 @@
 // How the PostgreSQL stores group, prepare and pipeline their statements.
+import { setImmediate } from 'node:timers/promises';
 import { PulseworkError } from 'pulsework';
 import { fromPrisma } from 'pulsework/postgres';
 import { describe, expect, it } from 'vitest';
-import { CallBatcher, MAX_GROUPED_CALL_JSON_LENGTH } from '../../../../src/stores/postgres/call-batcher.js';
+import {
+  CallBatcher,
+  MAX_GROUPED_CALL_JSON_LENGTH,
+  type GroupedCall,
+} from '../../../../src/stores/postgres/call-batcher.js';
 import { EventAppender } from '../../../../src/stores/postgres/event-appender.js';
+import { runLocked } from '../../../../src/stores/postgres/locked-statement.js';
 import { OutboxStatements } from '../../../../src/stores/postgres/outbox-statements.js';
 import { runningSql, type PgClient } from '../../../../src/stores/postgres/pg-driver.js';
 import { canPipeline, probePipeline } from '../../../../src/stores/postgres/pipeline.js';
+import type { PostgresPool } from '../../../../src/stores/postgres/postgres-client.js';
 import type { PostgresConnection } from '../../../../src/stores/postgres/postgres-connection.js';
 import { PostgresOutboxStore } from '../../../../src/stores/postgres/postgres-outbox-store.js';
 import { PreparedStatements } from '../../../../src/stores/postgres/prepared-statements.js';
@@ -22,6 +29,7 @@ import { ScriptedServer, serverError } from './scripted-server.js';
 const FIND_LZ4 = 'enumvals';
 const KEY = { name: 'order', id: 'a' };
 const CALL = buildWorkflowCall(KEY);
+const REJECTED = new PulseworkError('STORE_FAILED', 'rejected');
 
 const batcherOf = ({ database }: ScriptedServer) => new WorkflowCallBatcher(database, 'app', () => Promise.resolve());
 
@@ -149,7 +157,7 @@ describe('the concurrent events of one workflow', () => {
     createSignalEvent(id, 'x'.repeat(length - JSON.stringify(createSignalEvent(id, '')).length));
   const eventsOf = (...ids: string[]) => ids.map((id) => createSignalEvent(id, null));
 
-  async function append(events: ReturnType<typeof eventsOf>, groupError?: Error) {
+  function createAppender(groupError?: Error) {
     const statements: string[] = [];
     const appender = new EventAppender({
       clock: new ScriptedServer().clock,
@@ -161,6 +169,11 @@ describe('the concurrent events of one workflow', () => {
         return new Set(group.keys());
       },
     });
+    return { appender, statements };
+  }
+
+  async function append(events: ReturnType<typeof eventsOf>, groupError?: Error) {
+    const { appender, statements } = createAppender(groupError);
     const answers = events.map((event) => appender.append(KEY, event, SIGNAL_RETENTION).catch(() => 'failed'));
     return { answers: await Promise.all(answers), statements };
   }
@@ -185,19 +198,81 @@ describe('the concurrent events of one workflow', () => {
 
   it.each([
     { name: 'a lost connection', error: new PulseworkError('STORE_UNREACHABLE', 'reset'), answer: 'failed' },
-    { name: 'a rejected statement', error: new PulseworkError('STORE_FAILED', 'rejected'), answer: 'added' },
+    { name: 'a rejected statement', error: REJECTED, answer: 'added' },
     { name: 'a foreign error', error: serverError('STORE_UNREACHABLE'), answer: 'added' },
   ])('are $answer after $name of their group', async ({ error, answer }) => {
     expect((await append(eventsOf('a', 'b'), error)).answers).toEqual([answer, answer]);
   });
+
+  it('are all sent before a flush returns', async () => {
+    const { appender, statements } = createAppender();
+    const answers = eventsOf('a', 'b', 'a').map((event) => appender.append(KEY, event, SIGNAL_RETENTION));
+
+    appender.flush();
+
+    expect(statements).toEqual(['a+b', 'a alone']);
+    await Promise.all(answers);
+  });
+
+  it('form a new group after their queue has been idle', async () => {
+    const { appender, statements } = createAppender();
+    for (const events of [eventsOf('a', 'b'), eventsOf('c', 'd')]) {
+      await Promise.all(events.map((event) => appender.append(KEY, event, SIGNAL_RETENTION)));
+      await setImmediate();
+    }
+
+    expect(statements).toEqual(['a+b', 'c+d']);
+  });
+
+  it('are serialized to measure them only if there are several', async () => {
+    let count = 0;
+    const event = createSignalEvent('a', { toJSON: () => (count += 1) });
+
+    await append([event]);
+    expect(count).toBe(0);
+    await append([event, ...eventsOf('b')]);
+    expect(count).toBe(1);
+  });
+
+  it('are repeated in turn after a rejected statement, and all at once after one of them has failed', async () => {
+    const calls: string[] = [];
+    const appender = new EventAppender({
+      clock: new ScriptedServer().clock,
+      nextTick: () => Promise.resolve(),
+      appendAll: () => Promise.reject(REJECTED),
+      appendOne: async (_key, { eventId }) => {
+        calls.push(`send ${eventId}`);
+        await setImmediate();
+        calls.push(`end ${eventId}`);
+        if (eventId === 'b') throw REJECTED;
+        return 'added';
+      },
+    });
+
+    await Promise.allSettled(
+      eventsOf('a', 'b', 'c', 'd').map((event) => appender.append(KEY, event, SIGNAL_RETENTION)),
+    );
+
+    expect(calls).toEqual(['send a', 'end a', 'send b', 'end b', 'send c', 'send d', 'end c', 'end d']);
+  });
 });
 
 describe('pipelines', () => {
-  async function open(pool: object, sharesSessions: boolean, probeResult: boolean) {
+  const { pool: pgPool } = new ScriptedServer();
+  const otherPool: PostgresPool = { connect: () => pgPool.connect(), query: (text) => pgPool.query(text) };
+
+  /** @param members replace those of the connection's client */
+  async function connectWith(members: object): Promise<PostgresConnection> {
+    const connection = await new ScriptedServer().database.connect('testing');
+    Object.assign(connection.client, members);
+    return connection;
+  }
+
+  async function open(pool: PostgresPool, sharesSessions: boolean, probeResult: boolean) {
     const { clock } = new ScriptedServer();
     const prepared = new PreparedStatements(clock);
     await prepared.enableIfSupported(
-      pool as never,
+      pool,
       async () => sharesSessions,
       async () => probeResult,
     );
@@ -205,10 +280,10 @@ describe('pipelines', () => {
   }
 
   it.each([
-    { name: 'a direct connection', pool: { Client: 1 }, isPooled: false, passesProbe: false, isUsed: true },
-    { name: 'a pooler', pool: { Client: 1 }, isPooled: true, passesProbe: true, isUsed: true },
-    { name: 'a wrapper behind a pooler', pool: { Client: 1 }, isPooled: true, passesProbe: false, isUsed: false },
-    { name: "another driver's pool", pool: {}, isPooled: false, passesProbe: true, isUsed: false },
+    { name: 'a direct connection', pool: pgPool, isPooled: false, passesProbe: false, isUsed: true },
+    { name: 'a pooler', pool: pgPool, isPooled: true, passesProbe: true, isUsed: true },
+    { name: 'a wrapper behind a pooler', pool: pgPool, isPooled: true, passesProbe: false, isUsed: false },
+    { name: "another driver's pool", pool: otherPool, isPooled: false, passesProbe: true, isUsed: false },
   ])('are used with $name: $isUsed', async ({ pool, isPooled, passesProbe, isUsed }) => {
     expect((await open(pool, isPooled, passesProbe)).prepared.acceptsPipelines).toBe(isUsed);
   });
@@ -218,17 +293,34 @@ describe('pipelines', () => {
     { name: 'a wrapper that drops the rows', client: { connection: { parse: true } }, rows: [], passes: false },
     { name: 'the native client', client: {}, rows: [{ answer: 'yes' }], passes: false },
   ])('pass the probe with $name: $passes', async ({ client, rows, passes }) => {
-    const connection = { client, query: async () => ({ rows }) };
+    const connection = await connectWith({ ...client, query: async () => ({ rows }) });
 
-    expect(await probePipeline(connection as unknown as PostgresConnection)).toBe(passes);
+    expect(await probePipeline(connection)).toBe(passes);
+  });
+
+  it.each([
+    { name: 'a small statement', passesProbe: true, length: 1, roundTrips: 1 },
+    { name: 'a large statement', passesProbe: true, length: 100_000, roundTrips: 3 },
+    { name: 'a client that has failed the probe', passesProbe: false, length: 1, roundTrips: 3 },
+  ])('leave $roundTrips round trips under a lock for $name', async ({ passesProbe, length, roundTrips }) => {
+    const { prepared } = await open(pgPool, true, passesProbe);
+    let count = 0;
+    const query = async () => ((count += 1), { rows: [] });
+    const connection = await connectWith({ connection: { parse: true }, query });
+    const statement = { text: 'SELECT $1', values: ['x'.repeat(length)], lockNames: ['claim'], isPrepared: false };
+
+    await runLocked(connection, prepared, 'app', statement);
+
+    expect(count).toBe(roundTrips);
   });
 
   it.each([
     { name: 'keep their plans for a minute on a direct connection', isPooled: false, named: 3, discards: [0, 0, 1] },
     { name: 'leave nothing in the session of a pooler', isPooled: true, named: 0, discards: [0, 0, 0] },
   ])('$name', async ({ isPooled, named, discards }) => {
-    const { prepared, clock } = await open({ Client: 1 }, isPooled, true);
-    const [texts, names] = [[] as string[], new Set<string>()];
+    const { prepared, clock } = await open(pgPool, isPooled, true);
+    const texts: string[] = [];
+    const names = new Set<string>();
     const ignore = () => undefined;
     const protocol = {
       ...{ stream: {}, close: ignore, bind: ignore, describe: ignore, execute: ignore, sync: ignore },
@@ -236,7 +328,7 @@ describe('pipelines', () => {
     };
     const query = async (sent: string | { submit(to: object): void }) =>
       typeof sent === 'string' ? texts.push(sent) : sent.submit(protocol);
-    const connection = { client: {}, query } as unknown as PostgresConnection;
+    const connection = await connectWith({ query });
 
     const counts: number[] = [];
     for (const ms of [0, 60_000, 1]) {
@@ -309,4 +401,48 @@ it.each([
   await Promise.all(Array.from({ length: 40 }, (_, n) => batcher.run({ key: String(n), argumentsJson: '', series })));
 
   expect(groups).toEqual(sizes);
+});
+
+describe('two calls whose group has failed', () => {
+  const FULL = new PulseworkError('STORE_FULL', 'no space');
+
+  /** Alone, the first call fails with `error` and the second succeeds. */
+  async function run(groupError: Error, error: Error, secondSeries: string) {
+    const sentAlone: string[] = [];
+    const batcher = new CallBatcher<GroupedCall, string>({
+      clock: new ScriptedServer().clock,
+      nextTick: () => Promise.resolve(),
+      runBatch: () => Promise.reject(groupError),
+      runSingle: async ({ key }) => {
+        sentAlone.push(key);
+        if (key === 'a') throw error;
+        return key;
+      },
+    });
+    const results = await Promise.allSettled([
+      batcher.run({ key: 'a', argumentsJson: '', series: 'parent' }),
+      batcher.run({ key: 'b', argumentsJson: '', series: secondSeries }),
+    ]);
+    return { sentAlone, results };
+  }
+
+  it('are not repeated after a lost connection, because the group may have committed', async () => {
+    const reason = new PulseworkError('STORE_UNREACHABLE', 'reset');
+
+    expect(await run(reason, REJECTED, 'other')).toMatchObject({ sentAlone: [], results: [{ reason }, { reason }] });
+  });
+
+  it('fail together if the first of their series meets an outage', async () => {
+    const results = [{ reason: FULL }, { reason: FULL }];
+
+    expect(await run(REJECTED, FULL, 'parent')).toMatchObject({ sentAlone: ['a'], results });
+  });
+
+  it.each([
+    { name: 'an outage in another series', error: FULL, series: 'other' },
+    { name: 'a rejected call of their series', error: REJECTED, series: 'parent' },
+    { name: 'a foreign error in their series', error: serverError('STORE_FULL'), series: 'parent' },
+  ])('get their own results after $name', async ({ error, series }) => {
+    expect((await run(REJECTED, error, series)).results).toMatchObject([{ reason: error }, { value: 'b' }]);
+  });
 });
