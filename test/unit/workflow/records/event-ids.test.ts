@@ -1,0 +1,30 @@
+// Which copies of an event share a stored id, and which journals record those ids.
+import { expect, it } from 'vitest';
+import { createFormatVersionEntry } from '../../../../src/core/records/workflow-journal.js';
+import type { WorkflowEvent } from '../../../../src/ports/workflow-store.js';
+import { recordsEventIds, resultIdSuffix } from '../../../../src/workflow/records/event-ids.js';
+
+const REPLY = { run: 1, at: 0, attempt: 1 };
+const RESULT: WorkflowEvent = { kind: 'step-done', eventId: 'done', payload: REPLY };
+
+it.each([
+  { name: 'result', payload: REPLY, ids: 2 },
+  { name: 'receipt', payload: { ...REPLY, hasBegun: true }, ids: 1 },
+  { name: 'expiry', payload: { ...REPLY, isExpired: true }, ids: 1 },
+])("two published copies of a remote step's $name have $ids stored ids", ({ payload, ids }) => {
+  const suffixes = [1, 2].map((publishedMs) => resultIdSuffix({ ...RESULT, payload, publishedMs }));
+
+  expect(new Set(suffixes).size).toBe(ids);
+});
+
+it('a result that was not published keeps the id under which earlier releases store it', () => {
+  expect(resultIdSuffix(RESULT)).toBe('');
+});
+
+it.each([
+  { name: 'is empty', formats: [], records: true },
+  { name: 'began in format 4', formats: [4], records: true },
+  { name: 'began in format 3', formats: [3, 4], records: false },
+])('a journal that $name records event ids: $records', ({ formats, records }) => {
+  expect(recordsEventIds(formats.map((format) => createFormatVersionEntry(format, 0)))).toBe(records);
+});
