@@ -1,8 +1,10 @@
 // When a limiter moves the holders of its permits from its state into a page.
 import { expect, it } from 'vitest';
-import type { LimiterPages } from '../../../../src/workflow/limits/limiter-pages.js';
-import { settledPermit, type LimiterState, type Permit } from '../../../../src/workflow/limits/limiter-state.js';
+import { LimiterPages } from '../../../../src/workflow/limits/limiter-pages.js';
+import { newLimiterState, settledPermit, type Permit } from '../../../../src/workflow/limits/limiter-state.js';
 import { PagedHolders } from '../../../../src/workflow/limits/paged-holders.js';
+import { memoryRecords } from '../../../support/workflow/memory-records.js';
+import { intakeParts } from '../../../support/workflow/worker-parts.js';
 
 const HOLDERS = 20;
 
@@ -15,10 +17,10 @@ it.each([
     const permit = settledPermit({ id: `job-${n}`, ticket: 't' }, '');
     return n < HOLDERS ? permit : { ...permit, status: 'granted', begunMs: undefined };
   });
-  const state = { permits, queues: [] } as unknown as LimiterState;
-  const pages: Pick<LimiterPages, 'create'> = { create: async () => 'page' };
+  const state = { ...newLimiterState(0), permits };
+  const pages = new LimiterPages('job', intakeParts((await memoryRecords()).records));
 
-  await new PagedHolders(state, pages as LimiterPages).reorganize(delivered);
+  await new PagedHolders(state, pages).reorganize(delivered);
 
   expect(state.holderPages?.[0]?.count ?? 0).toBe(paged);
   expect(state.permits).toHaveLength(HOLDERS + granted - paged);
