@@ -136,6 +136,16 @@ describe('a history that is not valid JSON', () => {
   });
 });
 
+it('`cancel --terminate` announces the termination of a child only with --children', async () => {
+  const { run } = await withOrders('parent');
+
+  expect((await run('cancel order parent --terminate --children --dry-run')).stderr).toContain('also terminates');
+  expect(await run('cancel order parent --terminate --dry-run')).toMatchObject({
+    code: 0,
+    stderr: expect.not.stringContaining('also terminates'),
+  });
+});
+
 it('`cancel --yes` still warns of a held step', async () => {
   const { run } = await withOrders('held');
 

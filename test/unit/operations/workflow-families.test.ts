@@ -19,6 +19,7 @@ import { listPreview, logPreview } from '../../../src/workflow/client/rerun-prev
 import { memoryWorkflowStore } from '../../../src/workflow.js';
 import { running, startFleet } from '../../stories/story.js';
 import { problemLog } from '../../support/problem-log.js';
+import { attempted, issued, marker, retried } from '../../support/workflow/built-runs.js';
 import { define, withCleanup } from '../../support/workflow/fleet-tools.js';
 import { storedRecord } from '../../support/workflow/stored-workflows.js';
 
@@ -28,6 +29,7 @@ const STORE_DOWN = new PulseworkError('STORE_FAILED', 'the store is down');
 const part = define('part', async (flow, kind) => {
   if (kind === 'done') return 5;
   if (kind === 'idle') return flow.signal('go');
+  if (kind === 'nest') return flow.child('part', 'idle', { id: 'leaf' });
   if (kind === 'detach') return void (await flow.startChild('part', 'idle', { id: 'leaf' }));
   const fail = () => flow.step('unlock', () => poison('locked'), { onCancel: 'finish' });
   return kind === 'fail' ? fail() : withCleanup(flow.signal('go'), fail);
@@ -115,6 +117,19 @@ describe('a failed order', () => {
     expect(await warningFrom('begin')).toContain('"part" "p"');
   });
 
+  it("gets a warning of a terminated grandchild for a rerun from a step that the order's child lacks", async () => {
+    const { fleet, operations, record } = await withOrder(async (flow) => {
+      await flow.step('begin', () => 1);
+      await flow.child(part, 'nest', { id: 'p' });
+    });
+    await fleet.workflows.terminate(part, 'leaf');
+    await fleet.advanceBy(seconds(1));
+
+    expect(await fleet.run(describeCancelledChildren(operations, await record(), 'begin'))).toBe(
+      'Cancelled or terminated children that may run again: "part" "leaf".',
+    );
+  });
+
   it('does not look into a failed child that has completed since', async () => {
     const { fleet, operations, record } = await withOrder((flow) => flow.child(part, 'fail', { id: 'p' }));
     const failed = await record();
@@ -143,6 +158,20 @@ describe("the check whether a parent has handled its child's failure", () => {
     const { isHandled } = await withChild(async (flow) => {
       await flow.startChild(part, 'fail', { id: 'p' });
       await flow.step('pack', () => 1);
+    });
+
+    expect(await isHandled()).toBe(false);
+  });
+
+  it('is false if the child failed after the step that ended the parent', async () => {
+    const { isHandled } = await withChild(async (flow) => {
+      const shipment = flow.step('ship', () => poison('closed'));
+      const packing = flow
+        .sleep('gap', 100)
+        .then(() => flow.child(part, 'fail', { id: 'p' }))
+        .catch(() => flow.step('pack', () => 1));
+      await Promise.allSettled([shipment, packing]);
+      await shipment;
     });
 
     expect(await isHandled()).toBe(false);
@@ -196,6 +225,30 @@ it('a bulk retry selects a failed workflow although its inbox has an unread requ
   vi.spyOn(operations, 'hasPendingEvent').mockImplementation(async (_, kind) => kind === 'resume');
 
   expect((await fleet.run(selectWorkflows(operations, 'retry', { status: 'failed' }))).workflows).toHaveLength(1);
+});
+
+it('a bulk retry at its limit prefers another workflow to a child whose parent has handled the failure', async () => {
+  const { fleet, operations } = await withOrder(async (flow) => {
+    await flow.startChild(part, 'fail', { id: 'q' });
+    await flow.sleep('gap', 100);
+    await flow.child(part, 'fail', { id: 'p' }).catch(() => null);
+  });
+
+  expect(await fleet.run(selectWorkflows(operations, 'retry', { name: 'part' }, 1))).toMatchObject({
+    workflows: [{ id: 'q' }],
+    hasMore: true,
+  });
+});
+
+it('a bulk cancellation leaves out a workflow that has yet to read an earlier cancellation', async () => {
+  const { fleet, store, operations } = await withOrder((flow) => flow.signal('go'));
+  const select = async () => (await selectWorkflows(operations, 'cancel', { name: 'order' })).workflows;
+  expect(await select()).toHaveLength(1);
+
+  const times = { nowMs: fleet.clock.now(), keepMs: 0 };
+  await store.append({ name: 'order', id: 'a' }, { kind: 'cancel', eventId: 'first' }, times);
+
+  expect(await select()).toEqual([]);
 });
 
 describe('the forks of an order', () => {
@@ -284,6 +337,17 @@ describe('the failed child of an order', () => {
   });
 });
 
+it('the retry of a terminated order names a deleted child whose result it never received', async () => {
+  const { fleet } = await withOrder((flow) => flow.child(part, 'idle', { id: 'p' }));
+  await fleet.workflows.terminate('order', 'a');
+  await fleet.advanceBy(seconds(1));
+  await fleet.workflows.terminate(part, 'p');
+  await fleet.advanceBy(seconds(1));
+  await fleet.workflows.delete(part, 'p');
+
+  expect(await fleet.workflows.previewRetry('order', 'a')).toEqual([expect.stringContaining('child "part" "p"')]);
+});
+
 describe('the search for steps that a cancellation leaves at risk', () => {
   it('reads neither a detached child nor one that has failed', async () => {
     const { fleet, operations, record } = await withOrder(async (flow) => {
@@ -295,6 +359,26 @@ describe('the search for steps that a cancellation leaves at risk', () => {
 
     expect(await fleet.run(finder.find(await record()))).toEqual([]);
     expect(finder.hasSkippedDescendants).toBe(false);
+  });
+
+  it.each([
+    { name: 'includes an attached child', parentId: 'b', awaits: undefined, steps: ['pay'] },
+    { name: 'leaves out a detached child whose start is unconfirmed', parentId: 'b', awaits: 'start', steps: [] },
+    { name: "leaves out a workflow that has taken the child's id", parentId: 'a', awaits: undefined, steps: [] },
+  ])('$name', async ({ parentId, awaits, steps }) => {
+    const { store, operations } = await withOrder((flow) => flow.signal('go'));
+    const unfinished = { status: 'running', endedMs: undefined } as const;
+    const order = storedRecord('order', 0, { ...unfinished, id: 'b' });
+    const child = storedRecord('part', 1, { ...unfinished, parent: { name: 'order', id: parentId, run: 1, at: 0 } });
+    await store.restore!({
+      record: order,
+      journal: [marker(), issued(0, 'child', 'part', { child: child.id, awaits })],
+    });
+    await store.restore!({ record: child, journal: [marker(), issued(0, 'step', 'pay'), attempted(0), retried(0)] });
+
+    const found = await new StepsAtRiskFinder(operations).find(order);
+
+    expect(found.map(({ step }) => step)).toEqual(steps);
   });
 
   it('does not count a deleted workflow as unreadable', async () => {
@@ -319,6 +403,15 @@ it('the dashboard does not show a run as paused once it is terminated', async ()
   await fleet.advanceBy(seconds(1));
 
   expect(await isPaused()).toBe(false);
+});
+
+it('the dashboard does not read the inbox of a run that has ended', async () => {
+  const { store, operations, record } = await withOrder((flow) => flow.step('pack', () => 1));
+  const ended = await record();
+  const inbox = vi.spyOn(store, 'inbox');
+
+  expect(await runFactsOf(operations, ended)).toMatchObject({ isPaused: false });
+  expect(inbox).not.toHaveBeenCalled();
 });
 
 describe('a bulk fork', () => {
@@ -358,6 +451,14 @@ describe('a bulk fork', () => {
     ]);
   });
 
+  it('does not say that it revives a workflow that failed without a cancellation', async () => {
+    const { fleet, operations } = await withOrder((flow) => flow.step('pack', () => poison('closed')));
+
+    const { workflows } = await fleet.run(selectOriginals(operations, { name: 'order', status: 'failed' }, FORK));
+
+    expect(workflows.map(({ repeats = '' }) => repeats)).toEqual([expect.not.stringContaining('revives')]);
+  });
+
   it('stops if the store fails', async () => {
     const { fleet, operations, client } = await withOrder(packing);
     const { workflows } = await fleet.run(selectOriginals(operations, { name: 'order' }, FORK));
@@ -394,6 +495,21 @@ it('a deletion warns that the children of an unreadable workflow are unknown', a
   });
 });
 
+it("a deletion lists two workflows once if a reused id has made them each other's parent", async () => {
+  const { store, operations } = await withOrder((flow) => flow.signal('go'));
+  const restore = (id: string, status: 'completed' | 'running', other: string) =>
+    store.restore!({
+      record: storedRecord('part', 0, { id, status, parent: { name: 'part', id: other, run: 1, at: 0 } }),
+      journal: [marker(), issued(0, 'child', 'part', { child: other, awaits: 'start' })],
+    });
+  await restore('p', 'completed', 'q');
+  await restore('q', 'running', 'p');
+
+  const { workflows } = await selectForDeletion(operations, { name: 'part' });
+
+  expect(workflows.map(({ id }) => id)).toEqual(['p', 'q']);
+});
+
 it('a deletion stops if the store fails while it looks for children', async () => {
   const { fleet, operations, client } = await withOrder((flow) => flow.child(part, 'done'));
   vi.spyOn(client, 'history').mockRejectedValue(STORE_DOWN);
@@ -413,8 +529,9 @@ it.each([
     order: 'newest',
   });
   const history = client.history.bind(client);
+  const childless = { ...(await fleet.workflows.history('order', 'a')), journal: [] };
   vi.spyOn(client, 'history').mockImplementation(async (name, id) =>
-    id.startsWith('w-') ? ({ journal: [] } as never) : history(name, id),
+    id.startsWith('w-') ? childless : history(name, id),
   );
 
   expect((await fleet.run(selectForDeletion(operations, { status: 'completed' }))).hasMore).toBe(counts);
