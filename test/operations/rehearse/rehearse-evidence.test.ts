@@ -49,6 +49,19 @@ describe('triggers', () => {
     expect(await fleet.workflows.describe('ship', 'a')).toMatchObject({ status: 'running' });
   });
 
+  test.each([
+    { awaited: 'paid', text: /error: 1 run of .* would keep waiting for signal "paid"/ },
+    { awaited: 'packed', text: /unchecked: 1 run of .* may still need signal "paid"/ },
+  ])('a removed trigger is reported with the certainty that a wait for $awaited gives', async ({ awaited, text }) => {
+    const release = (...triggers: (typeof paid)[]) => ({
+      ...running(workflow({ triggers }, (flow) => flow.signal(awaited))),
+      status: true,
+    });
+    const fleet = await startFleet(release(paid), 1);
+    await fleet.workflows.start('ship', { id: 'a', input: {} });
+    expect(await verdictOf(fleet, release())).toMatchObject(fails(text));
+  });
+
   test('a trigger fails a release that changes its signal but keeps its subscription', async () => {
     const fleet = await startFleet({ ...running(withTriggers(1, paid)), status: true });
     await fleet.workflows.start('ship', { id: 'a', input: {} });

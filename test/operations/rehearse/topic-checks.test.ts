@@ -234,6 +234,18 @@ test('renaming a handler that declares outputs causes a warning, even before its
   ]);
 });
 
+test.each([
+  { isLowerBound: false, amount: '5 old messages' },
+  { isLowerBound: true, amount: 'at least 5 old messages' },
+])('a new subscription is said to process $amount', async ({ isLowerBound, amount }) => {
+  const context = await observe({ release: releaseOf(handler('draw', 'pages')) });
+  const live = { ...context.live, sourcesByPlan: new Map([[context.inspection.planOf('draw'), [full('pages')]]]) };
+
+  const findings = await handlerFindings({ ...context, live }, async () => ({ count: 5, isLowerBound }));
+
+  expectTexts(findings, [new RegExp(`"draw" is new and would process ${amount} of`)]);
+});
+
 describe('a table', () => {
   const release = () => ({ tables: [table(topic('authors'))] });
   const messages = { authors: ['a'] };
@@ -360,7 +372,7 @@ describe('the messages of a handler', () => {
       retryTopicsByPlan: new Map([[plan, retries.map(full)]]),
     };
     const deps = { ...context, live, intakeChecks: new Map(), receiversByWorkflow: new Map(), stored: undefined };
-    return { ...context, plan, check: () => checkMessages({ ...deps, sample: 10, sinceMs: 0 }) };
+    return { ...context, plan, check: (sample = 10) => checkMessages({ ...deps, sample, sinceMs: 0 }) };
   }
 
   test('fail the rehearsal if one waits and is rejected, although it has an earlier dead letter', async () => {
@@ -372,6 +384,19 @@ describe('the messages of a handler', () => {
     });
 
     expectTexts((await check()).findings, [/^error: "index" would dead-letter 1 of 1 waiting message/]);
+  });
+
+  test.each([
+    { total: 100, share: '1%' },
+    { total: 101, share: 'under 1%' },
+  ])('have a rejected share of $share if one of $total is invalid', async ({ total, share }) => {
+    const { broker, check } = await indexing(['pages'], []);
+    for (let n = 0; n < total; n++)
+      await broker.publish('pages', { payload: Buffer.from(n === 0 ? '"one"' : '1'), properties: {} });
+
+    expect((await check(200)).findings).toMatchObject([
+      { message: expect.stringContaining(`1 of ${total} waiting messages (${share})`) },
+    ]);
   });
 
   test('leave only the attempt limit unchecked if the recent retries cannot be read', async () => {
