@@ -105,6 +105,19 @@ it.each<{ name: string; run: Run; timeoutMs: number | undefined }>([
   expect(await timeoutOf(run)).toBe(timeoutMs);
 });
 
+it('a hanging compensation that gets no default is reported as a stall', async () => {
+  const order = define(minutes(1), async (flow) => {
+    await flow.step('call', done, { heartbeatTimeoutMs: seconds(5), compensate: undo(hang) });
+    throw flow.failure('undo everything');
+  });
+  const fleet = await startFleet(running(order), { workers: 1 });
+
+  await fleet.workflows.start(order, { id: 'A', input: null });
+  await fleet.advanceBy(minutes(12));
+
+  expect(fleet.worker(1).runtime.stalls()).toMatchObject([{ reason: expect.stringContaining('without a heartbeat') }]);
+});
+
 it('a remote step and a remote compensation wait in a backlog for longer than the default', async () => {
   const compensate = { topic: requests, input: done };
   const order = define(seconds(1), async (flow) => {

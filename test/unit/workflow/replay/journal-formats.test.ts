@@ -1,14 +1,32 @@
 // A journal replays under the rules of its format, and moves to a newer format only when it needs one.
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
+import {
+  JOURNAL_FORMAT_VERSION,
+  createNoteEntry,
+  createPatchEntry,
+  formatOfEntry,
+  type JournalEntry,
+  type RunOrigin,
+} from '../../../../src/core/records/workflow-journal.js';
+import { JournalFormat } from '../../../../src/workflow/replay/journal-format.js';
 import { annotate } from '../../../../src/workflow/replay/new-entries.js';
+import { EMPTY_RELEASED_PLAN } from '../../../../src/workflow/rerun/released-turns.js';
 import { attempted, completed, failed, issued, marker, retried } from '../../../support/workflow/built-runs.js';
 import { replayed, stateOf, work, type Code } from '../../../support/workflow/replayed-code.js';
 
 const CANCELLED: JournalEntry = { kind: 'cancelled', atMs: 0 };
 const RUNNING = [issued(0, 'step', 'work'), attempted(0)];
 const WAITING = [issued(0, 'signal', 'go')];
+const ORIGIN: RunOrigin = {
+  ...EMPTY_RELEASED_PLAN,
+  kind: 'origin',
+  id: 'a',
+  run: 1,
+  certain: 0,
+  nextPlace: 0,
+  seeds: [],
+};
 const ignore = (): undefined => undefined;
 
 /** Format 1 has no marker. */
@@ -102,11 +120,41 @@ it.each<[string, Code, JournalEntry[], number[]]>([
   ['a callback', (flow) => flow.callback('paid'), [], [5]],
   ['a cleanup step', (flow) => flow.step('unlock', () => 1, { onCancel: 'finish' }), [], [5]],
   ['the cancellation of a blocked run', work, [...RUNNING, { ...CANCELLED, wasBlocked: true }], [5]],
+  [
+    'a second cancellation',
+    (flow) => flow.signal('go').catch(() => flow.signal('paid')),
+    [...WAITING, { ...CANCELLED, isRepeatable: true }, issued(1, 'signal', 'paid'), CANCELLED],
+    [5],
+  ],
   ['a cleanup scope', (flow) => flow.scope('unlock', () => work(flow), { onCancel: 'finish' }), [], [6]],
 ])('%s keeps away only the workers that would misread it', async (_, code, entries, formats) => {
   const markers = (await replayed(code, inFormat(4, entries))).newMarkers(0);
 
   expect(markers.flatMap(({ format = 0 }) => (format > 4 ? format : []))).toEqual(formats);
+});
+
+it.each([
+  { name: 'a patch', create: () => createPatchEntry('tax', 0, 0), format: 4 },
+  { name: 'a patch in `patches.current`', create: () => createPatchEntry('tax', 0, 0, 'current'), format: 5 },
+  { name: 'new attributes', create: () => createNoteEntry({ kind: 'attributes', attributes: {} }, 0), format: 2 },
+  { name: 'the origin of a retry', create: () => createNoteEntry(ORIGIN, 0), format: 4 },
+])('the marker of $name has format $format', ({ create, format }) => {
+  expect(formatOfEntry(create())).toBe(format);
+});
+
+it.each([
+  { name: 'a plain result', format: 1, entry: completed(0), isCancelled: false, added: [] },
+  { name: 'a cancellation', format: 1, entry: CANCELLED, isCancelled: false, added: [2] },
+  { name: 'a result after a cancellation', format: 1, entry: completed(0), isCancelled: true, added: [2] },
+  { name: 'a cancellation', format: 2, entry: CANCELLED, isCancelled: false, added: [] },
+])('in format $format, $name adds the markers $added', ({ format, entry, isCancelled, added }) => {
+  const markers = new JournalFormat(inFormat(format, RUNNING)).formatVersionEntriesToWriteBefore(entry, isCancelled);
+
+  expect(markers.map(formatOfEntry)).toEqual(added);
+});
+
+it('a history in the newest known format replays', async () => {
+  expect(stateOf(await replayed(work, inFormat(JOURNAL_FORMAT_VERSION, [...RUNNING, completed(0)])))).toBe('completed');
 });
 
 it.each<[string, object, object]>([

@@ -1,6 +1,6 @@
 // Values whose shape differs from what a schema or an object literal would give.
 import { expect, it } from 'vitest';
-import { fromStoredValue, toStoredValue } from '../../../../src/workflow/define/plain-value.js';
+import { deepCopyData, fromStoredValue, toStoredValue } from '../../../../src/workflow/define/plain-value.js';
 import { withStrippedFields } from '../../../../src/workflow/values/stripped-fields.js';
 import { findTransformedFields } from '../../../../src/workflow/values/transformed-fields.js';
 
@@ -21,4 +21,21 @@ it('a field named __proto__ is stored as a field, and does not change the protot
   };
 
   expect([JSON.stringify(value.body), 'isAdmin' in value.body]).toEqual([json, false]);
+});
+
+class Money {
+  readonly #cents = 500;
+  euros(): number {
+    return this.#cents / 100;
+  }
+}
+
+it('an instance with only private fields cannot be stored', () => {
+  expect(() => toStoredValue(new Money(), 'the input')).toThrow(
+    expect.objectContaining({ code: 'WORKFLOW_VALUE_INVALID' }),
+  );
+});
+
+it('an instance keeps its methods in the copy of a value', () => {
+  expect(deepCopyData({ price: new Money() }).price.euros()).toBe(5);
 });
