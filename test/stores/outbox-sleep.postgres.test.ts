@@ -10,7 +10,7 @@ import { deferred } from '../../src/core/base/waits.js';
 import { encodeOutboxRecord } from '../../src/core/records/outbox-record.js';
 import type { OutboxLead } from '../../src/ports/outbox-store.js';
 import { AsyncOutbox } from '../../src/runtime/effects/outbox.js';
-import { OFFER_LOCKS, outboxLockKeySql } from '../../src/stores/postgres/outbox-sleep.js';
+import { OFFER_LOCKS, mayUseSleepLocks, outboxLockKeySql } from '../../src/stores/postgres/outbox-sleep.js';
 import { OutboxStatements } from '../../src/stores/postgres/outbox-statements.js';
 import { PostgresDatabase } from '../../src/stores/postgres/postgres-database.js';
 import { PostgresOutboxStore } from '../../src/stores/postgres/postgres-outbox-store.js';
@@ -76,6 +76,7 @@ async function openOutbox(postgres: PostgresPlace, { notifies = true, leaderUrl 
     return {
       claim,
       end: () => leadership.end(),
+      isPolling: () => leadership.isPolling,
       ignoreNews: () => void (hasNews = false),
       async seeBurst(): Promise<void> {
         await commit();
@@ -211,6 +212,38 @@ test('a shutdown publishes the message of a silent transaction that committed si
   await runtime.drain();
 
   expect(await readRows()).toEqual([]);
+});
+
+test.for([
+  { notifies: true, checks: 1 },
+  { notifies: false, checks: 0 },
+])(
+  'an outbox with notify $notifies checks its right to take locks $checks times',
+  async ({ notifies, checks }, { postgres }) => {
+    const { store, statements } = await openOutbox(postgres, { notifies });
+    await store.open();
+    await store.append({ query: (text, values) => (statements.push(text), postgres.pool.query(text, values)) }, []);
+
+    expect(statements.filter((text) => text.includes('has_function_privilege'))).toHaveLength(checks);
+    expect(statements.filter((text) => text.includes('pg_notify'))).toHaveLength(checks);
+  },
+);
+
+test('a lost connection fails the check of rights, so that the next open() repeats it', async ({ postgres }) => {
+  const pool = postgres.newPool();
+  const client = await pool.connect();
+  client.release(true);
+
+  await expect(mayUseSleepLocks(client)).rejects.toThrow('not queryable');
+});
+
+test('a leader asks for a claim at its shutdown only while writers may be silent', async ({ postgres }) => {
+  const leader = await (await openOutbox(postgres)).lead();
+  expect(leader.isPolling()).toBe(false);
+
+  await leader.seeBurst();
+
+  expect(leader.isPolling()).toBe(true);
 });
 
 test('open() ends while a request that waits for it holds the only connection', async ({ postgres }) => {

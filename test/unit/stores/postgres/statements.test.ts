@@ -15,7 +15,6 @@ import { runningSql, type PgClient } from '../../../../src/stores/postgres/pg-dr
 import { canPipeline, probePipeline } from '../../../../src/stores/postgres/pipeline.js';
 import type { PostgresPool } from '../../../../src/stores/postgres/postgres-client.js';
 import type { PostgresConnection } from '../../../../src/stores/postgres/postgres-connection.js';
-import { PostgresOutboxStore } from '../../../../src/stores/postgres/postgres-outbox-store.js';
 import { PreparedStatements } from '../../../../src/stores/postgres/prepared-statements.js';
 import { WorkflowCallBatcher } from '../../../../src/stores/postgres/workflow-call-batcher.js';
 import { buildWorkflowCall, buildWriteCall } from '../../../../src/stores/postgres/workflow-calls.js';
@@ -340,25 +339,6 @@ describe('pipelines', () => {
     expect(counts).toEqual(discards);
     expect([...names].filter((name) => name !== '')).toHaveLength(named);
   });
-});
-
-it.each([
-  { notifies: true, checks: 1 },
-  { notifies: false, checks: 0 },
-])('an outbox with notify $notifies checks its right to take locks $checks times', async ({ notifies, checks }) => {
-  const server = new ScriptedServer();
-  const store = new PostgresOutboxStore({
-    database: server.database,
-    schema: 'app',
-    notifies,
-    realTimers: server.clock,
-  });
-  await store.open();
-  await store.open();
-  await store.append({ query: (text, values = []) => server.run({ text, values, isPrepared: false }) }, []);
-
-  expect(server.received('has_function_privilege')).toHaveLength(checks);
-  expect(server.received('pg_notify')).toHaveLength(checks);
 });
 
 // The `newest` campaign runs Prisma 8 itself, which needs a newer Node than these tests.

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { createFormatVersionEntry } from '../../../../src/core/records/workflow-journal.js';
 import type { WorkflowEvent } from '../../../../src/ports/workflow-store.js';
-import { recordsEventIds, resultIdSuffix } from '../../../../src/workflow/records/event-ids.js';
+import { recordsEventIds, storedIdOfCopy } from '../../../../src/workflow/records/event-ids.js';
 
 const REPLY = { run: 1, at: 0, attempt: 1 };
 const RESULT: WorkflowEvent = { kind: 'step-done', eventId: 'done', payload: REPLY };
@@ -12,13 +12,20 @@ it.each([
   { name: 'receipt', payload: { ...REPLY, hasBegun: true }, ids: 1 },
   { name: 'expiry', payload: { ...REPLY, isExpired: true }, ids: 1 },
 ])("two published copies of a remote step's $name have $ids stored ids", ({ payload, ids }) => {
-  const suffixes = [1, 2].map((publishedMs) => resultIdSuffix({ ...RESULT, payload, publishedMs }));
+  const storedIds = [1, 2].map((publishedMs) => storedIdOfCopy('done', { ...RESULT, payload, publishedMs }));
 
-  expect(new Set(suffixes).size).toBe(ids);
+  expect(new Set(storedIds).size).toBe(ids);
+});
+
+it.each([
+  { storedId: 'workflow/order/done', copyId: '/step-done/workflow/order/done/5' },
+  { storedId: '/step-done/abandoned/order', copyId: '/step-done/abandoned/order/5' },
+])('a copy of the result $storedId has an id that every release forgets first', ({ storedId, copyId }) => {
+  expect(storedIdOfCopy(storedId, { ...RESULT, publishedMs: 5 })).toBe(copyId);
 });
 
 it('a result that was not published keeps the id under which earlier releases store it', () => {
-  expect(resultIdSuffix(RESULT)).toBe('');
+  expect(storedIdOfCopy('done', RESULT)).toBe('done');
 });
 
 it.each([
