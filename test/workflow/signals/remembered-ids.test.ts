@@ -1,7 +1,7 @@
 // A workflow remembers a limited number of event ids across its runs. The replies of remote steps do not count.
 import { defineHandler, minutes, topic } from 'pulsework';
 import { testRuntime } from 'pulsework/testing';
-import { defineWorkflow, stepResult, workflowEvents } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore, stepResult, workflowEvents } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { MAX_CONSUMED_EVENT_IDS } from '../../../src/ports/workflow-state.js';
@@ -27,7 +27,10 @@ it('a repeated signal is ignored after many remote steps and continueAsNew', asy
       return flow.continueAsNew(null);
     },
   });
-  const kit = await testRuntime({ handlers: [ledger], workflows: { definitions: [account] } });
+  const kit = await testRuntime({
+    handlers: [ledger],
+    workflows: { store: memoryWorkflowStore(), definitions: [account] },
+  });
   onTestFinished(() => kit.close());
   const handle = await kit.workflows.start(account, { id: 'A', input: null });
 
