@@ -127,11 +127,12 @@ describe('behind PgBouncer', () => {
     ['use only the text of a query object', (statement) => (statement as { text?: string }).text ?? statement],
   ])('the workflow store works in transaction mode with clients that %s', async ([, rewrite], { postgres }) => {
     const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction');
-    const pool = postgres.newPool({ connectionString });
-    pool.on('connect', (client) => {
-      const query = client.query.bind(client) as (...values: unknown[]) => unknown;
-      Object.assign(client, { query: (text: string, ...rest: unknown[]) => query(rewrite(text), ...rest) });
+    class Client extends pg.Client {}
+    const query = Reflect.get(pg.Client.prototype, 'query') as (...values: unknown[]) => unknown;
+    Reflect.set(Client.prototype, 'query', function (this: Client, text: string, ...rest: unknown[]) {
+      return query.call(this, rewrite(text), ...rest);
     });
+    const pool = postgres.newPool({ connectionString, Client });
     const store = postgresWorkflowStore({ pool, schema: postgres.schema });
     await store.open();
     onTestFinished(() => store.close());
@@ -141,9 +142,28 @@ describe('behind PgBouncer', () => {
     expect(await store.takeOutgoing({ ...LEASE_REQUEST, limit: 9 })).toEqual([{ key: WORKFLOW_KEY, ...outgoing[0] }]);
   });
 
+  test('the workflow store works with a wrapper that tags SQL only during requests', async ({ postgres }) => {
+    const pool = postgres.newPool({ connectionString: await startPgBouncer(postgres.url, 'pool_mode = transaction') });
+    let tag = '';
+    pool.on('connect', (client) => {
+      const query = client.query.bind(client) as (...values: unknown[]) => unknown;
+      Object.assign(client, { query: (text: string, ...rest: unknown[]) => query(tag ? tag + text : text, ...rest) });
+    });
+    const store = postgresWorkflowStore({ pool, schema: postgres.schema });
+    await store.open();
+    onTestFinished(() => store.close());
+
+    tag = '/* GET /orders */ ';
+
+    expect(await startAndAcquireLease(store)).toMatchObject({ record: WORKFLOW_KEY });
+  });
+
   test('the workflow store opens without a timeout if a wrapper uses the callbacks of pg', async ({ postgres }) => {
     const pool = postgres.newPool({ connectionString: await startPgBouncer(postgres.url, 'pool_mode = transaction') });
-    pool.on('connect', (client) => Object.assign(client, { query: promisify(client.query.bind(client)) }));
+    pool.on('connect', (client) => {
+      const query = client.query.bind(client) as (...values: unknown[]) => unknown;
+      Object.assign(client, { query: promisify(query) });
+    });
     // No timeout can pass on this clock.
     const store = postgresWorkflowStore({ pool, schema: postgres.schema, clock: new FakeClock() });
 

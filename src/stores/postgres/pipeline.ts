@@ -29,19 +29,12 @@ export function canPipeline(client: PgClient, values: readonly unknown[]): boole
   return hasWriter && Reflect.get(client, 'pipeline') !== true && values.join().length <= MAX_PIPELINED_LENGTH;
 }
 
-/** False if code around `client.query` needs SQL text, sends only a query's text, or waits for a callback of its own. */
+/** Rejects if code around `client.query` needs SQL text. The statement also fails if that code sends only its text. */
 export async function probePipeline(connection: PostgresConnection): Promise<boolean> {
   const probe = { name: '', text: 'SELECT $1::text AS answer', values: ['yes'] };
-  if (!canPipeline(connection.client, probe.values)) return false;
-  const works = runPipeline(connection, [probe], probe).then(
-    ({ rows }) => rows[0]?.['answer'] === 'yes',
-    () => false,
-  );
-  // `pg` never calls such a callback for a pipeline. The next answer shows that without a timeout.
-  const next = connection.query('SELECT 1').then(() => undefined);
-  const [first] = await Promise.all([Promise.race([works, next]), next]);
-  if (first === undefined) connection.close();
-  return first ?? false;
+  // An application's own wrapper may need text only during its requests, or wait for a callback that a pipeline lacks.
+  if (Object.hasOwn(connection.client, 'query') || !canPipeline(connection.client, probe.values)) return false;
+  return (await runPipeline(connection, [probe], probe)).rows[0]?.['answer'] === 'yes';
 }
 
 /** @returns the rows of `main`, one of the statements, with every value as text */

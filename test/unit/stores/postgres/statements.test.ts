@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { PulseworkError } from 'pulsework';
 import { fromPrisma } from 'pulsework/postgres';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import {
   CallBatcher,
   MAX_GROUPED_CALL_JSON_LENGTH,
@@ -292,7 +292,8 @@ describe('pipelines', () => {
     { name: 'a wrapper that drops the rows', client: { connection: { parse: true } }, rows: [], passes: false },
     { name: 'the native client', client: {}, rows: [{ answer: 'yes' }], passes: false },
   ])('pass the probe with $name: $passes', async ({ client, rows, passes }) => {
-    const connection = await connectWith({ ...client, query: async () => ({ rows }) });
+    const connection = await connectWith(client);
+    vi.spyOn(connection, 'query').mockResolvedValue({ rows, rowCount: rows.length });
 
     expect(await probePipeline(connection)).toBe(passes);
   });
