@@ -179,6 +179,7 @@ onRealStores(
   'a retry names its damaged child, and succeeds after the purge',
   async ({ workflows, start, damage, run }) => {
     await start('order', 'a', 'fails');
+    expect(await run('retry order a --dry-run')).toMatchObject({ code: 0 });
     await damage('of-a');
 
     expect(await run('retry order a --dry-run')).toMatchObject({

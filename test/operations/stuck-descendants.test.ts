@@ -81,6 +81,16 @@ it('shows a run whose child has a history that is too large for the command', as
   expect(await show()).toMatchObject({ code: 0, stdout: expect.stringContaining('not all descendants were checked') });
 });
 
+it("fails if the store fails while it reads a child's history", async () => {
+  const { store, show } = await withTree([['stuck']]);
+  const read = store.read.bind(store);
+  vi.spyOn(store, 'read').mockImplementation((key, limits) =>
+    key.id === 'r.0' ? Promise.reject(new Error('disk error')) : read(key, limits),
+  );
+
+  expect(await show()).toMatchObject({ code: 1, stderr: expect.stringContaining('disk error') });
+});
+
 const chainOf = (length: number, end: Tree) => Array.from({ length }).reduce<Tree>((tree) => [tree], end);
 const LEAVES = Array.from({ length: 21 }, () => 'waiting' as const);
 

@@ -1,4 +1,4 @@
-// What the outbox relay logs when its store or its runtime has closed.
+// What the outbox relay claims and logs when its store or its runtime has closed.
 import { PulseworkError, topic } from 'pulsework';
 import { expect, it, vi } from 'vitest';
 import { worldWithOutbox } from '../../support/fixtures/outbox-world.js';
@@ -54,4 +54,22 @@ it('the relay logs any other store error during a shutdown', async () => {
   await drained;
 
   expect(failures()).toHaveLength(1);
+});
+
+it.each([
+  { name: 'polls claims once more', isPolling: true, published: [1] },
+  { name: 'relies on notifications claims nothing more', isPolling: false, published: [] },
+])('at a shutdown, a leader that $name', async ({ isPolling, published }) => {
+  const { world, outbox, add, numbers } = worldWithOutbox();
+  const lead = outbox.store.lead.bind(outbox.store);
+  vi.spyOn(outbox.store, 'lead').mockImplementationOnce(async () =>
+    Object.assign((await lead())!, { isPolling, onNews: () => undefined }),
+  );
+  const runtime = await world.start({ handlers: [], outbox });
+  await world.clock.advanceBy(10);
+  add(topic('receipts').message(1));
+
+  await Promise.all([runtime.drain(), world.clock.advanceBy(10)]);
+
+  expect(await numbers()).toEqual(published);
 });

@@ -294,6 +294,19 @@ describe('Handler(options)(Class), after standard decorators have recorded the m
     expect(sourcesOf(Regional)).toEqual([['charge', expected]]);
   });
 
+  it("a decorated subclass inherits the parent's decorator beside a subscription of another method", () => {
+    const Billing = declareClass();
+    Reflect.apply(Subscribe(refunds), undefined, [Billing.prototype, 'refund', {}]);
+    const { Regional } = decoratedSubclassOf(Billing);
+
+    Handler({ subscription: 'billing' })(Regional);
+
+    expect(sourcesOf(Regional)).toEqual([
+      ['refund', refunds],
+      ['charge', orders],
+    ]);
+  });
+
   it('keeps a subscription that was applied to the class itself, also in a subclass', () => {
     const Billing = declareClass();
     Reflect.apply(Subscribe(refunds), undefined, [Billing.prototype, 'charge', {}]);

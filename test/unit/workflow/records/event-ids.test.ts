@@ -24,6 +24,10 @@ it.each([
   expect(storedIdOfCopy(storedId, { ...RESULT, publishedMs: 5 })).toBe(copyId);
 });
 
+it('the published copies of a signal share its id', () => {
+  expect(storedIdOfCopy('pay/1', { kind: 'signal', name: 'pay', eventId: '1', publishedMs: 5 })).toBe('pay/1');
+});
+
 it('a result that was not published keeps the id under which earlier releases store it', () => {
   expect(storedIdOfCopy('done', RESULT)).toBe('done');
 });
