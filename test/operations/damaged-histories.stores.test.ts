@@ -34,7 +34,13 @@ const order = define('order', async (flow, mode) => {
   await flow.step('begin', () => 1);
   return flow.child('item', mode, { id: `of-${flow.id}` });
 });
-const definitions = [item, order];
+const held = define('held', (flow) =>
+  flow.step('pay', () => Promise.reject(new Error('closed')), {
+    redelivery: { maxDeliveries: 1 },
+    onExhausted: 'hold',
+  }),
+);
+const definitions = [item, order, held];
 
 type Table = 'entry' | 'event';
 
@@ -224,6 +230,21 @@ onRealStores('a retry warns if the list of forks is damaged', async ({ workflows
     stderr: expect.stringContaining('its forks cannot be read'),
   });
 });
+
+onRealStores(
+  'the preview for a stuck run fails if its list of forks is damaged',
+  async ({ workflows, damage, run, statusOf }) => {
+    await workflows.start('held', { id: 'a', input: null });
+    await eventually(() => statusOf('held', 'a')).toBe('stuck');
+    await workflows.fork('held', 'a', { id: 'copy' });
+    await damage('a', 'event', `name <> 'held'`);
+
+    expect(await run('retry held a --dry-run')).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('its forks cannot be read'),
+    });
+  },
+);
 
 const DELETE_ALL = 'delete-all order --until 2999-01-01T00:00Z --yes';
 
