@@ -129,9 +129,11 @@ describe('behind PgBouncer', () => {
     const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction');
     class Client extends pg.Client {}
     const query = Reflect.get(pg.Client.prototype, 'query') as (...values: unknown[]) => unknown;
-    Reflect.set(Client.prototype, 'query', function (this: Client, text: string, ...rest: unknown[]) {
-      return query.call(this, rewrite(text), ...rest);
+    // Only a probe can detect a patch of the driver itself.
+    Reflect.set(pg.Client.prototype, 'query', function (this: unknown, text: string, ...rest: unknown[]) {
+      return query.call(this, this instanceof Client ? rewrite(text) : text, ...rest);
     });
+    onTestFinished(() => void Reflect.set(pg.Client.prototype, 'query', query));
     const pool = postgres.newPool({ connectionString, Client });
     const store = postgresWorkflowStore({ pool, schema: postgres.schema });
     await store.open();
@@ -142,21 +144,29 @@ describe('behind PgBouncer', () => {
     expect(await store.takeOutgoing({ ...LEASE_REQUEST, limit: 9 })).toEqual([{ key: WORKFLOW_KEY, ...outgoing[0] }]);
   });
 
-  test('the workflow store works with a wrapper that tags SQL only during requests', async ({ postgres }) => {
-    const pool = postgres.newPool({ connectionString: await startPgBouncer(postgres.url, 'pool_mode = transaction') });
-    let tag = '';
-    pool.on('connect', (client) => {
-      const query = client.query.bind(client) as (...values: unknown[]) => unknown;
-      Object.assign(client, { query: (text: string, ...rest: unknown[]) => query(tag ? tag + text : text, ...rest) });
-    });
-    const store = postgresWorkflowStore({ pool, schema: postgres.schema });
-    await store.open();
-    onTestFinished(() => store.close());
+  test.for(['client', 'subclass'])(
+    'the workflow store works if a %s tags SQL only during requests',
+    async (owner, { postgres }) => {
+      class Client extends pg.Client {}
+      const pool = postgres.newPool({
+        connectionString: await startPgBouncer(postgres.url, 'pool_mode = transaction'),
+        Client,
+      });
+      let tag = '';
+      const original = Reflect.get(pg.Client.prototype, 'query') as (...values: unknown[]) => unknown;
+      function query(this: Client, text: string, ...rest: unknown[]): unknown {
+        return original.call(this, tag ? tag + text : text, ...rest);
+      }
+      pool.on('connect', (client) => Object.assign(owner === 'client' ? client : Client.prototype, { query }));
+      const store = postgresWorkflowStore({ pool, schema: postgres.schema });
+      await store.open();
+      onTestFinished(() => store.close());
 
-    tag = '/* GET /orders */ ';
+      tag = '/* GET /orders */ ';
 
-    expect(await startAndAcquireLease(store)).toMatchObject({ record: WORKFLOW_KEY });
-  });
+      expect(await startAndAcquireLease(store)).toMatchObject({ record: WORKFLOW_KEY });
+    },
+  );
 
   test('the workflow store opens without a timeout if a wrapper uses the callbacks of pg', async ({ postgres }) => {
     const pool = postgres.newPool({ connectionString: await startPgBouncer(postgres.url, 'pool_mode = transaction') });

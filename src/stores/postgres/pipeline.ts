@@ -33,8 +33,13 @@ export function canPipeline(client: PgClient, values: readonly unknown[]): boole
 export async function probePipeline(connection: PostgresConnection): Promise<boolean> {
   const probe = { name: '', text: 'SELECT $1::text AS answer', values: ['yes'] };
   // An application's own wrapper may need text only during its requests, or wait for a callback that a pipeline lacks.
-  if (Object.hasOwn(connection.client, 'query') || !canPipeline(connection.client, probe.values)) return false;
+  if (countQueryMethods(connection.client) > 1 || !canPipeline(connection.client, probe.values)) return false;
   return (await runPipeline(connection, [probe], probe)).rows[0]?.['answer'] === 'yes';
+}
+
+/** More than one means that the client or a subclass overrides the driver's method. */
+function countQueryMethods(owner: object | null): number {
+  return owner === null ? 0 : Number(Object.hasOwn(owner, 'query')) + countQueryMethods(Reflect.getPrototypeOf(owner));
 }
 
 /** @returns the rows of `main`, one of the statements, with every value as text */
