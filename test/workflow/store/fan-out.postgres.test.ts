@@ -88,7 +88,7 @@ test('children with a timeout start one by one, so that they do not spend it in 
   expect(await worker.countStartCommits()).toBe(4);
 });
 
-test('a scan claims the children of one millisecond in the order of their starts', async ({
+test('a scan returns the children of one millisecond in the order of their starts', async ({
   postgres: { pool, schema },
 }) => {
   const store = closedAfterTest(postgresWorkflowStore({ pool, schema }));
@@ -99,9 +99,10 @@ test('a scan claims the children of one millisecond in the order of their starts
     await store.start({ name: 'child', id }, { version: 1, input: null, seed: id, attributes: {}, parent }, 1);
   }
 
-  const due = await store.due({ names: ['child'], beforeMs: 1, limit: 20, claim: { nowMs: 1, forMs: 1 } });
-
-  expect(due.map(({ id }) => id)).toEqual(ids);
+  for (const options of [{}, { claim: { nowMs: 1, forMs: 1 } }]) {
+    const due = await store.due({ names: ['child'], beforeMs: 1, limit: 11, ...options });
+    expect(due.map(({ id }) => id)).toEqual(ids.slice(0, 11));
+  }
 });
 
 test('an event that is not JSON fails alone', async ({ postgres: { pool, schema } }) => {
