@@ -10,4 +10,11 @@ export interface ExpectedFailure {
   readonly wrongResult: string;
 }
 
-export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [];
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
+  {
+    file: 'test/unit/transports/wire/producer/access-modes.test.ts',
+    test: 'requires protocol version 20',
+    wrongResult:
+      'The client announced version 20, which lacks AutoConsume, so a table kept a typed handler from starting on a new topic.',
+  },
+];

@@ -25,6 +25,7 @@ const SOURCE_CHECKS = [
   ['test/operations/rerun-warnings.test.ts', 'that a search has found'],
   ['test/workflow/store/upkeep.stores.test.ts', 'a record can be removed while a worker holds its lease'],
   ['test/handlers/lifecycle/option-pairs.long.test.ts', 'every option declared in the source'],
+  ['test/handlers/topics/replicated-subscriptions.test.ts', 'asks the broker for replication'],
   ['test/unit/broker/scale.long.test.ts', 'steps'],
   ['test/unit/core/base/errors-across-bundles.test.ts', "the other copy's class"],
 ] as const;
