@@ -89,7 +89,7 @@ async function openOutbox(postgres: PostgresPlace, { notifies = true, leaderUrl 
       pollsWithin: (ms: number): Promise<boolean> => polls.advanceBy(ms).then(() => hasNews),
     };
   };
-  return { store, begin, commit, lead, statements };
+  return { store, polls, leaderPool, begin, commit, lead, statements };
 }
 
 test.for(['READ COMMITTED', 'SERIALIZABLE'])(
@@ -187,6 +187,17 @@ test('the polls continue if a wrapper around the leader skips a claim', async ({
   leader.ignoreNews();
 
   expect(await leader.pollsWithin(100)).toBe(true);
+});
+
+test('the polls end with the connection, so that a forgotten leader lets its process exit', async ({ postgres }) => {
+  const { polls, leaderPool, lead } = await openOutbox(postgres);
+  const clients: pg.PoolClient[] = [];
+  leaderPool.on('acquire', (client) => clients.push(client));
+  await (await lead()).seeBurst();
+
+  clients.at(-1)!.connection.stream.destroy();
+
+  await expect.poll(() => polls.pendingTimers).toEqual([]);
 });
 
 test('a shutdown publishes the message of a silent transaction that committed since the last poll', async ({
