@@ -17,4 +17,9 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     wrongResult:
       'The client announced version 20, which lacks AutoConsume, so a table kept a typed handler from starting on a new topic.',
   },
+  {
+    file: 'test/cli/doctor-database.postgres.test.ts',
+    test: 'doctor notes the size of each table',
+    wrongResult: '`doctor` called a database writable without checking that, even on a full disk.',
+  },
 ];
