@@ -88,8 +88,14 @@ export function parseRejectedReconnect(line: string): Error | undefined {
   return text === undefined ? undefined : new Error(text);
 }
 
-/** The reason, if the line reports that a connection failed before the broker could answer. */
-export function parseConnectFailure(line: string): string | undefined {
+/**
+ * The reason, if the line reports that a connection failed before the broker could answer. A line that names another
+ * service is ignored. A failed handshake names only resolved addresses, so it can still come from another transport.
+ */
+export function parseConnectFailure(line: string, serviceUrl = ''): string | undefined {
+  const [, host, port] = /^\[<none> -> \S+:\/\/(\S+):(\d+)\]/.exec(line) ?? [];
+  const isOwnAddress = serviceUrl.split(/[/,]/).some((address) => address === host || address === `${host}:${port}`);
+  if (host !== undefined && !isOwnAddress) return undefined;
   return /(?:Handshake failed|Failed to establish connection|Resolve error|load_verify_file)\b.*/.exec(line)?.[0];
 }
 

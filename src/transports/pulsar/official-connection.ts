@@ -77,7 +77,9 @@ export class OfficialConnection {
   /** The partitions of a topic, or the topic itself. Always asks a broker. @throws TransportError */
   async partitionsOf(topic: string): Promise<readonly string[]> {
     let cause: string | undefined;
-    const stopWatching = this.clientLog.addLineListener('', (line) => void (cause ??= parseConnectFailure(line)));
+    const stopWatching = this.clientLog.addLineListener('', (line) => {
+      cause ??= parseConnectFailure(line, this.options.serviceUrl);
+    });
     try {
       const names = await this.rejectOnDestroy(this.#requireClient().getPartitionsForTopic(topic));
       return names.length === 0 || partitionOf(topic) >= 0 ? [topic] : names;

@@ -22,6 +22,13 @@ async function expectConnectError(options: PulsarOptions, text: RegExp): Promise
   });
 }
 
+async function urlOfDroppingServer(): Promise<string> {
+  const server = createServer((socket) => socket.once('data', () => socket.destroy()).on('error', () => undefined));
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return `pulsar://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
 test('a closed port is reported with its cause and a remedy', async ({ module }) => {
   const [port] = await freePorts(1);
 
@@ -32,12 +39,17 @@ test('a closed port is reported with its cause and a remedy', async ({ module })
 });
 
 test('a port that drops the connection is not reported as rejected credentials', async ({ module }) => {
-  const server = createServer((socket) => socket.once('data', () => socket.destroy()).on('error', () => undefined));
-  onTestFinished(() => void server.close());
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const { port } = server.address() as AddressInfo;
+  await expectConnectError({ module, serviceUrl: await urlOfDroppingServer() }, /TimeOut; check the service URL/);
+});
 
-  await expectConnectError({ module, serviceUrl: `pulsar://127.0.0.1:${port}` }, /TimeOut; check the service URL/);
+test('the closed port of another transport is not reported as the cause', async ({ module }) => {
+  const serviceUrl = await urlOfDroppingServer();
+  const [port] = await freePorts(1);
+
+  await Promise.all([
+    expectConnectError({ module, serviceUrl }, /TimeOut; check the service URL/),
+    expectConnectError({ module, serviceUrl: `pulsar://127.0.0.1:${port}` }, /Connection refused/),
+  ]);
 });
 
 test('a certificate file in UTF-16, which only the built-in client reads, is named as the cause', async ({
