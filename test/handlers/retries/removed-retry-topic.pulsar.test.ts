@@ -4,7 +4,9 @@ import { Runtime, defineHandler, retryAfter, success, topic, type Transport } fr
 import { pulsar as official } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { expect, onTestFinished } from 'vitest';
+import { runProgram } from '../../support/process/run-node.js';
 import { test } from '../../support/pulsar-client/addon-test.js';
+import { SILENT } from '../../support/pulsar-client/message-kit.js';
 import { PATIENT } from '../../support/pulsar-client/observed-transport.js';
 
 const orders = topic<string>('orders');
@@ -13,8 +15,6 @@ const ORDERS = ['A', 'B', 'C', 'D'];
 function shop(namespace: string, connect: () => Transport) {
   const tried: string[] = [];
   const charged: string[] = [];
-  const warnings: string[] = [];
-  const warn = (message: string) => void warnings.push(message);
   const start = async (retryTopic: boolean | string) => {
     const charge = defineHandler({
       name: 'charge',
@@ -24,12 +24,11 @@ function shop(namespace: string, connect: () => Transport) {
       handle: ({ payload, attempt }) =>
         attempt === 1 ? (tried.push(payload), retryAfter(2_000)) : (charged.push(payload), success()),
     });
-    const logger = { debug() {}, info() {}, warn, error: warn };
-    const runtime = await Runtime.start({ transport: connect(), namespace, logger, handlers: [charge] });
+    const runtime = await Runtime.start({ transport: connect(), namespace, logger: SILENT, handlers: [charge] });
     onTestFinished(async () => void (await runtime.close()));
     return runtime;
   };
-  return { tried, charged, warnings, start };
+  return { tried, charged, start };
 }
 
 for (const client of ['wire', 'pulsar'] as const) {
@@ -60,17 +59,15 @@ for (const client of ['wire', 'pulsar'] as const) {
     }, 120_000);
 
   test(`${client}() looks for retries without creating a topic or logging a warning`, async ({ pulsar, module }) => {
-    const { serviceUrl } = pulsar;
+    void module; // Naming the fixture skips the test if the addon is not built.
     const namespace = `public/retries-${randomUUID()}`;
     await pulsar.admin.createNamespace(namespace);
-    const transport = client === 'wire' ? wire({ serviceUrl }) : official({ serviceUrl, module });
-    const { warnings, start } = shop(namespace, () => transport);
-    await start(false);
-    const inspector = wire({ serviceUrl });
-    onTestFinished(() => inspector.close());
 
-    expect(await transport.backlogOf(`persistent://${namespace}/orders-billing-RETRY`, 'billing')).toBe(0);
-    expect((await inspector.listTopics(namespace)).filter((name) => name.endsWith('RETRY'))).toEqual([]);
-    expect(warnings).toEqual([]);
+    const { stdout, stderr, exit } = await runProgram('test/support/pulsar-client/retry-lookup-program.ts', {
+      args: [client, pulsar.serviceUrl, namespace],
+    });
+
+    expect(exit, stderr).toBe(0);
+    expect(JSON.parse(stdout)).toEqual({ backlog: 0, retryTopics: [], warnings: [] });
   });
 }
