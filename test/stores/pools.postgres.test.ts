@@ -36,6 +36,15 @@ async function start(options: Partial<RuntimeOptions>) {
   return { runtime, lines };
 }
 
+/** Rewrites the statements of one class of clients in a way that their prototype chain does not show. */
+function patchDriver(Client: typeof pg.Client, rewrite: (statement: string) => unknown): void {
+  const query = Reflect.get(pg.Client.prototype, 'query') as (...values: unknown[]) => unknown;
+  Reflect.set(pg.Client.prototype, 'query', function (this: unknown, text: string, ...rest: unknown[]) {
+    return query.call(this, this instanceof Client ? rewrite(text) : text, ...rest);
+  });
+  onTestFinished(() => void Reflect.set(pg.Client.prototype, 'query', query));
+}
+
 describe('behind PgBouncer', () => {
   test.beforeEach(({ skip }) => {
     const missing = pgbouncerMissing();
@@ -128,12 +137,7 @@ describe('behind PgBouncer', () => {
   ])('the workflow store works in transaction mode with clients that %s', async ([, rewrite], { postgres }) => {
     const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction');
     class Client extends pg.Client {}
-    const query = Reflect.get(pg.Client.prototype, 'query') as (...values: unknown[]) => unknown;
-    // Only a probe can detect a patch of the driver itself.
-    Reflect.set(pg.Client.prototype, 'query', function (this: unknown, text: string, ...rest: unknown[]) {
-      return query.call(this, this instanceof Client ? rewrite(text) : text, ...rest);
-    });
-    onTestFinished(() => void Reflect.set(pg.Client.prototype, 'query', query));
+    patchDriver(Client, rewrite);
     const pool = postgres.newPool({ connectionString, Client });
     const store = postgresWorkflowStore({ pool, schema: postgres.schema });
     await store.open();
@@ -167,6 +171,23 @@ describe('behind PgBouncer', () => {
       expect(await startAndAcquireLease(store)).toMatchObject({ record: WORKFLOW_KEY });
     },
   );
+
+  test.for<[string, (statement: string) => string]>([
+    ['tags SQL', (statement) => `/* GET /orders */ ${statement}`],
+    ['trims SQL', (statement) => statement.trim()],
+    ['sends only the text', (statement) => (statement as { text?: string }).text ?? statement],
+  ])('the workflow store works if a patch of the driver %s only after the start', async ([, rewrite], { postgres }) => {
+    class Client extends pg.Client {}
+    const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction');
+    const pool = postgres.newPool({ connectionString, Client });
+    const store = postgresWorkflowStore({ pool, schema: postgres.schema });
+    await store.open();
+    onTestFinished(() => store.close());
+
+    patchDriver(Client, rewrite);
+
+    expect(await startAndAcquireLease(store)).toMatchObject({ record: WORKFLOW_KEY });
+  });
 
   test('the workflow store opens without a timeout if a wrapper uses the callbacks of pg', async ({ postgres }) => {
     const pool = postgres.newPool({ connectionString: await startPgBouncer(postgres.url, 'pool_mode = transaction') });

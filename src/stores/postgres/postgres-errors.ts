@@ -4,6 +4,9 @@ import { PulseworkError, toError, type ErrorCode } from '../../core/base/errors.
 import { COPY_REPAIR_ADVICE } from '../../ports/store-database.js';
 import { findTableAheadOfSequence } from './sequence-guard.js';
 
+export const UNIQUE_VIOLATION = '23505';
+export const PERMISSION_DENIED = '42501';
+
 /** Keyed by SQLSTATE or its two-character class. */
 const ERROR_CODE_BY_SQLSTATE: Readonly<Record<string, ErrorCode>> = {
   '08': 'STORE_UNREACHABLE', // connection exceptions
@@ -18,14 +21,11 @@ const ERROR_CODE_BY_SQLSTATE: Readonly<Record<string, ErrorCode>> = {
   '57P03': 'STORE_UNREACHABLE', // server starting
   '57P05': 'STORE_UNREACHABLE', // idle for too long
   '25006': 'STORE_NOT_WRITABLE', // read only, such as a standby
-  '42501': 'STORE_NOT_WRITABLE', // permission denied
+  [PERMISSION_DENIED]: 'STORE_NOT_WRITABLE',
 };
 
 /** Serialization failure and deadlock. The transaction was rolled back and can be retried. */
 const CONFLICT_SQLSTATES: readonly string[] = ['40001', '40P01'];
-
-export const UNIQUE_VIOLATION = '23505';
-export const PERMISSION_DENIED = '42501';
 
 const REMEDY_BY_ERROR_CODE: Readonly<Partial<Record<ErrorCode, string>>> = {
   STORE_FULL: 'free up disk space on the database server',

@@ -5,6 +5,7 @@ import type { Clock } from '../../ports/clock.js';
 import { runPipeline, type PipelinedStatement } from './pipeline.js';
 import type { PostgresClient, PostgresPool, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
+import { sqlState } from './postgres-errors.js';
 
 /** A plan made for a small table scans it. PostgreSQL would keep that plan until the next ANALYZE, despite any growth. */
 const MAX_QUERY_PLAN_AGE_MS = 1_000;
@@ -13,6 +14,8 @@ const MIN_QUERY_PLAN_USES = 50;
 const MAX_QUIET_QUERY_PLAN_AGE_MS = 60_000;
 /** The statement does not exist, or exists already: the session was reset or replaced. */
 const SESSION_CHANGED_SQLSTATES: readonly unknown[] = ['26000', '42P05'];
+/** A syntax error or a missing parameter: a pipeline was turned into SQL text, and did not run. */
+const SENT_AS_TEXT_SQLSTATES: readonly unknown[] = ['42601', '42P02'];
 
 type Statement = Omit<PipelinedStatement, 'name'>;
 
@@ -52,6 +55,17 @@ export class PreparedStatements {
     const hasChanged = SESSION_CHANGED_SQLSTATES.includes(Reflect.get(toError(error), 'code'));
     if (hasChanged) this.#isEnabled = false;
     return hasChanged;
+  }
+
+  /**
+   * Stops pipelining if `error` shows that a patch of the driver needs SQL text. Such a patch passes the probe if it acts
+   * only during the application's requests.
+   * @returns whether to repeat the transaction
+   */
+  disablePipelinesIfRejected(error: unknown): boolean {
+    const needsText = error instanceof TypeError || SENT_AS_TEXT_SQLSTATES.includes(sqlState(error));
+    if (needsText) this.#acceptsPipelines = false;
+    return needsText;
   }
 
   /** @param text one of a bounded set of statements, because connections never drop them */
