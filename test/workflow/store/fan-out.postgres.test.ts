@@ -105,6 +105,21 @@ test('a scan returns the children of one millisecond in the order of their start
   }
 });
 
+test('a scan returns other workflows of one millisecond in the order of their ids', async ({
+  postgres: { pool, schema },
+}) => {
+  const store = closedAfterTest(postgresWorkflowStore({ pool, schema }));
+  await store.open();
+  const attributes = { parent: '"parent":{' };
+  for (const id of 'dbac')
+    await store.start({ name: 'order', id }, { version: 1, input: null, seed: id, attributes }, 1);
+
+  for (const options of [{}, { claim: { nowMs: 1, forMs: 1 } }]) {
+    const due = await store.due({ names: ['order'], beforeMs: 1, limit: 4, ...options });
+    expect(due.map(({ id }) => id).join('')).toBe('abcd');
+  }
+});
+
 test('an event that is not JSON fails alone', async ({ postgres: { pool, schema } }) => {
   const store = postgresWorkflowStore({ pool, schema });
   await store.open();
