@@ -243,6 +243,7 @@ onRealStores(
       code: 1,
       stdout: expect.stringContaining('its forks cannot be read'),
     });
+    expect(JSON.stringify(await run('retry-all held --status stuck --dry-run'))).toContain('its forks cannot be read');
   },
 );
 
