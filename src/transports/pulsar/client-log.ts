@@ -10,6 +10,9 @@ export const LOG_LEVELS: readonly LogLineLevel[] = ['debug', 'info', 'warn', 'er
 /** The client's longest pause between connection attempts. An older line belongs to an earlier outage. */
 const MAX_LAST_WARNING_AGE_MS = 60_000;
 
+const CONNECT_FAILURE =
+  /(?:Handshake failed|Failed to establish connection|Connection .*was not established|Resolve error|load_verify_file)\b.*/;
+
 /**
  * The addon has one log handler for the whole process, so all transports receive all lines. The key is its `MessageId`
  * class, because one addon can appear as several module objects, such as a namespace and its default export.
@@ -90,13 +93,13 @@ export function parseRejectedReconnect(line: string): Error | undefined {
 
 /**
  * The reason, if the line reports that a connection failed before the broker could answer. A line that names another
- * service is ignored. A failed handshake names only resolved addresses, so it can still come from another transport.
+ * service is ignored. An open socket's lines name only resolved addresses, so those can still come from another transport.
  */
 export function parseConnectFailure(line: string, serviceUrl = ''): string | undefined {
   const [, host, port] = /^\[<none> -> \S+:\/\/(\S+):(\d+)\]/.exec(line) ?? [];
   const isOwnAddress = serviceUrl.split(/[/,]/).some((address) => address === host || address === `${host}:${port}`);
   if (host !== undefined && !isOwnAddress) return undefined;
-  return /(?:Handshake failed|Failed to establish connection|Resolve error|load_verify_file)\b.*/.exec(line)?.[0];
+  return CONNECT_FAILURE.exec(line)?.[0];
 }
 
 /** `ledger:entry`, if the line reports that the client acknowledged a corrupt entry instead of delivering it. */

@@ -1,7 +1,7 @@
 // The cause and the remedy in the error of a real addon that cannot connect.
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
@@ -22,12 +22,14 @@ async function expectConnectError(options: PulsarOptions, text: RegExp): Promise
   });
 }
 
-async function urlOfDroppingServer(): Promise<string> {
-  const server = createServer((socket) => socket.once('data', () => socket.destroy()).on('error', () => undefined));
+async function urlOfServer(onData: (socket: Socket) => void): Promise<string> {
+  const server = createServer((socket) => socket.once('data', () => onData(socket)).on('error', () => undefined));
   onTestFinished(() => void server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return `pulsar://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
+
+const urlOfDroppingServer = () => urlOfServer((socket) => socket.destroy());
 
 test('a closed port is reported with its cause and a remedy', async ({ module }) => {
   const [port] = await freePorts(1);
@@ -40,6 +42,12 @@ test('a closed port is reported with its cause and a remedy', async ({ module })
 
 test('a port that drops the connection is not reported as rejected credentials', async ({ module }) => {
   await expectConnectError({ module, serviceUrl: await urlOfDroppingServer() }, /TimeOut; check the service URL/);
+});
+
+test('a port that never answers is not reported as rejected credentials', async ({ module }) => {
+  const serviceUrl = await urlOfServer(() => undefined);
+
+  await expectConnectError({ module, serviceUrl, connectTimeoutMs: 100 }, /was not established.*check the service URL/);
 });
 
 test('the closed port of another transport is not reported as the cause', async ({ module }) => {
