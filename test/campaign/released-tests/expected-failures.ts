@@ -18,6 +18,11 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
       'The client announced version 20, which lacks AutoConsume, so a table kept a typed handler from starting on a new topic.',
   },
   {
+    file: 'test/transports/interop/frames.pulsar.test.ts',
+    test: "the wire client's frames differ from Java's only as intended",
+    wrongResult: 'The client announced version 20 where Java announces 21, with the same effect on typed handlers.',
+  },
+  {
     file: 'test/cli/doctor-database.postgres.test.ts',
     test: 'doctor notes the size of each table',
     wrongResult: '`doctor` called a database writable without checking that, even on a full disk.',
