@@ -37,10 +37,12 @@ async function start(options: Partial<RuntimeOptions>) {
 }
 
 /** Rewrites the statements of one class of clients in a way that their prototype chain does not show. */
-function patchDriver(Client: typeof pg.Client, rewrite: (statement: string) => unknown): void {
+function patchDriver(Client: typeof pg.Client, rewrite: (statement: string) => unknown, isAsync = false): void {
   const query = Reflect.get(pg.Client.prototype, 'query') as (...values: unknown[]) => unknown;
   Reflect.set(pg.Client.prototype, 'query', function (this: unknown, text: string, ...rest: unknown[]) {
-    return query.call(this, this instanceof Client ? rewrite(text) : text, ...rest);
+    if (!(this instanceof Client)) return query.call(this, text, ...rest);
+    const send = () => query.call(this, rewrite(text), ...rest);
+    return isAsync ? Promise.resolve().then(send) : send();
   });
   onTestFinished(() => void Reflect.set(pg.Client.prototype, 'query', query));
 }
@@ -172,22 +174,26 @@ describe('behind PgBouncer', () => {
     },
   );
 
-  test.for<[string, (statement: string) => string]>([
+  test.for<[string, (statement: string) => string, boolean?]>([
     ['tags SQL', (statement) => `/* GET /orders */ ${statement}`],
     ['trims SQL', (statement) => statement.trim()],
+    ['trims SQL in an async function', (statement) => statement.trim(), true],
     ['sends only the text', (statement) => (statement as { text?: string }).text ?? statement],
-  ])('the workflow store works if a patch of the driver %s only after the start', async ([, rewrite], { postgres }) => {
-    class Client extends pg.Client {}
-    const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction');
-    const pool = postgres.newPool({ connectionString, Client });
-    const store = postgresWorkflowStore({ pool, schema: postgres.schema });
-    await store.open();
-    onTestFinished(() => store.close());
+  ])(
+    'the workflow store works if a patch of the driver %s only after the start',
+    async ([, rewrite, isAsync], { postgres }) => {
+      class Client extends pg.Client {}
+      const connectionString = await startPgBouncer(postgres.url, 'pool_mode = transaction');
+      const pool = postgres.newPool({ connectionString, Client });
+      const store = postgresWorkflowStore({ pool, schema: postgres.schema });
+      await store.open();
+      onTestFinished(() => store.close());
 
-    patchDriver(Client, rewrite);
+      patchDriver(Client, rewrite, isAsync);
 
-    expect(await startAndAcquireLease(store)).toMatchObject({ record: WORKFLOW_KEY });
-  });
+      expect(await startAndAcquireLease(store)).toMatchObject({ record: WORKFLOW_KEY });
+    },
+  );
 
   test('the workflow store opens without a timeout if a wrapper uses the callbacks of pg', async ({ postgres }) => {
     const pool = postgres.newPool({ connectionString: await startPgBouncer(postgres.url, 'pool_mode = transaction') });

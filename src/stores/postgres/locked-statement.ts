@@ -37,10 +37,7 @@ export function runLocked(
       { text: SET_LIMITS_SQL, values: [lockTimeoutMs] },
       { text: LOCK_SQL, values: [lockKeysOf(schema, lockNames)] },
     ];
-    return prepared.transaction(connection, setUp, statement).catch((error: unknown) => {
-      if (!prepared.disablePipelinesIfRejected(error)) throw error;
-      return runLocked(connection, prepared, schema, statement);
-    });
+    return prepared.transaction(connection, setUp, statement);
   }
   const settings = lockTimeoutMs === LOCK_TIMEOUT_MS ? '' : `SET LOCAL lock_timeout = ${lockTimeoutMs};`;
   return connection.transaction(
