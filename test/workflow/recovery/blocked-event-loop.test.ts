@@ -176,3 +176,36 @@ it.each([
 
   expect(aborts[0]).toBe(abortedAfterMs);
 });
+
+it.each([
+  ['hang', renewalsTaking(seconds(1_000))],
+  ['fail', { renew: () => Promise.reject(new Error('connection reset')) }],
+])('no step waits for renewals that %s while the event loop is free', async (_, calls) => {
+  const startsMs: number[] = [];
+  const work = () => {
+    startsMs.push(clock.now());
+    return wait(seconds(4));
+  };
+
+  await runJobs(
+    async (flow) => {
+      for (let step = 0; step < 7; step++) await flow.step('work', work);
+    },
+    { calls },
+  );
+
+  expect(startsMs.map((ms) => ms - startsMs[0]!)).toEqual([0, 4, 8, 12, 16, 20, 24].map(seconds));
+});
+
+it('a step starts although each store call takes nearly half of the lease', async () => {
+  const late = <T>(answer: T) => wait(seconds(14)).then(() => answer);
+  const calls: Partial<WorkflowStore> = {
+    acquire: (...args) => store.acquire(...args).then(late),
+    renew: (...args) => store.renew(...args).then(late),
+    write: (...args) => store.write(...args).then(late),
+  };
+
+  const { completed } = await runJobs((flow) => flow.step('work', () => 1), { calls });
+
+  expect(completed).toBe(1);
+});
