@@ -1,6 +1,16 @@
 // Batches keep their size behind a backlog and after a crash.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { defineHandler, fixedBackoff, minutes, retry, seconds, success, type Outcome } from '../../../src/index.js';
+import {
+  defer,
+  defineHandler,
+  dependencyDown,
+  fixedBackoff,
+  minutes,
+  retry,
+  seconds,
+  success,
+  type Outcome,
+} from '../../../src/index.js';
 import { memoryAttemptStore, testFleet } from '../../../src/testing.js';
 import { BatchWorld, orders } from '../../support/fixtures/batch-world.js';
 
@@ -104,6 +114,28 @@ describe('a batch of four that a crash interrupts, with an attempt store', () =>
 
     expect(calls.slice(1)).toEqual(['4 in attempt 1', '4 in attempt 2', '4 in attempt 3']);
     expect(dead).toEqual([]);
+  });
+
+  it.for([defer(seconds(1)), dependencyDown('database')])(
+    'uses no attempt if the rerun ends with $kind',
+    async (outcome) => {
+      const { calls } = await run(3, (call) => (call === 1 ? 'crash' : call === 2 ? outcome : success()));
+
+      expect(calls.length).toBeGreaterThan(2);
+      expect(calls.filter((call) => !call.endsWith('in attempt 1'))).toEqual([]);
+    },
+  );
+
+  it('dead-letters the cause of the crashes although the first call after each crash is deferred', async () => {
+    let crashedCall = 0;
+    const { dead } = await run(3, (call, payloads) => {
+      if (call === crashedCall + 1) return defer(seconds(1));
+      if (!payloads.includes('m2')) return success();
+      crashedCall = call;
+      return 'crash';
+    });
+
+    expect(dead).toEqual(['m2']);
   });
 
   it('runs one message at a time if it has no attempt to spare', async () => {
