@@ -1,6 +1,7 @@
 // Runs a controller under its lease until it is idle. It is scheduled like the activation of a workflow.
 import { PulseworkError } from '../../core/base/errors.js';
 import { days, seconds } from '../../core/base/options.js';
+import { deferred, type Deferred } from '../../core/base/waits.js';
 import type { AcquiredWorkflow, InboxEvent, WorkflowKey } from '../../ports/workflow-store.js';
 import { Lease, type LeaseDependencies } from './leased/lease.js';
 import {
@@ -33,12 +34,15 @@ export interface ControllerCode<State, Command> {
 export class ControllerActivation<State, Command> {
   wasAcquired = false;
   wasWoken = false;
+  /** Set if a failed pass has released its lease. */
+  retryAtMs: number | undefined;
   readonly #kind: ControllerKind;
   readonly #key: WorkflowKey;
   readonly #deps: ControllerDependencies;
   readonly #isUnused: (state: State) => boolean | Promise<boolean>;
   readonly #controller: Controller<State, Command>;
   readonly #lease: Lease;
+  readonly #drainStart: Deferred = deferred();
   #isDraining = false;
 
   constructor(
@@ -63,8 +67,9 @@ export class ControllerActivation<State, Command> {
     try {
       return await this.#runUntilIdle(acquired);
     } catch (error) {
-      if (this.#isDraining || !(error instanceof PulseworkError) || error.code !== 'STORE_UNREACHABLE') throw error;
-      return await this.#releaseAfterOutage(error);
+      const isOutage = error instanceof PulseworkError && error.code === 'STORE_UNREACHABLE';
+      if (isOutage && !this.#isDraining) await this.#releaseAfterOutage();
+      throw error;
     } finally {
       this.#lease.stopRenewing();
     }
@@ -76,6 +81,7 @@ export class ControllerActivation<State, Command> {
 
   drain(): void {
     this.#isDraining = true;
+    this.#drainStart.resolve();
   }
 
   interrupt(): void {
@@ -114,23 +120,16 @@ export class ControllerActivation<State, Command> {
   }
 
   /** Until the lease expired, no worker could repeat the pass, and a limiter would hold up its whole workflow type. */
-  async #releaseAfterOutage(error: Error): Promise<number> {
-    const { clock, logger } = this.#deps;
-    logger.warn('the worker could not run a workflow and will try again', {
-      workflow: this.#key.name,
-      id: this.#key.id,
-      error,
-    });
-    const release = { seen: Number.MAX_SAFE_INTEGER, wakeMs: clock.now() + FAILED_PASS_RETRY_MS };
-    await this.#lease.write({
-      entries: [],
-      outgoing: [],
-      consumed: [],
-      change: { status: 'running', waits: [] },
-      release,
-    });
-    this.wasWoken = false;
-    return release.wakeMs;
+  async #releaseAfterOutage(): Promise<void> {
+    const release = { seen: Number.MAX_SAFE_INTEGER, wakeMs: this.#deps.clock.now() + FAILED_PASS_RETRY_MS };
+    const change = { status: 'running', waits: [] } as const;
+    const releasing = this.#lease.write({ entries: [], outgoing: [], consumed: [], change, release }).then(
+      () => release.wakeMs,
+      () => undefined,
+    );
+    // A shutdown does not wait for the store to return.
+    this.retryAtMs = await Promise.race([releasing, this.#drainStart.promise.then(() => undefined)]);
+    this.#lease.markLost();
   }
 
   /** @returns false if a command has arrived, or if the store cannot do this safely */
