@@ -52,13 +52,17 @@ export function createEventHandler(
       const { payload, publishTimeMs } = delivery;
       if (isNewerFormat(payload)) return deferUntilWorkerUpgrade(name, delivery, deps());
       if (!decodedEvents.has(payload)) deps().plainDataWarning?.checkTopicEvent(name, payload, publishTimeMs);
-      // Wake-ups count too, because a backlog of them would delay the first barriers after an outage.
-      if (barrierSentMs(payload) !== undefined) barrierCount += 1;
+      if (isUrgent(name, payload, deps())) barrierCount += 1;
       return handle(name, delivery, deps(), { redact, hasCodec: codec !== undefined });
     },
   });
   // A run keeps its slot until its barrier arrives, so a worker that fell behind on barriers would run almost nothing.
   return { ...definition, readsWorkflowEvents: true, countUrgentMessages: () => barrierCount };
+}
+
+/** After an outage, a backlog of wake-ups delays the barriers. At other times, they must not slow the other handlers. */
+function isUrgent(name: string, event: EventMessage, { queuedCalls }: IntakeDependencies): boolean {
+  return barrierSentMs(event) !== undefined && (event.pulseworkCallId !== undefined || queuedCalls.isRecovering(name));
 }
 
 /** A start needs an id, so that its redelivery cannot begin another run. */

@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { embedded } from '../../../src/embedded.js';
+import { PulseworkError, minutes } from '../../../src/index.js';
 import { startApplication } from '../../../src/operations.js';
 import { FakeClock } from '../../../src/testing.js';
 import { defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
@@ -13,8 +14,10 @@ import { SILENT_LOGGER } from '../../support/workflow/worker-parts.js';
 const EVENT_COUNT = 200;
 const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), run: () => Promise.resolve() });
 const signal = (id: string): EventMessage => ({ v: 1, id, kind: 'signal', name: 'paid', eventId: id });
+const wakeUpOrSignal = (id: string): EventMessage =>
+  Number(id) % 2 === 0 ? createBarrierEvent(id, WAKE_UP_TIME, id) : signal(id);
 
-it('a worker spends up to 50 ms of a turn on barriers and wake-ups, and 5 ms on the events after them', async () => {
+it('a worker spends up to 50 ms of a turn on barriers, and on wake-ups only after a store outage', async () => {
   const clock = new FakeClock();
   const now = clock.now.bind(clock);
   let spentMs = 0;
@@ -34,7 +37,7 @@ it('a worker spends up to 50 ms of a turn on barriers and wake-ups, and 5 ms on 
     },
   });
   const config = { logger: SILENT_LOGGER, workflows: { store, definitions: [job] } };
-  const { runtime } = await startApplication(config, embedded({ clock }));
+  const { runtime, workflows } = await startApplication(config, embedded({ clock }));
   onTestFinished(async () => void (await runtime.close()));
   async function longestTurnMs(eventOf: (id: string) => EventMessage): Promise<number> {
     const publisher = runtime.publisher(eventTopic('job'));
@@ -44,14 +47,20 @@ it('a worker spends up to 50 ms of a turn on barriers and wake-ups, and 5 ms on 
   }
 
   const withBarriersMs = await longestTurnMs((id) => createReceiptBarrier(id, id));
-  const withWakeUpsMs = await longestTurnMs((id) =>
-    Number(id) % 2 === 0 ? createBarrierEvent(id, WAKE_UP_TIME, id) : signal(id),
-  );
+  const beforeOutageMs = await longestTurnMs(wakeUpOrSignal);
+  vi.spyOn(memory, 'append').mockRejectedValueOnce(new PulseworkError('STORE_UNREACHABLE', 'the connection was reset'));
+  await Promise.all([workflows?.signal('job', 'other', 'paid', null), clock.advanceBy(1_000)]);
+  const withWakeUpsMs = await longestTurnMs(wakeUpOrSignal);
   const withSignalsMs = await longestTurnMs(signal);
+  await clock.advanceBy(minutes(4));
+  await Promise.all([workflows?.signal('job', 'later', 'paid', null), clock.advanceBy(1_000)]);
+  const afterRecoveryMs = await longestTurnMs(wakeUpOrSignal);
 
   expect(withBarriersMs).toBeGreaterThanOrEqual(50);
   expect(withWakeUpsMs).toBeGreaterThanOrEqual(50);
   // The 16 handlers that have started may still finish.
   expect(withBarriersMs).toBeLessThanOrEqual(50 + 16);
   expect(withSignalsMs).toBeLessThanOrEqual(5 + 16);
+  expect(beforeOutageMs).toBeLessThanOrEqual(5 + 16);
+  expect(afterRecoveryMs).toBeLessThanOrEqual(5 + 16);
 });
