@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import pg from 'pg';
 import { Runtime, defineHandler, success, systemClock, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
-import { postgresOutbox } from 'pulsework/postgres';
+import { postgresEffects, postgresOutbox } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import { expect, onTestFinished, vi } from 'vitest';
 import { deferred } from '../../src/core/base/waits.js';
@@ -358,11 +358,8 @@ test('a writer keeps no lock after its transaction, because a pooler may reuse i
   expect(rows).toEqual([]);
 });
 
-test.for([
-  'pg_try_advisory_xact_lock_shared(bigint)',
-  'pg_advisory_unlock(bigint)',
-  'has_function_privilege(name, text, text)',
-])('writers always notify in a database that has revoked %s', async (name, { postgres }) => {
+/** @returns a new database, and the URL of a role that has the manual's grants there */
+async function revokeFunction(postgres: PostgresPlace, name: string) {
   // Other tests need the function in the shared database.
   await postgres.pool.query(`CREATE DATABASE ${postgres.schema}`);
   const own = new PostgresPlace(Object.assign(new URL(postgres.url), { pathname: postgres.schema }).href);
@@ -376,6 +373,28 @@ test.for([
   await postgresOutbox({ pool: own.pool, schema: own.schema }).open();
   const { role, url } = await own.newRole();
   await own.pool.query(grantStatements(own.schema, role));
+  return { own, url };
+}
+
+test('effects commit in a database that has revoked pg_backend_pid()', async ({ postgres }) => {
+  const { own, url } = await revokeFunction(postgres, 'pg_backend_pid()');
+  const store = postgresEffects({ pool: own.newPool({ connectionString: url, max: 1 }), schema: own.schema });
+  const commit = async (key: string) => {
+    const answer = await store.begin(key, { ttlMs: 60_000, waitMs: 5_000 });
+    if (answer.kind === 'begun') await answer.transaction.commit({ version: 1, kind: 'success', messages: [] });
+  };
+
+  await Promise.all([commit('a'), commit('b')]);
+
+  expect((await own.pool.query(`SELECT FROM ${own.schema}.idempotency`)).rowCount).toBe(2);
+});
+
+test.for([
+  'pg_try_advisory_xact_lock_shared(bigint)',
+  'pg_advisory_unlock(bigint)',
+  'has_function_privilege(name, text, text)',
+])('writers always notify in a database that has revoked %s', async (name, { postgres }) => {
+  const { own, url } = await revokeFunction(postgres, name);
   const restricted = own.newPool({ connectionString: url });
   const outbox = await openOutbox(own, { leaderUrl: url });
   const leader = await outbox.lead();

@@ -15,7 +15,13 @@ import { beginLongTransactionSql, type PostgresConnection } from '../database/po
 import type { PostgresDatabase } from '../database/postgres-database.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
 import type { PostgresSettings } from '../database/postgres-options.js';
-import { isTransactionConflict, isCommitOutcomeUnknown, toPostgresStoreError } from '../database/postgres-errors.js';
+import {
+  PERMISSION_DENIED,
+  isTransactionConflict,
+  isCommitOutcomeUnknown,
+  sqlState,
+  toPostgresStoreError,
+} from '../database/postgres-errors.js';
 
 /** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
 const EFFECT_CLAIM_OWNER = 'effects';
@@ -28,8 +34,9 @@ const CLAIM_QUERY_TIMEOUT_MARGIN_MS = seconds(10);
  * `synchronous_commit` value other than `off` is kept.
  */
 const CONFIGURE_TRANSACTION_SQL = `SELECT current_setting('lock_timeout') AS lock_timeout, set_config('lock_timeout', $1, true),
-  txid_current()::text AS id, pg_backend_pid()::text AS pid,
+  txid_current()::text AS id,
   CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END`;
+const CONFIGURE_AND_READ_PID_SQL = `${CONFIGURE_TRANSACTION_SQL}, pg_backend_pid()::text AS pid`;
 const RESTORE_LOCK_TIMEOUT_SQL = `SELECT set_config('lock_timeout', $1, true)`;
 
 export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
@@ -39,6 +46,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   readonly #statements: IdempotencyStatements;
   readonly #findClaimSql: string;
   #commitCount = 0;
+  #mayReadPid = true;
 
   constructor({ database, schema }: PostgresSettings) {
     this.name = database.name;
@@ -56,6 +64,7 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
 
   async begin(key: string, { ttlMs, waitMs }: EffectTimes): Promise<EffectAnswer<PostgresQuerier>> {
     const connection = await this.#database.connect('beginning a transaction');
+    const readsPid = this.#mayReadPid;
     let transactionId = '';
     const transaction = new PostgresTransaction(connection, {
       storeName: this.name,
@@ -79,6 +88,10 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
       return answer;
     } catch (thrown) {
       await transaction.rollback();
+      if (readsPid && sqlState(thrown) === PERMISSION_DENIED && String(thrown).includes('pg_backend_pid')) {
+        this.#mayReadPid = false;
+        return this.begin(key, { ttlMs, waitMs });
+      }
       const error = this.#database.toStoreError('beginning a transaction', thrown);
       const remainingMs = retryDelayMsIfKeyLocked(error, waitMs);
       if (remainingMs === undefined) throw error;
@@ -107,8 +120,9 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
     onExpiredClaim: () => void,
   ): Promise<{ readonly answer: ClaimAnswer; readonly id: string; readonly isDirect: boolean }> {
     await connection.query(beginLongTransactionSql());
+    const sql = this.#mayReadPid ? CONFIGURE_AND_READ_PID_SQL : CONFIGURE_TRANSACTION_SQL;
     // A value of 0 would disable the timeout.
-    const { rows } = await connection.query(CONFIGURE_TRANSACTION_SQL, [String(Math.max(1, Math.ceil(waitMs)))]);
+    const { rows } = await connection.query(sql, [String(Math.max(1, Math.ceil(waitMs)))]);
     const run: RunStatement = (_doing, text, values) =>
       connection.query(text, values, waitMs + CLAIM_QUERY_TIMEOUT_MARGIN_MS);
     // The lease matters only if the handler commits by itself and then fails. The retry waits for it.
