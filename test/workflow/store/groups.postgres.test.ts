@@ -3,6 +3,7 @@ import { postgresWorkflowStore, type PostgresPool } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import { memoryWorkflowStore, type WorkflowKey, type WorkflowStore, type WorkflowWrite } from 'pulsework/workflow';
 import { expect } from 'vitest';
+import { deferred } from '../../../src/core/base/waits.js';
 import { beginWithLocksSql } from '../../../src/stores/postgres/database/locked-statement.js';
 import { toWorkflowIndexKey } from '../../../src/stores/postgres/workflows/workflow-rows.js';
 import { pgbouncerMissing, startPgBouncer } from '../../support/servers/postgres/pgbouncer.js';
@@ -219,5 +220,39 @@ test('ten lease renewals run alone, and further ones share a commit but keep the
     expect(answers).toEqual([...keys.map(() => ({ inboxSeq: 0 })), { inboxSeq: 1 }, undefined]);
     expect(commits.rows).toHaveLength(11);
   }
+  await store.close();
+});
+
+test('the renewals of a hung group run alone in time, and its late arrival shortens no lease', async ({ postgres }) => {
+  const { pool, schema } = postgres;
+  const clock = new FakeClock();
+  const [sent, network, arrived] = [deferred(), deferred(), deferred()];
+  const connect: PostgresPool['connect'] = async () => {
+    const client = await pool.connect();
+    const query: PostgresPool['query'] = async (text, values) => {
+      if (!/SKIP LOCKED.*SET until_ms = g.until_ms/s.test(text)) return client.query(text, values);
+      sent.resolve();
+      await network.promise;
+      return client.query(text, values).finally(arrived.resolve);
+    };
+    return { query, release: () => client.release(), on: () => undefined, off: () => undefined };
+  };
+  const store = await leased({ connect, query: (text, values) => pool.query(text, values) }, schema, clock);
+  const keys = Array.from({ length: 15 }, (_, n) => keyOf(n));
+  await Promise.all(keys.map((key) => store.start(key, NEW, 0).then(() => store.acquire(key, LEASE))));
+  await pool.query(`UPDATE ${schema}.workflow SET epoch = 1`);
+  const leasedUntil = async (ms: number) =>
+    (await pool.query(`SELECT 1 FROM ${schema}.workflow WHERE until_ms = ${ms}`)).rows.length;
+
+  const renewals = Promise.all(keys.map((key) => store.renew(key, 1, { nowMs: 0, leaseMs: 9_000 })));
+  await sent.promise;
+  await clock.advanceBy(3_000);
+  await expect.poll(() => leasedUntil(9_000)).toBe(15);
+  expect(await renewals).toEqual(keys.map(() => ({ inboxSeq: 0 })));
+
+  for (const key of keys) await store.renew(key, 1, { nowMs: 6_000, leaseMs: 9_000 });
+  network.resolve();
+  await arrived.promise;
+  expect(await leasedUntil(15_000)).toBe(15);
   await store.close();
 });

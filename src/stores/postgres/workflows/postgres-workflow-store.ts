@@ -244,7 +244,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
     { nowMs, leaseMs }: Omit<LeaseRequest, 'owner'>,
   ): Promise<{ readonly inboxSeq: number } | undefined> {
     this.#requireOpen();
-    const [row] = await this.#callBatcher.renew(buildWorkflowCall(key, { epoch, until_ms: String(nowMs + leaseMs) }));
+    const call = buildWorkflowCall(key, { epoch, until_ms: String(nowMs + leaseMs) });
+    const [row] = await this.#callBatcher.renew(call, leaseMs);
     return row && { inboxSeq: Number(row['inbox_seq']) };
   }
 

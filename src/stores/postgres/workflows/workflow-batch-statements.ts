@@ -248,13 +248,14 @@ export class WorkflowBatchStatements {
         ${selectJournalSql(this.#journalTable, 'w.number', 'g.max_bytes', isUnknown)}`;
   }
 
-  /** Returns a row if the caller still has the lease. */
+  /** Returns a row if the caller still has the lease. A group that arrives late must not undo a newer renewal. */
   #renewLeaseSql(locked: LockedRowPolicy): string {
     const maxSeq = `SELECT coalesce(max(e.seq), 0) FROM ${this.#eventsTable} e WHERE e.workflow = w.number`;
     const inbox = `(${maxSeq}) AS newest, (${maxSeq} AND e.event IS NOT NULL) AS unread`;
     return `WITH ${this.#joinCallsToWorkflowsSql('epoch bigint, until_ms float8', inbox, locked)}
       UPDATE ${this.#workflowsTable} w SET until_ms = g.until_ms, wake_ms = g.until_ms
       FROM given g WHERE w.number = g.number AND w.epoch = g.epoch AND w.owner IS NOT NULL
+        ${locked === 'skip' ? 'AND w.until_ms <= g.until_ms' : ''}
       RETURNING w.key, CASE WHEN w.last_event > g.newest THEN w.last_event ELSE g.unread END AS inbox_seq`;
   }
 

@@ -1,5 +1,6 @@
 // Runs the frequent workflow operations, grouped with those of other workflows.
 import { PulseworkError } from '../../../core/base/errors.js';
+import { endsWithin } from '../../../core/base/waits.js';
 import { CallBatcher } from './call-batcher.js';
 import type { PostgresRow } from '../database/postgres-client.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
@@ -15,6 +16,8 @@ import {
 const GROUP_LOCK_TIMEOUT_MS = 200;
 /** Further renewals would only wait for a pool of the default size, ahead of the writes. */
 const MAX_SINGLE_RENEWALS = 10;
+/** One hung connection must not cost a whole group its leases. A renewal begins within the first third of a lease. */
+const GROUP_WAIT_LEASE_RATIO = 1 / 3;
 /** lz4 needs a fraction of the CPU time of the default method, but not every server has it. */
 const FIND_LZ4_SQL = `SELECT 1 FROM pg_catalog.pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)`;
 const READS: readonly BatchableOperation[] = ['inbox', 'read', 'readSince', 'stream', 'get'];
@@ -71,8 +74,11 @@ export class WorkflowCallBatcher {
   }
 
   /** Groups only the renewals that pile up, because a group waits for the next turn, which user code may block. */
-  renew(call: WorkflowCall): Promise<Rows> {
-    const renewal = ++this.#renewalCount > MAX_SINGLE_RENEWALS ? this.run('renew', call) : this.runAlone('renew', call);
+  renew(call: WorkflowCall, leaseMs: number): Promise<Rows> {
+    const renewal =
+      ++this.#renewalCount > MAX_SINGLE_RENEWALS
+        ? this.run('renew', { ...call, maxGroupWaitMs: leaseMs * GROUP_WAIT_LEASE_RATIO })
+        : this.runAlone('renew', call);
     return renewal.finally(() => (this.#renewalCount -= 1));
   }
 
@@ -80,7 +86,11 @@ export class WorkflowCallBatcher {
     operation: BatchableOperation,
     calls: readonly WorkflowCall[],
   ): Promise<readonly (Rows | undefined)[]> {
-    const byKey = new Map((await this.#query(operation, calls, 'skip')).map((row) => [row['key'], [row]]));
+    const answer = this.#query(operation, calls, 'skip');
+    const limitMs = calls[0]?.maxGroupWaitMs;
+    if (limitMs !== undefined && !(await endsWithin(this.#database.clock, Promise.allSettled([answer]), limitMs)))
+      return [];
+    const byKey = new Map((await answer).map((row) => [row['key'], [row]]));
     const missing = SETTINGS_BY_OPERATION[operation].skipsLocked ? undefined : [];
     return calls.map(({ key }) => byKey.get(key) ?? missing);
   }

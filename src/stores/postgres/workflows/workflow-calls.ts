@@ -29,6 +29,8 @@ export interface WorkflowCall extends GroupedCall {
   readonly largeValue?: string | undefined;
   /** Whether the statement needs the advisory lock of the key, because the workflow has no row to lock. */
   readonly locksKey?: boolean;
+  /** If its group has no answer after this time, the call runs alone. It must be safe to repeat. */
+  readonly maxGroupWaitMs?: number;
   readonly neededWriteClauses?: Readonly<Record<OptionalWriteClause, boolean>>;
 }
 
