@@ -209,3 +209,67 @@ it('a step starts although each store call takes nearly half of the lease', asyn
 
   expect(completed).toBe(1);
 });
+
+it.each([7, 9, 12])('steps beat their timers although each renewal takes %i s', async (latency) => {
+  const winners: string[] = [];
+
+  await runJobs(
+    async (flow) => {
+      for (let round = 0; round < 60; round++) {
+        const quote = flow.step('quote', () => wait(seconds(1)));
+        winners[round] = (await flow.race({ quote, late: flow.sleep('late', 1_500) })).winner;
+      }
+    },
+    { calls: renewalsTaking(seconds(latency)) },
+  );
+
+  expect(winners).toEqual(Array.from({ length: 60 }, () => 'quote'));
+});
+
+it('blocking steps leave time to renew the lease after one slow renewal', async () => {
+  const takeovers: unknown[] = [];
+  const render = async (): Promise<void> => {
+    clock.leap(seconds(4));
+    takeovers.push(await takeOver());
+  };
+  const pages = Array.from({ length: 20 }, (_, page) => page);
+  const latenciesMs = [seconds(6)];
+  const renew: WorkflowStore['renew'] = (...args) => wait(latenciesMs.pop() ?? 50).then(() => store.renew(...args));
+
+  await runJobs(
+    async (flow) => {
+      await flow.step('load', () => wait(seconds(12)));
+      await flow.map('render', pages, render, { concurrency: 20 });
+    },
+    { calls: { renew } },
+  );
+
+  expect(takeovers).toEqual(pages.map(() => undefined));
+});
+
+it.each([
+  { blockedMs: seconds(20), runs: 1, completed: 0 },
+  { blockedMs: seconds(45), runs: 2, completed: 1 },
+])('a step whose last attempt times out in a stall of $blockedMs ms has $runs runs', async (expected) => {
+  const work = vi.fn<() => Promise<void>>(() => wait(seconds(2)).then(() => wait(seconds(1))));
+  clock.setTimer(seconds(1), () => clock.leap(expected.blockedMs));
+
+  const { completed } = await runJobs((flow) =>
+    flow.step('work', work, { timeoutMs: seconds(10), redelivery: { maxDeliveries: 1 } }),
+  );
+
+  expect(work).toHaveBeenCalledTimes(expected.runs);
+  expect(completed).toBe(expected.completed);
+});
+
+it('a step that blocks beyond its lease and its timeout is repeated only once', async () => {
+  const work = vi.fn<() => Promise<void>>(() => {
+    clock.leap(seconds(45));
+    return wait(seconds(1));
+  });
+
+  await runJobs((flow) => flow.step('work', work, { timeoutMs: seconds(10), redelivery: { maxDeliveries: 1 } }));
+
+  expect(work).toHaveBeenCalledTimes(2);
+  expect((await store.get({ name: 'job', id: '0' }))?.status).toBe('failed');
+});

@@ -35,6 +35,7 @@ export class StepRun {
   #hasReadSignal = false;
   #heartbeatsAfterStop = 0;
   readonly #onStopIgnored: (reason: StopReason) => void;
+  readonly #onTimeout: () => void;
   #onAttemptEnd: ((end: AttemptEnd) => void) | undefined;
 
   /** @param onEnd called once, never inside `start` */
@@ -43,7 +44,9 @@ export class StepRun {
     clock: Clock,
     onEnd: (end: AttemptEnd) => void,
     onStopIgnored: (reason: StopReason) => void,
+    onTimeout: () => void,
   ) {
+    this.#onTimeout = onTimeout;
     this.#onStopIgnored = onStopIgnored;
     this.command = command;
     this.#clock = clock;
@@ -165,6 +168,7 @@ export class StepRun {
     const end: AttemptEnd = { kind: 'timed-out', error: this.#timeoutError };
     // Abandon the attempt if it is still running after a second timeout.
     this.#timeoutTimer = this.#clock.setTimer(timeoutMs, () => this.#onAttemptEnd?.(end));
+    this.#onTimeout();
   }
 }
 

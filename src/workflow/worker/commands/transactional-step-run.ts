@@ -46,6 +46,7 @@ export interface TransactionalStepHost {
   /** Called once, never inside `start`. */
   onEnd(end: AttemptEnd): void;
   onStopIgnored(reason: StopReason): void;
+  readonly onTimeout: () => void;
 }
 
 export class TransactionalStepRun {
@@ -237,7 +238,13 @@ export class TransactionalStepRun {
     };
     const end = await new Promise<AttemptEnd>((resolve) => {
       const onStopIgnored = (reason: StopReason): void => this.#host.onStopIgnored(reason);
-      this.#functionRun = new StepRun(this.#command, this.#host.deps.clock, resolve, onStopIgnored);
+      this.#functionRun = new StepRun(
+        this.#command,
+        this.#host.deps.clock,
+        resolve,
+        onStopIgnored,
+        this.#host.onTimeout,
+      );
       this.#functionRun.start(runWithTransaction, ...rest);
     });
     if (end.kind === 'returned') while (this.#needsRenewal) await this.#awaitRenewal();

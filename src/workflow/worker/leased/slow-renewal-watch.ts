@@ -5,8 +5,12 @@ import type { Clock, Timer } from '../../../ports/clock.js';
 const SLOW_AT_REMAINING_LEASE_RATIO = 0.2;
 /** One timer would also run out during a stall. A chain of timers gives the renewal this many turns of the event loop. */
 const TIMER_COUNT = 10;
+/** After a quicker renewal, the next one counts as slow before half of the lease is over. */
+const DELAYED_AT_TIMER_COUNT = 3;
 
 export class SlowRenewalWatch {
+  /** Whether the store delayed the previous renewal, which has used up part of the lease. */
+  wasDelayed = false;
   readonly #clock: Clock;
   readonly #onSlow: () => void;
   #timer: Timer | undefined;
@@ -28,6 +32,7 @@ export class SlowRenewalWatch {
   }
 
   reset(): void {
+    this.wasDelayed = TIMER_COUNT - this.#timersLeft >= DELAYED_AT_TIMER_COUNT;
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#timersLeft = TIMER_COUNT;

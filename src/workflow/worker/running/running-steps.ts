@@ -142,12 +142,32 @@ export class RunningSteps {
       this.#leased.waker.wakeWithoutEvent();
     };
     const onStopIgnored = (reason: StopReason): void => this.#leased.log.logStopIgnored(command, reason);
-    if (store === undefined) return new StepRun(command, this.#deps.clock, onEnd, onStopIgnored);
+    const onTimeout = (): void => this.#onTimeout(command);
+    if (store === undefined) return new StepRun(command, this.#deps.clock, onEnd, onStopIgnored, onTimeout);
     const { lease } = this.#leased;
     const mayCommit = (): boolean => lease.isHeld && !execution.hasMisusedFlow;
     const writeAgain = (chunks: readonly StoredChunk[]): void => this.#streams.writeAgain(command, chunks);
-    const host = { deps: this.#deps, record: execution.record, lease, writeAgain, mayCommit, onEnd, onStopIgnored };
+    const host = {
+      deps: this.#deps,
+      record: execution.record,
+      lease,
+      writeAgain,
+      mayCommit,
+      onEnd,
+      onStopIgnored,
+      onTimeout,
+    };
     return new TransactionalStepRun(command, store, host);
+  }
+
+  /**
+   * A stall beyond the lease must not fail a step permanently, so its last attempt is repeated as after a crash. That
+   * happens only once, because the step may have caused the stall.
+   */
+  #onTimeout({ attempt, failures, step }: StepCommand): void {
+    const { lease } = this.#leased;
+    if (lease.isHeld || failures + 1 < step.policy.maxDeliveries) return;
+    if (attempt.kind === 'running' && attempt.interruptions === 0) lease.markLost();
   }
 
   /** Returns the entry of the oldest finished attempt, unless it stays in doubt or the run has stopped waiting for it. */
