@@ -8,8 +8,8 @@ import type { LogFields } from '../ports/logger.js';
 const MAX_SEARCHED_OBJECTS = 10_000;
 /** Node's `ClientRequest` keeps its headers in `_header`. */
 const HEADERS_FIELD = /headers$|^_header$/i;
-/** Any other list or flag, such as `missingHeaders` or `skipHeaders`, is about the columns of a file. */
-const HEADER_LIST_FIELD = /^_?(?:raw|req|http|headers)/i;
+/** Any other list, such as `missingHeaders`, is about the columns of a file. */
+const HEADER_LIST_FIELD = /^_?(?:raw|req|http|header)/i;
 /** The text fields of a request that hold its body or credentials. */
 const REQUEST_FIELDS: readonly PropertyKey[] = ['body', 'data', 'auth'];
 /** Loggers print these fields of an error even if they are not enumerable. */
@@ -73,13 +73,16 @@ function partsOf(value: object): readonly unknown[] {
 }
 
 function hasHeaders(value: object): boolean {
-  const isHeaders = (name: string): boolean => {
-    if (!HEADERS_FIELD.test(name)) return false;
-    const field: unknown = Reflect.getOwnPropertyDescriptor(value, name)?.value;
-    return Array.isArray(field) ? HEADER_LIST_FIELD.test(name) : typeof field !== 'boolean';
-  };
+  const isHeaders = (name: string): boolean => HEADERS_FIELD.test(name) && mayHoldHeaders(name, read(value, name));
   const search = (): boolean => !Array.isArray(value) && ('headers' in value || Object.keys(value).some(isHeaders));
   return !ArrayBuffer.isView(value) && tryRead(search) === true;
+}
+
+/** Text lists only names, unless it has a separator for their values. */
+function mayHoldHeaders(name: string, field: unknown): boolean {
+  if (typeof field === 'boolean' || typeof field === 'number') return false;
+  if (HEADER_LIST_FIELD.test(name)) return true;
+  return isObject(field) ? !Array.isArray(field) && !isSet(field) : typeof field === 'string' && /[:=]/.test(field);
 }
 
 /** @param isHolder whether to hide the object fields. Any of them can be the request's body. */
@@ -102,8 +105,9 @@ function copyFields(original: object, copy: object, isHolder: boolean, show: (pa
   const isListed = (name: PropertyKey, value: unknown): boolean => {
     if (!isHolder) return true;
     if (isObject(value)) return isError(value) || LINKED_FIELDS.includes(name);
+    if (HEADERS_FIELD.test(String(name))) return !mayHoldHeaders(String(name), value);
     // A thrown value that is no error may be the request itself.
-    return !HEADERS_FIELD.test(String(name)) && (isError(original) || !REQUEST_FIELDS.includes(name));
+    return isError(original) || !REQUEST_FIELDS.includes(name);
   };
   const define = (name: PropertyKey, value: unknown, enumerable = false): boolean =>
     Reflect.defineProperty(copy, name, { value, enumerable, writable: true, configurable: true });

@@ -52,6 +52,7 @@ it.each(
     'a plain object': { status: 502, request },
     'a plain object with the body as text': request,
     'the options of http.request': new Error('no', { cause: { headers: {}, auth: `user:${SECRET}` } }),
+    'headers as text under another name': errorWith({ sentHeaders: `Authorization: ${SECRET}` }),
     'headers as a list': errorWith({ rawHeaders: ['Authorization', SECRET] }),
     'headers under another name': errorWith({ authHeaders: request.headers }),
     'a Request of fetch': new Request('http://127.0.0.1/', request),
@@ -115,11 +116,21 @@ it('an error keeps its own fields when only its cause holds a request', () => {
   expect(JSON.stringify(logged({ error }))).toBe('{"error":{"order":{"id":"A-1"},"cause":{"status":502}}}');
 });
 
-it.each([{ missingHeaders: ['sku'] }, { options: { skipHeaders: true } }])(
-  'an error about the columns of a file reaches the logger unchanged: %j',
-  (details) => {
-    const fields = { error: errorWith(details) };
+it.each([
+  { missingHeaders: ['sku'] },
+  { options: { skipHeaders: true } },
+  { missingHeaders: 'sku, qty' },
+  { missingHeaders: new Set(['sku']) },
+  { expectedHeaders: 3 },
+  { options: { mapHeaders: String, customHeaders: null } },
+])('an error about the columns of a file reaches the logger unchanged: %j', (details) => {
+  const fields = { error: errorWith(details) };
 
-    expect(logged(fields)).toBe(fields);
-  },
-);
+  expect(logged(fields)).toBe(fields);
+});
+
+it('the copy of an error keeps a number or flag whose name ends in "headers"', () => {
+  const error = errorWith({ request, maxHeaders: 4, skipHeaders: false });
+
+  expect(JSON.stringify(logged({ error }))).toBe('{"error":{"maxHeaders":4,"skipHeaders":false}}');
+});
