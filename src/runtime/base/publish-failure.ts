@@ -22,6 +22,8 @@ export interface PublishFailure {
   readonly error: Error;
   /** Full name of the topic. Omitted if the message did not reach the transport. */
   readonly topic?: string | undefined;
+  /** Set if the producer could not be opened. */
+  readonly lacksProducer?: true;
 }
 
 /** Why a message cannot proceed. */

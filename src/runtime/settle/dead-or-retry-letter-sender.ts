@@ -32,7 +32,8 @@ export class DeadOrRetryLetterSender {
         const attempt: PendingPublish = { ...letter, message: variant };
         failure = await publishers.publishPlain(attempt, observer);
         letter.receipt = attempt.receipt;
-        if (failure !== undefined) throw failure.error;
+        // An open producer has registered the schema, so its timeout is no reason to drop that.
+        if (failure !== undefined && (failure.kind !== 'transient' || failure.lacksProducer)) throw failure.error;
       });
     } catch (error) {
       // Otherwise a lookup failed, which is never the fault of the message.

@@ -1,7 +1,8 @@
 // No value of a property keeps a failing message from becoming a dead letter.
-import { defineHandler, fixedBackoff, retry, topic } from 'pulsework';
+import { TransportError, defineHandler, fixedBackoff, poison, retry, topic } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
 import { remoteStep } from 'pulsework/workflow';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { ODD_ADDRESSES, ODD_SCHEMAS, ODD_TEXTS, OTHER_PROPERTIES, STEP_ADDRESS } from './odd-properties.js';
 
@@ -37,12 +38,39 @@ it.each([
 });
 
 it.each(['name', 'step', 'idempotencyKey'])(
-  'the %s of a step address may be omitted, but must be a string',
+  'the %s of a step address may be omitted or a number, but not an object',
   (field) => {
     const read = (value: unknown): unknown =>
       remoteStep({ properties: { 'pulsework-workflow-step': JSON.stringify({ ...STEP_ADDRESS, [field]: value }) } });
 
     expect(read(undefined)).toMatchObject({ attempt: 1 });
+    expect(JSON.stringify(read(4711))).toContain(':4711');
     expect(() => read({})).toThrow(`"${field}" must be a string`);
   },
 );
+
+it.each([
+  { call: 'publish', registered: 'string' },
+  { call: 'open', registered: undefined },
+])('after a timeout of $call, a dead letter has the schema $registered', async ({ call, registered }) => {
+  const world = new World();
+  onTestFinished(() => world.end());
+  const transport = embedded({ broker: world.broker });
+  const open = transport.publisher.bind(transport);
+  const timeout = new TransportError('CALL_TIMED_OUT', 'no answer', { retriable: true });
+  const opening = vi.spyOn(transport, 'publisher').mockImplementation(async (name, options) => {
+    if (options?.schema === undefined) return open(name, options);
+    if (call === 'open') throw timeout;
+    const publisher = await open(name, options);
+    vi.spyOn(publisher, 'publish').mockRejectedValueOnce(timeout);
+    return publisher;
+  });
+  const handler = defineHandler({ name: 'a', source: topic('t'), subscription: 'a', handle: () => poison('no') });
+  await world.start({ transport, handlers: [handler] });
+
+  await world.publish('t', 1, { properties: { 'pulsework-schema': '{"type":"string","definition":""}' } });
+  await world.clock.advanceBy(5_000);
+
+  expect(await world.deadLetters('t', 'a')).toHaveLength(1);
+  expect(opening.mock.lastCall?.[1]?.schema?.type).toBe(registered);
+});
