@@ -117,7 +117,8 @@ async function outputOf(failures: readonly unknown[]): Promise<Record<string, un
     }),
   );
   const [log, audit, sdk, transport] = [[] as string[], [] as unknown[], new OtelSdk(), embedded()];
-  const board = dashboard({ port: 0 });
+  // A random token is logged, and can contain a part of a secret by chance.
+  const board = dashboard({ port: 0, token: 'the-token-of-this-dashboard' });
   const runtime = await Runtime.start({
     transport,
     handlers,
