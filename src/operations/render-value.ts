@@ -22,8 +22,15 @@ export interface RenderedStart extends RenderedValue {
 }
 
 const MAX_DEPTH = 64;
-/** Indentation can make a value 60 times as large. A value that needs more than this stays on one line. */
-const MAX_INDENTATION_BYTES = 16 * 1024 * 1024;
+
+/** The JSON of `renderCompact`. It is already redacted, and is rendered again without parsing. */
+export class CompactJson {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
 
 /** The whole value as redacted text. Bytes are shown as text if they are readable. */
 export function renderValue(value: unknown, redact: Redact | undefined): RenderedValue {
@@ -31,12 +38,12 @@ export function renderValue(value: unknown, redact: Redact | undefined): Rendere
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return withIndentation(step.value);
 }
 
-/** Like `renderValue`, but lets the handlers of a worker run while it redacts a large value. */
-export async function renderValueNonBlocking(value: unknown, redact: Redact | undefined): Promise<RenderedValue> {
-  return withIndentation(await runInTurns(render(value, redact)));
+/** Like `renderValue`, but leaves JSON unindented, and lets the handlers of a worker run while it redacts a large value. */
+export function renderCompact(value: unknown, redact: Redact | undefined): Promise<RenderedValue> {
+  return runInTurns(render(value, redact));
 }
 
-/** The start of `renderValueNonBlocking`. The whole value is redacted, because a match can end after the cut. */
+/** The start of `renderValue`. The whole value is redacted, because a match can end after the cut. */
 export async function renderStart(
   value: unknown,
   redact: Redact | undefined,
@@ -45,7 +52,9 @@ export async function renderStart(
   const { text, format, redacted } = await runInTurns(render(value, redact));
   const start = format === 'json' ? indent(Buffer.from(text.slice(0, maxLength + 1))) : text;
   const bytes =
-    format === 'json' ? shownSize(Buffer.from(text)) : Buffer.byteLength(text, format === 'base64' ? format : 'utf8');
+    format === 'json'
+      ? indentedSize(Buffer.from(text))
+      : Buffer.byteLength(text, format === 'base64' ? format : 'utf8');
   // Without the copy, the start would keep the whole text in memory.
   return {
     text: structuredClone(start.slice(0, maxLength)),
@@ -64,19 +73,13 @@ async function runInTurns<T>(steps: Resumable<T>): Promise<T> {
 }
 
 function withIndentation(compact: RenderedValue): RenderedValue {
-  if (compact.format !== 'json') return compact;
-  const json = Buffer.from(compact.text);
-  return shownSize(json) === json.length ? compact : { ...compact, text: indent(json) };
-}
-
-function shownSize(json: Buffer): number {
-  const size = indentedSize(json);
-  return size - json.length > MAX_INDENTATION_BYTES ? json.length : size;
+  return compact.format === 'json' ? { ...compact, text: indent(Buffer.from(compact.text)) } : compact;
 }
 
 /** Returns JSON without indentation. */
 function* render(value: unknown, redact: Redact | undefined): Resumable<RenderedValue> {
   if (value === undefined) return { text: 'undefined', format: 'text', redacted: false };
+  if (value instanceof CompactJson) return { text: value.text, format: 'json', redacted: false };
   if (typeof value === 'string') {
     const text = redactText(value, redact);
     return { text, format: 'text', redacted: text !== value };

@@ -26,7 +26,8 @@ const [folder = '', shape = '', rule] = process.argv.slice(2);
 const redact = rule === 'redact' ? [/Bearer \w+/] : undefined;
 const json = SHAPES[shape]!();
 const transport = embedded();
-const site = dashboard({ port: 0, readOnly: true });
+const token = 'the-token-of-this-dashboard';
+const site = dashboard({ port: 0, token, readOnly: true });
 const handler = defineHandler({ name: 'h', source: topic('t'), subscription: 's', redact, handle: () => poison('no') });
 const publisher = await transport.publisher('t', { initialSubscription: 'keep' });
 const runtime = await Runtime.start({
@@ -39,7 +40,9 @@ await publisher.publish({ payload: Buffer.from(json), properties: {} }, publishe
 
 async function open(path: string): Promise<void> {
   const before = process.cpuUsage();
-  const { status } = await callApi(site, path);
+  const { status, body } = await fetch(`${site.url!}api/${path}`, { headers: { 'x-pulsework-token': token } });
+  // This client shares the worker's heap, so it keeps no part of a download.
+  await body?.pipeTo(new WritableStream());
   const [cpuMs, peakMb] = [process.cpuUsage(before).user / 1e3, process.resourceUsage().maxRSS / 1024].map(Math.round);
   process.stdout.write(`${status} ${path}: ${cpuMs} ms of CPU, peak RSS ${peakMb} MB\n`);
 }

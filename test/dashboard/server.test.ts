@@ -14,6 +14,11 @@ import { callApi } from '../support/dashboard-api.js';
 import { TOKEN, recordedLog, startWorker } from './server-kit.js';
 
 const LONG = `${'x'.repeat(16_380)} secret-12345 end`;
+/** Needs over 16 MiB of indentation, and has a long string with escapes. */
+const NESTED = Array.from({ length: 60 }).reduce(
+  (inner) => [inner],
+  ['é\\"[,'.repeat(20_000), ...Array.from({ length: 140_000 }, () => [])],
+);
 const publicUrl = 'https://ops.example.test/pulsework';
 
 async function startServer(options: DashboardOptions = {}) {
@@ -21,6 +26,7 @@ async function startServer(options: DashboardOptions = {}) {
   const removed: string[] = [];
   const routes = [
     getRoute('item', ({ createPreview, text }) => createPreview('payload', LONG + text('id'), [/secret-\d+/])),
+    getRoute('nested', ({ createPreview }) => createPreview('payload', NESTED)),
     postRoute('remove', 'remove an item', ({ text, addLogFields }) => {
       addLogFields({ id: text('id') });
       removed.push(text('id'));
@@ -121,6 +127,17 @@ it('a value is redacted before it is truncated, and its download is redacted too
 
   expect(body).toMatchObject({ text: `${'x'.repeat(16_380)} [re`, truncated: true, redacted: true });
   expect((await callApi(server, body.download)).body).toBe(`${'x'.repeat(16_380)} [redacted] end&`);
+});
+
+it('a large download is indented, and has the size that its preview states', async () => {
+  const server = await startServer({ readOnly: true });
+  const expected = Buffer.from(JSON.stringify(NESTED, null, 2));
+
+  const { body: preview } = await callApi<ValuePreview>(server, 'nested');
+  const download = await callApi<string>(server, preview.download);
+
+  expect(preview.bytes).toBe(expected.length);
+  expect(Buffer.from(download.body).equals(expected)).toBe(true);
 });
 
 it('several workers start dashboards on loopback with default options, each with its own token', async () => {

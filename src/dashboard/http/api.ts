@@ -1,7 +1,7 @@
 // Runs the views' routes. Read-only mode, the change log and downloads are implemented here for all of them.
 import type { IncomingMessage } from 'node:http';
 import { ConfigurationError, toError } from '../../core/base/errors.js';
-import { renderValueNonBlocking, type RenderedValue } from '../../operations/render-value.js';
+import { renderCompact, type RenderedValue } from '../../operations/render-value.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { DashboardContext } from '../context.js';
 import { previewText, previewValue } from '../value-preview.js';
@@ -14,6 +14,8 @@ export interface Reply {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Buffer;
+  /** The body is compact JSON, which the server indents while it sends it. */
+  readonly needsIndentation?: boolean;
 }
 
 type ApiContext = Pick<DashboardContext, 'logger' | 'readOnly'>;
@@ -52,7 +54,7 @@ export class Api {
       signal,
       addLogFields: () => undefined,
       createPreview: async (name, value, redact, maxLength) => {
-        if (name === download) whole = await renderValueNonBlocking(value, redact);
+        if (name === download) whole = await renderCompact(value, redact);
         // The reply to a download has no previews.
         if (download !== undefined) return previewValue('', undefined, '');
         const link = `${route.path}?${new URLSearchParams({ ...params, download: name }).toString()}`;
@@ -65,6 +67,7 @@ export class Api {
       status: 200,
       headers: { 'content-type': 'application/octet-stream', 'content-disposition': 'attachment' },
       body: Buffer.from(whole.text, whole.format === 'base64' ? 'base64' : 'utf8'),
+      needsIndentation: whole.format === 'json',
     };
   }
 

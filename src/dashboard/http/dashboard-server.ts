@@ -3,8 +3,10 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { extname } from 'node:path';
+import { pipeline } from 'node:stream/promises';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
+import { indentInChunks, indentedSize } from '../../operations/json-layout.js';
 import type { Logger } from '../../ports/logger.js';
 import { LimitedLogger } from '../../reporting/limited-logger.js';
 import { systemClock } from '../../system/system-clock.js';
@@ -96,9 +98,15 @@ export class DashboardServer {
     response.once('close', () => {
       if (!response.writableEnded) disconnected.abort();
     });
-    const { status, headers, body } = await this.#reply(request, disconnected.signal).catch(errorReply);
-    response.writeHead(status, { ...SECURITY_HEADERS, ...headers, 'content-length': Buffer.byteLength(body) });
-    response.end(body);
+    const { status, headers, body, needsIndentation } = await this.#reply(request, disconnected.signal).catch(
+      errorReply,
+    );
+    const json = needsIndentation === true ? Buffer.from(body) : undefined;
+    const size = json === undefined ? Buffer.byteLength(body) : indentedSize(json);
+    response.writeHead(status, { ...SECURITY_HEADERS, ...headers, 'content-length': size });
+    if (json === undefined) response.end(body);
+    // This fails only if the client disconnects.
+    else await pipeline(indentInChunks(json), response).catch(() => undefined);
   }
 
   async #reply(request: IncomingMessage, signal: AbortSignal): Promise<Reply> {

@@ -49,12 +49,13 @@ function readRoutes(context: DashboardContext): Route[] {
       if (opened === undefined)
         throw new HttpError(404, 'the letter was not found; it may have been redriven or purged');
       const detail = await opened.detail();
+      const preview = await request.createPreview('payload', opened.redactedPayload());
       return {
         ...detail,
         payload: {
-          ...(await request.createPreview('payload', opened.redactedPayload())),
+          ...preview,
           redacted: detail.isRedacted,
-          ...(detail.isJson && { format: 'json' }),
+          ...(preview.format !== 'base64' && { format: detail.isJson ? 'json' : 'text' }),
         },
         stack: detail.stack === undefined ? undefined : await request.createPreview('stack', detail.stack),
         traceUrl: detail.traceId && context.traceUrl?.replaceAll('{traceId}', detail.traceId),

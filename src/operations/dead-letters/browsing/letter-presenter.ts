@@ -10,7 +10,7 @@ import { loadAutoCodec } from '../../installed-codec.js';
 import { createJsonEncoder } from '../../json-encoder.js';
 import { isJson, describeJsonSyntaxError } from '../../json-input.js';
 import { indentJson, toJsonWithBase64Strings } from '../../json-text.js';
-import { renderValue, renderValueNonBlocking } from '../../render-value.js';
+import { CompactJson, renderCompact, renderValue } from '../../render-value.js';
 import { moveUserFramesFirst } from '../../stack-trace.js';
 import { LetterPayloadCodec } from '../letter-payload-codec.js';
 import type { StoredLetter } from '../stored-letter.js';
@@ -37,7 +37,7 @@ export class LetterPresenter {
   readonly #decoded: DecodedPayload;
   readonly #bytes: Buffer;
   readonly #payloadText: PayloadText;
-  #redactedText = '';
+  #redactedText: string | CompactJson = '';
 
   private constructor(stored: StoredLetter, payloadCodec: LetterPayloadCodec, decoded: DecodedPayload) {
     this.#payloadCodec = payloadCodec;
@@ -79,7 +79,7 @@ export class LetterPresenter {
   }
 
   /** The whole payload, redacted. */
-  redactedPayload(): string | Uint8Array {
+  redactedPayload(): string | CompactJson | Uint8Array {
     const { format, text } = this.#payloadText;
     if (this.#redactedText !== text) return this.#redactedText;
     if (format === 'base64') return this.#bytes;
@@ -126,17 +126,18 @@ export class LetterPresenter {
     };
   }
 
-  async #redact(): Promise<string> {
+  async #redact(): Promise<string | CompactJson> {
     const { text, format, isFromDecodedValue } = this.#payloadText;
     const { redactRule } = this.stored;
     if (redactRule === undefined) return text;
     if (format === 'base64') return renderValue(this.#bytes, redactRule).redacted ? '[redacted]' : text;
-    const rendered = await renderValueNonBlocking(
+    const rendered = await renderCompact(
       isFromDecodedValue ? this.#decoded.payload : parseJsonOrKeepText(text),
       redactRule,
     );
     // Parsing drops a repeated field, so the text is checked too.
-    return rendered.redacted ? rendered.text : redactText(text, redactRule);
+    if (!rendered.redacted) return redactText(text, redactRule);
+    return rendered.format === 'json' ? new CompactJson(rendered.text) : rendered.text;
   }
 
   async #readOnlyReason(): Promise<string | undefined> {
