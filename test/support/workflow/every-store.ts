@@ -13,15 +13,15 @@ import {
   type WorkflowStore,
   type WorkflowsOptions,
 } from 'pulsework/workflow';
-import { describe, expect, inject } from 'vitest';
+import { describe, expect, inject, type ExpectStatic } from 'vitest';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { test } from '../servers/postgres/postgres-test.js';
 
 type WorkerOptions = Partial<WorkflowsOptions & Pick<RuntimeOptions, 'handlers' | 'transport'>>;
 
 /** `expect.poll` with a timeout that only guards against hangs. */
-export const eventually = <T>(read: () => T) =>
-  expect.poll(read, { timeout: 60_000, interval: isPostgresRun() ? 20 : 2 });
+export const eventually = <T>(read: () => T, expectOfTest: ExpectStatic = expect) =>
+  expectOfTest.poll(read, { timeout: 60_000, interval: isPostgresRun() ? 20 : 2 });
 
 /** Workers that share one broker and one database. */
 export class Fleet {
@@ -31,10 +31,13 @@ export class Fleet {
   /** The lines of every level. In an outage, only the first call that fails is a warning. */
   readonly allLogs: string[] = [];
   readonly newStore: () => WorkflowStore;
+  readonly expect: ExpectStatic;
   readonly #runtimes: Runtime[] = [];
 
-  constructor(newStore: () => WorkflowStore) {
+  /** @param expectOfTest required in a concurrent test, where the global `expect.poll` fails once another test has ended */
+  constructor(newStore: () => WorkflowStore, expectOfTest: ExpectStatic = expect) {
     this.newStore = newStore;
+    this.expect = expectOfTest;
   }
 
   async worker(definitions: WorkflowsOptions['definitions'], options: WorkerOptions = {}) {
@@ -49,7 +52,8 @@ export class Fleet {
 
   /** Resolves once the workflow waits for the step, sleep or signal `name`. */
   async waitsFor(handle: Pick<WorkflowHandle, 'describe'>, name: string): Promise<void> {
-    await eventually(async () => (await handle.describe())?.waits.map((wait) => wait.name)).toContain(name);
+    const names = async () => (await handle.describe())?.waits.map((wait) => wait.name);
+    await eventually(names, this.expect).toContain(name);
   }
 
   async run(body: (fleet: Fleet) => Promise<void>): Promise<void> {

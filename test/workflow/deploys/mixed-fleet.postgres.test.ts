@@ -6,7 +6,7 @@ import { embedded } from 'pulsework/embedded';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { WorkflowClient, defineWorkflow, type FullFlow, type WorkflowStore } from 'pulsework/workflow';
-import { beforeAll, beforeEach, describe, expect } from 'vitest';
+import { beforeAll, beforeEach, describe } from 'vitest';
 import { z } from 'zod';
 import { STABLE_RELEASES } from '../../compat/stored-data.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
@@ -35,6 +35,7 @@ const account = {
 } as const;
 
 async function upgradeSideBySide(fleet: Fleet, oldStore: () => WorkflowStore): Promise<void> {
+  const { expect } = fleet;
   const service = released.defineHandler({
     name: 'jobs',
     source: released.topic<string>('jobs'),
@@ -66,7 +67,7 @@ async function upgradeSideBySide(fleet: Fleet, oldStore: () => WorkflowStore): P
     await published.signal('paid', 'published');
     const stopped = await client.start('account', { id: 'stopped', input: null });
     await stopped.terminate();
-    await eventually(() => old.describe('account', 'stopped')).toMatchObject({ status: 'terminated' });
+    await eventually(() => old.describe('account', 'stopped'), expect).toMatchObject({ status: 'terminated' });
     await fleet.waitsFor(old.handle('account', 'published'), 'close');
     outage.isDown = false;
     await pay(client, 'old');
@@ -102,18 +103,19 @@ describe.each(STABLE_RELEASES)('beside a worker of release %s, every event takes
   }, 180_000);
   beforeEach(({ skip }) => skip(!hasCommit(release), `this clone does not contain commit ${release}`));
 
-  test('on SQLite', ({ onTestFinished }) => {
+  // Beside release 1.0.0, each test can be idle for most of a minute, so they wait together.
+  test.concurrent('on SQLite', ({ expect, onTestFinished }) => {
     const dir = mkdtempSync(join(tmpdir(), 'pulsework-mixed-'));
     onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
     const options = { path: join(dir, 'workflows.db') };
-    return new Fleet(() => sqliteWorkflowStore(options)).run((fleet) =>
+    return new Fleet(() => sqliteWorkflowStore(options), expect).run((fleet) =>
       upgradeSideBySide(fleet, () => released.sqliteWorkflowStore(options)),
     );
   });
 
-  test('on PostgreSQL', ({ postgres }) => {
+  test.concurrent('on PostgreSQL', ({ expect, postgres }) => {
     const options = { pool: postgres.pool, schema: postgres.schema };
-    return new Fleet(() => postgresWorkflowStore(options)).run((fleet) =>
+    return new Fleet(() => postgresWorkflowStore(options), expect).run((fleet) =>
       upgradeSideBySide(fleet, () => released.postgresWorkflowStore(options)),
     );
   });

@@ -6,7 +6,7 @@ import { embedded } from 'pulsework/embedded';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import type { Flow, WorkflowStore } from 'pulsework/workflow';
-import { beforeAll, beforeEach, describe, expect } from 'vitest';
+import { beforeAll, beforeEach, describe } from 'vitest';
 import { z } from 'zod';
 import { ADDITIVE_MIGRATIONS, MIGRATIONS, migrate } from '../../../src/stores/postgres/database/postgres-migrations.js';
 import { RELEASE } from '../../compat/stored-data.js';
@@ -21,6 +21,7 @@ const OPTIONS = { scanIntervalMs: 200 };
 let released: Package;
 
 async function upgradeAndRollBack(fleet: Fleet, oldStore: () => WorkflowStore): Promise<void> {
+  const { expect } = fleet;
   const steps: string[] = [];
   const run = (release: string) => async (flow: Flow) => {
     const first = await flow.step('first', () => (release === 'new' && flow.id === 'dated' ? new Date(5) : 5));
@@ -54,7 +55,7 @@ async function upgradeAndRollBack(fleet: Fleet, oldStore: () => WorkflowStore): 
     // After a rollback, the old release opens the migrated database, finishes its own journals and runs no newer one.
     for (const id of ['rolled-back', 'dated']) await old.signal('job', id, 'go');
     expect(await old.handle('job', 'rolled-back').result()).toBe(5);
-    await eventually(() => old.describe('job', 'dated')).toMatchObject({ status: 'blocked' });
+    await eventually(() => old.describe('job', 'dated'), expect).toMatchObject({ status: 'blocked' });
 
     // In a mixed fleet, either release may receive a signal or a timeout marker.
     const { workflows } = await fleet.worker([job], OPTIONS);
@@ -72,24 +73,26 @@ describe('across a Pulsework upgrade, a rollback, and old and new workers side b
   }, 180_000);
   beforeEach(({ skip }) => skip(!hasRelease, `this clone does not contain commit ${RELEASE}`));
 
-  test('workflows keep running on SQLite', ({ onTestFinished }) => {
+  // Beside the old worker, each test can be idle for two minutes, so they wait together.
+  test.concurrent('workflows keep running on SQLite', ({ expect, onTestFinished }) => {
     const dir = mkdtempSync(join(tmpdir(), 'pulsework-upgrade-'));
     onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
     const options = { path: join(dir, 'workflows.db') };
-    return new Fleet(() => sqliteWorkflowStore(options)).run((fleet) =>
+    return new Fleet(() => sqliteWorkflowStore(options), expect).run((fleet) =>
       upgradeAndRollBack(fleet, () => released.sqliteWorkflowStore(options)),
     );
   });
 
-  test('workflows keep running on PostgreSQL', ({ postgres }) => {
+  test.concurrent('workflows keep running on PostgreSQL', ({ expect, postgres }) => {
     const options = { pool: postgres.pool, schema: postgres.schema };
-    return new Fleet(() => postgresWorkflowStore(options)).run((fleet) =>
+    return new Fleet(() => postgresWorkflowStore(options), expect).run((fleet) =>
       upgradeAndRollBack(fleet, () => released.postgresWorkflowStore(options)),
     );
   });
 });
 
 test('a table added by a later release is created once, and this release can still migrate the same schema', async ({
+  expect,
   postgres,
 }) => {
   const { schema } = postgres;
@@ -101,7 +104,7 @@ test('a table added by a later release is created once, and this release can sti
   expect((await pool.query(`SELECT x FROM ${schema}.later`)).rows).toEqual([{ x: 1 }]);
 });
 
-test('a migration without DDL privileges skips a new index but fails on a new table', async ({ postgres }) => {
+test('a migration without DDL privileges skips a new index but fails on a new table', async ({ expect, postgres }) => {
   const { pool, schema } = postgres;
   await migrate(postgres.newPool({ max: 1 }), schema, 'test', MIGRATIONS, []);
   const { role, url } = await postgres.newRole();
