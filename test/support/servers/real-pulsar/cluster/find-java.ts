@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { cacheFolder } from '../artifacts.js';
 import { runTool } from '../processes.js';
 
-/** Where Linux distributions, macOS and `.ci/run` install Java. */
+/** Where Linux distributions, macOS and `.ci/install-tools` install Java. */
 const INSTALL_FOLDERS = ['/usr/lib/jvm', '/Library/Java/JavaVirtualMachines', join(cacheFolder(), 'java', 'lib')];
 
 /** Returns the first executable of at least this major version, from PATH, JAVA_HOME or the usual install folders. */
