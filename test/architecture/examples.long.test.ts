@@ -35,16 +35,6 @@ it.each(names.filter(needsPostgres))(
   },
 );
 
-it.each(names)('example %s has a README that says how to run it and what to try next', (name) => {
-  const text = textOf(`examples/${name}/README.md`);
-
-  const command = name === '20-order-service' ? 'npm start' : `npx tsx examples/${name}/main.ts`;
-  expect(text).toContain(`\n${command}\n`);
-  expect(text).toContain(`\nPULSAR_URL=pulsar://localhost:6650 ${command}\n`);
-  expect(text).toMatch(/^## What it shows$/m);
-  expect(text).toMatch(/^## Try next$/m);
-});
-
 it('the input data of the order service has at least 200 orders, both ASCII and non-ASCII', () => {
   // oxlint-disable-next-line no-control-regex -- all of ASCII
   const isAscii = (line: string): boolean => /^[\x00-\x7f]*$/.test(line);

@@ -6,40 +6,7 @@ import { join } from 'node:path';
 import { expect, it, type TestContext } from 'vitest';
 import { ALERT_RULES } from '../../src/cli/templates/alert-rules.js';
 import { prometheusMissing } from '../support/servers/prometheus.js';
-
-/** One sample per minute, in promtool's notation. */
-type Series = readonly [metric: string, values: string, labels?: string];
-
-const DURATION_ALERTS = [
-  ['MessagesWaiting', 'pulsework_wait_oldest_age', '0+60x60'],
-  ['MessageFailing', 'pulsework_failure_oldest_age', '4000x60'],
-  ['HandlerHanging', 'pulsework_run_oldest_age', '400x60'],
-  ['OutboxBehind', 'pulsework_outbox_oldest_age', '90x60'],
-] as const;
-
-const OUTAGES: readonly (readonly [outage: string, alert: string, series: Series])[] = [
-  ['all workers are down', 'WorkersDown', ['pulsework_stalls', '0x29 stale']],
-  ['all workers stop pushing over OTLP', 'WorkersDown', ['pulsework_stalls', '0x29']],
-  ...['pulsework_workflows_wait_oldest_age', 'pulsework_workflows_wait_oldest_age_seconds'].map(
-    (name) => [`${name} is high`, 'WorkflowsWaiting', [name, '0+60x60', 'pulsework_wait_reason="worker"']] as const,
-  ),
-  ['a worker is stalled', 'WorkerStalled', ['pulsework_stalls', '0x29 1x30']],
-  ['a subscription is degraded', 'SubscriptionDegraded', ['pulsework_subscription_degraded', '1x60']],
-  ['a subscription is paused', 'SubscriptionPaused', ['pulsework_subscription_paused', '1x60']],
-  ['the first letter is dead-lettered', 'DeadLetters', ['pulsework_dead_letters_total', '_x55 1x5']],
-  ['another letter is dead-lettered', 'DeadLetters', ['pulsework_dead_letters_total', '1x55 2x5']],
-  ['no worker relays the outbox', 'OutboxWithoutRelay', ['pulsework_outbox_leading', '0x60']],
-  ['an outbox message is rejected', 'OutboxRejected', ['pulsework_outbox_refused', '1x60']],
-  ['a workflow is stuck', 'WorkflowStuck', ['pulsework_workflows_open', '1x60', 'pulsework_workflow_status="stuck"']],
-  [
-    'workflows fail',
-    'WorkflowFailed',
-    ['pulsework_workflows_ended_total', '0+1x60', 'pulsework_workflow_status="failed"'],
-  ],
-  ...DURATION_ALERTS.flatMap(([alert, metric, values]) =>
-    [metric, `${metric}_seconds`].map((name) => [`${name} is high`, alert, [name, values]] as const),
-  ),
-];
+import { OUTAGES, type Series } from './alert-outages.js';
 
 const HEALTHY: readonly Series[] = [
   ['pulsework_stalls', '0x60'],
@@ -76,10 +43,6 @@ function runPromtool({ skip, onTestFinished }: TestContext, tests: readonly obje
   const { stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'test.json'], { cwd, encoding: 'utf8' });
   return stdout + stderr;
 }
-
-it('every alert rule is covered by a simulated outage', () => {
-  expect(new Set(OUTAGES.map(([, alert]) => alert))).toEqual(new Set(ALERT_RULES.match(/(?<=alert: Pulsework)\w+/g)));
-});
 
 it.for(OUTAGES)('if %s, only %s fires, although another service is healthy', ([, alert, series], context) => {
   const tests = [
