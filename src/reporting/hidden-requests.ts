@@ -9,7 +9,7 @@ const MAX_SEARCHED_OBJECTS = 10_000;
 /** Node's `ClientRequest` keeps its headers in `_header`. */
 const HEADERS_FIELD = /headers$|^_header$/i;
 /** Any other list, such as `missingHeaders`, is about the columns of a file. */
-const HEADER_LIST_FIELD = /^_?(?:raw|req|http|header)/i;
+const HEADER_LIST_FIELD = /^_?(?:raw|req|http|header|auth)/i;
 /** The text fields of a request that hold its body or credentials. */
 const REQUEST_FIELDS: readonly PropertyKey[] = ['body', 'data', 'auth'];
 /** Loggers print these fields of an error even if they are not enumerable. */

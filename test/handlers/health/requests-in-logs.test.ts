@@ -55,6 +55,8 @@ it.each(
     'headers as text under another name': errorWith({ sentHeaders: `Authorization: ${SECRET}` }),
     'headers as a list': errorWith({ rawHeaders: ['Authorization', SECRET] }),
     'headers under another name': errorWith({ authHeaders: request.headers }),
+    'a token in authHeaders': errorWith({ authHeaders: `Bearer ${SECRET}` }),
+    'pairs in authHeaders': errorWith({ authHeaders: [['Authorization', SECRET]] }),
     'a Request of fetch': new Request('http://127.0.0.1/', request),
   }),
 )('the log omits a request that a handler throws in %s', async (_, thrown) => {
