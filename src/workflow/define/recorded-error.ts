@@ -2,10 +2,11 @@
 import { isError } from '../../core/base/errors.js';
 import { tryRead } from '../../core/base/try-read.js';
 import { truncateErrorText } from '../../core/outcome/failure-report.js';
-import { redactBytes, redactText, type Redact } from '../../core/outcome/redaction.js';
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import { toRedactedJournalError, type JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { toStoredValue, fromStoredValue, mapStoredBytes } from './plain-value.js';
+import { redactRecordedBytes } from './redact-recorded-bytes.js';
 import { WorkflowError, describeKey } from './workflow-errors.js';
 
 const MAX_CUSTOM_FIELDS_BYTES = 8 * 1024;
@@ -66,7 +67,7 @@ function storableCustomFieldsOf(error: Error, redact: Redact | undefined): (read
   const shown = (_name: string, part: unknown): unknown =>
     typeof part === 'string'
       ? truncateErrorText(redactText(part, redact))
-      : mapStoredBytes(part, (bytes) => redactBytes(bytes, redact));
+      : mapStoredBytes(part, (bytes) => redactRecordedBytes(bytes, redact));
   let bytesLeft = MAX_CUSTOM_FIELDS_BYTES;
   return (tryRead(() => Object.keys(error)) ?? []).flatMap((name) => {
     if (STANDARD_FIELDS.includes(name)) return [];

@@ -1,4 +1,5 @@
 // Secrets stay out of recorded bytes, the readiness probe, and errors about file settings.
+import { createHash } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineHandler, fixedBackoff, retry, topic } from 'pulsework';
@@ -30,6 +31,13 @@ it.each([
     bytes: Buffer.concat([latin1('\xff'), utf8('to=山田')]),
     shown: utf8('\xff[redacted]'),
   },
+  {
+    name: 'Latin-1 with a broad pattern',
+    pattern: /\S+@\S+/,
+    bytes: latin1('Jürgen j@example.com'),
+    shown: latin1('Jürgen [redacted]'),
+  },
+  { name: 'short text with a broad pattern', pattern: /\S+@\S+/, bytes: utf8('a@b\n'), shown: utf8('[redacted]\n') },
   { name: 'data without a match', pattern: /pin/, bytes: latin1('\xff\0\xc3\xa9'), shown: latin1('\xff\0\xc3\xa9') },
 ])('redact applies to the bytes of $name in a recorded error and in a preview', ({ pattern, bytes, shown }) => {
   const formsOf = (data: Buffer): unknown[] => [
@@ -41,6 +49,19 @@ it.each([
 
   expect(Reflect.get(fromJournalError(toJournalError(error, [pattern])), 'output')).toStrictEqual(formsOf(shown));
   expect(JSON.parse(renderValue([bytes], [pattern]).text)).toEqual([{ base64: shown.toString('base64') }]);
+});
+
+it.each([
+  { redact: [/\S+@\S+/, /pin=\d+/] },
+  { redact: [/[\w.]+@[\w.]+/] },
+  { redact: (text: string) => text.replace(/\S+@\S+/g, '#') },
+])('a broad rule leaves the binary ids of a recorded error intact (%#)', ({ redact }) => {
+  const ids = Array.from({ length: 1_000 }, (_, n) => createHash('sha1').update(`${n}`).digest());
+
+  for (const id of [...ids, latin1('\0\0@1')]) {
+    const error = Object.assign(new Error('failed'), { id });
+    expect(Reflect.get(fromJournalError(toJournalError(error, redact)), 'id')).toEqual(id);
+  }
 });
 
 it.each(['жанна@example.com', utf8('жанна@example.com')])('/readyz redacts a full key (%#)', async (key) => {
