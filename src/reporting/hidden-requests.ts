@@ -8,8 +8,9 @@ import type { LogFields } from '../ports/logger.js';
 const MAX_SEARCHED_OBJECTS = 10_000;
 /** Node's `ClientRequest` keeps its headers in `_header`. */
 const HEADERS_FIELD = /headers$|^_header$/i;
-/** Any other list, such as `missingHeaders`, is about the columns of a file. */
-const HEADER_LIST_FIELD = /^_?(?:raw|req|http|header|auth)/i;
+/** Any other list, such as `missingHeaders`, is about the columns of a file, unless it has a credential. */
+const HEADER_LIST_FIELD = /^_?(?:raw|req|http|header|auth|sent)/i;
+const CREDENTIAL = /^bearer \S|^basic [\w+/=]{12}|(?:authorization|cookie|key|token|secret): ?\S/i;
 /** The text fields of a request that hold its body or credentials. */
 const REQUEST_FIELDS: readonly PropertyKey[] = ['body', 'data', 'auth'];
 /** Loggers print these fields of an error even if they are not enumerable. */
@@ -82,7 +83,13 @@ function hasHeaders(value: object): boolean {
 function mayHoldHeaders(name: string, field: unknown): boolean {
   if (typeof field === 'boolean' || typeof field === 'number') return false;
   if (HEADER_LIST_FIELD.test(name)) return true;
-  return isObject(field) ? !Array.isArray(field) && !isSet(field) : typeof field === 'string' && /[:=]/.test(field);
+  if (!isObject(field)) return isCredential(field) || (typeof field === 'string' && /[:=]/.test(field));
+  if (!Array.isArray(field) && !isSet(field)) return true;
+  return partsOf(field).some((item) => (isObject(item) ? partsOf(item) : [item]).some(isCredential));
+}
+
+function isCredential(value: unknown): boolean {
+  return typeof value === 'string' && CREDENTIAL.test(value);
 }
 
 /** @param isHolder whether to hide the object fields. Any of them can be the request's body. */

@@ -57,6 +57,10 @@ it.each(
     'headers under another name': errorWith({ authHeaders: request.headers }),
     'a token in authHeaders': errorWith({ authHeaders: `Bearer ${SECRET}` }),
     'pairs in authHeaders': errorWith({ authHeaders: [['Authorization', SECRET]] }),
+    'a token in sentHeaders': errorWith({ sentHeaders: SECRET }),
+    'a bearer token under another name': errorWith({ proxyHeaders: `Bearer ${SECRET}` }),
+    'a set of header lines': errorWith({ proxyHeaders: new Set([`Cookie: id=${SECRET}`]) }),
+    'pairs under another name': errorWith({ proxyHeaders: [['Authorization', `Basic ${SECRET}dXNlcjo=`]] }),
     'a Request of fetch': new Request('http://127.0.0.1/', request),
   }),
 )('the log omits a request that a handler throws in %s', async (_, thrown) => {
@@ -123,6 +127,7 @@ it.each([
   { options: { skipHeaders: true } },
   { missingHeaders: 'sku, qty' },
   { missingHeaders: new Set(['sku']) },
+  { missingHeaders: ['authorization', 'dc:title', 'Basic Salary'] },
   { expectedHeaders: 3 },
   { options: { mapHeaders: String, customHeaders: null } },
 ])('an error about the columns of a file reaches the logger unchanged: %j', (details) => {
