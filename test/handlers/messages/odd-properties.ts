@@ -20,6 +20,9 @@ export const ODD_SCHEMAS: readonly string[] = [
     (properties) => `{"type":"string","definition":"","properties":${properties}}`,
   ),
   JSON.stringify({ type: 'json', definition: '{"type":"enum","name":"E","symbols":["a b"],"default":"c"}' }),
+  ...['{}', '1'].map((fields) =>
+    JSON.stringify({ type: 'json', definition: `{"type":"object","properties":${fields}}` }),
+  ),
   JSON.stringify({ type: 'key-value', definition: 'AAAAAAAAAAA=', properties: { 'key.schema.type': 'XML' } }),
   `{"type":"xml","definition":"","more":${DEEP_JSON}}`,
 ];
