@@ -21,6 +21,13 @@ const MAX_PROGRESS_JSON_LENGTH = 64 * 1024;
 /** Node creates a signal on first use, which costs more than an empty step. */
 const withSignal = sharedGetter('signal');
 
+export interface StepHost {
+  /** Called once, never inside `start`. */
+  readonly onEnd: (end: AttemptEnd) => void;
+  readonly onStopIgnored: (reason: StopReason) => void;
+  readonly onTimeout: () => void;
+}
+
 export class StepRun {
   readonly command: StepCommand;
   untimedWaits: UntimedWaits | undefined;
@@ -34,20 +41,11 @@ export class StepRun {
   #stopReason: StopReason | undefined;
   #hasReadSignal = false;
   #heartbeatsAfterStop = 0;
-  readonly #onStopIgnored: (reason: StopReason) => void;
-  readonly #onTimeout: () => void;
+  readonly #host: StepHost;
   #onAttemptEnd: ((end: AttemptEnd) => void) | undefined;
 
-  /** @param onEnd called once, never inside `start` */
-  constructor(
-    command: StepCommand,
-    clock: Clock,
-    onEnd: (end: AttemptEnd) => void,
-    onStopIgnored: (reason: StopReason) => void,
-    onTimeout: () => void,
-  ) {
-    this.#onTimeout = onTimeout;
-    this.#onStopIgnored = onStopIgnored;
+  constructor(command: StepCommand, clock: Clock, host: StepHost) {
+    this.#host = host;
     this.command = command;
     this.#clock = clock;
     this.#onAttemptEnd = (end) => {
@@ -55,7 +53,7 @@ export class StepRun {
       this.#timeoutTimer?.cancel();
       this.#heartbeatTimeoutTimer?.cancel();
       this.#heartbeatWriteTimer?.cancel();
-      onEnd(end);
+      host.onEnd(end);
     };
   }
 
@@ -129,7 +127,7 @@ export class StepRun {
 
   #recordHeartbeat(given: unknown, heartbeats: StepHeartbeats, onHeartbeat: () => void): void {
     // The first heartbeat may report the work that was in flight when the signal aborted.
-    if (this.#stopReason !== undefined && ++this.#heartbeatsAfterStop === 2) this.#onStopIgnored(this.#stopReason);
+    if (this.#stopReason !== undefined && ++this.#heartbeatsAfterStop === 2) this.#host.onStopIgnored(this.#stopReason);
     // An abandoned attempt must not overwrite the progress of its successor.
     if (this.#onAttemptEnd === undefined) return;
     const { command } = this;
@@ -168,7 +166,7 @@ export class StepRun {
     const end: AttemptEnd = { kind: 'timed-out', error: this.#timeoutError };
     // Abandon the attempt if it is still running after a second timeout.
     this.#timeoutTimer = this.#clock.setTimer(timeoutMs, () => this.#onAttemptEnd?.(end));
-    this.#onTimeout();
+    this.#host.onTimeout();
   }
 }
 

@@ -20,7 +20,7 @@ import type { StepCommand } from '../../replay/commands/step.js';
 import { toStoredResult, type AttemptEnd } from '../../replay/step-end.js';
 import { effectKeyOf } from '../../rerun/earlier-effects.js';
 import type { StepEffectStores, StoredResult } from '../../steps/step-effect-stores.js';
-import { StepRun } from './step-run.js';
+import { StepRun, type StepHost } from './step-run.js';
 
 /** A store may answer `busy` without having waited. */
 const MAX_BUSY_RETRY_MS = seconds(1);
@@ -34,7 +34,7 @@ const IN_DOUBT: AttemptEnd = { kind: 'in-doubt' };
 type Transaction = EffectTransaction<object>;
 type StartArguments = Parameters<StepRun['start']>;
 
-export interface TransactionalStepHost {
+export interface TransactionalStepHost extends StepHost {
   readonly deps: { readonly clock: Clock; readonly logger: Logger; readonly effectStores: StepEffectStores };
   readonly record: WorkflowRecord;
   /** See `Lease`. */
@@ -43,10 +43,6 @@ export interface TransactionalStepHost {
   writeAgain(chunks: readonly StoredChunk[]): void;
   /** False once this worker may be unable to record a result, for example because its lease has expired. */
   mayCommit(): boolean;
-  /** Called once, never inside `start`. */
-  onEnd(end: AttemptEnd): void;
-  onStopIgnored(reason: StopReason): void;
-  readonly onTimeout: () => void;
 }
 
 export class TransactionalStepRun {
@@ -237,14 +233,7 @@ export class TransactionalStepRun {
       return result;
     };
     const end = await new Promise<AttemptEnd>((resolve) => {
-      const onStopIgnored = (reason: StopReason): void => this.#host.onStopIgnored(reason);
-      this.#functionRun = new StepRun(
-        this.#command,
-        this.#host.deps.clock,
-        resolve,
-        onStopIgnored,
-        this.#host.onTimeout,
-      );
+      this.#functionRun = new StepRun(this.#command, this.#host.deps.clock, { ...this.#host, onEnd: resolve });
       this.#functionRun.start(runWithTransaction, ...rest);
     });
     if (end.kind === 'returned') while (this.#needsRenewal) await this.#awaitRenewal();

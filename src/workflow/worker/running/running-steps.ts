@@ -143,7 +143,7 @@ export class RunningSteps {
     };
     const onStopIgnored = (reason: StopReason): void => this.#leased.log.logStopIgnored(command, reason);
     const onTimeout = (): void => this.#onTimeout(command);
-    if (store === undefined) return new StepRun(command, this.#deps.clock, onEnd, onStopIgnored, onTimeout);
+    if (store === undefined) return new StepRun(command, this.#deps.clock, { onEnd, onStopIgnored, onTimeout });
     const { lease } = this.#leased;
     const mayCommit = (): boolean => lease.isHeld && !execution.hasMisusedFlow;
     const writeAgain = (chunks: readonly StoredChunk[]): void => this.#streams.writeAgain(command, chunks);
