@@ -49,7 +49,7 @@ export async function renderStart(
   redact: Redact | undefined,
   maxLength: number,
 ): Promise<RenderedStart> {
-  const { text, format, redacted } = await runInTurns(render(value, redact));
+  const { text, format, redacted } = await renderCompact(value, redact);
   const start = format === 'json' ? indent(Buffer.from(text.slice(0, maxLength + 1))) : text;
   const bytes =
     format === 'json'

@@ -14,7 +14,7 @@ export interface Reply {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Buffer;
-  /** The body is compact JSON, which the server indents while it sends it. */
+  /** The body is a buffer of compact JSON, which the server indents while it sends it. */
   readonly needsIndentation?: boolean;
 }
 

@@ -101,7 +101,7 @@ export class DashboardServer {
     const { status, headers, body, needsIndentation } = await this.#reply(request, disconnected.signal).catch(
       errorReply,
     );
-    const json = needsIndentation === true ? Buffer.from(body) : undefined;
+    const json = needsIndentation === true && typeof body !== 'string' ? body : undefined;
     const size = json === undefined ? Buffer.byteLength(body) : indentedSize(json);
     response.writeHead(status, { ...SECURITY_HEADERS, ...headers, 'content-length': size });
     if (json === undefined) response.end(body);
