@@ -2,14 +2,15 @@
 import { isError } from '../../core/base/errors.js';
 import { tryRead } from '../../core/base/try-read.js';
 import { truncateErrorText } from '../../core/outcome/failure-report.js';
-import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import { redactBytes, redactText, type Redact } from '../../core/outcome/redaction.js';
 import { toRedactedJournalError, type JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { toStoredValue, fromStoredValue, mapStoredBytes } from './plain-value.js';
-import { redactRecordedBytes } from './redact-recorded-bytes.js';
 import { WorkflowError, describeKey } from './workflow-errors.js';
 
 const MAX_CUSTOM_FIELDS_BYTES = 8 * 1024;
+/** The sizes of ObjectIds, UUIDs and common digests. */
+const BINARY_ID_BYTES: readonly number[] = [12, 16, 20, 32];
 const MAX_CAUSE_DEPTH = 3;
 const STANDARD_FIELDS: readonly string[] = ['name', 'message', 'stack'];
 
@@ -67,7 +68,7 @@ function storableCustomFieldsOf(error: Error, redact: Redact | undefined): (read
   const shown = (_name: string, part: unknown): unknown =>
     typeof part === 'string'
       ? truncateErrorText(redactText(part, redact))
-      : mapStoredBytes(part, (bytes) => redactRecordedBytes(bytes, redact));
+      : mapStoredBytes(part, (bytes) => (isBinaryId(bytes) ? bytes : redactBytes(bytes, redact)));
   let bytesLeft = MAX_CUSTOM_FIELDS_BYTES;
   return (tryRead(() => Object.keys(error)) ?? []).flatMap((name) => {
     if (STANDARD_FIELDS.includes(name)) return [];
@@ -81,4 +82,11 @@ function storableCustomFieldsOf(error: Error, redact: Redact | undefined): (read
     bytesLeft -= bytes;
     return [[name, JSON.parse(json)] as const];
   });
+}
+
+/** Workflow code reads such an id, and a broad pattern would match some of them by chance. */
+function isBinaryId(bytes: Buffer): boolean {
+  if (!BINARY_ID_BYTES.includes(bytes.length)) return false;
+  const text = bytes.toString();
+  return text.includes('\ufffd') && !/[\p{L}\w.@=:+ -]{8}/u.test(text);
 }

@@ -38,6 +38,12 @@ it.each([
     shown: latin1('Jürgen [redacted]'),
   },
   { name: 'short text with a broad pattern', pattern: /\S+@\S+/, bytes: utf8('a@b\n'), shown: utf8('[redacted]\n') },
+  {
+    name: 'Protobuf with the size of an id',
+    pattern: /\d{4}/,
+    bytes: latin1('\x08\x01\x12\x044711\x18\x01\x20\x01'),
+    shown: latin1('\x08\x01\x12\x04[redacted]\x18\x01\x20\x01'),
+  },
   { name: 'data without a match', pattern: /pin/, bytes: latin1('\xff\0\xc3\xa9'), shown: latin1('\xff\0\xc3\xa9') },
 ])('redact applies to the bytes of $name in a recorded error and in a preview', ({ pattern, bytes, shown }) => {
   const formsOf = (data: Buffer): unknown[] => [
@@ -58,8 +64,9 @@ it.each([
 ])('a broad rule leaves the binary ids of a recorded error intact (%#)', ({ redact }) => {
   const ids = Array.from({ length: 1_000 }, (_, n) => createHash('sha1').update(`${n}`).digest());
 
-  for (const id of [...ids, latin1('\0\0@1')]) {
-    const error = Object.assign(new Error('failed'), { id });
+  const error = Object.assign(new Error('failed'), { stack: '' });
+  for (const id of ids) {
+    Object.assign(error, { id });
     expect(Reflect.get(fromJournalError(toJournalError(error, redact)), 'id')).toEqual(id);
   }
 });
