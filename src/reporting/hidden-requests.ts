@@ -10,7 +10,7 @@ const MAX_SEARCHED_OBJECTS = 10_000;
 const HEADERS_FIELD = /headers$|^_header$/i;
 /** Any other list, such as `missingHeaders`, is about the columns of a file, unless it has a credential. */
 const HEADER_LIST_FIELD = /^_?(?:raw|req|http|header|auth|sent)/i;
-const CREDENTIAL = /^bearer \S|^basic [\w+/=]{12}|(?:authorization|cookie|key|token|secret): ?\S/i;
+const CREDENTIAL = /^bearer \S{7}|^[\w-]*(?:authorization|cookie|key|token|secret): ?\S/i;
 /** The text fields of a request that hold its body or credentials. */
 const REQUEST_FIELDS: readonly PropertyKey[] = ['body', 'data', 'auth'];
 /** Loggers print these fields of an error even if they are not enumerable. */
@@ -85,7 +85,9 @@ function mayHoldHeaders(name: string, field: unknown): boolean {
   if (HEADER_LIST_FIELD.test(name)) return true;
   if (!isObject(field)) return isCredential(field) || (typeof field === 'string' && /[:=]/.test(field));
   if (!Array.isArray(field) && !isSet(field)) return true;
-  return partsOf(field).some((item) => (isObject(item) ? partsOf(item) : [item]).some(isCredential));
+  return partsOf(field).some((item) =>
+    isCredential(Array.isArray(item) ? item.filter((part) => typeof part === 'string').join(': ') : item),
+  );
 }
 
 function isCredential(value: unknown): boolean {

@@ -58,8 +58,7 @@ function mayRejectSchemaOf({ schema, properties }: EncodedMessage, error: unknow
 /** A broker does not answer a malformed definition, and Pulsar 4.0 closes the connection for the type `external`. */
 function isSafeToRegister(schema: SchemaInfo): boolean {
   try {
-    // Old Java clients describe JSON with JSON Schema, which brokers still accept.
-    if (schema.type === 'json' && (JSON.parse(schema.definition) as { type?: unknown }).type === 'object') return true;
+    if (schema.type === 'json' && isJsonSchema(schema.definition)) return true;
     if (['avro', 'json', 'protobuf'].includes(schema.type)) parseAvro(JSON.parse(schema.definition));
     if (schema.type !== 'key-value') return schema.type !== 'external';
     const { key, value } = splitKeyValueSchema(schema);
@@ -67,6 +66,12 @@ function isSafeToRegister(schema: SchemaInfo): boolean {
   } catch {
     return false;
   }
+}
+
+/** Old Java clients describe JSON with JSON Schema, which brokers still accept. */
+function isJsonSchema(definition: string): boolean {
+  const { type, properties = {}, items } = JSON.parse(definition) as Readonly<Record<string, unknown>>;
+  return (type === 'object' && typeof properties === 'object') || (type === 'array' && typeof items === 'object');
 }
 
 /**

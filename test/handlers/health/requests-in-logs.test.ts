@@ -61,6 +61,7 @@ it.each(
     'a bearer token under another name': errorWith({ proxyHeaders: `Bearer ${SECRET}` }),
     'a set of header lines': errorWith({ proxyHeaders: new Set([`Cookie: id=${SECRET}`]) }),
     'pairs under another name': errorWith({ proxyHeaders: [['Authorization', `Basic ${SECRET}dXNlcjo=`]] }),
+    'an API key in a pair': errorWith({ proxyHeaders: [['x-api-key', SECRET]] }),
     'a Request of fetch': new Request('http://127.0.0.1/', request),
   }),
 )('the log omits a request that a handler throws in %s', async (_, thrown) => {
@@ -127,7 +128,7 @@ it.each([
   { options: { skipHeaders: true } },
   { missingHeaders: 'sku, qty' },
   { missingHeaders: new Set(['sku']) },
-  { missingHeaders: ['authorization', 'dc:title', 'Basic Salary'] },
+  { missingHeaders: ['authorization', 'dc:title', 'Basic Compensation', 'Bearer Name', 'Primary key: id'] },
   { expectedHeaders: 3 },
   { options: { mapHeaders: String, customHeaders: null } },
 ])('an error about the columns of a file reaches the logger unchanged: %j', (details) => {
