@@ -12,6 +12,7 @@ const LONGEST = [
   'test/transports/broker-failures.pulsar.test.ts',
   'test/transports/tuned-broker.pulsar.test.ts',
   'test/cli/tutorial.pulsar.test.ts',
+  'test/cli/official-client.pulsar.test.ts',
   'test/conformance/pulsar.pulsar.test.ts',
   'test/conformance/wire.pulsar.test.ts',
   'test/examples/examples.pulsar.test.ts',
