@@ -58,7 +58,6 @@ function mayRejectSchemaOf({ schema, properties }: EncodedMessage, error: unknow
 /** A broker does not answer a malformed definition, and Pulsar 4.0 closes the connection for the type `external`. */
 function isSafeToRegister(schema: SchemaInfo): boolean {
   try {
-    if (schema.type === 'json' && isJsonSchema(schema.definition)) return true;
     if (['avro', 'json', 'protobuf'].includes(schema.type)) parseAvro(JSON.parse(schema.definition));
     if (schema.type !== 'key-value') return schema.type !== 'external';
     const { key, value } = splitKeyValueSchema(schema);
@@ -66,12 +65,6 @@ function isSafeToRegister(schema: SchemaInfo): boolean {
   } catch {
     return false;
   }
-}
-
-/** Old Java clients describe JSON with JSON Schema, which brokers still accept. */
-function isJsonSchema(definition: string): boolean {
-  const { type, properties = {}, items } = JSON.parse(definition) as Readonly<Record<string, unknown>>;
-  return (type === 'object' && typeof properties === 'object') || (type === 'array' && typeof items === 'object');
 }
 
 /**

@@ -74,19 +74,3 @@ it.each([
   expect(await world.deadLetters('t', 'a')).toHaveLength(1);
   expect(opening.mock.lastCall?.[1]?.schema?.type).toBe(registered);
 });
-
-it('a dead letter registers a JSON schema in the form of old Java clients', async () => {
-  const world = new World();
-  onTestFinished(() => world.end());
-  const transport = embedded({ broker: world.broker });
-  const opening = vi.spyOn(transport, 'publisher');
-  const schema = { type: 'json', definition: '{"type":"object","properties":{}}' };
-  const handler = defineHandler({ name: 'a', source: topic('t'), subscription: 'a', handle: () => poison('no') });
-  await world.start({ transport, handlers: [handler] });
-
-  await world.publish('t', {}, { properties: { 'pulsework-schema': JSON.stringify(schema) } });
-  await world.clock.advanceBy(5_000);
-
-  expect(await world.deadLetters('t', 'a')).toHaveLength(1);
-  expect(opening.mock.lastCall?.[1]?.schema).toEqual(schema);
-});
