@@ -39,3 +39,7 @@ it.each([0, 25, 50, 75])(
 it.each([2_966, 4_258])('partition order survives a crash just before a commit (seed %i)', async (seed) => {
   expect(await checkFeatureScenario(seed)).toEqual([]);
 });
+
+it('a topic unload during the rerun of a batch costs no attempt', async () => {
+  expect(await checkFeatureScenario(1_131)).toEqual([]);
+});
