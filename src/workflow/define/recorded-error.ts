@@ -11,6 +11,7 @@ import { WorkflowError, describeKey } from './workflow-errors.js';
 const MAX_CUSTOM_FIELDS_BYTES = 8 * 1024;
 /** The sizes of ObjectIds, UUIDs and common digests. */
 const BINARY_ID_BYTES: readonly number[] = [12, 16, 20, 32];
+const LATIN1_TEXT = /^[\t\n\r -~\xc0-\xff]*$/;
 const MAX_CAUSE_DEPTH = 3;
 const STANDARD_FIELDS: readonly string[] = ['name', 'message', 'stack'];
 
@@ -86,7 +87,7 @@ function storableCustomFieldsOf(error: Error, redact: Redact | undefined): (read
 
 /** Workflow code reads such an id, and a broad pattern would match some of them by chance. */
 function isBinaryId(bytes: Buffer): boolean {
-  if (!BINARY_ID_BYTES.includes(bytes.length)) return false;
+  if (!BINARY_ID_BYTES.includes(bytes.length) || LATIN1_TEXT.test(bytes.toString('latin1'))) return false;
   const text = bytes.toString();
   return text.includes('\ufffd') && !/[\p{L}\w.@=:+ -]{8}/u.test(text);
 }

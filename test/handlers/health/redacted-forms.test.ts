@@ -37,6 +37,12 @@ it.each([
     bytes: latin1('Jürgen j@example.com'),
     shown: latin1('Jürgen [redacted]'),
   },
+  {
+    name: 'Latin-1 with the size of an id',
+    pattern: /\S+@\S+/,
+    bytes: latin1('jürgen@böll.test'),
+    shown: latin1('[redacted]'),
+  },
   { name: 'short text with a broad pattern', pattern: /\S+@\S+/, bytes: utf8('a@b\n'), shown: utf8('[redacted]\n') },
   {
     name: 'Protobuf with the size of an id',
