@@ -85,9 +85,15 @@ function mayHoldHeaders(name: string, field: unknown): boolean {
   if (HEADER_LIST_FIELD.test(name)) return true;
   if (!isObject(field)) return isCredential(field) || (typeof field === 'string' && /[:=]/.test(field));
   if (!Array.isArray(field) && !isSet(field)) return true;
-  return partsOf(field).some((item) =>
-    isCredential(Array.isArray(item) ? item.filter((part) => typeof part === 'string').join(': ') : item),
-  );
+  return partsOf(field).some((item) => isCredential(isObject(item) ? toHeaderLine(item) : item));
+}
+
+function toHeaderLine(header: object): string {
+  const parts = Array.isArray(header) ? header : [read(header, 'name'), read(header, 'value')];
+  return parts
+    .flat()
+    .filter((part) => typeof part === 'string')
+    .join(': ');
 }
 
 function isCredential(value: unknown): boolean {
