@@ -262,6 +262,57 @@ it.each([
   expect(completed).toBe(expected.completed);
 });
 
+it.each([1, 2])(
+  'a timeout in a stall beyond the lease uses none of %i attempts, and repeats no other step',
+  async (maxDeliveries) => {
+    const neighbour = vi.fn<() => Promise<void>>(() => wait(seconds(100)));
+    const work = async ({ attempt }: { attempt: number }) => {
+      await wait(seconds(2)).then(() => wait(seconds(1)));
+      if (attempt <= maxDeliveries) throw new Error('not ready');
+    };
+    clock.setTimer(seconds(1), () => clock.leap(seconds(45)));
+
+    const { completed } = await runJobs((flow) =>
+      Promise.all([
+        flow.step('work', work, { timeoutMs: seconds(10), redelivery: { maxDeliveries } }),
+        flow.step('neighbour', neighbour),
+      ]),
+    );
+
+    expect(completed).toBe(1);
+    expect(neighbour).toHaveBeenCalledOnce();
+  },
+);
+
+it('a timeout that follows the renewal after a stall uses no attempt', async () => {
+  const work = vi.fn<() => Promise<void>>(() => wait(seconds(2)).then(() => wait(seconds(20))));
+  clock.setTimer(seconds(1), () => clock.leap(seconds(45)));
+
+  const { completed } = await runJobs((flow) =>
+    flow.step('work', work, { timeoutMs: seconds(60), redelivery: { maxDeliveries: 1 } }),
+  );
+
+  expect(work).toHaveBeenCalledTimes(2);
+  expect(completed).toBe(1);
+});
+
+it('the late result of a stalled attempt is compensated if the next attempt fails', async () => {
+  const undone: string[] = [];
+  const book = async ({ attempt }: { attempt: number }) => {
+    if (attempt > 1) throw new Error('sold out');
+    await wait(seconds(2)).then(() => wait(seconds(1)));
+    return 'seat';
+  };
+  const compensate = (booking: string) => void undone.push(booking);
+  clock.setTimer(seconds(1), () => clock.leap(seconds(45)));
+
+  await runJobs((flow) =>
+    flow.step('book', book, { timeoutMs: seconds(10), redelivery: { maxDeliveries: 1 }, compensate }),
+  );
+
+  expect(undone).toEqual(['seat']);
+});
+
 it('a step that blocks beyond its lease and its timeout is repeated only once', async () => {
   const work = vi.fn<() => Promise<void>>(() => {
     clock.leap(seconds(45));

@@ -46,6 +46,7 @@ export class StepCommand extends Command {
   failures = 0;
   /** Consecutive failures that do not count towards the retry limit. */
   uncountedFailures = 0;
+  followsUncountedTimeout = false;
   /** The workflow or scope was cancelled, so the step is not retried. */
   isCancelled = false;
   /** The same for a step with `onCancel: 'rerun'`, which goes on until it knows its result. */
@@ -184,6 +185,7 @@ export class StepCommand extends Command {
     this.#lastFailureMs = atMs;
     if (spent) this.failures += 1;
     this.uncountedFailures = spent ? 0 : this.uncountedFailures + 1;
+    this.followsUncountedTimeout = !spent && error.code === 'WORKFLOW_STEP_TIMED_OUT';
   }
 
   onOverdue(timedOutMs: number, retryMs?: number): void {

@@ -25,7 +25,6 @@ export interface StepHost {
   /** Called once, never inside `start`. */
   readonly onEnd: (end: AttemptEnd) => void;
   readonly onStopIgnored: (reason: StopReason) => void;
-  readonly onTimeout: () => void;
 }
 
 export class StepRun {
@@ -166,7 +165,6 @@ export class StepRun {
     const end: AttemptEnd = { kind: 'timed-out', error: this.#timeoutError };
     // Abandon the attempt if it is still running after a second timeout.
     this.#timeoutTimer = this.#clock.setTimer(timeoutMs, () => this.#onAttemptEnd?.(end));
-    this.#host.onTimeout();
   }
 }
 

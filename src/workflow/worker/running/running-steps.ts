@@ -132,7 +132,11 @@ export class RunningSteps {
 
   #createRun(command: StepCommand, store: StepSpec['effects']): StepRun | TransactionalStepRun {
     const execution = this.#execution;
-    const onEnd = (end: AttemptEnd): void => {
+    const { lease } = this.#leased;
+    const { lateRenewalCount } = lease;
+    const onEnd = (given: AttemptEnd): void => {
+      const wasStalled = given.kind === 'timed-out' && (!lease.isHeld || lease.lateRenewalCount > lateRenewalCount);
+      const end = wasStalled ? { ...given, wasStalled } : given;
       this.#deps.trouble.onStepEnded(command);
       if (command.kind === 'compensate' && end.kind === 'returned') {
         const name = `the compensation of "${command.name}" in workflow "${execution.record.name}"`;
@@ -142,32 +146,11 @@ export class RunningSteps {
       this.#leased.waker.wakeWithoutEvent();
     };
     const onStopIgnored = (reason: StopReason): void => this.#leased.log.logStopIgnored(command, reason);
-    const onTimeout = (): void => this.#onTimeout(command);
-    if (store === undefined) return new StepRun(command, this.#deps.clock, { onEnd, onStopIgnored, onTimeout });
-    const { lease } = this.#leased;
+    if (store === undefined) return new StepRun(command, this.#deps.clock, { onEnd, onStopIgnored });
     const mayCommit = (): boolean => lease.isHeld && !execution.hasMisusedFlow;
     const writeAgain = (chunks: readonly StoredChunk[]): void => this.#streams.writeAgain(command, chunks);
-    const host = {
-      deps: this.#deps,
-      record: execution.record,
-      lease,
-      writeAgain,
-      mayCommit,
-      onEnd,
-      onStopIgnored,
-      onTimeout,
-    };
+    const host = { deps: this.#deps, record: execution.record, lease, writeAgain, mayCommit, onEnd, onStopIgnored };
     return new TransactionalStepRun(command, store, host);
-  }
-
-  /**
-   * A stall beyond the lease must not fail a step permanently, so its last attempt is repeated as after a crash. That
-   * happens only once, because the step may have caused the stall.
-   */
-  #onTimeout({ attempt, failures, step }: StepCommand): void {
-    const { lease } = this.#leased;
-    if (lease.isHeld || failures + 1 < step.policy.maxDeliveries) return;
-    if (attempt.kind === 'running' && attempt.interruptions === 0) lease.markLost();
   }
 
   /** Returns the entry of the oldest finished attempt, unless it stays in doubt or the run has stopped waiting for it. */
