@@ -89,7 +89,7 @@ function mayHoldHeaders(name: string, field: unknown): boolean {
 }
 
 function toHeaderLine(header: object): string {
-  const parts = Array.isArray(header) ? header : [read(header, 'name'), read(header, 'value')];
+  const parts = Array.isArray(header) ? header : [read(header, 'name') ?? read(header, 'key'), read(header, 'value')];
   return parts
     .flat()
     .filter((part) => typeof part === 'string')

@@ -64,6 +64,7 @@ it.each(
     'an API key in a pair': errorWith({ proxyHeaders: [['x-api-key', SECRET]] }),
     'a pair with several values': errorWith({ responseHeaders: [['set-cookie', [SECRET]]] }),
     'names and values': errorWith({ extraHeaders: [{ name: 'Authorization', value: SECRET }] }),
+    'keys and values': errorWith({ extraHeaders: [{ key: 'Authorization', value: SECRET }] }),
     'a Request of fetch': new Request('http://127.0.0.1/', request),
   }),
 )('the log omits a request that a handler throws in %s', async (_, thrown) => {
