@@ -1,5 +1,5 @@
 // A worker whose event loop was blocked keeps its work unless another worker has taken over.
-import { seconds } from 'pulsework';
+import { retryAfter, seconds } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { startApplication } from 'pulsework/operations';
 import { FakeClock } from 'pulsework/testing';
@@ -26,8 +26,8 @@ const wait = (ms: number) => sleep(clock, ms, new AbortController().signal);
 const renewalsTaking = (ms: number): Partial<WorkflowStore> => ({
   renew: (...args) => wait(ms).then(() => store.renew(...args)),
 });
-const takeOver = () =>
-  store.acquire({ name: 'job', id: '0' }, { owner: 'other', nowMs: clock.now(), leaseMs: seconds(1_000) });
+const takeOver = (leaseMs = seconds(1_000)) =>
+  store.acquire({ name: 'job', id: '0' }, { owner: 'other', nowMs: clock.now(), leaseMs });
 
 /** Starts `count` workflows on one worker, and lets five minutes pass. */
 async function runJobs(run: (flow: ExtendedFlow) => Promise<unknown>, { count = 1, calls = renewalsTaking(50) } = {}) {
@@ -38,7 +38,11 @@ async function runJobs(run: (flow: ExtendedFlow) => Promise<unknown>, { count = 
   onTestFinished(async () => void (await Promise.all([runtime.close(), time.advanceBy(seconds(5))])));
   const starts = Array.from({ length: count }, (_, id) => workflows!.start(job, { id: String(id), input: null }));
   await Promise.all([...starts, time.advanceBy(seconds(300))]);
-  return { completed: (await workflows!.list({ name: 'job', status: 'completed' })).length, log: problems() };
+  return {
+    workflows: workflows!,
+    completed: (await workflows!.list({ name: 'job', status: 'completed' })).length,
+    log: problems(),
+  };
 }
 
 const KINDS: Record<string, (work: () => unknown) => Promise<(flow: ExtendedFlow) => Promise<unknown>>> = {
@@ -309,6 +313,38 @@ it('the late result of a stalled attempt is compensated if the next attempt fail
   await runJobs((flow) =>
     flow.step('book', book, { timeoutMs: seconds(10), redelivery: { maxDeliveries: 1 }, compensate }),
   );
+
+  expect(undone).toEqual(['seat']);
+});
+
+it.each(['hold', 'takeover'])('two timeouts after stalls use no attempt if a %s separates them', async (event) => {
+  const work = async ({ attempt }: { attempt: number }) => {
+    if (attempt === 4) return;
+    if (attempt === 2 && event === 'hold') throw new Error('not ready');
+    clock.leap(seconds(45));
+    if (attempt === 2) await takeOver(seconds(5));
+    await wait(seconds(1));
+  };
+  const options = { timeoutMs: seconds(10), redelivery: { maxDeliveries: 1 }, onExhausted: 'hold' } as const;
+
+  const { workflows } = await runJobs((flow) => flow.step('work', work, options));
+  if (event === 'hold') await Promise.all([workflows.resume('job', '0'), time.advanceBy(seconds(60))]);
+
+  expect((await store.get({ name: 'job', id: '0' }))?.status).toBe('completed');
+});
+
+it("onCancel: 'rerun' does not trust the late result of a stalled attempt", async () => {
+  const undone: unknown[] = [];
+  const book = async ({ attempt, signal }: { attempt: number; signal: AbortSignal }) => {
+    if (attempt === 2) return retryAfter(seconds(100), 'busy');
+    await wait(seconds(2)).then(() => wait(seconds(1)));
+    return signal.aborted ? null : 'seat';
+  };
+  const compensate = (booking: unknown) => void undone.push(booking);
+  const options = { timeoutMs: seconds(10), onCancel: 'rerun', compensate } as const;
+  clock.setTimer(seconds(1), () => clock.leap(seconds(45)));
+
+  await runJobs((flow) => flow.scope('trip', () => flow.step('book', book, options), { timeoutMs: seconds(60) }));
 
   expect(undone).toEqual(['seat']);
 });

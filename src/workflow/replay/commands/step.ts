@@ -161,6 +161,7 @@ export class StepCommand extends Command {
   onAttemptStarted(entry: Extract<JournalEntry, { kind: 'attempt' }>): void {
     const { attempt, atMs, sent } = entry;
     const interruptions = 'interruptions' in this.attempt ? this.attempt.interruptions + 1 : 0;
+    if (interruptions > 0) this.followsUncountedTimeout = false;
     this.interruptedRecordUntilMs =
       interruptions === 0 ? undefined : (this.interruptedRecordUntilMs ?? this.#recordedUntilMs);
     this.#recordedUntilMs = entry.recordedUntilMs;
@@ -235,6 +236,7 @@ export class StepCommand extends Command {
     if (this.attempt.kind !== 'stuck') return;
     this.attempt = READY;
     this.failures = 0;
+    this.followsUncountedTimeout = false;
     // The step has found nothing there, or the operator has decided that it must run.
     this.earlierEffects = undefined;
   }
