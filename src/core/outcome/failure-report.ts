@@ -59,7 +59,8 @@ export function errorMessage(error: Error): string {
   return message === '' || details === '' ? message + details : `${message}: ${details}`;
 }
 
-function innerErrors(error: Error): readonly Error[] {
+/** The members of an `AggregateError`. */
+export function innerErrors(error: Error): readonly Error[] {
   try {
     const { errors } = error as { readonly errors?: unknown };
     return Array.isArray(errors) ? errors.slice(0, MAX_CAUSES).filter(isError) : [];

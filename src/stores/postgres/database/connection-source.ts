@@ -1,4 +1,5 @@
 // Checks out connections from the user's pool within a timeout, and skips those from before a suspected failover.
+import { POOL_TIMEOUT_MESSAGE } from '../../../core/base/connection-errors.js';
 import { PulseworkError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
 import { deferred, endsWithin, type Deferred } from '../../../core/base/waits.js';
@@ -14,7 +15,7 @@ import {
 } from './pg-driver.js';
 import type { PostgresClient } from './postgres-client.js';
 import { PostgresConnection, type ConnectionOwner } from './postgres-connection.js';
-import { POOL_TIMEOUT_MESSAGE, sqlState } from './postgres-errors.js';
+import { sqlState } from './postgres-errors.js';
 
 /** Leaves a workflow's lease time for a second attempt. The pool's `query_timeout` replaces it. */
 const STATEMENT_TIMEOUT_MS = seconds(15);

@@ -1,5 +1,6 @@
 // Maps PostgreSQL errors to Pulsework codes. Server errors have an SQLSTATE; errors without one are connection errors
 // from the driver.
+import { POOL_TIMEOUT_MESSAGE, isConnectionSqlState, sqlStateOf } from '../../../core/base/connection-errors.js';
 import { PulseworkError, toError, type ErrorCode } from '../../../core/base/errors.js';
 import { COPY_REPAIR_ADVICE } from '../../../ports/store-database.js';
 import { findTableAheadOfSequence } from './sequence-guard.js';
@@ -7,19 +8,9 @@ import { findTableAheadOfSequence } from './sequence-guard.js';
 export const UNIQUE_VIOLATION = '23505';
 export const PERMISSION_DENIED = '42501';
 
-/** Keyed by SQLSTATE or its two-character class. */
 const ERROR_CODE_BY_SQLSTATE: Readonly<Record<string, ErrorCode>> = {
-  '08': 'STORE_UNREACHABLE', // connection exceptions
-  '25P03': 'STORE_UNREACHABLE', // idle in a transaction for too long
-  '28': 'STORE_UNREACHABLE', // authentication failed
-  '3D': 'STORE_UNREACHABLE', // no such database
   '53100': 'STORE_FULL', // disk full
-  '53300': 'STORE_UNREACHABLE', // too many connections
   '55P03': 'STORE_LOCKED', // lock timeout
-  '57P01': 'STORE_UNREACHABLE', // server shutting down
-  '57P02': 'STORE_UNREACHABLE', // the server crashed
-  '57P03': 'STORE_UNREACHABLE', // server starting
-  '57P05': 'STORE_UNREACHABLE', // idle for too long
   '25006': 'STORE_NOT_WRITABLE', // read only, such as a standby
   [PERMISSION_DENIED]: 'STORE_NOT_WRITABLE',
 };
@@ -33,9 +24,6 @@ const REMEDY_BY_ERROR_CODE: Readonly<Partial<Record<ErrorCode, string>>> = {
   STORE_NOT_WRITABLE:
     'the database user needs permission to read and write the schema; run "pulsework migrate --grant <role>" as an administrator',
 };
-
-/** The pool's error message when `connectionTimeoutMillis` expires. */
-export const POOL_TIMEOUT_MESSAGE = 'timeout exceeded when trying to connect';
 
 /** Matches connection strings and passwords in driver messages. */
 const SECRET_PATTERN = /\b(postgres(?:ql)?:\/\/|password=)\S+/gi;
@@ -89,15 +77,13 @@ export function isQueryTimeout(error: Error): boolean {
 
 function storeErrorCodeOf(thrown: unknown): ErrorCode {
   const state = sqlState(thrown);
-  return state === undefined
-    ? 'STORE_UNREACHABLE'
-    : (ERROR_CODE_BY_SQLSTATE[state] ?? ERROR_CODE_BY_SQLSTATE[state.slice(0, 2)] ?? 'STORE_FAILED');
+  if (state === undefined || isConnectionSqlState(state)) return 'STORE_UNREACHABLE';
+  return ERROR_CODE_BY_SQLSTATE[state] ?? 'STORE_FAILED';
 }
 
 /** Returns undefined for driver errors. */
 export function sqlState(thrown: unknown): string | undefined {
-  const { code, severity } = toError(thrown) as Error & Readonly<Record<string, unknown>>;
-  return typeof code === 'string' && severity !== undefined ? code : undefined;
+  return sqlStateOf(toError(thrown));
 }
 
 /** A host with several addresses produces an AggregateError with an empty message. */
