@@ -137,6 +137,7 @@ class MemoryWorkflowStore implements WorkflowStore {
     const stored = this.#workflows.get(workflowKeyToString(key));
     if (stored === undefined || hasEnded(stored.state.status) || stored.leaseUntilMs > lease.nowMs) return undefined;
     if (!matchesVersionFilter(stored.state, lease.versions)) return undefined;
+    const takeover = stored.leaseOwner !== undefined && { wasTakenOver: true };
     stored.leaseEpoch = ++this.#lastLeaseEpoch;
     stored.leaseOwner = lease.owner;
     stored.leaseUntilMs = lease.nowMs + lease.leaseMs;
@@ -146,7 +147,7 @@ class MemoryWorkflowStore implements WorkflowStore {
     const isKnown = isCacheCurrent(lease.known, { ...stored.state, writeVersion });
     const journal = isKnown || lease.omits?.journal === true ? [] : stored.journal;
     const inbox = lease.omits?.inbox === true ? [] : stored.inbox;
-    return { ...snapshotOf(stored, journal, inbox), epoch: leaseEpoch, writeVersion };
+    return { ...snapshotOf(stored, journal, inbox), epoch: leaseEpoch, writeVersion, ...takeover };
   }
 
   async renew(

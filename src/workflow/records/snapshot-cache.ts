@@ -61,13 +61,13 @@ export class SnapshotCache implements SnapshotReader {
     if (omits === undefined) return this.#noteLongParts(key, await this.#store.acquire(key, request));
     const acquired = this.#noteLongParts(key, await this.#store.acquire(key, { ...request, omits }));
     if (acquired === undefined) return undefined;
-    const { record, epoch, writeVersion } = acquired;
+    const { record, epoch, writeVersion, wasTakenOver } = acquired;
     const needsJournal = omits.journal && !isCacheCurrent(request.known, { seed: record.seed, writeVersion });
     if (!needsJournal && !omits.inbox) return acquired;
     // A separate read is safe, because only the lease holder changes the journal or consumes events.
     const read = await this.#readNew(key, needsJournal ? { maxJournalBytes: request.maxJournalBytes } : undefined);
     if (read?.record.seed !== record.seed) throw workflowLeaseLostError(key);
-    return needsJournal ? { ...read, record, epoch, writeVersion } : { ...acquired, inbox: read.inbox };
+    return needsJournal ? { ...read, record, epoch, writeVersion, wasTakenOver } : { ...acquired, inbox: read.inbox };
   }
 
   async read(key: WorkflowKey, limits?: ReadLimits): Promise<WorkflowSnapshot | undefined> {

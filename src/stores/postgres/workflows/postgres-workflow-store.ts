@@ -231,11 +231,12 @@ export class PostgresWorkflowStore implements WorkflowStore {
     if (row === undefined) return undefined;
     const [epoch, writeVersion] = [Number(row['epoch']), Number(row['write_version'])];
     const record = toWorkflowRecord(row);
-    if (row['is_current'] === true) return { epoch, writeVersion, ...toWorkflowSnapshot(record, row) };
+    const takeover = row['was_taken_over'] === true && { wasTakenOver: true };
+    if (row['is_current'] === true) return { epoch, writeVersion, ...takeover, ...toWorkflowSnapshot(record, row) };
     // A separate read is safe, because only the lease holder changes the journal.
     const isKnown = isCacheCurrent(lease.known, { ...record, writeVersion });
     const [found = {}] = await this.#query(doing, this.#statements.readInboxAndJournal(row['number'], isKnown, lease));
-    return { epoch, writeVersion, ...toWorkflowSnapshot(record, found) };
+    return { epoch, writeVersion, ...takeover, ...toWorkflowSnapshot(record, found) };
   }
 
   async renew(

@@ -231,20 +231,23 @@ export class WorkflowBatchStatements {
 
   /**
    * Returns a row with the journal and inbox if the lease was acquired. `is_current` is false if a concurrent statement
-   * changed them. Omits the journal if the caller has it cached.
+   * changed them. Omits the journal if the caller has it cached. `was_taken_over` is true if the row still had an owner,
+   * unless that owner has written concurrently, which may have released the lease.
    */
   #acquireLeaseSql(locked: LockedRowPolicy): string {
     const fields = `owner text, now_ms float8, until_ms float8, known_version bigint, known_seed text, versions bigint[],
       max_bytes float8, omits_journal boolean, omits_inbox boolean`;
     const isUnknown = '(g.omits_journal OR (w.write_version = g.known_version AND w.seed = g.known_seed)) IS NOT TRUE';
-    const visible = `(SELECT ARRAY[v.write_version, v.last_event] FROM ${this.#workflowsTable} v WHERE v.number = w.number) AS visible`;
+    const visible = `(SELECT ARRAY[v.write_version, v.last_event, num_nonnulls(v.owner)]
+      FROM ${this.#workflowsTable} v WHERE v.number = w.number) AS visible`;
     return `WITH ${this.#joinCallsToWorkflowsSql(fields, visible, locked)}
       UPDATE ${this.#workflowsTable} w SET epoch = ${NEXT_LEASE_EPOCH_SQL}, owner = g.owner, until_ms = g.until_ms, wake_ms = g.until_ms
       FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED_SQL} AND w.until_ms <= g.now_ms
         AND (g.versions IS NULL OR w.version = ANY (g.versions))
       RETURNING ${SET_TCP_USER_TIMEOUT_SQL}, w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS},
         ${selectInboxSql(this.#eventsTable, 'w.number AND g.omits_inbox IS NOT TRUE')},
-        g.visible = ARRAY[w.write_version, w.last_event] AS is_current,
+        g.visible[1:2] = ARRAY[w.write_version, w.last_event] AS is_current,
+        g.visible[1] = w.write_version AND g.visible[3] = 1 AS was_taken_over,
         ${selectJournalSql(this.#journalTable, 'w.number', 'g.max_bytes', isUnknown)}`;
   }
 

@@ -160,7 +160,8 @@ export class SqliteWorkflowStore implements WorkflowStore {
         const journal = omitsJournal ? { journal: [] } : readJournal(statements, row, { maxJournalBytes });
         const inbox = omits?.inbox === true ? [] : statements.readInboxEvents(row.number, 0);
         statements.setLease(row.number, epoch, owner, held.wakeMs);
-        return { record: toWorkflowRecord(held), ...journal, inbox, epoch, writeVersion };
+        const takeover = row.owner !== undefined && { wasTakenOver: true };
+        return { record: toWorkflowRecord(held), ...journal, inbox, epoch, writeVersion, ...takeover };
       } catch (error) {
         // Any other kind of error also fails the writes of the workflows that share this transaction.
         throw isDamagedData(error) ? translateSqliteError(this.name, 'reading', error) : error;
