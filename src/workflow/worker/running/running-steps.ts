@@ -48,6 +48,7 @@ export class RunningSteps {
   /** Steps with `onCancel: 'rerun'` that a cancellation has aborted. */
   #rerunning: Set<StepCommand> | undefined;
   #slotCount = 0;
+  #areStopped = false;
   readonly #onFreeSlot = (): void => this.#leased.waker.wakeWithoutEvent();
 
   constructor(
@@ -65,6 +66,11 @@ export class RunningSteps {
   /** An attempt counts as running until its end is taken. */
   get isEmpty(): boolean {
     return this.#runs.size === 0;
+  }
+
+  /** Whether the deadline of a shutdown has passed, or the activation is over. */
+  get areStopped(): boolean {
+    return this.#areStopped;
   }
 
   get haveAllFinished(): boolean {
@@ -182,6 +188,7 @@ export class RunningSteps {
   }
 
   stopAll(reason: StopReason, error: Error): void {
+    this.#areStopped = true;
     for (const [command, run] of this.#runs) {
       this.#deps.trouble.onStepEnded(command);
       run.stop(reason, error);
