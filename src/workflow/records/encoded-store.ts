@@ -147,10 +147,10 @@ class PayloadEncoder {
     event.payload === undefined && event.accepted === undefined ? event : mapEventPayloads(event, this.#encodeValue);
 
   readonly #encodeJournalEntry = (entry: JournalEntry): JournalEntry => {
-    const { value, parsed, inputHash, error, late, note, progress, ...plain } = entry as Readonly<
+    const { value, parsed, inputHash, error, late, doubtful, note, progress, ...plain } = entry as Readonly<
       Record<string, unknown>
     >;
-    const data = { value, parsed, inputHash, error, late, note, progress };
+    const data = { value, parsed, inputHash, error, late, doubtful, note, progress };
     if (Object.values(data).every((each) => each === undefined)) return entry;
     return { ...plain, answerNames: answerNamesIn(entry), encoded: this.#encodeValue(data) } as unknown as JournalEntry;
   };

@@ -4,13 +4,14 @@ import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { Command } from './command.js';
 import type { StepCommand } from './commands/step.js';
 import type { Execution } from './execution.js';
+import { withDoubtfulResult } from './late-results.js';
 import { withMapFacts } from './map-items.js';
 import { buildAttemptEndEntry, type AttemptEnd, type TimeAndRandom } from './step-end.js';
 import { rememberUnstorableResult } from './unstorable-results.js';
 
 /** Adds what a replay or retry must know about a result. Call it before recording the entry. */
 export function annotate(execution: Execution, given: JournalEntry): JournalEntry {
-  const entry = withMapFacts(execution, given);
+  const entry = withMapFacts(execution, withDoubtfulResult(given, execution.commands));
   if (!execution.has('recordsDecisions')) return entry;
   if (entry.kind === 'cancelled') return { ...entry, isRepeatable: true };
   if (entry.kind !== 'completed' && entry.kind !== 'failed') return entry;

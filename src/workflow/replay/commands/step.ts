@@ -3,6 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { minutes, seconds } from '../../../core/base/options.js';
 import type {
   CommandEntry,
+  DoubtfulResult,
   EarlierEffects,
   JournalEntry,
   JournalError,
@@ -55,6 +56,8 @@ export class StepCommand extends Command {
   isAskingAgain = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
   late: { readonly value?: unknown } | undefined;
+  /** Decides only what a worker writes, so a worker that ignores it replays the run in the same way. */
+  doubtful: DoubtfulResult | undefined;
   /** An outage has moved the timeout of the current attempt, which happens only once. */
   isTimeoutExtended = false;
   /** In a retry, the progress that the step had made when it failed. */
@@ -130,6 +133,15 @@ export class StepCommand extends Command {
     return this.attempt.kind === 'completed' || this.late !== undefined;
   }
 
+  /** Whether the step reruns only because an abort may have changed its result, which it compensates if the rerun fails. */
+  get isVerifyingResult(): boolean {
+    return this.isRerunning && this.doubtful?.cause === 'abort';
+  }
+
+  get holdsWhenExhausted(): boolean {
+    return (this.step.onExhausted ?? this.context.workflow.options.onStepExhausted) === 'hold';
+  }
+
   /** The scope has promised an end and abandoned the step, which may ignore its signal or crash the worker. */
   get hasOutlivedBoundedScope(): boolean {
     return this.isAbandoned && this.scope?.isWithinBound === true;
@@ -175,7 +187,8 @@ export class StepCommand extends Command {
     else this.attempt = { kind: 'running', interruptions, nextMs: atMs + this.#crashBackoffMs(interruptions) };
   }
 
-  onAttemptFailed({ atMs, nextMs, spent, error, late }: Extract<JournalEntry, { kind: 'attempt-failed' }>): void {
+  onAttemptFailed(entry: Extract<JournalEntry, { kind: 'attempt-failed' }>): void {
+    const { atMs, nextMs, spent, error, late, doubtful } = entry;
     this.attempt = {
       kind: 'backing-off',
       nextMs,
@@ -183,6 +196,7 @@ export class StepCommand extends Command {
     };
     if (!this.isUnanswered) this.#requests?.begunAttempts.delete(this.#attempts);
     this.late = late ?? this.late;
+    this.doubtful = doubtful ?? this.doubtful;
     this.#lastFailureMs = atMs;
     if (spent) this.failures += 1;
     this.uncountedFailures = spent ? 0 : this.uncountedFailures + 1;

@@ -118,6 +118,7 @@ export class StepRun {
           kind: 'timed-out',
           error: toError(this.#timeoutError),
           late: end.kind === 'returned' ? end : undefined,
+          hasReadSignal: this.#hasReadSignal,
         };
       case 'discarded':
         return { kind: 'interrupted' };

@@ -1,0 +1,268 @@
+// A step with `onCancel: 'rerun'` that returns after its timeout keeps its refund, whatever it has returned.
+import { fixedBackoff, minutes, poison, seconds, type WorkflowCodec } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import { startApplication } from 'pulsework/operations';
+import { FakeClock } from 'pulsework/testing';
+import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow, type ExtendedStep } from 'pulsework/workflow';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { problemLog } from '../../support/problem-log.js';
+import { LeapingClock } from '../../support/workflow/leaping-clock.js';
+import { testCodec } from '../../support/workflow/test-codec.js';
+
+type Attempt = (step: ExtendedStep, clock: LeapingClock) => unknown;
+type Code = (flow: ExtendedFlow, charge: (step: ExtendedStep) => unknown, options: object) => Promise<unknown>;
+
+const wait = (clock: LeapingClock, ms: number) => new Promise<void>((resolve) => void clock.setTimer(ms, resolve));
+
+const returns = (value: unknown) => () => value;
+const declines = () => poison('declined');
+const throws = () => Promise.reject(new Error('the gateway is down'));
+
+function catchesAbort(value: unknown): Attempt {
+  return ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', () => resolve(value)));
+}
+
+function ignoresAbort(value: unknown): Attempt {
+  return (_, clock) => wait(clock, seconds(12)).then(() => value);
+}
+
+function stalls(value: unknown): Attempt {
+  return (_, clock) => {
+    clock.leap(seconds(45));
+    return wait(clock, seconds(1)).then(() => value);
+  };
+}
+
+interface Setting {
+  readonly options?: object;
+  readonly code?: Code;
+  readonly workflowCodec?: WorkflowCodec | undefined;
+}
+
+const oneStep: Code = (flow, charge, options) => flow.step('charge', charge, options);
+const HOLD = { onExhausted: 'hold' };
+
+/** Runs an order for 70 s, which ends in the first backoff. The last of the `attempts` is repeated. */
+async function startOrder(attempts: readonly Attempt[], { options, code = oneStep, workflowCodec }: Setting = {}) {
+  const time = new FakeClock();
+  const clock = new LeapingClock(time);
+  const store = memoryWorkflowStore();
+  const refunds: unknown[] = [];
+  let attemptCount = 0;
+  const charge = (step: ExtendedStep) => attempts[Math.min(attemptCount++, attempts.length - 1)]!(step, clock);
+  const stepOptions = {
+    timeoutMs: seconds(10),
+    redelivery: { maxDeliveries: 3, backoff: fixedBackoff(minutes(2)) },
+    onCancel: 'rerun',
+    compensate: (payment: unknown) => void refunds.push(payment),
+    ...options,
+  };
+  const order = defineWorkflow({
+    name: 'order',
+    version: 1,
+    input: z.null(),
+    run: (flow) => code(flow, charge, stepOptions),
+  });
+  const config = { logger: problemLog().logger, workflowCodec, workflows: { store, definitions: [order] } };
+  let application = await startApplication(config, embedded({ clock }));
+  const during = (ms: number, action?: Promise<unknown>) => Promise.all([action, time.advanceBy(ms)]);
+  const stop = () => during(seconds(1), application.runtime.close());
+  onTestFinished(async () => void (await stop()));
+  await during(seconds(70), application.workflows!.start(order, { id: 'a', input: null }));
+  return {
+    storedText: async () => JSON.stringify(await store.read({ name: 'order', id: 'a' })),
+    attemptCount: () => attemptCount,
+    act: (action: 'cancel' | 'resume' | 'retry' | 'terminate') =>
+      during(seconds(1), application.workflows!.handle('order', 'a')[action]()),
+    fork: () => during(seconds(1), application.workflows!.fork('order', 'a', { id: 'b', from: 'charge' })),
+    async restart() {
+      await stop();
+      application = await startApplication(config, embedded({ clock }));
+    },
+    async outcome(id = 'a') {
+      await during(minutes(10));
+      return { status: (await store.get({ name: 'order', id }))?.status, refunds: [...refunds] };
+    },
+  };
+}
+
+describe('the late result of a stalled attempt', () => {
+  it.each([
+    { name: 'use up the step', next: throws, options: {} },
+    { name: 'are declined', next: declines, options: {} },
+    { name: 'use up a cleanup step', next: throws, options: { onCancel: 'finish' } },
+  ])('is refunded if the next attempts $name', async ({ next, options }) => {
+    const order = await startOrder([stalls('payment'), next], { options });
+
+    expect(await order.outcome()).toEqual({ status: 'failed', refunds: ['payment'] });
+  });
+
+  it('is refunded if it comes from the last attempt', async () => {
+    const order = await startOrder([stalls('payment')], { options: { redelivery: { maxDeliveries: 1 } } });
+
+    expect(await order.outcome()).toEqual({ status: 'failed', refunds: ['payment'] });
+  });
+
+  it('is not refunded if a later attempt succeeds', async () => {
+    const order = await startOrder([stalls('payment'), returns('payment')]);
+
+    expect(await order.outcome()).toEqual({ status: 'completed', refunds: [] });
+  });
+
+  it('does not replace the late result of an attempt that did not stall', async () => {
+    const order = await startOrder([ignoresAbort('payment'), throws, stalls('no answer')]);
+
+    expect(await order.outcome()).toEqual({ status: 'failed', refunds: ['payment'] });
+  });
+
+  it('does not end a rerun that uses up its attempts', async () => {
+    const order = await startOrder([stalls('no answer'), throws, throws, throws, returns('payment')]);
+    await order.act('cancel');
+    expect(await order.outcome()).toEqual({ status: 'stuck', refunds: [] });
+
+    await order.act('resume');
+
+    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
+  });
+
+  it('does not block the run if it cannot be stored', async () => {
+    const order = await startOrder([stalls({ error: new Error('aborted') }), returns('payment')]);
+
+    expect(await order.outcome()).toEqual({ status: 'completed', refunds: [] });
+  });
+});
+
+describe('a cancellation after an attempt has caught its abort', () => {
+  const inMap: Code = (flow, charge, options) => flow.map('charge', ['item'], (_, step) => charge(step), options);
+  const inScope: Code = (flow, charge, options) => flow.scope('pay', () => oneStep(flow, charge, options));
+
+  describe.each([
+    { name: 'a step', code: oneStep },
+    { name: 'a map', code: inMap },
+    { name: 'a scope', code: inScope },
+  ])('in $name', ({ code }) => {
+    it('refunds the result of a rerun', async () => {
+      const order = await startOrder([catchesAbort('not paid'), returns('payment')], { options: HOLD, code });
+
+      await order.act('cancel');
+
+      expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
+    });
+
+    it.each([
+      { name: 'keeps throwing', rerun: throws },
+      { name: 'is declined', rerun: declines },
+      { name: 'keeps timing out', rerun: catchesAbort('payment') },
+    ])("refunds the attempt's result if the rerun $name", async ({ rerun }) => {
+      const order = await startOrder([catchesAbort('payment'), rerun], { options: HOLD, code });
+
+      await order.act('cancel');
+
+      expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
+    });
+  });
+
+  it('reruns a step that is held by then', async () => {
+    const order = await startOrder([catchesAbort('not paid'), throws, throws, returns('payment')], { options: HOLD });
+    expect(await order.outcome()).toEqual({ status: 'stuck', refunds: [] });
+
+    await order.act('cancel');
+
+    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
+  });
+
+  it('prefers that result to the one of a stalled rerun', async () => {
+    const order = await startOrder([catchesAbort('payment'), stalls('no answer'), throws], { options: HOLD });
+
+    await order.act('cancel');
+
+    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
+  });
+
+  it('keeps the result encrypted, and refunds it after a restart', async () => {
+    const payment = { card: 'secret-card', paidAt: new Date(0) };
+    const order = await startOrder([catchesAbort(payment), throws], { options: HOLD, workflowCodec: testCodec() });
+    await order.restart();
+
+    await order.act('cancel');
+
+    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: [payment] });
+    expect(await order.storedText()).not.toContain('secret-card');
+  });
+});
+
+it.each([
+  { rerun: returns('payment'), first: 'not paid' },
+  { rerun: throws, first: 'payment' },
+])('the failure of another branch refunds a step whose aborted attempt returned "$first"', async ({ rerun, first }) => {
+  const code: Code = (flow, charge, options) =>
+    flow.all([
+      oneStep(flow, charge, options),
+      flow.sleep('stock', seconds(30)).then(() => flow.step('reserve', declines)),
+    ]);
+  const order = await startOrder([catchesAbort(first), rerun], { options: HOLD, code });
+
+  expect(await order.outcome()).toEqual({ status: 'failed', refunds: ['payment'] });
+});
+
+describe('a cancellation refunds a late result without a rerun', () => {
+  it.each([
+    { name: 'has not read its signal', attempt: ignoresAbort('payment'), options: HOLD },
+    { name: 'does not hold', attempt: catchesAbort('payment'), options: {} },
+    { name: 'has no onCancel', attempt: catchesAbort('payment'), options: { ...HOLD, onCancel: undefined } },
+  ])('if the step $name', async ({ attempt, options }) => {
+    const order = await startOrder([attempt, throws], { options });
+
+    await order.act('cancel');
+
+    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
+    expect(order.attemptCount()).toBe(1);
+  });
+
+  it('and takes the latest if an earlier one has ruled out the rerun', async () => {
+    const order = await startOrder([ignoresAbort('pending'), catchesAbort('payment'), throws], { options: HOLD });
+    expect(await order.outcome()).toEqual({ status: 'stuck', refunds: [] });
+
+    await order.act('cancel');
+
+    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
+    expect(order.attemptCount()).toBe(3);
+  });
+});
+
+describe('a run that has refunded the result of a stalled attempt', () => {
+  async function failedOrder() {
+    const order = await startOrder([stalls('first'), declines, returns('second')]);
+    expect(await order.outcome()).toEqual({ status: 'failed', refunds: ['first'] });
+    return order;
+  }
+
+  it('pays again in a retry, without a second refund', async () => {
+    const order = await failedOrder();
+
+    await order.act('retry');
+
+    expect(await order.outcome()).toEqual({ status: 'completed', refunds: ['first'] });
+    expect(order.attemptCount()).toBe(3);
+  });
+
+  it('pays again in a fork, without a second refund', async () => {
+    const order = await failedOrder();
+
+    await order.fork();
+
+    expect(await order.outcome('b')).toEqual({ status: 'completed', refunds: ['first'] });
+    expect(order.attemptCount()).toBe(3);
+  });
+});
+
+it('a retry after a termination does not take the value of an aborted attempt as the result', async () => {
+  const order = await startOrder([catchesAbort('not paid'), throws, returns('payment')], { options: HOLD });
+  await order.act('terminate');
+  await order.act('retry');
+
+  await order.act('cancel');
+
+  expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
+});
