@@ -14,6 +14,9 @@ const MAX_LAST_WARNING_AGE_MS = 60_000;
 const CONNECT_FAILURE =
   /(?:Handshake failed|Failed to establish connection|Connection .*was not established|Resolve error|load_verify_file)\b.*/;
 
+/** libpulsar 4.1 warns whenever a producer's send timer ends. The count is that of the messages that have timed out. */
+const SEND_TIMEOUT_OF_NO_MESSAGE = /Send timeout\b.*\bpending messages: 0\b/;
+
 /**
  * The addon has one log handler for the whole process, so all transports receive all lines. The key is its `MessageId`
  * class, because one addon can appear as several module objects, such as a namespace and its default export.
@@ -89,6 +92,7 @@ export class ClientLog {
   #onLogLine(level: number, line: string, at: string): void {
     // A role with grants on single topics cannot list its namespace, and its handlers work without that.
     if (/topicsOfNamespace/i.test(line)) return;
+    if (SEND_TIMEOUT_OF_NO_MESSAGE.test(line)) return;
     const name = LOG_LEVELS[level] ?? 'info';
     if (level >= this.#minLevel && this.#logger.isEnabled?.(name) !== false)
       this.#logger[name](`pulsar-client: ${line}`, { at });
