@@ -1,5 +1,6 @@
 // Builds and reads retry letters: the original message, its attempt count and its due time. Property names match the
 // Java client (D-21), so each can read the other's letters.
+import { DELIVER_AT_PROPERTY } from '../message/deliver-at.js';
 import { copyForRepublish, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import {
   ORIGIN_SEGMENT_PROPERTY,
@@ -49,7 +50,7 @@ const RETRY_LETTER_PROPERTIES = [
   'pulsework-republished',
   'pulsework-not-before',
   'pulsework-first-failure-time',
-  'pulsework-deliver-at',
+  DELIVER_AT_PROPERTY,
   ORIGIN_SEGMENT_PROPERTY,
   PUBLISH_TIME_PROPERTY,
 ] as const;
@@ -83,6 +84,14 @@ export function buildRetryLetterMessage(
   properties['pulsework-attempt'] = String(facts.failedAttemptCount);
   properties['pulsework-not-before'] = String(dueMs);
   return { ...copyForRepublish(message, properties), deliverAtMs: dueMs };
+}
+
+/** The properties for a copy of a letter that is due at once. The official client stores the time in a second property. */
+export function dueRetryLetterProperties(stored: MessageProperties): MessageProperties {
+  const properties = copyProperties(stored);
+  properties['pulsework-not-before'] = '0';
+  Reflect.deleteProperty(properties, DELIVER_AT_PROPERTY);
+  return properties;
 }
 
 /** Reads retry metadata and restores the original properties. Tolerates missing and invalid values. */

@@ -4,7 +4,7 @@ import { MessageCopyPublisher, copyMessageWithContent } from '../../core/client/
 import { WriterSchemas } from '../../core/client/writer-schemas.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
-import { readRetryLetter, type RetryLetter } from '../../core/outcome/retry-letter.js';
+import { dueRetryLetterProperties, readRetryLetter, type RetryLetter } from '../../core/outcome/retry-letter.js';
 import type { Subscription } from '../../ports/transport.js';
 import { retrySubscriptionSpec, type HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { handlerIdentityOf } from '../../runtime/status/handler-identity.js';
@@ -142,7 +142,7 @@ async function advanceLetters(
         const copy = copyMessageWithContent(
           message,
           { key, payload, schema },
-          { ...message.properties, 'pulsework-not-before': '0' },
+          dueRetryLetterProperties(message.properties),
         );
         const publish = await copies.preparePublish(id.topic, copy, { subscription });
         await publish();

@@ -1,13 +1,13 @@
 // Converts an outgoing message for the addon. Rejects input that the addon would drop, crash on or silently change,
 // such as binary keys, null payloads and NUL characters.
 import { TransportError, describeValue } from '../../core/base/errors.js';
+import { DELIVER_AT_PROPERTY } from '../../core/message/deliver-at.js';
 import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
 import { invalidPublishError } from '../../core/message/message-checks.js';
 import { withoutReplicationPosition } from '../../core/message/replication-position.js';
 import { utf8Length } from '../../core/base/text.js';
 import type { OfficialOutgoingMessage } from './official-client.js';
 import { notSupportedError } from './official-errors.js';
-import { DELIVER_AT_PROPERTY } from './received-message.js';
 
 /**
  * The client writes keys and properties into a 64 KiB buffer without a bounds check, and about 100 kB has crashed a
@@ -67,6 +67,7 @@ function toOfficialProperties(topic: string, { properties, deliverAtMs }: Encode
     else if (FAILURE_PROPERTY_PATTERN.test(name)) copy[name] = value.replaceAll(NUL, '?');
     else throw containsNulError(topic, `property ${JSON.stringify(name)}`);
   }
+  // The client does not expose the delivery time of a received message.
   if (deliverAtMs !== undefined) copy[DELIVER_AT_PROPERTY] = String(Math.ceil(deliverAtMs));
   return copy;
 }

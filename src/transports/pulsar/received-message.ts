@@ -1,13 +1,11 @@
 // Converts an official client message to the port's format. The client stores properties in an array, which loses or
 // rejects some names. If reading them fails, the message is marked unreadable and dead-lettered.
 import { describeValue, toError } from '../../core/base/errors.js';
+import { DELIVER_AT_PROPERTY } from '../../core/message/deliver-at.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { NO_PROPERTIES } from '../../core/message/properties.js';
 import type { OfficialMessage } from './official-client.js';
-
-/** Carries the delivery time, which the client does not expose. The runtime uses the same name. */
-export const DELIVER_AT_PROPERTY = 'pulsework-deliver-at';
 
 /** The largest array index. Larger numbers are ordinary property names. */
 const MAX_ARRAY_INDEX = 2 ** 32 - 2;
