@@ -5,12 +5,13 @@ import { loadOfficialModule } from '../transports/pulsar/official-client.js';
 import type { PulsarAuthentication, PulsarOptions } from '../transports/pulsar/pulsar-options.js';
 import { pulsar } from '../transports/pulsar/pulsar-transport.js';
 import { resolveWireOptions, type WireOptions } from '../transports/wire/network/wire-options.js';
+import { wire } from '../transports/wire/wire-transport.js';
 
 /** @throws ConfigurationError; PulseworkError PEER_NOT_INSTALLED, PEER_NOT_LOADABLE. */
 export async function createOfficialTransport(connection: WireOptions): Promise<Transport> {
   const options = await toPulsarOptions(connection);
   // A missing addon is reported once, before the stores open, and not by each handler.
-  return pulsar({ ...options, module: await loadOfficialModule() });
+  return pulsar({ ...options, module: await loadOfficialModule(), readers: wire(connection) });
 }
 
 /**

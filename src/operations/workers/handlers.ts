@@ -3,6 +3,7 @@ import { ConfigurationError, PulseworkError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { DEFAULT_NAMESPACE } from '../../core/message/topic-name.js';
 import type { Transport } from '../../ports/transport.js';
+import { readerTransportOf } from '../../runtime/base/reader-transport.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { CommandAction } from '../../runtime/status/report-types.js';
 import { systemClock } from '../../system/system-clock.js';
@@ -45,7 +46,10 @@ export class Handlers {
   readonly #namespace: string;
   readonly #channel: StatusChannel;
 
-  /** Does not connect. The caller closes the transport, which is `wire()` or `embedded()`. @throws PulseworkError CONFIGURATION_INVALID */
+  /**
+   * Does not connect. The caller closes the transport, which is `wire()`, `embedded()` or `pulsar()` with `readers`.
+   * @throws PulseworkError CONFIGURATION_INVALID
+   */
   constructor({ transport, ...config }: PulseworkConfig & { readonly transport: Transport }) {
     this.#plans = planApplication(config).plans;
     if (this.#plans.length > 0 && !config.status)
@@ -53,11 +57,15 @@ export class Handlers {
         'CONFIGURATION_INVALID',
         'the workers do not report their status; add "status: true" to the config and deploy',
       );
-    if ((transport as Transport | undefined)?.reader === undefined)
-      throw new ConfigurationError(['"transport" must be able to read status reports; use wire() from pulsework/wire']);
+    const readerTransport = (transport as Transport | undefined) && readerTransportOf(transport);
+    if (readerTransport?.reader === undefined) {
+      throw new ConfigurationError([
+        '"transport" must be able to read status reports; use wire() from pulsework/wire, or pulsar() with "readers"',
+      ]);
+    }
     this.#namespace = config.namespace ?? DEFAULT_NAMESPACE;
     this.#channel = {
-      transport,
+      transport: readerTransport,
       clock: transport.clock ?? systemClock,
       fullName: (name) => resolveFullTopicName(config, name),
     };

@@ -24,7 +24,7 @@ export interface HandlerCheckContext {
   readonly style: HandlerDeclarationStyle;
   readonly fullName: (name: string) => string;
   readonly namespace: string;
-  readonly transport: Pick<Transport, 'name' | 'capabilities' | 'reader'>;
+  readonly transport: Pick<Transport, 'name' | 'capabilities' | 'reader' | 'readerTransport'>;
 }
 
 const HANDLER_OPTION_NAMES = optionNames(HANDLER_OPTIONS);

@@ -6,6 +6,7 @@ import { findEnumChangedToString } from '../../core/message/enum-changes.js';
 import { splitKeyValueSchema } from '../../core/message/key-value-schema.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
 import type { Subscription, Transport } from '../../ports/transport.js';
+import { sourceTransportOf } from '../base/reader-transport.js';
 import type { HandlerPlan } from './handler-plan.js';
 import type { ResolvedRuntimeOptions } from './runtime-options.js';
 import type { TablePlan } from './table-plans.js';
@@ -57,33 +58,43 @@ export async function subscribeWithSchema(
 
 /** @throws TransportError SCHEMA_INCOMPATIBLE, with the remedy. */
 export function checkTableSchema({ table, topic }: TablePlan, services: SchemaCheckDependencies): Promise<void> {
-  return checkTopicSchemas({ readers: new Map([[topic, table.topic]]), outputCodecs: new Map() }, services);
+  const readers = new Map([[topic, table.topic]]);
+  return checkTopicSchemas({ readers, outputCodecs: new Map(), isBroadcast: false }, services);
 }
 
-function checkTransportSupportsSchemas(
-  { readers, patternReader, outputCodecs }: HandlerPlan,
-  transport: Transport,
-): void {
+function checkTransportSupportsSchemas(plan: HandlerPlan, transport: Transport): void {
+  const { readers, patternReader, outputCodecs } = plan;
+  const source = sourceTransportOf(plan, transport);
   const reading = [...readers.values(), patternReader].flatMap((reader) => reader?.codec ?? []);
-  const unsupported = (what: string): TransportError =>
-    new TransportError('NOT_SUPPORTED', `the ${transport.name} transport ${what}; use wire() from pulsework/wire`, {
-      retriable: false,
-    });
-  for (const { pulsar } of [...reading, ...outputCodecs.values()])
-    if (pulsar?.schema !== undefined && transport.supportsSchema?.(pulsar.schema) !== true)
-      throw unsupported(`does not support ${pulsar.schema.type} schemas`);
-  for (const { name, pulsar } of reading)
-    if (pulsar?.needsWriterSchema === true && transport.schemaOf === undefined)
-      throw unsupported(`cannot fetch the writer's schema, which the ${name} codec needs`);
+  for (const codec of reading) checkSchemaType(codec, source);
+  for (const codec of outputCodecs.values()) checkSchemaType(codec, transport);
+  for (const { name, pulsar } of reading) {
+    if (pulsar?.needsWriterSchema === true && source.schemaOf === undefined) {
+      throw unsupportedError(source, `cannot fetch the writer's schema, which the ${name} codec needs`);
+    }
+  }
+}
+
+function checkSchemaType({ pulsar }: Codec, transport: Transport): void {
+  if (pulsar?.schema !== undefined && transport.supportsSchema?.(pulsar.schema) !== true) {
+    throw unsupportedError(transport, `does not support ${pulsar.schema.type} schemas`);
+  }
+}
+
+function unsupportedError({ name }: Transport, problem: string): TransportError {
+  const message = `the ${name} transport ${problem}; use wire() from pulsework/wire`;
+  return new TransportError('NOT_SUPPORTED', message, { retriable: false });
 }
 
 async function checkTopicSchemas(
-  { readers, outputCodecs }: Pick<HandlerPlan, 'readers' | 'outputCodecs'>,
+  plan: Pick<HandlerPlan, 'readers' | 'outputCodecs' | 'isBroadcast'>,
   services: SchemaCheckDependencies,
 ): Promise<void> {
+  const { readers, outputCodecs } = plan;
+  const source = { ...services, transport: sourceTransportOf(plan, services.transport) };
   const problems: string[] = [];
   const checks = [
-    ...[...readers].map(([topic, { codec }]) => findSourceSchemaProblem(topic, codec, services)),
+    ...[...readers].map(([topic, { codec }]) => findSourceSchemaProblem(topic, codec, source)),
     ...[...outputCodecs].map(([topic, codec]) => findOutputSchemaProblem(topic, codec, services.transport)),
   ].map(async (check) => {
     const problem = await check;

@@ -124,7 +124,7 @@ function splitPlans(plans: readonly HandlerPlan[], others: ReadonlySet<string>):
 }
 
 export interface HandlerPlanningContext extends Omit<PlanContext, 'capabilities'> {
-  readonly transport: Pick<Transport, 'name' | 'capabilities' | 'reader'>;
+  readonly transport: Pick<Transport, 'name' | 'capabilities' | 'reader' | 'readerTransport'>;
   /** Whether the `resolve` option is set. */
   readonly hasResolver: boolean;
 }

@@ -4,6 +4,7 @@ import type { OptionChecker } from '../../core/base/options.js';
 import { isTable, type DeclaredTable } from '../../core/handler/table.js';
 import { isNonPersistentTopic, isScalableTopic } from '../../core/message/topic-name.js';
 import type { Transport } from '../../ports/transport.js';
+import { readerTransportOf } from '../base/reader-transport.js';
 
 export interface TablePlan {
   readonly table: DeclaredTable;
@@ -11,7 +12,7 @@ export interface TablePlan {
   readonly topic: string;
 }
 
-export type ReaderSupport = Pick<Transport, 'name' | 'reader'>;
+export type ReaderSupport = Pick<Transport, 'name' | 'reader' | 'readerTransport'>;
 
 /** @param tables a `tables` option. Its shape is checked elsewhere. */
 export function checkTables(
@@ -34,7 +35,7 @@ export function checkTables(
 }
 
 const REMEDY_BY_READER_FEATURE = {
-  '"status"': 'in the config, change "status: true" to "status: false"',
+  '"status"': 'change "status: true" to "status: false" in the config',
   '"tables"': 'remove the line "tables"',
   'type "broadcast"': 'remove the handler',
 } as const;
@@ -44,9 +45,10 @@ export function checkTransportHasReaders(
   transport: ReaderSupport,
   check: OptionChecker,
 ): void {
-  if (transport.reader !== undefined) return;
+  if (readerTransportOf(transport).reader !== undefined) return;
   const problem = `${feature} needs wire() or embedded(), because the ${transport.name} transport has no readers`;
-  check.problem(`${problem}; ${REMEDY_BY_READER_FEATURE[feature]}, or use the built-in client`);
+  const remedy = transport.name === 'pulsar' ? 'pass "readers: wireFromEnv()" to pulsar()' : 'use the built-in client';
+  check.problem(`${problem}; ${remedy}, or ${REMEDY_BY_READER_FEATURE[feature]}`);
 }
 
 /** The tables must have passed `checkTables`. */

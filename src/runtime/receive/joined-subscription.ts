@@ -17,6 +17,7 @@ import { canReadFormerRetryTopics } from '../plan/former-retry-topics.js';
 import { BroadcastSubscription } from './broadcast-subscription.js';
 import { handlersThatNeedNoKeys } from './keyless-handlers.js';
 import { retryReceive } from './receive-retry.js';
+import { readerTransportOf } from '../base/reader-transport.js';
 import { subscribeWithSchema } from '../plan/schema-checks.js';
 
 export interface OpenSubscriptionOptions {
@@ -44,7 +45,10 @@ export interface JoinedSubscriptionOptions {
 export async function openSubscription(plan: HandlerPlan, options: OpenSubscriptionOptions): Promise<Subscription> {
   const { spec, retry } = plan;
   const { transport, ...watch } = options;
-  if (plan.isBroadcast) return subscribeWithSchema(plan, options, () => BroadcastSubscription.open(plan, options));
+  if (plan.isBroadcast) {
+    const reading = { transport: readerTransportOf(transport), logger: options.logger };
+    return subscribeWithSchema(plan, options, () => BroadcastSubscription.open(plan, reading));
+  }
   const subscribe = (wanted: HandlerPlan['spec']): Promise<Subscription> =>
     subscribeForHandler(transport, plan, wanted);
   const subscribeToSource = (): Promise<Subscription> =>

@@ -7,6 +7,7 @@ import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Timer } from '../../ports/clock.js';
 import { LimitedLogger } from '../../reporting/limited-logger.js';
 import { STALL_GRACE_MS } from '../../reporting/stall-registry.js';
+import { readerTransportOf } from '../base/reader-transport.js';
 import type { StartPlan } from '../plan/start-checks.js';
 import { unblock } from './handler-controls.js';
 import { handlerIdentityOf, isSameHandler, isSameSubscription } from './handler-identity.js';
@@ -52,7 +53,7 @@ export class CommandListener {
       ),
     );
     this.#controlTopicReader = new TopicFollower({
-      transport,
+      transport: readerTransportOf(transport),
       clock,
       topic: this.#controlTopic,
       prefetch: CONTROL_PREFETCH,

@@ -8,6 +8,7 @@ import { withoutPartition } from '../../core/message/topic-name.js';
 import { affectedWorkflowsOf } from '../../ports/affected-workflows.js';
 import type { OutboxHealth, StallHealth, TableHealth } from '../../ports/runtime-view.js';
 import type { Publisher, Stall } from '../../ports/transport.js';
+import { readerTransportOf } from '../base/reader-transport.js';
 import type { StartPlan } from '../plan/start-checks.js';
 import { CommandListener } from './command-listener.js';
 import type { ReportRowLimits } from './handler-activity.js';
@@ -131,7 +132,7 @@ export class StatusReporter {
     try {
       // A burst of commands causes one report.
       await Promise.resolve();
-      this.#publisher ??= await transport.publisher(topic);
+      this.#publisher ??= await readerTransportOf(transport).publisher(topic);
       while (this.#isReportOutdated) {
         this.#isReportOutdated = false;
         await this.#publisher.publish(this.#encodeReportWithinLimit(), this.#publisher.nextSequenceId());

@@ -67,6 +67,8 @@ export class FaultyTransport implements Transport {
   readonly schemaOf?: NonNullable<Transport['schemaOf']>;
   /** @internal */
   readonly reader?: NonNullable<Transport['reader']>;
+  /** @internal */
+  readonly readerTransport: Transport | undefined;
   readonly #inner: Transport;
   readonly #plan: FaultPlan;
   #callCount = 0;
@@ -77,6 +79,7 @@ export class FaultyTransport implements Transport {
     this.#inner = inner;
     if (inner.schemaOf !== undefined) this.schemaOf = inner.schemaOf.bind(inner);
     if (inner.reader !== undefined) this.reader = inner.reader.bind(inner);
+    this.readerTransport = inner.readerTransport;
     this.#plan = plan;
   }
 

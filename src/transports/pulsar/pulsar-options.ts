@@ -14,6 +14,7 @@ import {
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import { CLOCK_METHODS, type Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
+import type { Transport } from '../../ports/transport.js';
 import { systemClock } from '../../system/system-clock.js';
 import { findMissingModuleMembers, type OfficialClient, type OfficialModule } from './official-client.js';
 import type { TokenSupplier } from './token-supplier.js';
@@ -60,6 +61,13 @@ export interface PulsarOptions {
    * @default imported on first use
    */
   readonly module?: OfficialModule | undefined;
+  /**
+   * The built-in client for `status`, tables and broadcasts, because the readers of `pulsar-client` can crash the
+   * process. Pass `wire()` or `wireFromEnv()` for the same cluster. It connects only if one of these features is used,
+   * and closes with this transport. Cannot be combined with `keyHash: 'murmur3'`.
+   * @default none: these features are rejected at start
+   */
+  readonly readers?: Transport | undefined;
   /** Credentials. Cannot be combined with `client`. @default none */
   readonly authentication?: PulsarAuthentication | undefined;
   /** Requires a `pulsar+ssl://` URL. Cannot be combined with `client`. */
@@ -115,6 +123,7 @@ const PULSAR_OPTIONS = {
   listenerName: option.nonEmptyString(),
   client: option.checkedSeparately(),
   module: option.checkedSeparately(),
+  readers: option.satisfying('the result of wire() or wireFromEnv()', isWireTransport),
   sendTimeoutMs: option.durationMs({ minMs: 1, default: seconds(30) }),
   maxPendingMessages: option.positiveInteger({ default: 1_000 }),
   compression: option.oneOf(['None', 'Zlib', 'LZ4', 'ZSTD', 'SNAPPY'], { default: 'None' }),
@@ -174,6 +183,7 @@ export function resolvePulsarOptions(options: PulsarOptions): ResolvedPulsarOpti
     if (typeof given === 'number' && given > most) check.problem(`"${name}" must be at most ${most}, got ${given}`);
   }
   checkTls(options, check);
+  checkKeyHash(options, check);
   check.throwIfAny();
   return { ...withDefaults(PULSAR_OPTIONS, options), tls: options.tls ?? {}, clock: options.clock ?? systemClock };
 }
@@ -193,6 +203,19 @@ function checkClientOrServiceUrl(options: PulsarOptions, check: OptionChecker): 
   } else if (typeof serviceUrl !== 'string' || !/^pulsar(\+ssl)?:\/\/[^/?#@\s\0]+\/?$/.test(serviceUrl)) {
     const rule = 'must look like "pulsar://host:6650" or "pulsar+ssl://host:6651"';
     check.problem(`"serviceUrl" ${rule}, got ${describeValue(serviceUrl)}`);
+  }
+}
+
+/** Goes by the name, because the transport can come from the other module format of the package. */
+function isWireTransport(value: unknown): boolean {
+  const { name, reader } = (value ?? {}) as Partial<Record<keyof Transport, unknown>>;
+  return name === 'wire' && typeof reader === 'function';
+}
+
+/** The dashboard redrives and publishes through `readers`, which would send a key to another partition. */
+function checkKeyHash({ keyHash, readers }: PulsarOptions, check: OptionChecker): void {
+  if (keyHash === 'murmur3' && readers !== undefined) {
+    check.problem('"keyHash: murmur3" cannot be combined with "readers"; set "producer.keyHash" on each topic instead');
   }
 }
 

@@ -49,7 +49,7 @@ const PLAIN_ISSUER_WARNING =
 /**
  * Creates a transport on `pulsar-client`, an optional peer dependency. It loads and connects on first use.
  *
- * The connecting guide lists the limits that can lose or stall messages. These apply too:
+ * The guide to the official client lists the limits that can lose or stall messages. These apply too:
  * - `prefetch: 0` and ordered nacks are not supported. The default prefetch is at most 100, and never adapts.
  * - An empty key arrives as no key, and a binary ordering key is cut at its first zero byte.
  * - The keys and properties of a message are limited to 32 KiB in total.
@@ -63,7 +63,8 @@ const PLAIN_ISSUER_WARNING =
  * - The process can outlive `drain()` by `operationTimeoutMs` if a producer or consumer is being opened.
  * @throws ConfigurationError if an option is invalid.
  * @example
- * const transport = pulsar({ serviceUrl: 'pulsar://localhost:6650' });
+ * const serviceUrl = 'pulsar://localhost:6650';
+ * const transport = pulsar({ serviceUrl, readers: wire({ serviceUrl }) });
  */
 export function pulsar(options: PulsarOptions): PulsarTransport {
   return new PulsarTransport(resolvePulsarOptions(options));
@@ -72,6 +73,8 @@ export function pulsar(options: PulsarOptions): PulsarTransport {
 export class PulsarTransport implements Transport {
   readonly name = 'pulsar';
   readonly capabilities = CAPABILITIES;
+  /** @internal */
+  readonly readerTransport: Transport | undefined;
   readonly #options: ResolvedPulsarOptions;
   readonly #connection: OfficialConnection;
   readonly #openResources = new Set<Closable>();
@@ -81,8 +84,9 @@ export class PulsarTransport implements Transport {
 
   /** Use `pulsar(...)`. */
   constructor(options: ResolvedPulsarOptions) {
+    this.readerTransport = options.readers;
     this.#options = options;
-    this.#pendingWarnings = warningsAbout(options);
+    this.#pendingWarnings = [...warningsAbout(options), ...warningsAboutReaders(options)];
     this.#connection = new OfficialConnection(options);
   }
 
@@ -149,10 +153,11 @@ export class PulsarTransport implements Transport {
       logger: safeLogger(observer.logger),
       stalled: (stall) => observer.stalled(stall),
     });
+    this.readerTransport?.observe?.(observer);
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#closeAll();
+    this.#closing ??= this.#closeBothClients();
     return this.#closing;
   }
 
@@ -160,9 +165,16 @@ export class PulsarTransport implements Transport {
   destroy(): void {
     this.close().catch(() => undefined);
     this.#connection.destroy();
+    this.readerTransport?.destroy?.();
   }
 
-  async #closeAll(): Promise<void> {
+  /** Neither client waits for the other, whose connection may be down. */
+  #closeBothClients(): Promise<void> {
+    const official: Closable = { close: () => this.#closeOfficialClient() };
+    return this.readerTransport === undefined ? official.close() : closeAll([official, this.readerTransport]);
+  }
+
+  async #closeOfficialClient(): Promise<void> {
     this.#connection.reporter.close();
     try {
       await closeAll(this.#openResources);
@@ -193,6 +205,13 @@ function warningsAbout({ client, authentication }: ResolvedPulsarOptions): strin
   if (authentication?.method !== 'oauth2' || !URL.canParse(authentication.issuerUrl)) return [];
   const { protocol, hostname } = new URL(authentication.issuerUrl);
   return protocol === 'http:' && !isLoopbackHost(hostname) ? [PLAIN_ISSUER_WARNING] : [];
+}
+
+/** Only a warning, because a cluster can have several addresses, and the protocol does not tell its name. */
+function warningsAboutReaders({ serviceUrl, readers }: ResolvedPulsarOptions): string[] {
+  const readersUrl = readers?.configuredUrl;
+  if (serviceUrl === undefined || readersUrl === undefined || serviceUrl === readersUrl) return [];
+  return [`"readers" connects to ${readersUrl}, but "serviceUrl" is ${serviceUrl}; both must reach the same cluster`];
 }
 
 function checkSubscriptionSpec(spec: { readonly [K in keyof SubscriptionSpec]: unknown }): void {

@@ -45,6 +45,8 @@ const EMPTY_CA_WARNING =
   '"tls.ca" is empty, so the default certificate authorities of Node are trusted; set it to PEM text, or omit it';
 
 export class WireClient {
+  /** @internal */
+  readonly configuredUrl: string;
   readonly #context: WireContext;
   readonly #openResources = new Set<{ close(): Promise<void> }>();
   readonly #transactions: WireTransactions;
@@ -64,6 +66,7 @@ export class WireClient {
   constructor(options: WireOptions) {
     this.#context = createWireContext(resolveWireOptions(options));
     this.#transactions = new WireTransactions(this.#context);
+    this.configuredUrl = options.serviceUrl;
   }
 
   /** The broker's message size limit in bytes, or Pulsar's default before the first connection. */

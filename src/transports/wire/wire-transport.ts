@@ -56,6 +56,11 @@ export class WireTransport implements Transport {
     return this.client.maxMessageBytes;
   }
 
+  /** @internal */
+  get configuredUrl(): string {
+    return this.client.configuredUrl;
+  }
+
   async subscribe({ topics, pattern, ...spec }: SubscriptionSpec): Promise<Subscription> {
     const opened = await this.client.openSubscription(
       pattern === undefined ? { ...spec, topics } : { ...spec, pattern },
