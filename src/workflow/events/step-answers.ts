@@ -48,7 +48,7 @@ export interface RemoteStepCall {
 export interface StepFailureOptions {
   /**
    * `true` retries according to the step's policy, and a number retries after that many milliseconds. Both count as a
-   * failed attempt. `false` fails the step permanently.
+   * failed attempt. An invalid number, such as NaN, is the same as `true`. `false` fails the step permanently.
    * @default true
    */
   readonly retry?: boolean | number | undefined;
@@ -98,7 +98,9 @@ export function stepFailure(
   options: StepFailureOptions = {},
 ): Success | Retry | RetryAfter | Poison {
   checkStepFailureArguments(reason, options);
-  const { retry: again = true } = options;
+  const { retry: requested = true } = options;
+  // The delay may come from a response. Throwing would use up the handler's attempts, which bypasses the step's policy.
+  const again = typeof requested === 'number' && !isDurationMs(requested) ? true : requested;
   const address = replyAddressOf(delivery);
   if (address === undefined) return toFailureOutcome(reason, again);
   const redact = HandlerDelivery.redactRuleOf(delivery);
@@ -119,7 +121,7 @@ function checkStepFailureArguments(reason: unknown, options: StepFailureOptions)
   checkOptionsArgument(STEP_FAILURE_OPTIONS, options, check);
   check.throwIfAny();
   const { retry: again } = options;
-  if (again !== undefined && typeof again !== 'boolean' && !isDurationMs(again))
+  if (again !== undefined && typeof again !== 'boolean' && typeof (again as unknown) !== 'number')
     check.problem(`"retry" must be true, false or milliseconds, got ${describeValue(again)}`);
   check.throwIfAny();
 }

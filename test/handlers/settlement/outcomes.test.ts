@@ -272,7 +272,7 @@ describe('an invalid handler return value', () => {
     retryAfter(Infinity),
     defer(Infinity),
     defer(new Date(NaN)),
-    dependencyDown('x', { retryAfterMs: -5 }),
+    dependencyDown('x', { retryAfterMs: Infinity }),
   ])('such as %o, whose delay is invalid, counts as a failed attempt and is retried', async (outcome) => {
     const attempts: number[] = [];
     await startHandler((order) => (attempts.push(order.attempt), order.attempt === 1 ? outcome : success()));
@@ -281,6 +281,20 @@ describe('an invalid handler return value', () => {
     expect(attempts).toEqual([1, 2]);
     expect(world.backlog('orders', 'billing')).toBe(0);
   });
+});
+
+it.each([-5, -Infinity, NaN])('dependencyDown() ignores a retryAfterMs of %d, and uses no attempt', async (ms) => {
+  const attempts: number[] = [];
+  await startHandler(({ attempt }) => {
+    attempts.push(attempt);
+    return attempts.length < 3 ? dependencyDown('bank', { retryAfterMs: ms }) : success();
+  });
+  await world.publish('orders', { id: 'a' });
+  await world.clock.advanceBy(900);
+  expect(attempts).toEqual([1]);
+  await world.clock.advanceBy(seconds(5));
+  expect(attempts).toEqual([1, 1, 1]);
+  expect(world.backlog('orders', 'billing')).toBe(0);
 });
 
 describe("a handler's onError option", () => {

@@ -226,9 +226,9 @@ describe("validation of a handler's return value (outcomeProblem)", () => {
       'defer() expects a valid Date or a delay of 0 ms or more, got an invalid Date',
     ],
     [
-      'a negative outage delay',
-      dependencyDown('db', { retryAfterMs: -1 }),
-      'dependencyDown() expects "retryAfterMs" to be 0 or more, got -1',
+      'an infinite outage delay',
+      dependencyDown('db', { retryAfterMs: Infinity }),
+      'dependencyDown() expects "retryAfterMs" to be 0 or more, got Infinity',
     ],
     ['a dependency without a name', dependencyDown(''), 'dependencyDown() expects the name of the dependency, got ""'],
     [
