@@ -2,6 +2,7 @@
 // the ids, the `onCreate` values and the encryption.
 import { isPromise } from '../../core/base/is-promise.js';
 import { describeValue, catchIfPromise } from '../../core/base/errors.js';
+import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
 import type { EncodedMessage, MessageOptions } from '../../core/message/message.js';
 import { copyKey, copyToOwnBuffer } from '../../core/message/copy-bytes.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
@@ -95,6 +96,7 @@ export function stampMessage(
 ): EncodedMessage | Promise<EncodedMessage> {
   const { topic, options, isWorkflowEvent: isEvent } = snapshot;
   const { parentProperties } = provenance;
+  warnOfMistakenOptions(snapshot, clock, audience);
   const created = isEvent
     ? undefined
     : audience?.creationHooks?.applyToMessage(topic.name, options.properties, parentProperties);
@@ -103,6 +105,16 @@ export function stampMessage(
   if (isPromise(content))
     return content.then((bytes) => toEncodedMessage(bytes, snapshot, properties, clock, provenance));
   return toEncodedMessage(content, snapshot, properties, clock, provenance);
+}
+
+function warnOfMistakenOptions(
+  { topic, options: { eventTime, deliverAt, deliverAfterMs } }: MessageSnapshot,
+  clock: Clock,
+  audience: EncodingContext | undefined,
+): void {
+  const logger = audience?.logger;
+  if ((eventTime ?? deliverAt ?? deliverAfterMs) === undefined || logger === undefined) return;
+  warnOfMistakenTimes({ eventTime, deliverAt, deliverAfterMs }, { topic: topic.name }, { logger, clock });
 }
 
 /** A workflow event has its `onCreate` values and its encryption in the payload. */

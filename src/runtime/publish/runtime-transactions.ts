@@ -1,4 +1,5 @@
 // Implements `runtime.transaction()` and the startup check that the broker supports transactions.
+import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
 import { PulseworkError, TransportError, toError, type ErrorCode } from '../../core/base/errors.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
@@ -86,7 +87,10 @@ export class RuntimeTransactions {
     checkOptionsArgument(TRANSACTION_OPTIONS, options, check);
     check.throwIfAny();
     const { timeoutMs = DEFAULT_TRANSACTIONAL_OPTIONS.timeoutMs, scalable = false } = options;
-    const deadlineMs = this.#deps.clock.elapsedMs() + timeoutMs;
+    const { clock, publishers } = this.#deps;
+    const logger = publishers.audience?.logger;
+    if (logger !== undefined) warnOfMistakenTimes({ timeoutMs }, { call: 'transaction' }, { logger, clock });
+    const deadlineMs = clock.elapsedMs() + timeoutMs;
     const scope = new TransactionScope({ ...this.#deps, runner: this.#runner, deadlineMs, timeoutMs, scalable });
     this.#scopes.add(scope);
     try {

@@ -1,6 +1,7 @@
 // Checks the options of a start, and turns them into its event.
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
+import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
 import { START_OPTIONS_EVENT_FORMAT } from '../../core/records/workflow-codec.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { WorkflowReference } from '../define/definition.js';
@@ -76,6 +77,8 @@ export function validateStart(
       `"ifRunning" begins a new run under the same id, so set "idReuse" in the definition and contract of "${key.name}"`,
     );
   check.throwIfAny();
+  const { startAt, timeoutMs } = options;
+  warnOfMistakenTimes({ startAt, timeoutMs }, { workflow: key.name, id: key.id, call: 'start' }, host);
   return key;
 }
 

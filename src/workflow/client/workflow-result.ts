@@ -1,4 +1,5 @@
 // Waits for the end of a workflow, and turns it into the caller's result or error.
+import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { seconds } from '../../core/base/options.js';
@@ -30,6 +31,8 @@ export async function awaitWorkflowResult(
   options: ResultOptions,
   read?: () => Promise<WorkflowRecord | undefined>,
 ): Promise<unknown> {
+  assertValidOptions('result', RESULT_OPTIONS, options);
+  warnOfMistakenTimes({ timeoutMs: options.timeoutMs }, { workflow: key.name, id: key.id, call: 'result' }, host);
   return resultOfEndedWorkflow(host, await awaitEnd(host, key, options, read));
 }
 
@@ -40,7 +43,6 @@ export async function awaitEnd(
   options: ResultOptions,
   read = (): Promise<WorkflowRecord | undefined> => host.records.quiet.runs.get(key),
 ): Promise<WorkflowRecord> {
-  assertValidOptions('result', RESULT_OPTIONS, options);
   const { clock } = host;
   let hasExisted = false;
   let warnAfterMs = WARN_IF_MISSING_AFTER_MS;
