@@ -1,12 +1,14 @@
 // Tracks the conditions that stop progress. A condition is listed once it has outlasted a grace period. One outage
 // stalls many topics at once, so the log has one line when a cause starts, one when it ends, and a periodic summary.
 import { PollingLoop } from '../core/base/timers.js';
+import { redactorFor } from '../core/outcome/failure-report.js';
 import { listAffectedByStall } from '../ports/affected-workflows.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { StallHealth } from '../ports/runtime-view.js';
 import type { ExactStallKind, RuntimeStall, StallReporter } from '../ports/operation-stall-tracker.js';
 import { SUMMARY_INTERVAL_MS, outageCodeOf, maskVariableText } from './outage-logger.js';
+import { RedactRules } from './redact-rules.js';
 
 /** Longer than a topic unload, and short enough to report a stall within 10 s, detection included. */
 export const STALL_GRACE_MS = 5_000;
@@ -30,6 +32,7 @@ interface StallGroup {
 export class StallRegistry implements StallReporter<RuntimeStall> {
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #redactRules: RedactRules;
   readonly #stallsInGracePeriod = new Set<StallEntry>();
   readonly #reportedStalls = new Set<StallEntry>();
   readonly #stallGroupsByCause: Map<string, StallGroup> = new Map();
@@ -37,9 +40,10 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
   readonly #summaryLog: PollingLoop;
   #closed = false;
 
-  constructor(clock: Clock, logger: Logger) {
+  constructor(clock: Clock, logger: Logger, redactRules: RedactRules = new RedactRules()) {
     this.#clock = clock;
     this.#logger = logger;
+    this.#redactRules = redactRules;
     this.#summaryLog = new PollingLoop(clock, SUMMARY_INTERVAL_MS, () => this.#logSummary());
   }
 
@@ -58,7 +62,7 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
       const health = {
         ...identifyingFieldsOf(entry.stall),
         ...publicKindOf(entry.stall.kind),
-        reason: entry.stall.error.message,
+        reason: this.#reasonOf(entry.stall),
         durationMs: this.#durationMs(entry),
       };
       if (entry.stall.listAffected !== undefined) listAffectedByStall.set(health, entry.stall.listAffected);
@@ -133,7 +137,7 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
     const stalls = [...this.#stallGroupsByCause.values()].map(({ stallId, firstStall, activeStalls }) => {
       const current = [...activeStalls].map(({ stall }) => stall);
       const topics = [...new Set(current.flatMap(({ topic }) => topic ?? []))].slice(0, MAX_TOPICS_IN_SUMMARY_LOG);
-      const reason = current[0]?.error.message;
+      const reason = current[0] && this.#reasonOf(current[0]);
       return {
         stallId,
         kind: firstStall.stall.kind,
@@ -144,6 +148,10 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
       };
     });
     this.#logger.warn('progress is still stalled', { stalls });
+  }
+
+  #reasonOf(stall: RuntimeStall): string {
+    return redactorFor(stall.error, this.#redactRules.ruleFor(stall).redact)(stall.error.message);
   }
 
   #durationMs({ startedMs }: StallEntry): number {

@@ -1,6 +1,7 @@
 // Redacts errors and failures that leave their handler, for receivers that do not know its `redact` option.
-import { PulseworkError } from '../base/errors.js';
+import { PulseworkError, isError } from '../base/errors.js';
 import { hasErrorClass } from '../base/error-class.js';
+import { tryRead } from '../base/try-read.js';
 import {
   formatCauseChain,
   errorMessage,
@@ -10,14 +11,62 @@ import {
   errorLogFields,
   type Failure,
 } from './failure-report.js';
-import type { Redact } from './redaction.js';
+import { redactText, type Redact } from './redaction.js';
 
-/** Returns `error` itself if its text has nothing to redact. A copy has no custom properties except `code`. */
+/** An error with more causes and members than this is not searched. */
+const MAX_LINKED_ERRORS = 32;
+const STANDARD_FIELDS: readonly PropertyKey[] = ['name', 'message', 'stack', 'code'];
+
+interface ErrorField {
+  readonly value: unknown;
+  /** False for the standard fields, and for those of Pulsework's own errors. */
+  readonly isCustom: boolean;
+}
+
+/** Returns `error` itself if its text has nothing to redact. */
 export function redactedError(error: Error, redact: Redact | undefined): Error {
-  if (redact === undefined) return error;
+  return redact !== undefined && hasRedactedText(error, redact) ? copyWithRedaction(error, redact) : error;
+}
+
+function hasRedactedText(error: Error, redact: Redact): boolean {
   const redacted = redactorFor(error, redact);
   const texts = [errorMessage(error), errorStack(error), formatCauseChain(error), errorName(error)];
-  if (texts.every((text) => redacted(text) === text)) return error;
+  return texts.some((text) => redacted(text) !== text);
+}
+
+/** Also checks the fields of the error and its causes, which a logger can print. An object in a field may hold anything. */
+export function mayHoldRedactedText(error: Error, redact: Redact): boolean {
+  const mayHoldText = ({ value, isCustom }: ErrorField): boolean =>
+    typeof value === 'string'
+      ? redactText(value, redact) !== value
+      : isCustom && typeof value === 'object' && value !== null;
+  return hasRedactedText(error, redact) || (tryRead(() => fieldsOf(error)?.some(mayHoldText)) ?? true);
+}
+
+/** Whether the error or one of its causes has a field such as the `detail` of an error from `pg`. */
+export function hasCustomFields(error: Error): boolean {
+  return tryRead(() => fieldsOf(error)?.some(({ isCustom }) => isCustom)) ?? true;
+}
+
+/** The own fields of an error and of the errors that it links to. Undefined if there are too many errors. */
+function fieldsOf(error: Error): readonly ErrorField[] | undefined {
+  const fields: ErrorField[] = [];
+  const errors = new Set<Error>([error]);
+  for (const each of errors) {
+    if (errors.size > MAX_LINKED_ERRORS) return undefined;
+    const isForeign = !(each instanceof PulseworkError);
+    for (const name of Reflect.ownKeys(each)) {
+      const value: unknown = Reflect.get(each, name);
+      const members: readonly unknown[] = name === 'errors' && Array.isArray(value) ? value : [value];
+      if (members.every(isError)) for (const member of members) errors.add(member);
+      else fields.push({ value, isCustom: name === 'cause' || (isForeign && !STANDARD_FIELDS.includes(name)) });
+    }
+  }
+  return fields;
+}
+
+/** The copy has no custom properties except `code`. */
+export function copyWithRedaction(error: Error, redact: Redact): Error {
   const { message, causes, ...rest } = errorLogFields(error, redact);
   const cause = causes === undefined ? {} : { cause: new Error(causes) };
   // Telemetry reports the code of a PulseworkError as the type of the failure.

@@ -79,7 +79,9 @@ function deferUntilWorkerUpgrade(
   const problem = 'problem' in payload ? String(payload.problem) : undefined;
   const reason = problem ?? `the event has format ${payload.v}, but this release reads format 1; upgrade Pulsework`;
   if (deps.clock.now() - publishTimeMs >= NEWER_FORMAT_MAX_WAIT_MS) return poison(reason);
-  deps.logger.warn(`workflow event deferred: ${problem ?? 'it has a newer format; upgrade Pulsework'}`, {
+  // The logger redacts only fields, and the problem is the error of a codec.
+  const why = problem === undefined ? 'it has a newer format; upgrade Pulsework' : redactText(problem, deps.redact);
+  deps.logger.warn(`workflow event deferred: ${why}`, {
     workflow: name,
     format: payload.v,
   });

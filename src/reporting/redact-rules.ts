@@ -1,0 +1,66 @@
+// Decides which `redact` option applies to a log line or a health report: that of its handler or of the workflows, or
+// else all of them.
+import { redactText, type Redact } from '../core/outcome/redaction.js';
+
+/** The fields that say what a log line or a stall is about. */
+export interface Subject {
+  readonly handler?: unknown;
+  readonly workflow?: unknown;
+  /** The kind of a stall. */
+  readonly kind?: unknown;
+}
+
+export interface RedactRule {
+  /** Undefined if nothing is redacted. */
+  readonly redact: Redact | undefined;
+  /** False if the subject belongs to no handler or workflow, so that all options apply. */
+  readonly isOwn: boolean;
+}
+
+interface HandlerRedaction {
+  readonly name: string;
+  readonly redact?: Redact | undefined;
+}
+
+const WORKFLOW_STALL_KINDS: readonly unknown[] = ['workflow', 'missing-release'];
+
+export class RedactRules {
+  readonly #redactByHandler: Map<unknown, Redact | undefined> = new Map();
+  /** One for each call of `Workflows.start`. */
+  readonly #ofWorkflows: Set<Redact | undefined> = new Set();
+  readonly #all: Set<Redact> = new Set();
+
+  get isEmpty(): boolean {
+    return this.#all.size === 0;
+  }
+
+  addHandlers(handlers: readonly HandlerRedaction[]): void {
+    for (const { name, redact } of handlers) {
+      this.#redactByHandler.set(name, redact);
+      if (redact !== undefined) this.#all.add(redact);
+    }
+  }
+
+  addWorkflows(redact: Redact | undefined): void {
+    this.#ofWorkflows.add(redact);
+    if (redact !== undefined) this.#all.add(redact);
+  }
+
+  ruleFor({ handler, workflow, kind }: Subject): RedactRule {
+    if (this.#redactByHandler.has(handler)) return { redact: this.#redactByHandler.get(handler), isOwn: true };
+    const isAboutWorkflow = workflow !== undefined || WORKFLOW_STALL_KINDS.includes(kind);
+    if (isAboutWorkflow && this.#ofWorkflows.size > 0) return { redact: combine(this.#ofWorkflows), isOwn: true };
+    return { redact: combine(this.#all), isOwn: false };
+  }
+
+  redact(text: string, subject?: Subject): string;
+  redact(text: string | undefined, subject?: Subject): string | undefined;
+  redact(text: string | undefined, subject: Subject = {}): string | undefined {
+    return text === undefined ? undefined : redactText(text, this.ruleFor(subject).redact);
+  }
+}
+
+function combine(options: Iterable<Redact | undefined>): Redact | undefined {
+  const given = [...options].filter((redact) => redact !== undefined);
+  return given.length > 1 ? (text) => given.reduce(redactText, text) : given[0];
+}
