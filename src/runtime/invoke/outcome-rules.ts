@@ -10,18 +10,38 @@ import {
   type ErrorRule,
   type Outcome,
 } from '../../core/outcome/outcome.js';
-import type { HandlerPlan } from '../plan/handler-plan.js';
+import { listedCausesOf, type ErrorClass } from '../../core/outcome/caused-by.js';
+import { causeOf } from '../../core/outcome/failure-report.js';
+import type { Logger } from '../../ports/logger.js';
+import type { HandlerPlan, ResolvedOutageRule } from '../plan/handler-plan.js';
 import { findOutageCause } from '../base/publish-failure.js';
 import { hasErrorClass } from '../../core/base/error-class.js';
+import { tryRead } from '../../core/base/try-read.js';
 import { RoundedKeyError } from '../base/rounded-integers.js';
+import { MissedRules } from './missed-rules.js';
+
+/** Marks the errors of Inversify. It puts one around the error of a `@postConstruct` method. */
+const INVERSIFY_ERROR = Symbol.for('@inversifyjs/core/InversifyCoreError');
 
 type RulesPlan = Pick<HandlerPlan, 'name' | 'ordering' | 'onError' | 'outage' | 'sharedErrorRules'>;
 
+/** Selects the error classes whose rules may apply. */
+type ClassFilter = (errorClass: ErrorClass) => boolean;
+
+const anyClass: ClassFilter = () => true;
+/**
+ * For an outage of the broker or of a store, which the worker pauses for by itself. A rule for failed connections is
+ * meant for the handler's own calls, and would blame another dependency or drop the message.
+ */
+const ordinaryClass: ClassFilter = (errorClass) => listedCausesOf(errorClass) === undefined;
+
 export class OutcomeRules {
   readonly #plan: RulesPlan;
+  readonly #missedRules: MissedRules;
 
-  constructor(plan: RulesPlan) {
+  constructor(plan: RulesPlan, logger: Logger) {
     this.#plan = plan;
+    this.#missedRules = new MissedRules(plan, logger);
   }
 
   /** Validates a handler's return value. */
@@ -37,15 +57,48 @@ export class OutcomeRules {
   fromError(thrown: unknown): Outcome {
     const error = toError(thrown);
     if (hasErrorClass(error, RoundedKeyError)) return undecodableOutcome(error);
-    return this.matchErrorRule(error) ?? retry(error);
+    const outcome = this.#match(error, classFilterFor(error), false) ?? retry(error);
+    if (outcome.kind !== 'dependency-down') this.#missedRules.check(error, false);
+    return outcome;
   }
 
-  /** The outcome of the first matching rule, if any. After a timeout, a matching `onError` rule gives no outcome. */
-  matchErrorRule(error: Error, hasTimedOut = false): Outcome | undefined {
+  /** The outage that a run reports with an error after its timeout, if any. A matching `onError` rule gives none. */
+  fromErrorAfterTimeout(error: Error): Outcome | undefined {
+    const outcome = this.#match(error, classFilterFor(error), true);
+    if (outcome === undefined) this.#missedRules.check(error, true);
+    return outcome;
+  }
+
+  /** The outcome of the first rule that matches an error of the idempotency or effect store, if any. */
+  fromStoreError(error: Error): Outcome | undefined {
+    return this.#match(error, ordinaryClass, false);
+  }
+
+  /**
+   * Whether a rule takes the error of a plugin or a schema, for the output of `success()`, for an outage. No other
+   * outcome applies there: the handler has done its work, so `skip` or `poison` would lose the output.
+   */
+  isOutputOutage(error: Error): boolean {
+    const { onError, sharedErrorRules } = this.#plan;
+    // A rule for `Error` would hold an output that a plugin always rejects.
+    const matches = ({ errorClass }: ErrorRule): boolean => errorClass !== Error && hasErrorClass(error, errorClass);
+    const isOutage = (): boolean => {
+      if (this.#findOutageRule(error, anyClass) !== undefined) return true;
+      const rule = [...onError, ...sharedErrorRules].find(matches);
+      return rule !== undefined && this.#applyRule(rule, error).kind === 'dependency-down';
+    };
+    // If a rule throws, the attempt fails with the original error.
+    if (tryRead(isOutage) === true) return true;
+    this.#missedRules.check(error, false);
+    return false;
+  }
+
+  #match(error: Error, isEligible: ClassFilter, hasTimedOut: boolean): Outcome | undefined {
     try {
-      const matches = ({ errorClass }: ErrorRule): boolean => hasErrorClass(error, errorClass);
+      const matches = ({ errorClass }: ErrorRule): boolean =>
+        isEligible(errorClass) && hasErrorClass(error, errorClass);
       const own = this.#plan.onError.find(matches);
-      const outage = own === undefined ? this.#matchOutageRule(error) : undefined;
+      const outage = own === undefined ? this.#matchOutage(error, isEligible) : undefined;
       if (outage !== undefined) return outage;
       const rule = own ?? this.#plan.sharedErrorRules.find(matches);
       return rule === undefined || hasTimedOut ? undefined : this.#applyRule(rule, error);
@@ -65,10 +118,20 @@ export class OutcomeRules {
     return outcomeForFailedRule(`the onError rule for ${rule.errorClass.name} ${fault}`, error);
   }
 
-  #matchOutageRule(error: Error): Outcome | undefined {
-    const rule = this.#plan.outage.find(({ errors }) => errors.some((errorClass) => hasErrorClass(error, errorClass)));
+  #matchOutage(error: Error, isEligible: ClassFilter): Outcome | undefined {
+    const rule = this.#findOutageRule(error, isEligible);
     if (rule === undefined) return outcomeForPublishOutage(error);
     return dependencyDown(rule.dependency, { retryAfterMs: rule.retryAfterMs, reason: error });
+  }
+
+  #findOutageRule(error: Error, isEligible: ClassFilter): ResolvedOutageRule | undefined {
+    const { outage } = this.#plan;
+    if (outage.length === 0) return undefined;
+    // Other wrappers stay opaque, because programs wrap errors on purpose.
+    const thrown = INVERSIFY_ERROR in error ? [error, causeOf(error)] : [error];
+    const matches = (errorClass: ErrorClass): boolean =>
+      isEligible(errorClass) && thrown.some((each) => hasErrorClass(each, errorClass));
+    return outage.find(({ errors }) => errors.some(matches));
   }
 
   /** Describes an invalid outcome. The text is appended to the handler's name. */
@@ -85,6 +148,10 @@ export class OutcomeRules {
     if (findOutageCause(outcome.failure.error) !== undefined) return undefined;
     return 'dependencyDown() with "scope: key" requires the handler option "ordering"';
   }
+}
+
+function classFilterFor(error: Error): ClassFilter {
+  return findOutageCause(error) === undefined ? anyClass : ordinaryClass;
 }
 
 /** Only this delivery waits. `StalledDeliveries` decides when the whole subscription pauses. */

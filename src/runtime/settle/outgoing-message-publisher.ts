@@ -19,7 +19,6 @@ import type { TimedCalls } from '../base/timed-calls.js';
 import { type PublishFailure, isOutage } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
 import { handlersThatRepliedToSteps, rememberRejectedReply } from './step-failure-reply.js';
-import { hasErrorClass } from '../../core/base/error-class.js';
 import { replaySuffix } from '../base/replay-marks.js';
 
 export class OutgoingMessagePublisher {
@@ -29,6 +28,7 @@ export class OutgoingMessagePublisher {
   readonly #clock: Clock;
   readonly #calls: TimedCalls;
   readonly #logger: Logger;
+  readonly #isOutageByRule: (error: Error, run: RunObserver | undefined) => boolean;
   /** False until a publish has succeeded, and again after a failure. */
   #isOutputAvailable = false;
 
@@ -40,6 +40,8 @@ export class OutgoingMessagePublisher {
       readonly clock: Clock;
       readonly calls: TimedCalls;
       readonly logger: Logger;
+      /** Applies the handler's error rules to the error of a plugin or a schema. */
+      readonly isOutageByRule: (error: Error, run: RunObserver | undefined) => boolean;
     },
   ) {
     this.#plan = plan;
@@ -48,6 +50,7 @@ export class OutgoingMessagePublisher {
     this.#clock = parts.clock;
     this.#calls = parts.calls;
     this.#logger = parts.logger;
+    this.#isOutageByRule = parts.isOutageByRule;
   }
 
   /** Publishes the encoded messages that have no receipt yet, and waits for their receipts. */
@@ -88,9 +91,7 @@ export class OutgoingMessagePublisher {
   /** Whether the publish should be retried without using an attempt. */
   isOutage(pending: PendingSettlement, failure: PublishFailure): boolean {
     if (failure.kind !== 'user-code') return isOutage(failure) && !this.#hasUnknownReplyAddress(pending, failure);
-    return this.#plan.outage.some(({ errors }) =>
-      errors.some((errorClass) => hasErrorClass(failure.error, errorClass)),
-    );
+    return this.#isOutageByRule(failure.error, pending.observer);
   }
 
   /** Whether the missing topic is a reply address that came from the incoming message, not from this worker's code. */

@@ -1,0 +1,62 @@
+// Warns about a failure that a rule was probably meant for. The outcome never changes, because a program may wrap an
+// error, or let a timeout count as an attempt, on purpose.
+import { hasErrorClass } from '../../core/base/error-class.js';
+import { tryRead } from '../../core/base/try-read.js';
+import { ConnectionFailure, errorAndCauses } from '../../core/outcome/caused-by.js';
+import type { Logger } from '../../ports/logger.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import { rulesInOrder, type OrderedRule, type PlannedRules } from '../plan/rule-order.js';
+
+const WARNINGS = {
+  wrapped:
+    'an error rule did not apply, because its class matches only a cause of the thrown error; to match causes too, wrap the class in causedBy()',
+  connection:
+    'a connection failed, but no outage rule matches that error, so messages use up their attempts; if every message needs that connection, add ConnectionFailure to the rule',
+  timedOut:
+    'an onError rule did not apply, because the run had timed out; if the error means an outage, list it in the handler\'s "outage" option instead',
+} as const;
+
+interface Miss {
+  readonly kind: keyof typeof WARNINGS;
+  readonly rule?: OrderedRule;
+}
+
+export class MissedRules {
+  readonly #handler: string;
+  /** Leaves out a rule for `Error`, which matches everything and so shows no intent. */
+  readonly #rules: readonly OrderedRule[];
+  readonly #logger: Logger;
+  /** Has at most one entry for each kind and rule. */
+  readonly #reported = new Set<string>();
+
+  constructor(plan: PlannedRules & Pick<HandlerPlan, 'name'>, logger: Logger) {
+    this.#handler = plan.name;
+    this.#rules = rulesInOrder(plan).filter(({ errorClass }) => errorClass !== Error);
+    this.#logger = logger;
+  }
+
+  /** Call for each thrown error that was not taken for an outage. */
+  check(error: Error, hasTimedOut: boolean): void {
+    if (this.#rules.length === 0) return;
+    // A class can have its own `instanceof`, which may throw.
+    const miss = tryRead(() => findMiss(this.#rules, error, hasTimedOut));
+    if (miss === undefined) return;
+    const { kind, rule } = miss;
+    const key = `${kind} ${rule === undefined ? '' : this.#rules.indexOf(rule)}`;
+    if (this.#reported.has(key)) return;
+    this.#reported.add(key);
+    const fields = { handler: this.#handler, ...(rule && { rule: rule.errorClass.name }), error };
+    this.#logger.warn(WARNINGS[kind], fields);
+  }
+}
+
+function findMiss(rules: readonly OrderedRule[], error: Error, hasTimedOut: boolean): Miss | undefined {
+  const matched = rules.find(({ errorClass }) => hasErrorClass(error, errorClass));
+  if (matched !== undefined)
+    return hasTimedOut && matched.source !== 'outage' ? { kind: 'timedOut', rule: matched } : undefined;
+  const errors = errorAndCauses(error);
+  const ofCause = rules.find(({ errorClass }) => errors.some((each) => hasErrorClass(each, errorClass)));
+  if (ofCause !== undefined) return { kind: 'wrapped', rule: ofCause };
+  const hasOutageRule = rules.some(({ source }) => source === 'outage');
+  return hasOutageRule && error instanceof ConnectionFailure ? { kind: 'connection' } : undefined;
+}
