@@ -17,7 +17,19 @@ export function recordDefaults(
   const others = recordOf(handlerClass).methods.filter(
     (known) => !standard.some(({ method }) => method === known.method),
   );
-  storeRecord(handlerClass, { defaults, methods: [...others, ...standard] });
+  const replacedDefaults = ownDefaultsOf(handlerClass);
+  storeRecord(handlerClass, {
+    defaults,
+    methods: [...others, ...standard],
+    ...(replacedDefaults && { replacedDefaults }),
+  });
+}
+
+/** The options of every `@Handler` that the class itself has had, the latest first. */
+function ownDefaultsOf(handlerClass: object): HandlerClassDefinition['replacedDefaults'] {
+  const { defaults, replacedDefaults = [] } = recordOf(handlerClass);
+  if (defaults === undefined || !Object.hasOwn(handlerClass, HANDLER_CLASS)) return undefined;
+  return [defaults, ...replacedDefaults];
 }
 
 /** `Handler(options)(Class)` passes no metadata, although standard decorators may have left the methods only there. */

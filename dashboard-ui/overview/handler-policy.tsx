@@ -28,7 +28,7 @@ export function RetryPolicy({ policy }: HandlerDetail): JSX.Element {
           ['Total retry time', worstCaseMs ? formatDuration(worstCaseMs) : undefined],
           ['On final failure', policy.onDeadLetter === 'block-key' ? 'Block the key' : ENDS[policy.deadLetter]],
           ['Timeout', timeoutMs === undefined ? 'None' : formatDuration(timeoutMs)],
-          ['Error rules', joined(policy.errorRules)],
+          ['Error rules', joined((policy.rules ?? []).map(ruleLabel))],
           ['Dependencies', joined(policy.outageRules.map(({ dependency }) => dependency))],
         ]}
       />
@@ -54,6 +54,11 @@ export function Settings({ policy, sources, outputs, retryTopics, deadLetterTopi
       />
     </Card>
   );
+}
+
+function ruleLabel({ error, dependency, hiddenBy }: NonNullable<HandlerDetail['policy']['rules']>[number]): string {
+  const rule = dependency === undefined ? error : `${error} → ${dependency} is down`;
+  return hiddenBy === undefined ? rule : `${rule} (hidden by ${hiddenBy})`;
 }
 
 function routes(routing: NonNullable<HandlerDetail['policy']['routing']>): JSX.Element[] {

@@ -7,6 +7,7 @@ import type { ErrorRule } from '../core/outcome/outcome.js';
 import { checkRedeliveryPolicy, type RedeliveryPolicyOptions } from '../core/outcome/redelivery-policy.js';
 import { DEFAULT_NAMESPACE, namespaceProblem } from '../core/message/topic-name.js';
 import type { AttemptStore } from '../ports/attempt-store.js';
+import type { Plugin } from '../ports/plugin.js';
 import type { Capability } from '../ports/transport.js';
 import type { TransportOptionSupport } from './base/client-options.js';
 import type { HandlerExplanation } from './explain/explanation-types.js';
@@ -14,6 +15,8 @@ import { explainHandler, type PlannedHandlers } from './explain/explanation.js';
 import { formatExplanation } from './explain/explanation-text.js';
 import { HANDLER_OPTIONS } from './plan/handler-options.js';
 import { createTopicNameResolver } from './plan/handler-plan.js';
+import { attachPlugins } from './plan/handler-plugins.js';
+import { orderPlugins } from './plan/plugin-order.js';
 import { internalsOf, type Runtime } from './runtime.js';
 import { planHandlers, type HandlerPlanningContext } from './plan/start-checks.js';
 
@@ -52,10 +55,27 @@ export function explain(
   options: ExplainOptions = {},
 ): Explanation {
   const internals = internalsOf(target);
-  const { plans, facts } = internals
-    ? { ...internals.startPlan(), facts: internals.explanationSettings }
-    : planHandlersToExplain(target, options);
-  const handlers = plans.map((plan) => explainHandler(plan, facts));
+  if (internals === undefined) return explainWithPlugins(target, options, []);
+  const { plans, options: started } = internals.startPlan();
+  return explainPlans({ plans, facts: internals.explanationSettings, plugins: started.plugins });
+}
+
+/** Like `explain(handlers, options)`, for a caller that also knows the plugins of the config. */
+export function explainWithPlugins(
+  handlers: unknown,
+  options: ExplainOptions,
+  plugins: readonly Plugin[],
+): Explanation {
+  return explainPlans({ ...planHandlersToExplain(handlers, options), plugins });
+}
+
+/** Leaves out a list of plugins that is invalid, which only the start reports. */
+function explainPlans({ plans, facts, plugins }: PlannedHandlers): Explanation {
+  const shared = orderPlugins(plugins).ordered;
+  const handlers = attachPlugins(plans, shared, []).plans.map((plan) => {
+    const names = [...shared, ...(plan.plugins ?? [])].map(({ name }) => name);
+    return explainHandler(plan, facts, names);
+  });
   return { handlers, text: formatReport(handlers) };
 }
 
@@ -84,7 +104,7 @@ export const ALL_CAPABILITIES_TRANSPORT: HandlerPlanningContext['transport'] & T
   ]),
 };
 
-function planHandlersToExplain(handlers: unknown, options: ExplainOptions): PlannedHandlers {
+function planHandlersToExplain(handlers: unknown, options: ExplainOptions): Omit<PlannedHandlers, 'plugins'> {
   const problems = optionProblems(handlers, options);
   if (problems.length > 0) throw new ConfigurationError(problems);
   const { namespace = DEFAULT_NAMESPACE, topics = (name: string) => name, redelivery } = options;

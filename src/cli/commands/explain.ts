@@ -6,7 +6,7 @@ import { asyncApiDocument } from '../../operations/asyncapi.js';
 import { resolveFullTopicName } from '../../operations/config.js';
 import { describeSelection, resolveSelection } from '../../operations/selection.js';
 import { WorkflowHandlers } from '../../operations/workflow-handlers.js';
-import { explain } from '../../runtime/explain.js';
+import { explainWithPlugins } from '../../runtime/explain.js';
 import { CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
 import type { Cli } from '../cli.js';
 import { readManifest } from '../manifest.js';
@@ -31,7 +31,8 @@ export function addExplainCommand(program: Command, cli: Cli): void {
       const tables = planned.map(({ topic, table: { maxBytes } }) => ({ topic, maxBytes }));
       const { namespace, topics, redelivery, onError, attemptStore } = config;
       const all = [...(config.handlers ?? []), ...new WorkflowHandlers(config.workflows).triggerHandlers];
-      const { handlers, text } = explain(all, { namespace, topics, redelivery, onError, attemptStore });
+      const settings = { namespace, topics, redelivery, onError, attemptStore };
+      const { handlers, text } = explainWithPlugins(all, settings, config.plugins ?? []);
       const flows = workflows.map(
         ({ name, version, topic }) => `workflow ${name}, version ${version}: events on ${topic}`,
       );

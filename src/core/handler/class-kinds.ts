@@ -28,6 +28,11 @@ export function hasStrayWorkflowMethod(candidate: object): boolean {
 
 /** Standard decorators write to the class's metadata object, and experimental ones to the class. */
 function hasMethodMetadata(candidate: object, key: symbol): boolean {
+  return key in candidate || key in metadataOf(candidate);
+}
+
+/** The object that the standard decorators of a class share. It is empty without them. */
+export function metadataOf(candidate: object): object {
   const { metadata = Symbol.for('Symbol.metadata') } = Symbol as { readonly metadata?: symbol };
-  return key in candidate || key in Object(Reflect.get(candidate, metadata));
+  return Object(Reflect.get(candidate, metadata)) as object;
 }

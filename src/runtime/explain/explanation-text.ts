@@ -4,6 +4,7 @@ import { pluralize } from '../../core/base/pluralize.js';
 import type { RedeliveryStrategy } from '../../core/outcome/settlement.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { LogFields } from '../../ports/logger.js';
+import { formatErrorRuleLines } from './error-rules.js';
 import type { HandlerExplanation, WaitExplanation } from './explanation-types.js';
 import { formatRouteLines } from './routing.js';
 
@@ -20,7 +21,7 @@ const STRATEGY_DESCRIPTIONS: Readonly<Record<RedeliveryStrategy, string>> = {
  * @param crashesAs an earlier handler with the same crash section, to refer to instead of repeating it.
  */
 export function formatExplanation(explained: ExplanationData, crashesAs?: string): string {
-  const { handler, subscription, isBroadcast, tables = [] } = explained;
+  const { handler, subscription, isBroadcast, tables = [], plugins } = explained;
   const type = isBroadcast === true ? 'broadcast to every running worker' : explained.type;
   const sections: readonly (readonly [name: string, lines: readonly string[]])[] = [
     ['from', explained.from],
@@ -29,7 +30,9 @@ export function formatExplanation(explained: ExplanationData, crashesAs?: string
     ['routes', formatRouteLines(explained.routing)],
     ['to', formatOutputTopicLines(explained)],
     ['order', [explained.orderingPromise]],
+    ['plugins', plugins === undefined ? [] : [plugins.join(', ')]],
     ['errors', formatErrorRuleLines(explained)],
+    ['redact', [explained.redacts === true ? 'set' : 'not set']],
     ['deliveries', [formatMaxDeliveriesLine(explained)]],
     ['waits', formatRetryDelayLines(explained)],
     ['deferrals', [formatDeferralsLine(explained)]],
@@ -81,19 +84,6 @@ function formatConcurrency({ concurrency, batch }: ExplanationData): string {
   if (batch === undefined) return `${concurrency} ${pluralize(concurrency, 'run')}`;
   const { maxMessages, maxWaitMs } = batch;
   return `${concurrency} ${pluralize(concurrency, 'batch', 'batches')} of up to ${maxMessages} ${pluralize(maxMessages, 'message')} (each waits up to ${formatDuration(maxWaitMs)} to fill)`;
-}
-
-function formatErrorRuleLines({ errorRules, outageRules }: ExplanationData): readonly string[] {
-  if (errorRules.length + outageRules.length === 0) return ['every error is retried'];
-  return [
-    ...(errorRules.length > 0 ? [`onError has rules for ${errorRules.join(', ')}`] : []),
-    ...outageRules.map(({ dependency, errors }) =>
-      errors.length > 0
-        ? `${dependency} is down: ${errors.join(', ')}`
-        : `this handler pauses while another handler reports that ${dependency} is down`,
-    ),
-    'every other error is retried',
-  ];
 }
 
 function formatMaxDeliveriesLine({ maxDeliveries, timeoutMs, abandonAfterMs, ackTimeoutMs }: ExplanationData): string {

@@ -9,7 +9,9 @@ import {
 import { maxNackDelayMs, redeliveryStrategy, type RedeliveryStrategyContext } from '../../core/outcome/settlement.js';
 import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import { crashConsequences } from './crash-consequences.js';
+import { explainRules } from './error-rules.js';
 import { formatExplanation } from './explanation-text.js';
+import type { Plugin } from '../../ports/plugin.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js';
 import { explainRouting } from './routing.js';
@@ -19,6 +21,8 @@ import type { ExplanationSettings, HandlerExplanation, WaitExplanation } from '.
 export interface PlannedHandlers {
   readonly plans: readonly HandlerPlan[];
   readonly facts: ExplanationSettings;
+  /** The plugins of the runtime, in the order given. */
+  readonly plugins: readonly Plugin[];
 }
 
 /** Limits the listed delays, because `maxDeliveries` can be very large. */
@@ -30,11 +34,20 @@ const CAN_REDELIVER_BY_NON_PERSISTENT = { none: [true], some: [true, false], all
 const LOWEST_RANDOM = (): number => 0;
 const HIGHEST_RANDOM = (): number => 1 - Number.EPSILON / 2;
 
-/** Asks the plan's backoff for every wait, twice: once with the lowest and once with the highest random number. */
-export function explainHandler(plan: HandlerPlan, facts: ExplanationSettings): HandlerExplanation {
+/**
+ * Asks the plan's backoff for every wait, twice: once with the lowest and once with the highest random number.
+ * @param plugins the names of the plugins that apply to the handler.
+ */
+export function explainHandler(
+  plan: HandlerPlan,
+  facts: ExplanationSettings,
+  plugins: readonly string[] = [],
+): HandlerExplanation {
   const [topology] = topologyOf([plan]);
   if (topology === undefined) throw new Error(`handler ${plan.name} has no topology`);
   const waits = retryDelaysOf(plan);
+  const rules = explainRules(plan);
+  const redacts = typeof plan.redact === 'function' || (plan.redact ?? []).length > 0;
   const values = {
     ...topology,
     concurrency: plan.concurrency,
@@ -46,6 +59,9 @@ export function explainHandler(plan: HandlerPlan, facts: ExplanationSettings): H
     ...(plan.transactional?.group === true && { groupsTransactions: true }),
     errorRules: [...plan.onError, ...plan.sharedErrorRules].map(({ errorClass }) => errorClass.name),
     outageRules: plan.outage.map(({ dependency, errors }) => ({ dependency, errors: errors.map(({ name }) => name) })),
+    ...(rules.length > 0 && { rules }),
+    ...(plugins.length > 0 && { plugins }),
+    ...(redacts && { redacts }),
     maxDeliveries: plan.policy.maxDeliveries,
     timeoutMs: plan.timeoutMs,
     abandonAfterMs: plan.abandonAfterMs,

@@ -195,10 +195,11 @@ it("explain lists the rules after a handler's own, for handlers and triggers", a
 
   const { stdout } = await runCli(['explain'], { config });
 
-  expect(stdout.match(/onError has rules for .*/g)).toEqual([
-    'onError has rules for RangeError, BlobStoreDown',
-    'onError has rules for BlobStoreDown',
-    'onError has rules for BlobStoreDown',
+  expect(stdout.match(/(the config's )?onError has rules for .*/g)).toEqual([
+    'onError has rules for RangeError',
+    "the config's onError has rules for BlobStoreDown",
+    "the config's onError has rules for BlobStoreDown",
+    "the config's onError has rules for BlobStoreDown",
   ]);
   const withoutRules = explain(kit.runtime).handlers.filter(({ errorRules }) => errorRules.length === 0);
   expect(withoutRules.map(({ handler }) => handler)).toEqual(['pulsework-workflow-shipping']);

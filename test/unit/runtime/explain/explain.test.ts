@@ -60,6 +60,7 @@ describe('the explain() report on handler configuration', () => {
         to            anywhere
         order         none: messages go to any process in any order
         errors        every error is retried
+        redact        not set
         deliveries    10 at most, no handler timeout
         waits         after delivery 1: 1 s, delayed nack
                       after delivery 2: 2 s, delayed nack
@@ -118,6 +119,7 @@ describe('the explain() report on handler configuration', () => {
                       the database is down: RangeError, SyntaxError
                       this handler pauses while another handler reports that the bank is down
                       every other error is retried
+        redact        not set
         deliveries    4 at most, handler timeout 30 s, abandoned after another 5 s; the message is redelivered after an ack timeout of 1 min
         waits         after delivery 1: 1 min, sent to the retry topic
                       after deliveries 2 to 3: 2 min, sent to the retry topic
@@ -163,6 +165,7 @@ describe('the explain() report on handler configuration', () => {
         to            nowhere
         order         messages of one partition run in publish order: each starts only after the previous one was acknowledged (a permanent failure blocks its partition until you release or skip it); other partitions are not blocked
         errors        every error is retried
+        redact        not set
         deliveries    1 at most, no handler timeout
         waits         none: a message is delivered once
         deferrals     a deferred message waits in memory
