@@ -16,6 +16,8 @@ export const schema = `example_${run}`;
 /** Pulsework needs a schema of its own. */
 export const pulseworkSchema = `example_${run}_pulsework`;
 export const pool = new pg.Pool({ connectionString: url, options: `-c search_path=${schema}` });
+// Without a listener, a restart of the database would end the process.
+pool.on('error', console.error);
 
 export async function makeTables(): Promise<void> {
   await pool.query(`CREATE SCHEMA ${schema};

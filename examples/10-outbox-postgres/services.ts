@@ -1,5 +1,14 @@
 // A shop that stores orders, and a handler that charges them. Each commits its rows and messages together.
-import { days, effects, fixedBackoff, success, topic, type Delivery, type PayloadOf } from 'pulsework';
+import {
+  ConnectionFailure,
+  days,
+  effects,
+  fixedBackoff,
+  success,
+  topic,
+  type Delivery,
+  type PayloadOf,
+} from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { postgresEffects, postgresOutbox } from 'pulsework/postgres';
 import { z } from 'zod';
@@ -33,7 +42,11 @@ export async function placeOrder(id: string, customer: string, cents: number, in
 const once = effects(orders, { store: postgresEffects({ pool, schema: pulseworkSchema }), ttlMs: days(30) });
 let failures = 1;
 
-@Handler({ subscription: 'billing', redelivery: { backoff: fixedBackoff(100) } })
+@Handler({
+  subscription: 'billing',
+  redelivery: { backoff: fixedBackoff(100) },
+  outage: [{ dependency: 'database', errors: [ConnectionFailure] }],
+})
 export class Billing {
   @Subscribe(orders, { effects: once, publishes: [receipts] })
   async charge(order: Delivery<PayloadOf<typeof orders>>) {
