@@ -1,6 +1,6 @@
 // Cancellations that went to the topic during a store outage go first, although the workers recover at different times.
 import { consoleLogger, seconds } from 'pulsework';
-import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
 import { startApplication } from 'pulsework/operations';
 import { FakeClock } from 'pulsework/testing';
 import { memoryWorkflowStore, type WorkflowStore, type WorkflowsOptions } from 'pulsework/workflow';
@@ -17,7 +17,7 @@ let charged: string[];
 
 beforeEach(() => {
   clock = new FakeClock();
-  broker = new EmbeddedBroker({ clock, transactions: true });
+  broker = new EmbeddedBroker({ clock, transactions: { store: memoryMetadataStore() } });
   store = memoryWorkflowStore();
   charged = [];
 });
