@@ -21,6 +21,7 @@ export const COMMIT_BY_VERSION = {
   '1.4.0': '58a041da',
   '1.5.0': '5931a704',
   '1.6.0': '2bf3beae',
+  '1.7.0': 'ee226efd',
 } as const;
 export const RELEASES = Object.values(COMMIT_BY_VERSION);
 export type Release = (typeof RELEASES)[number];

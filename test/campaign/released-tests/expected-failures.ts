@@ -10,15 +10,4 @@ export interface ExpectedFailure {
   readonly wrongResult: string;
 }
 
-export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
-  {
-    file: 'test/operations/damaged-histories.stores.test.ts',
-    test: '`cancel` reaches the parent of a damaged child',
-    wrongResult: 'A termination with children failed on one damaged child, and left the healthy ones running.',
-  },
-  {
-    file: 'test/handlers/batches/batch-faults.test.ts',
-    test: 'is split after a restart, and only that message is dead-lettered',
-    wrongResult: 'One crash turned every interrupted batch into single calls, so a busy handler fell behind.',
-  },
-];
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [];
