@@ -11,6 +11,8 @@ export class HttpService {
   behaviour: Behaviour = 'answer';
   /** The bodies of the requests that were answered with 200. */
   readonly bodies: string[] = [];
+  /** Counts every request that has arrived whole. */
+  requestCount = 0;
   readonly #server = createServer((request, response) => void this.#respond(request, response));
   #port = 0;
 
@@ -47,6 +49,7 @@ export class HttpService {
   async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const body = await text(request).catch(() => undefined);
     if (body === undefined) return;
+    this.requestCount += 1;
     switch (this.behaviour) {
       case 'reset':
         request.socket.resetAndDestroy();
