@@ -1,6 +1,6 @@
 // The span of a publish, and the context it puts on the message.
-import { SpanKind, SpanStatusCode, context, trace } from '@opentelemetry/api';
-import { suppressTracing } from '@opentelemetry/core';
+import { SpanKind, SpanStatusCode, context, trace, type TextMapPropagator } from '@opentelemetry/api';
+import { CompositePropagator, W3CTraceContextPropagator, suppressTracing } from '@opentelemetry/core';
 import { AlwaysOffSampler, type Sampler } from '@opentelemetry/sdk-trace';
 import { afterEach, describe, expect, it } from 'vitest';
 import { copyProperties } from '../../../src/core/message/properties.js';
@@ -208,6 +208,61 @@ describe('the trace context of a dead letter', () => {
     const letter = startPublish(telemetry, { kind: 'dead-letter', run });
     expect(Object.keys(letter.properties)).toEqual(['traceparent']);
     expect(startPublish(telemetry, { run }).properties['baggage']).toBe(baggage);
+  });
+});
+
+describe.each(['retry-letter', 'dead-letter'] as const)('the trace properties of a %s', (kind) => {
+  const carried = { traceparent: TRACEPARENT, tracestate: 'vendor=1', baggage: 'tenant=acme' };
+  const vendorPropagator: TextMapPropagator = {
+    fields: () => ['x-span', 'x-parent-span'],
+    extract: (parent) => parent,
+    inject: (_, carrier, setter) => setter.set(carrier, 'x-span', 'new'),
+  };
+
+  function copyOf(properties: Record<string, string>, options: OpenTelemetryOptions = {}) {
+    const { telemetry } = started(options);
+    const run = startRun(telemetry, { properties: copyProperties(properties) });
+    return { ...startPublish(telemetry, { kind, run, properties }).properties };
+  }
+
+  it('include the baggage if the propagator writes only the span', () => {
+    const letter = copyOf(carried, { propagator: new W3CTraceContextPropagator() });
+
+    expect(letter).toMatchObject({ tracestate: 'vendor=1', baggage: 'tenant=acme' });
+    expect(letter['traceparent']).not.toBe(TRACEPARENT);
+  });
+
+  it('lose the tracestate of the old trace with "traceMode: link"', () => {
+    const letter = copyOf(carried, { propagator: new W3CTraceContextPropagator(), traceMode: 'link' });
+
+    expect(Object.keys(letter).sort()).toEqual(['baggage', 'pulsework-origin-traceparent', 'traceparent']);
+  });
+
+  it("include the W3C fields, but not the old span's own fields, with a vendor's propagator", () => {
+    const letter = copyOf({ ...carried, 'x-span': 'old', 'x-parent-span': 'older' }, { propagator: vendorPropagator });
+
+    expect(letter).toEqual({ ...carried, 'x-span': 'new', 'pulsework-origin-traceparent': TRACEPARENT });
+  });
+
+  it('are all kept without a propagator', () => {
+    expect(copyOf(carried, { propagator: new CompositePropagator() })).toMatchObject(carried);
+  });
+
+  it('are all kept if the propagator throws', () => {
+    const inject = (): never => {
+      throw new Error('broken');
+    };
+    const properties = { ...carried, 'x-span': 'old' };
+
+    expect(copyOf(properties, { propagator: { ...vendorPropagator, inject } })).toMatchObject(properties);
+  });
+
+  it.each([
+    { name: 'arrived without a span', baggage: `note=${'y'.repeat(1_000)}` },
+    { name: 'would not fit once it is escaped', baggage: `path=${'/'.repeat(1_000)}` },
+    { name: 'is too long for the propagator', baggage: `note=${'y'.repeat(5_000)}` },
+  ])('include baggage that $name', ({ baggage }) => {
+    expect(copyOf({ baggage })).toEqual({ baggage, traceparent: expect.any(String) as string });
   });
 });
 
