@@ -6,6 +6,8 @@ import { readContainerUse, readHeapUse, type MemoryUse } from './process-usage.j
 
 /** V8 collects halfway between the live size and the limit, so garbage alone does not fill this much. */
 const LOW_AT_HEAP_RATIO = 0.8;
+/** Values of 90 KB leave 30% of each page empty. The pages of a healthy worker reach about 90% of the limit. */
+const LOW_AT_HEAP_PAGES_RATIO = 0.95;
 const LOW_AT_CONTAINER_RATIO = 0.85;
 
 export interface LowMemory extends MemoryUse {
@@ -45,8 +47,9 @@ function remove(reference: WeakRef<MemoryListener>): void {
 
 function findLowMemory(): LowMemory | undefined {
   try {
-    const heap = readHeapUse();
-    if (heap.usedBytes >= heap.limitBytes * LOW_AT_HEAP_RATIO) return { limit: 'heap', ...heap };
+    const { usedBytes, pageBytes, limitBytes } = readHeapUse();
+    if (usedBytes >= limitBytes * LOW_AT_HEAP_RATIO) return { limit: 'heap', usedBytes, limitBytes };
+    if (pageBytes >= limitBytes * LOW_AT_HEAP_PAGES_RATIO) return { limit: 'heap', usedBytes: pageBytes, limitBytes };
     const all = readContainerUse();
     return all.usedBytes >= all.limitBytes * LOW_AT_CONTAINER_RATIO ? { limit: 'container', ...all } : undefined;
   } catch {

@@ -12,14 +12,20 @@ export interface MemoryUse {
   readonly limitBytes: number;
 }
 
+export interface HeapUse extends MemoryUse {
+  /** The size of the pages that hold `usedBytes`. V8 applies the limit to this size. */
+  readonly pageBytes: number;
+}
+
 let oldGenerationLimitBytes: number | undefined;
 let containerLimitBytes: number | undefined;
 
 /** The old generation, including its garbage. The process dies when it is full, whatever room the young one has. */
-export function readHeapUse(): MemoryUse {
+export function readHeapUse(): HeapUse {
   const spaces = v8.getHeapSpaceStatistics().filter((space) => !space.space_name.startsWith('new_'));
   return {
     usedBytes: spaces.reduce((sum, space) => sum + space.space_used_size, 0),
+    pageBytes: spaces.reduce((sum, space) => sum + space.space_size, 0),
     limitBytes: (oldGenerationLimitBytes ??= findOldGenerationLimit()),
   };
 }

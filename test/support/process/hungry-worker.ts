@@ -42,6 +42,18 @@ const programs: Record<string, (flow: ExtendedFlow) => Promise<unknown>> = {
 const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), run: (flow) => programs[scenario]!(flow) });
 const uploads = topic<string>('uploads');
 const resize = defineHandler({ name: 'resize', source: uploads, subscription: 'resize', handle: forever });
+const mails = topic<{ html: string }>('mails');
+const unsentMails: unknown[] = [];
+const send = defineHandler({
+  name: 'send',
+  source: mails,
+  subscription: 'send',
+  concurrency: 2_000,
+  handle({ payload }) {
+    unsentMails.push(payload);
+    return forever();
+  },
+});
 const write = (line: string): void => {
   hasLogged = true;
   // The determinism guard must not take a logger's call for the workflow's.
@@ -51,7 +63,7 @@ const write = (line: string): void => {
 const { runtime, workflows } = await startApplication(
   {
     logger: consoleLogger({ level: 'warn', write }),
-    handlers: [resize],
+    handlers: [resize, send],
     workflows: { store: memoryWorkflowStore(), definitions: [job], determinismGuard: 'block' },
   },
   embedded(),
@@ -62,6 +74,13 @@ if (scenario === 'container') {
   while (runtime.health()[0]?.running !== 10) await new Promise(setImmediate);
   const images: Buffer[] = [];
   while (isUnreported() && images.push(Buffer.alloc(2 ** 20, 1)) < CONTAINER_MIB) await new Promise(setImmediate);
+} else if (scenario === 'pages') {
+  // Only two strings of this size fit into a page of the heap.
+  const html = 'x'.repeat(90_000);
+  while (isUnreported()) {
+    await runtime.publisher(mails).publish({ html });
+    await new Promise(setImmediate);
+  }
 } else {
   const count = scenario === 'histories' || scenario === 'healthy' ? 200 : 1;
   const results: Promise<unknown>[] = [];

@@ -34,6 +34,13 @@ it('a warning names the workflow type whose histories fill the heap', async () =
   expect(stderr).toContain('out of memory');
 });
 
+it('a warning names the handler whose messages fill the pages of the heap only partly', async () => {
+  const { logged, exit } = await runWorker('pages');
+
+  expect(logged).toMatchObject([{ limit: 'heap', largest: [{ handler: 'send', lower: 'concurrency' }] }]);
+  expect(exit).toBe(0);
+});
+
 it('a warning at the limit of the container names the handler that holds messages', async () => {
   const { logged } = await runWorker('container');
 
