@@ -17,6 +17,11 @@ export interface PgClient extends PostgresClient {
   readonly activeQuery?: { readonly text?: string } | null;
   readonly _activeQuery?: { readonly text?: string } | null;
   readonly _connecting?: boolean;
+  readonly _queryable?: boolean;
+  readonly readyForQuery?: boolean;
+  readonly pipeline?: boolean;
+  readonly connectionParameters?: { readonly query_timeout?: number | false };
+  once?(event: 'drain', listener: () => void): unknown;
 }
 
 export interface PgPool extends PostgresPool {
@@ -59,6 +64,21 @@ export function ignoreErrorsUntilHandedOver(client: PgClient): void {
 /** The statement that the server is running, which may be the user's. Newer versions of `pg` warn of the older name. */
 export function runningSql(client: PgClient): string | undefined {
   return ('_activeQuery' in client ? client._activeQuery : client.activeQuery)?.text;
+}
+
+/** Whether `pg` would queue a statement. A broken client rejects it instead, and pipeline mode sends it at once. */
+export function isBusy(client: PgClient): boolean {
+  return client.readyForQuery === false && client._queryable !== false && client.pipeline !== true;
+}
+
+/** Resolves once a busy client has ended all its statements. */
+export function whenDrained(client: PgClient): Promise<void> {
+  return new Promise((resolve) => client.once?.('drain', resolve));
+}
+
+/** The pool's `query_timeout`, or Infinity without one. */
+export function queryTimeoutMsOf(client: PgClient): number {
+  return client.connectionParameters?.query_timeout || Infinity;
 }
 
 /**

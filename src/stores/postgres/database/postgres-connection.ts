@@ -5,9 +5,10 @@ import { seconds } from '../../../core/base/options.js';
 import { PollingLoop } from '../../../core/base/timers.js';
 import type { Clock } from '../../../ports/clock.js';
 import { mayCommit, type AbandonedWrites } from './commit-safety.js';
-import { cancelStatement, closeSocket, runningSql, type PgClient } from './pg-driver.js';
+import { cancelStatement, closeSocket, queryTimeoutMsOf, runningSql, type PgClient } from './pg-driver.js';
 import type { PostgresClient, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import { isConnectionError, isQueryTimeout, isReadOnlyServerError } from './postgres-errors.js';
+import { StatementQueue } from './statement-queue.js';
 
 /** The server ends a short transaction after this long without a statement. */
 const SHORT_TRANSACTION_IDLE_TIMEOUT_MS = seconds(10);
@@ -16,7 +17,7 @@ export const LOCK_TIMEOUT_MS: number = seconds(5);
 /** The server ends a long transaction or a session that holds a lock after this long without a heartbeat. */
 export const HEARTBEAT_TIMEOUT_MS: number = seconds(30);
 export const HEARTBEAT_INTERVAL_MS: number = seconds(5);
-/** A heartbeat that stays unanswered for this many intervals causes a check from a second connection. */
+/** A connection that does not answer for this many intervals causes a check from a second connection. */
 const MISSED_HEARTBEATS_BEFORE_PROBE = 2;
 /** Closing the connection also rolls back. */
 const ROLLBACK_TIMEOUT_MS = seconds(4);
@@ -74,6 +75,13 @@ interface PgQuery {
   readonly text: string;
 }
 
+/** A wait for the server's answer to a heartbeat, or to the statement that ran when one was due. */
+interface Silence {
+  intervals: number;
+  isChecking: boolean;
+  hasEnded: boolean;
+}
+
 export interface ConnectionOwner {
   readonly clock: Clock;
   readonly statementTimeoutMs: number;
@@ -94,6 +102,7 @@ export class PostgresConnection implements PostgresQuerier {
   /** Set for a session whose commits never wait, so that all its statements can be cancelled. */
   commitsAsynchronously = false;
   readonly #owner: ConnectionOwner;
+  readonly #statements: StatementQueue;
   readonly #pendingQueryRejectCallbacks: Set<(error: Error) => void> = new Set();
   readonly #onConnectionError = (error: Error): void => {
     this.#failure ??= error;
@@ -103,17 +112,20 @@ export class PostgresConnection implements PostgresQuerier {
   };
   readonly #onReady = ({ status }: { readonly status: string }): void => {
     this.#isInTransaction = status !== 'I';
+    this.#silence = undefined;
   };
   /** As the server reports it, because a handler may send its own COMMIT. */
   #isInTransaction = false;
   #unansweredSql = '';
   #failure: Error | undefined;
   #heartbeat: PollingLoop | undefined;
+  #silence: Silence | undefined;
   #isReleased = false;
 
   constructor(client: PostgresClient, owner: ConnectionOwner) {
     this.client = client;
     this.#owner = owner;
+    this.#statements = new StatementQueue(client);
     client.on('error', this.#onConnectionError);
     this.client.connection?.on?.('readyForQuery', this.#onReady);
   }
@@ -131,12 +143,11 @@ export class PostgresConnection implements PostgresQuerier {
   ): Promise<PostgresResult> {
     if (!this.isOpen) return Promise.reject(this.#failure ?? new Error('the connection was closed'));
     return new Promise((resolve, reject) => {
-      const answer = this.client.query(statement as string, values);
-      this.#unansweredSql = typeof statement === 'string' ? statement : statement.text;
+      // The driver's own timeout does not cover the wait in the queue.
+      const limitMs = this.#statements.isIdle ? timeoutMs : Math.min(timeoutMs, queryTimeoutMsOf(this.client));
+      const answer = this.#statements.run(() => this.#send(statement, values));
       const timer =
-        timeoutMs === Infinity
-          ? undefined
-          : this.#owner.clock.setTimer(timeoutMs, () => this.#onStatementTimeout(timeoutMs));
+        limitMs === Infinity ? undefined : this.#owner.clock.setTimer(limitMs, () => this.#onStatementTimeout(limitMs));
       const stopWaiting = (): void => {
         timer?.cancel();
         this.#pendingQueryRejectCallbacks.delete(fail);
@@ -163,6 +174,13 @@ export class PostgresConnection implements PostgresQuerier {
         },
       );
     });
+  }
+
+  #send(statement: string | PgQuery, values: unknown[] | undefined): Promise<PostgresResult> {
+    if (!this.isOpen) return Promise.reject(new Error('the connection was closed'));
+    const answer = this.client.query(statement as string, values);
+    this.#unansweredSql = typeof statement === 'string' ? statement : statement.text;
+    return answer;
   }
 
   /** @param begin `BEGIN_SHORT_TRANSACTION_SQL`, optionally followed by more statements */
@@ -197,34 +215,42 @@ export class PostgresConnection implements PostgresQuerier {
   }
 
   /**
-   * Sends heartbeats until the transaction ends. A heartbeat waits behind a running statement, which may rightly take
-   * hours. Only the server can tell that from a dead connection, so the worker asks it about the transaction.
+   * Sends heartbeats until the transaction ends. A running statement needs none, and may rightly take hours. Only the
+   * server can tell that from a dead connection, so the worker asks it about the transaction.
    * @param id the result of `txid_current()`
    */
   keepTransactionAlive(id: string): void {
-    let unanswered: { intervals: number; isChecking: boolean; hasEnded: boolean } | undefined;
-    const beat = (): void => {
-      const sent = unanswered;
-      if (sent === undefined) {
-        unanswered = { intervals: 0, isChecking: false, hasEnded: false };
-        const answered = (): void => (unanswered = undefined);
-        // An empty statement is also valid in a failed transaction.
-        this.client.query('-- pulsework heartbeat').then(answered, answered);
-      } else if (sent.hasEnded) {
-        this.#owner.reportPossibleFailover(this.client);
-        this.#onConnectionError(
-          new Error('the connection stopped responding, and the server has ended its transaction'),
-        );
-      } else if (++sent.intervals % MISSED_HEARTBEATS_BEFORE_PROBE === 0 && !sent.isChecking) {
-        sent.isChecking = true;
-        void this.#owner
-          .hasTransactionEnded(id)
-          .then((hasEnded) => Object.assign(sent, { isChecking: false, hasEnded }));
-      }
-    };
     if (!this.isOpen) return;
-    this.#heartbeat = new PollingLoop(this.#owner.clock, HEARTBEAT_INTERVAL_MS, beat);
+    this.#heartbeat = new PollingLoop(this.#owner.clock, HEARTBEAT_INTERVAL_MS, () => {
+      if (this.#silence === undefined) this.#sendHeartbeat();
+      else this.#checkSilence(this.#silence, id);
+    });
     this.#heartbeat.start();
+  }
+
+  #sendHeartbeat(): void {
+    this.#silence = { intervals: 0, isChecking: false, hasEnded: false };
+    if (!this.#statements.isIdle) return;
+    const answered = (): void => {
+      this.#silence = undefined;
+    };
+    // An empty statement is also valid in a failed transaction.
+    this.client.query('-- pulsework heartbeat').then(answered, answered);
+  }
+
+  #checkSilence(silence: Silence, id: string): void {
+    if (silence.hasEnded) {
+      this.#owner.reportPossibleFailover(this.client);
+      this.#onConnectionError(new Error('the connection stopped responding, and the server has ended its transaction'));
+      return;
+    }
+    silence.intervals += 1;
+    if (silence.intervals % MISSED_HEARTBEATS_BEFORE_PROBE !== 0 || silence.isChecking) return;
+    silence.isChecking = true;
+    void this.#owner.hasTransactionEnded(id).then((hasEnded) => {
+      silence.isChecking = false;
+      silence.hasEnded = hasEnded;
+    });
   }
 
   /** Returns the connection to the pool, unless it has failed. Extra calls are allowed. */
