@@ -38,7 +38,11 @@ const COLUMNS: readonly Column<WaitRow>[] = [
 
 export function Waiting({ rows }: { readonly rows: readonly WaitRow[] }): JSX.Element {
   return (
-    <Card title="Waiting" note="Work waits from the moment when it could have run." flush>
+    <Card
+      title="Waiting"
+      note="Work waits from the moment when it could have run. A producer batch counts as one."
+      flush
+    >
       <div class="waiting">
         <Table label="Waiting" rows={rows} rowKey={({ name, reason }) => `${reason} ${name}`} columns={COLUMNS} />
       </div>

@@ -26,6 +26,8 @@ interface StatusResult {
 
 const NUMBER_FORMAT = new Intl.NumberFormat('en-US', { maximumFractionDigits: 1 });
 
+const PRODUCER_BATCH_NOTE = 'The broker counts a producer batch as one message.';
+
 const WAIT_LABELS: Readonly<Record<WaitRow['reason'], string>> = {
   handler: 'the handler',
   delay: 'a delay or retry',
@@ -39,6 +41,7 @@ export function printStatus(out: Output, { workers, handlers, waiting, outbox, p
   printWorkers(out, workers);
   printHandlers(out, rows);
   if (waiting.length > 0) printWaiting(out, waiting);
+  if (waiting.length > 0 && handlers.some(({ backlog = 0 }) => backlog > 0)) out.printLine(PRODUCER_BATCH_NOTE);
   if (outbox !== undefined) printOutbox(out, outbox);
   printProblems(out, problems, rows);
 }

@@ -152,3 +152,11 @@ it.each([
     `charge|the handler|${cells}`,
   ]);
 });
+
+it('says that a producer batch counts as one message if a backlog waits', () => {
+  const waiting = [{ label: 'charge', reason: 'handler', count: 10 }];
+  const note = 'The broker counts a producer batch as one message.';
+
+  expect(printed({ handlers: [{ ...charge, backlog: 10 }], waiting })).toContain(note);
+  expect(printed({ handlers: [{ ...charge, backlog: 0 }] })).not.toContain(note);
+});

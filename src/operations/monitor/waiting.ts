@@ -42,13 +42,21 @@ export function buildHandlerWaits({ name, label, worker, pause, subscription, ba
     {
       ...subject,
       reason: 'handler',
-      count: backlog && Math.max(0, backlog - postponed),
+      count: backlog && countReadyEntries(backlog, postponed, worker?.health.running ?? 0),
       ...(subscription?.delayed === undefined && { isUpperBound: true }),
       ...(isPaused ? { isPaused } : { oldestMs: worker?.health.oldestWaitMs }),
     },
     { ...subject, reason: 'delay', count: postponed + (subscription?.retryBacklog ?? 0) },
   ];
   return rows.filter(({ count = 0, oldestMs = 0 }) => count > 0 || oldestMs >= LONG_WAIT_MS);
+}
+
+/**
+ * The backlog counts a producer batch once, but workers count each of its retries, so the retries can outnumber it.
+ * Running messages then show that not everything is postponed.
+ */
+function countReadyEntries(backlog: number, postponed: number, running: number): number {
+  return backlog > postponed ? backlog - postponed : Math.min(backlog, running);
 }
 
 export function buildWorkflowWaits(counts: readonly WorkflowCount[], pausedTypes: readonly string[]): WaitRow[] {

@@ -64,12 +64,17 @@ function countSourceBacklog({ row, plan, workers, subscriptions, brokerError }: 
 }
 
 function countWaiting(facts: HandlerFacts): Count {
-  const { row, plan, subscriptions, retryLetters } = facts;
+  const { row, plan, workers, subscriptions, retryLetters } = facts;
   const backlog = countSourceBacklog(facts);
   if (typeof backlog === 'string') return backlog;
   const retries = retryLetters.value ?? (plan && subscriptions.get(plan.name)?.retryBacklog);
   if (retries === undefined) return `the retry topic could not be counted: ${retryLetters.error}`;
-  return Math.max(0, backlog + retries - (row.figures?.health.running ?? 0));
+  const entries = backlog + retries;
+  const reports = groupReportsByHandler(workers)(row);
+  const running = reports.reduce((sum, { runningEntries, health }) => sum + (runningEntries ?? health.running), 0);
+  // Then a report is out of date, or an older worker has counted each message of a producer batch.
+  if (running > entries) return entries;
+  return entries - running;
 }
 
 function countRunning({ row: { figures }, plan, workers, subscriptions }: HandlerFacts): Count {

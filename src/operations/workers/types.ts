@@ -13,7 +13,7 @@ export interface HandlerOverview {
   readonly reason: string | undefined;
   /**
    * The unacknowledged messages, less the running ones. It includes delayed messages and retries. The broker counts a
-   * producer batch as one message.
+   * producer batch as one message, so this count can be far too low if a producer batches.
    */
   readonly waiting: number | undefined;
   /** The runs in progress at each worker's latest report. A worker reports every 5 seconds. */

@@ -145,6 +145,7 @@ export class HandlerActivity implements RunListener {
         fullKey: fullKey && formatKeyForDisplay(fullKey, plan),
       },
       backlogs: plan.isBroadcast ? undefined : this.#backlogs.add(runner.sourceBacklog(), now.elapsedMs),
+      runningEntries: Math.min(running, runner.runningEntries()),
       fullBuffer: runner.fullBuffer(),
       totals: now.counts,
       lastMinute: scaledCountDifference(now.counts, this.#counterSnapshots[0].counts, 1),

@@ -12,6 +12,7 @@ export interface ObservedRunner {
   health(): SubscriptionHealth;
   fullBuffer(): FullBuffer | undefined;
   sourceBacklog(): number | undefined;
+  runningEntries(): number;
   waitingRetries(): Iterable<WaitingRetry>;
   retryNow(isSelected: (id: WaitingRetry['id']) => boolean): number;
   blockedKeys(): readonly BlockedKey[];

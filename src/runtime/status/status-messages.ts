@@ -78,6 +78,7 @@ const isHandlerReport = objectGuard({
     oldestWaitMs: optional(isNumber),
   }),
   backlogs: optional(listOf(objectGuard({ ageMs: isNumber, entries: isNumber }))),
+  runningEntries: optional(isNumber),
   fullBuffer: optional(
     objectGuard({ limit: isString, keys: listOf(objectGuard({ key: isString, waiting: isNumber })) }),
   ),

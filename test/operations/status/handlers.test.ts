@@ -8,6 +8,7 @@ import {
   retryAfter,
   seconds,
   success,
+  topic,
   type HandlerOptions,
   type HandlerType,
 } from 'pulsework';
@@ -23,6 +24,7 @@ function handlerOf(name: string, options: HandlerOptions<HandlerType> = {}) {
     subscription: name,
     ...options,
     handle({ payload }) {
+      if (payload === 'slow') return new Promise<never>(() => undefined);
       if (payload === 'later') return retryAfter(hours(1));
       if (payload === 'outage') return dependencyDown('bank');
       return payload === 'bad' ? poison('card stolen') : success();
@@ -49,6 +51,28 @@ it.each([false, true])(
     await fleet.scale(0);
 
     expect(await status()).toMatchObject([{ state: 'offline', waiting: 3, running: 0, dead: 1 }]);
+  },
+);
+
+it.each([
+  { batches: 10, size: 100, concurrency: 16, waiting: 10 },
+  { batches: 16, size: 100, concurrency: 16, waiting: 16 },
+  { batches: 1, size: 100, concurrency: 1, waiting: 1 },
+  { batches: 1, size: 5, concurrency: 16, waiting: 0 },
+  { batches: 16, size: 1, concurrency: 16, waiting: 0 },
+  { batches: 20, size: 1, concurrency: 16, waiting: 4 },
+])(
+  'counts $waiting waiting for $batches producer batches of $size with concurrency $concurrency',
+  async ({ batches, size, concurrency, waiting }) => {
+    const { fleet, status } = await start({ concurrency });
+    await fleet.scale(1);
+    const orders = topic<string>('orders', { producer: { batching: size > 1 } });
+    const publisher = fleet.workers[0]!.runtime.publisher(orders);
+    for (let batch = 0; batch < batches; batch++) {
+      await fleet.run(Promise.all(Array.from({ length: size }, () => publisher.publish('slow'))));
+    }
+
+    expect(await status()).toMatchObject([{ waiting, running: Math.min(concurrency, batches * size) }]);
   },
 );
 

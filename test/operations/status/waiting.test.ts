@@ -227,6 +227,27 @@ it('the statistics of the broker separate delayed messages and retries from thos
   ]);
 });
 
+it('retries do not hide the backlog of a producer that batches', async () => {
+  const { fleet, status } = await startMailer();
+  const publisher = fleet.worker(1).runtime.publisher(topic<string>('mails', { producer: { batching: true } }));
+  await fleet.run(Promise.all(Array.from({ length: 100 }, () => publisher.publish('bounce'))));
+
+  await fleet.advanceBy(seconds(30));
+  expect((await status({ knowsHandlers: true })).waiting).toMatchObject([
+    { reason: 'handler', count: 1 },
+    { reason: 'delay' },
+  ]);
+});
+
+it('a producer batch of which only retries are left does not wait for the handler', async () => {
+  const { fleet, status } = await startMailer();
+  const publisher = fleet.worker(1).runtime.publisher(topic<string>('mails', { producer: { batching: true } }));
+  await fleet.run(Promise.all(['hi', 'bounce', 'bounce'].map((mail) => publisher.publish(mail))));
+
+  await fleet.advanceBy(seconds(30));
+  expect((await status({ knowsHandlers: true })).waiting).toMatchObject([{ reason: 'delay', count: 2 }]);
+});
+
 async function startScans(
   count: number,
   run: (flow: Flow, sleep: (ms: number) => Promise<void>) => Promise<unknown>,
