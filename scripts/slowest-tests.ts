@@ -32,6 +32,7 @@ export const SLOWEST_TESTS: readonly string[] = [
   'test/handlers/flow-control/load-balance.test.ts',
   'test/handlers/flow-control/load.sampled.test.ts',
   'test/handlers/health/incident-logs.test.ts',
+  'test/handlers/health/redacted-places.test.ts',
   'test/handlers/health/stalls.test.ts',
   'test/handlers/idempotency/effects.test.ts',
   'test/handlers/lifecycle/application.test.ts',

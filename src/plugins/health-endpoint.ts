@@ -6,6 +6,7 @@ import { PulseworkError, describeValue, toError } from '../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../core/base/option-table.js';
 import { seconds } from '../core/base/options.js';
 import { deferred } from '../core/base/waits.js';
+import { truncateErrorText } from '../core/outcome/failure-report.js';
 import type { Plugin } from '../ports/plugin.js';
 import type { BuiltInPluginControl, RuntimeControl, SubscriptionHealth } from '../ports/runtime-view.js';
 
@@ -201,8 +202,9 @@ class HttpHealthEndpoint implements HealthEndpoint {
       text && (this.#runtime?.redact?.(text, handler) ?? text);
     const subscriptions = health.map((each) => ({
       ...each,
-      reason: shown(each.reason, each.handler),
-      warning: shown(each.warning, each.handler),
+      // The runtime has redacted these two.
+      reason: each.reason && truncateErrorText(each.reason),
+      warning: each.warning && truncateErrorText(each.warning),
       fullKey: shown(each.fullKey, each.handler),
     }));
     // The trouble of single workflows must not take a worker out of service.

@@ -50,7 +50,7 @@ export interface SubscriptionHealth {
   readonly topics: readonly string[];
   /** `degraded`: it is stalled or needs manual intervention; see `reason` and `pausedBy`. */
   readonly state: 'running' | 'paused' | 'degraded' | 'draining';
-  /** Why the subscription is `degraded`, or why a healthy subscription receives no more messages. */
+  /** Why the subscription is `degraded`, or why a healthy subscription receives no more messages. Redacted. */
   readonly reason: string | undefined;
   /** A risk to the subscription's messages that does not stop it, with a remedy. */
   readonly warning?: string | undefined;
@@ -102,7 +102,7 @@ export interface OutboxHealth {
   readonly store: string;
   /** `standby`: another process relays it. `failing`: the store or the broker cannot be used now. */
   readonly role: 'leading' | 'standby' | 'failing';
-  /** Why it is `failing`, or why publishing fails at present. */
+  /** Why it is `failing`, or why publishing fails at present. Redacted. */
   readonly reason: string | undefined;
   /** Messages published by this process since its start. */
   readonly relayed: number;
@@ -155,7 +155,7 @@ export interface StallHealth extends Omit<Stall, 'kind' | 'error'> {
   readonly subkind?: 'missing-release' | 'workflow' | 'table' | undefined;
   /** Name of the affected handler, if known. */
   readonly handler?: string | undefined;
-  /** The most recent cause. */
+  /** The most recent cause, redacted. */
   readonly reason: string;
   /** Milliseconds since the condition was detected. */
   readonly durationMs: number;

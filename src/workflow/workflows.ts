@@ -37,7 +37,8 @@ export class Workflows extends WorkflowClient {
   }
 
   static async #open(resolved: ResolvedWorkflowsOptions, resolve: WorkflowsOptions['resolve']): Promise<Workflows> {
-    const { resolvers, addExtension } = internalsOf(resolved.runtime);
+    const { resolvers, addExtension, startPlan } = internalsOf(resolved.runtime);
+    startPlan().options.redactRules.addWorkflows(resolved.redact);
     const resolver = resolvers.acquire(resolve);
     // Holds what must be closed on failure, until the runtime takes over.
     let opened: { close(): Promise<void> }[] = [resolver];

@@ -86,6 +86,7 @@ export function planStart(
   const attached = attachPlugins(plans, ordered, problems);
   const others = { otherPlans: attachPlugins(otherPlans, ordered, problems).plans, otherHandlers };
   if (problems.length > 0) throw new ConfigurationError(problems);
+  options.redactRules.addHandlers([...planned.plans, ...elsewhere]);
   return {
     options,
     ...attached,
