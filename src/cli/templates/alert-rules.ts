@@ -61,7 +61,7 @@ groups:
       - alert: PulseworkWorkflowStuck
         expr: max by (${SERVICE}, pulsework_workflow_name) (pulsework_workflows_open{pulsework_workflow_status!="running"}) > 0
         for: 5m
-        annotations: { summary: A workflow is stuck or blocked }
+        annotations: { summary: 'A workflow is stuck, is blocked, or keeps crashing its workers' }
       - alert: PulseworkWorkflowFailed
         expr: increase(pulsework_workflows_ended_total{pulsework_workflow_status="failed"}[10m]) > 0 or pulsework_workflows_ended_total{pulsework_workflow_status="failed"} unless pulsework_workflows_ended_total offset 10m
         annotations: { summary: A workflow failed }

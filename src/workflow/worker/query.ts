@@ -7,6 +7,7 @@ import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type RunnableWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, replayDivergedError, workflowNotFoundError } from '../define/workflow-errors.js';
+import { isBlockedForCrashes } from '../records/crash-counts.js';
 import { retryHoldOf } from '../records/held-retries.js';
 import type { QueryRequest } from '../records/queries.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
@@ -77,8 +78,11 @@ async function replayForQuery(
   name: string,
   deps: DryRunDependencies,
 ): Promise<Execution> {
-  // The replay would repeat the call outside a step, only to fail with the same error.
-  if (retryHoldOf(snapshot.record) !== undefined) throw replayDivergedError(snapshot.record.error?.message ?? '');
+  const { record } = snapshot;
+  // The replay would repeat the call outside a step, only to fail with the same error, or could crash this worker too.
+  if (retryHoldOf(record) !== undefined || isBlockedForCrashes(record)) {
+    throw replayDivergedError(record.error?.message ?? '');
+  }
   const { execution, inbox } = await replaySnapshot(workflow, snapshot, deps, deps.clock.now());
   if (execution.problem !== undefined) throw execution.problem;
   await applyPendingEvents(execution, inbox, deps);

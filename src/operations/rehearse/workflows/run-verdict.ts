@@ -6,6 +6,7 @@ import type { ResolvedRuntimeOptions } from '../../../runtime/plan/runtime-optio
 import { systemGlobalGuard } from '../../../system/global-guard.js';
 import { SystemPromiseScope } from '../../../system/promise-scope.js';
 import { findMissingRelease } from '../../../workflow/releases/handover.js';
+import { isBlockedForCrashes } from '../../../workflow/records/crash-counts.js';
 import { historyLimitsFor } from '../../../workflow/records/history-limits.js';
 import { createDeterminismGuardFactory } from '../../../workflow/define/determinism.js';
 import type { RunnableWorkflow } from '../../../workflow/define/runnable-workflow.js';
@@ -22,6 +23,7 @@ export type RunProblemKind =
   | 'blocks'
   | 'stays-blocked'
   | 'unblocks'
+  | 'crashed-workers'
   | 'lacks-version'
   | 'lacks-release'
   | 'drops-signal'
@@ -130,7 +132,8 @@ async function judgeRun(
   const isBlocked = snapshot.record.status === 'blocked';
   if (problem !== undefined)
     return { problems: [{ kind: isBlocked ? 'stays-blocked' : 'blocks', cause: problem.message }], patches };
-  if (isBlocked) problems.push({ kind: 'unblocks' });
+  // The code that has crashed the workers may follow a timer, which this replay does not end.
+  if (isBlocked) problems.push({ kind: isBlockedForCrashes(snapshot.record) ? 'crashed-workers' : 'unblocks' });
   for (const cause of await findInvalidValues(execution, snapshot)) problems.push({ kind: 'has-invalid-value', cause });
   for (const path of absentFields) problems.push({ kind: 'lacks-input-field', cause: JSON.stringify(path) });
   for (const name of execution.patches.ignored) problems.push({ kind: 'ignores-patch', cause: JSON.stringify(name) });

@@ -44,6 +44,12 @@ const WORDING_BY_KIND: Readonly<Record<RunSubject['kind'], (words: Words) => Wor
     'put the change that blocked them behind flow.patched(), or terminate them',
   ],
   unblocks: ({ runs, workflow }) => ['workflows', 'info', `${runs} of ${workflow} that are blocked would replay again`],
+  'crashed-workers': ({ runs, workflow }) => [
+    'workflows',
+    'warning',
+    `${runs} of ${workflow} crashed or froze workers, and a replay may not reach the code that did so`,
+    'after the deploy, resume one of them and check that it continues',
+  ],
   'drops-signal': ({ runs, workflow, cause }) => [
     'workflows',
     'error',
