@@ -9,7 +9,15 @@ const NO_LIFECYCLE_HOOKS = { onStart: undefined, onDrain: undefined, onClose: un
 
 /** The handlers keep the worker's class instances, workflow engine, plugins and telemetry. */
 export function optionsFromRunningWorker({ options, plans, otherPlans }: StartPlan): DeadLettersOptions {
-  const { environment, plugins, telemetry, logger, ...others } = options;
+  const {
+    environment,
+    plugins,
+    telemetry,
+    logger,
+    unredactedLogger: _logger,
+    redactRules: _rules,
+    ...others
+  } = options;
   return {
     ...others,
     random: environment.random,
