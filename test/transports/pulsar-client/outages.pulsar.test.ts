@@ -58,6 +58,25 @@ test('the transport reports "does not answer" while the broker is frozen, and cl
   await expect.poll(() => stalls('connection'), PATIENT).toBe('');
 });
 
+test('only a publish that times out is logged as a send timeout, and an idle producer is not', async ({
+  module,
+  pulsar,
+  proxy,
+}) => {
+  const idle = observedTransport({ module, serviceUrl: pulsar.serviceUrl, sendTimeoutMs: 100 });
+  await idle.transport.publisher(pulsar.newTopic());
+  const { transport, linesWith } = observedTransport({ module, serviceUrl: proxy.serviceUrl, sendTimeoutMs: 1_000 });
+  const publisher = await transport.publisher(pulsar.newTopic());
+  proxy.freeze();
+
+  // The idle producer's timer ends about ten times meanwhile.
+  await expect(publisher.publish(message('late'), publisher.nextSequenceId())).rejects.toThrow(/time/i);
+
+  await expect.poll(() => linesWith('Send timeout'), PATIENT).not.toEqual([]);
+  expect(idle.linesWith('pending messages: 0')).toEqual([]);
+  proxy.heal();
+});
+
 test.for(['serviceUrl', 'client'])(
   'a consumer whose reconnect is rejected with ConsumerBusy resumes once the subscription is free (transport created with %s)',
   async (option, { module, pulsar, proxy }) => {

@@ -1,8 +1,10 @@
 // The adapter's options, and its errors for a missing package or addon.
 import type * as RealModule from 'pulsar-client';
 import { PulseworkError, Runtime, defineHandler, success, type SubscriptionSpec } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
 import { pulsar, type OfficialClient, type OfficialModule, type PulsarOptions } from 'pulsework/pulsar';
-import { expect, it } from 'vitest';
+import { wire } from 'pulsework/wire';
+import { expect, it, vi } from 'vitest';
 import { safeTokenSupplier } from '../../../../src/transports/pulsar/token-supplier.js';
 import { loadOfficialModule } from '../../../../src/transports/pulsar/official-client.js';
 import { problemLog } from '../../../support/problem-log.js';
@@ -42,6 +44,32 @@ it('pulsar() reports all invalid and unknown options together (R11)', () => {
     'tls',
     'tls.certificateFilePath',
   ]);
+});
+
+it('pulsar() accepts only the built-in client as "readers"', () => {
+  expect(problemsOf({ serviceUrl, readers: wire({ serviceUrl }) })).toEqual([]);
+  for (const readers of [embedded(), pulsar({ serviceUrl }), wire, { serviceUrl }, true, null]) {
+    expect(problemsOf({ serviceUrl, readers })).toEqual([expect.stringContaining('"readers" must be the result of')]);
+  }
+});
+
+it('pulsar() rejects a key hash that "readers" does not share', () => {
+  const readers = wire({ serviceUrl });
+
+  expect(problemsOf({ serviceUrl, readers, keyHash: 'murmur3' })).toEqual([
+    expect.stringContaining('producer.keyHash'),
+  ]);
+  expect(problemsOf({ serviceUrl, readers, keyHash: 'java' })).toEqual([]);
+  expect(problemsOf({ serviceUrl, keyHash: 'murmur3' })).toEqual([]);
+});
+
+it.each(['close', 'destroy'] as const)('%s() also ends "readers"', async (method) => {
+  const readers = wire({ serviceUrl });
+  const end = vi.spyOn(readers, method);
+
+  await pulsar({ serviceUrl, readers })[method]();
+
+  expect(end).toHaveBeenCalledOnce();
 });
 
 it('pulsar() rejects numbers that the addon would truncate to 32 bits (R11)', () => {
