@@ -1,6 +1,6 @@
 // The handlers that are compared with hand-written loops. Options that a job does not need keep their defaults.
 import { randomUUID } from 'node:crypto';
-import type { Codec, HandlerOptions, Plugin } from '../../src/index.js';
+import type { Codec, HandlerOptions, Logger, Plugin } from '../../src/index.js';
 import { loadEntryPoint, type Build } from '../harness/builds.js';
 import { registerMetrics, registerTracing } from '../telemetry/telemetry-sdk.js';
 import { outputOf, type Consume } from './jobs.js';
@@ -15,12 +15,23 @@ export interface HandlerJob {
   readonly codec?: Codec;
   readonly plugins?: readonly Plugin[];
   readonly status?: boolean;
+  /** @default the default logger, without its start and shutdown lines */
+  readonly logger?: Logger;
   readonly build?: Build;
 }
 
 export function handler(
   options: Pick<HandlerOptions, 'type' | 'ordering' | 'transactional' | 'timeoutMs'>,
-  { publishes, sampledShare, metrics = false, codec, plugins = [], status, build = 'this build' }: HandlerJob = {},
+  {
+    publishes,
+    sampledShare,
+    metrics = false,
+    codec,
+    plugins = [],
+    status,
+    logger = QUIET,
+    build = 'this build',
+  }: HandlerJob = {},
 ): Consume {
   return async (serviceUrl, topicName, round) => {
     const { Runtime, defineHandler, success, topic } = await loadEntryPoint('index', build);
@@ -48,7 +59,7 @@ export function handler(
       ...(status && { status }),
       telemetry:
         sampledShare === undefined && !metrics ? undefined : (await loadEntryPoint('otel', build)).openTelemetry(),
-      logger: QUIET,
+      logger,
     });
     await round.result;
     await runtime.drain();

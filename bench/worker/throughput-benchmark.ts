@@ -1,4 +1,5 @@
 // Messages per second while draining a backlog on a real broker. Each job runs as a handler and as hand-written loops.
+import type { Logger } from '../../src/index.js';
 import { onBothBuilds } from '../harness/builds.js';
 import type { Benchmark, Variant } from '../harness/variant.js';
 import { JavaProgram } from '../wire/wire-java.js';
@@ -23,6 +24,7 @@ import { prepareBacklog, prepareLink, serviceUrlOf, topicOf, type Backlog } from
 import { acknowledgingWireLoop, publishingWireLoop, tracedWireLoop, transactionalWireLoop } from './wire-loops.js';
 
 const WIRE_LOOP = 'WireClient loop';
+const UNBATCHED_WIRE_LOOP = `${WIRE_LOOP}, no batching`;
 const OFFICIAL_LOOP = 'official client loop';
 const JAVA_LOOP = 'Java client loop';
 const SHARED_HANDLER = 'handler, Shared';
@@ -30,6 +32,10 @@ const WARM_UP_ROUNDS = 3;
 
 const BATCHED: Backlog = { messages: 200_000, batched: true, keyed: false };
 const UNBATCHED: Backlog = { messages: 50_000, batched: false, keyed: false };
+
+const discard = (): void => undefined;
+/** Without `isEnabled`, the worker builds a debug line for each message. */
+const OWN_LOGGER: Logger = { debug: discard, info: discard, warn: console.warn, error: console.error };
 
 /** Where a benchmark's consumers read. */
 interface Source {
@@ -68,10 +74,13 @@ function publishing(source: Source): Benchmark {
     variant(source, WIRE_LOOP, publishingWireLoop()),
     // The limit for a handler with default options, which also stores one entry per message.
     {
-      ...variant(source, `${WIRE_LOOP}, no batching`, publishingWireLoop({ batching: false })),
+      ...variant(source, UNBATCHED_WIRE_LOOP, publishingWireLoop({ batching: false })),
       otherBaselines: [OFFICIAL_LOOP, 'handler, default options'],
     },
-    ...handlerVariants(source, 'handler, default options', {}, { publishes: 'default' }),
+    ...handlerVariants(source, 'handler, default options', {}, { publishes: 'default' }).map((each) => ({
+      ...each,
+      otherBaselines: [UNBATCHED_WIRE_LOOP, ...(each.otherBaselines ?? [])],
+    })),
     ...handlerVariants(source, 'handler, batching', {}, { publishes: 'batched' }),
     officialLoop(source, publishingOfficialLoop),
     javaLoop(source, 'publish'),
@@ -94,10 +103,12 @@ function newProject(source: Source, isTraced: boolean): Benchmark {
   const parts = [
     variant(source, 'only the timeout', handler(timeout)),
     variant(source, 'only metrics', handler({}, { metrics: true })),
+    ...handlerVariants(source, 'only an own logger', {}, { logger: OWN_LOGGER }),
     variant(source, 'no options', handler({})),
   ];
   const variants = [
     ...handlerVariants(source, 'handler, options of init', timeout, job),
+    ...handlerVariants(source, 'handler, options of init, own logger', timeout, { ...job, logger: OWN_LOGGER }),
     officialLoop(source, projectOfficialLoop(isTraced)),
     ...(isTraced ? [] : parts),
   ];

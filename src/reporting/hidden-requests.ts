@@ -22,7 +22,7 @@ const copyByError: WeakMap<object, object> = new WeakMap();
 
 /** Returns `fields` itself unless a thrown value in it holds a request. */
 export function hideRequests(fields: LogFields): LogFields {
-  if (!partsOf(fields).some(isObject)) return fields;
+  if (hasOnlyScalars(fields) || !partsOf(fields).some(isObject)) return fields;
   const parents = findParents(fields);
   const requests = [...parents.keys()].filter(hasHeaders);
   if (requests.length === 0) return fields;
@@ -44,6 +44,20 @@ export function hideRequests(fields: LogFields): LogFields {
     return copies.get(value) ?? copyObject(value, isHolder, copies, (part) => show(part, isInside));
   };
   return show(fields, false) as LogFields;
+}
+
+/** A logger without `isEnabled` gets a line for each message, so this check must be cheap. */
+function hasOnlyScalars(fields: LogFields): boolean {
+  try {
+    if (Object.getPrototypeOf(fields) !== Object.prototype) return false;
+    for (const name in fields) {
+      if (isObject(fields[name])) return false;
+    }
+    return Object.getOwnPropertySymbols(fields).length === 0;
+  } catch {
+    // The full search calls no getter of the fields.
+    return false;
+  }
 }
 
 /** Maps each object that a logger could reach to the objects that refer to it. */

@@ -145,3 +145,21 @@ it('the copy of an error keeps a number or flag whose name ends in "headers"', (
 
   expect(JSON.stringify(logged({ error }))).toBe('{"error":{"maxHeaders":4,"skipHeaders":false}}');
 });
+
+it('hides the request of an error that is the only object among the fields, also under a symbol', () => {
+  const key = Symbol('error');
+
+  expect(print(logged({ attempt: 1, topic: 'orders', last: new HttpError() }))).not.toContain(SECRET);
+  expect(print(logged({ attempt: 1, [key]: errorWith({ request }) }))).not.toContain(SECRET);
+});
+
+it('a line whose fields have a getter that throws still reaches the logger', () => {
+  const fields = {
+    attempt: 1,
+    get broken(): never {
+      throw new Error('not loaded');
+    },
+  };
+
+  expect(logged(fields)).toBe(fields);
+});
