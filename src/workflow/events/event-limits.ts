@@ -1,5 +1,6 @@
 // Limits that keep one event from overflowing the stack or exhausting a store.
 import type { EventMessage } from './event-message.js';
+import { jsonBytesAtMost } from './json-size-bound.js';
 
 const MAX_NESTING_DEPTH = 512;
 /** Above the default limit of a broker, which a compressed or chunked message can exceed. */
@@ -31,6 +32,7 @@ export function describeLimitViolation(event: EventMessage): string | undefined 
     start !== undefined && start.parent === undefined ? MAX_NEW_WORKFLOW_ID_BYTES : MAX_CHILD_OR_EXISTING_ID_BYTES;
   const problem = describeIdLimitViolation(event.id, maxIdBytes) ?? describeAttributesLimitViolation(start?.attributes);
   if (problem !== undefined) return problem;
+  if (jsonBytesAtMost(event, MAX_NESTING_DEPTH, MAX_EVENT_BYTES) <= MAX_EVENT_BYTES) return undefined;
   if (exceedsDepth(event, MAX_NESTING_DEPTH))
     return `the event is nested more than ${MAX_NESTING_DEPTH} levels deep; flatten the value`;
   const bytes = jsonBytesOf(event);

@@ -27,11 +27,25 @@ export function fieldsOfLaterReleases({ options }: DeclaredWorkflow, live: reado
  */
 export function findUnknownField(value: unknown, own: FieldTree, others?: readonly FieldTree[]): string | undefined {
   if (!isContainer(value) || isLeaf(own)) return undefined;
-  for (const [name, part] of Object.entries(value)) {
-    const [ownPart] = subtrees([own], value, name);
-    const otherParts = others && subtrees(others, value, name);
+  if (Array.isArray(value)) return findUnknownFieldInItems(value, own, others);
+  // Each activation walks the whole input, so a field must not allocate without `others`.
+  for (const name of Object.keys(value)) {
+    const ownPart = Object.hasOwn(own, name) ? own[name] : undefined;
+    const otherParts = others && subtrees(others, name);
     if (otherParts?.length === 0) continue;
-    const unknown = ownPart === undefined ? name : findUnknownField(part, ownPart, otherParts);
+    const unknown = ownPart === undefined ? name : findUnknownField(value[name], ownPart, otherParts);
+    if (unknown !== undefined) return unknown;
+  }
+  return undefined;
+}
+
+function findUnknownFieldInItems(
+  items: readonly unknown[],
+  own: FieldTree,
+  others: readonly FieldTree[] | undefined,
+): string | undefined {
+  for (const item of items) {
+    const unknown = findUnknownField(item, own, others);
     if (unknown !== undefined) return unknown;
   }
   return undefined;
@@ -58,14 +72,13 @@ export function withKnownFields(value: unknown, trees: readonly FieldTree[]): un
   if (Array.isArray(value)) return value.map((item) => withKnownFields(item, trees));
   return Object.fromEntries(
     Object.entries(value).flatMap(([name, part]) => {
-      const inner = subtrees(trees, value, name);
+      const inner = subtrees(trees, name);
       return inner.length === 0 ? [] : [[name, withKnownFields(part, inner)]];
     }),
   );
 }
 
-function subtrees(trees: readonly FieldTree[], container: object, name: string): readonly FieldTree[] {
-  if (Array.isArray(container)) return trees;
+function subtrees(trees: readonly FieldTree[], name: string): readonly FieldTree[] {
   return trees.flatMap((tree) => (Object.hasOwn(tree, name) ? (tree[name] ?? []) : []));
 }
 
