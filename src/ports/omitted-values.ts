@@ -1,10 +1,26 @@
-// Lets retention list and read workflows without downloading their inputs and results.
-import type { WorkflowFilter } from './workflow-store.js';
+// Lets the engine list and read workflows without downloading their inputs and results.
+import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from './workflow-store.js';
 
 /** What the engine may pass to `list` of a store in one of the sets below. */
 export interface HintedWorkflowFilter extends WorkflowFilter {
   /** The caller needs neither inputs nor results. */
   readonly omitsValues?: boolean | undefined;
+  /** With `omitsValues`, a record of up to this size stays whole, and a larger one has `hasOmittedValues`. */
+  readonly maxWholeRecordBytes?: number | undefined;
+}
+
+export interface HintedWorkflowRecord extends WorkflowRecord {
+  readonly hasOmittedValues?: true;
+}
+
+export interface ReadHints {
+  /** The caller does not need the input. */
+  readonly omitsInput: boolean;
+}
+
+/** How the engine may call `get` of a store in `storesThatOmitValues`. */
+export interface HintedWorkflowReader {
+  get(key: WorkflowKey, hints?: ReadHints): Promise<WorkflowRecord | undefined>;
 }
 
 /** A wrapper around a store is not in this set, because it may need the values of the records that pass through it. */

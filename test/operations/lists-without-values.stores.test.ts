@@ -59,3 +59,29 @@ onEveryStore('the search for forks of a small run reads few large runs at a time
 
   expect(await mostValuesListed(store, search)).toBeLessThan(12);
 });
+
+onEveryStore('the search for forks reads small runs a hundred at a time', async (fleet) => {
+  const { runtime, store, workflows } = await fleet.worker([define('order', async () => 1)]);
+  await (await workflows.start('order', { id: 'first', input: 'own' })).result();
+  const originals = await workflows.list();
+  await Promise.all(Array.from({ length: 110 }, (_, n) => workflows.start('order', { id: `later-${n}`, input: n })));
+  const list = vi.spyOn(store, 'list');
+
+  expect(await findForks(new WorkflowOperations(runtime), originals, 111)).toMatchObject({ isComplete: true });
+  expect(list.mock.calls.filter(([filter]) => filter.name === 'order')).toHaveLength(2);
+  expect(await findForks(new WorkflowOperations(runtime), originals, 110)).toMatchObject({ isComplete: false });
+});
+
+onEveryStore('the search finds the forks of small and of large runs', async (fleet) => {
+  const { runtime, workflows } = await fleet.worker([define('order', (flow) => flow.step('pack', () => 1))]);
+  const forksOf = async (id: string, input: string) => {
+    const original = await workflows.start('order', { id, input });
+    await original.result();
+    await workflows.fork('order', id, { id: `fork of ${id}`, from: 'pack' });
+    const { forks } = await findForks(new WorkflowOperations(runtime), [(await original.describe())!], 100);
+    return [...forks.values()].map((fork) => fork.id);
+  };
+
+  expect(await forksOf('small', 'A-1')).toEqual(['fork of small']);
+  expect(await forksOf('large', LARGE)).toEqual(['fork of large']);
+});

@@ -5,13 +5,16 @@ import { readRunOrigin } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { shortHash } from '../../workflow/values/run-values.js';
-import type { WorkflowOperations } from './workflow-operations.js';
+import type { WorkflowOperations, WorkflowPage } from './workflow-operations.js';
 
 /** Beyond one history for each original. */
 const MAX_EXTRA_HISTORIES = 100;
 /** This search reads inputs and results, and any page may be the first with large ones. */
-const MAX_PAGE_SIZE = 10;
+const MAX_WHOLE_PAGE_SIZE = 10;
 const CHARS_PER_PAGE = 4_000_000;
+/** Applies where the store can leave out large values. */
+const SMALL_RECORDS_PER_PAGE = 100;
+const MAX_SMALL_RECORD_BYTES = CHARS_PER_PAGE / SMALL_RECORDS_PER_PAGE;
 
 export interface ForkSearch {
   /** One fork for each original that has any, by the original's key string. */
@@ -51,18 +54,36 @@ export async function findForks(
   return { forks, isComplete };
 }
 
+/** Reads large pages of small records. The range of a page that has a large record is read again, a few at a time. */
 async function* recordsSince(
   operations: WorkflowOperations,
   name: string,
   createdFromMs: number,
 ): AsyncGenerator<WorkflowRecord> {
-  for (let after: WorkflowRecord | undefined, hasMore = true, limit = 1; hasMore;) {
-    const page = await operations.search({ name, createdFromMs, after, limit, omitsValues: false });
+  let after: WorkflowRecord | undefined;
+  let wholePageSize = 1;
+  let recordsToReadWhole = 0;
+  for (let hasMore = true; hasMore;) {
+    const range = { name, createdFromMs, after };
+    let page: WorkflowPage | undefined;
+    if (recordsToReadWhole <= 0) {
+      page = await operations.searchSmallRecords({ ...range, limit: SMALL_RECORDS_PER_PAGE }, MAX_SMALL_RECORD_BYTES);
+      if (page === undefined) recordsToReadWhole = SMALL_RECORDS_PER_PAGE;
+    }
+    if (page === undefined) {
+      page = await operations.search({ ...range, limit: wholePageSize, omitsValues: false });
+      recordsToReadWhole -= page.records.length;
+      wholePageSize = wholePageSizeAfter(page.records);
+    }
     yield* page.records;
-    [after, hasMore] = [page.records.at(-1), page.hasMore];
-    const largest = Math.max(1, ...page.records.map(({ input, result }) => JSON.stringify([input, result]).length));
-    limit = Math.min(MAX_PAGE_SIZE, Math.ceil(CHARS_PER_PAGE / largest));
+    after = page.records.at(-1);
+    hasMore = page.hasMore;
   }
+}
+
+function wholePageSizeAfter(records: readonly WorkflowRecord[]): number {
+  const largest = Math.max(1, ...records.map(({ input, result }) => JSON.stringify([input, result]).length));
+  return Math.min(MAX_WHOLE_PAGE_SIZE, Math.ceil(CHARS_PER_PAGE / largest));
 }
 
 /** A failed or cancelled fork has undone its work, and counts only if it is retried together with its original. */

@@ -29,6 +29,7 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
+import { storesThatOmitListedValues } from '../../ports/omitted-values.js';
 import { readStreamPage, toSeqRanges, type ReadStart } from '../../ports/partial-reads.js';
 import { sumCountedGroups } from '../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
@@ -63,7 +64,10 @@ import { workflowLeaseLostError } from '../../core/records/lease-lost.js';
 
 /** Creates a workflow store for tests. Its workflows are lost when the process exits. */
 export function memoryWorkflowStore(): WorkflowStore {
-  return new MemoryWorkflowStore();
+  const store = new MemoryWorkflowStore();
+  // It ignores the hint, because its values are in the heap already.
+  storesThatOmitListedValues.add(store);
+  return store;
 }
 
 class MemoryWorkflowStore implements WorkflowStore {

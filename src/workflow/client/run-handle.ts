@@ -1,5 +1,6 @@
 // A handle that belongs to one start, including its continuations and retries, instead of following the id.
 import { isUnreadableData } from '../../core/records/workflow-codec.js';
+import type { ReadHints } from '../../ports/omitted-values.js';
 import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { copyArgument } from '../define/plain-value.js';
@@ -52,7 +53,9 @@ export class RunTracker {
     return {
       ...handle,
       result: (options = {}) =>
-        awaitWorkflowResult(this.#host, this.#key, options, () => this.#findUnlessReplaced()) as never,
+        awaitWorkflowResult(this.#host, this.#key, options, () =>
+          this.#findUnlessReplaced({ omitsInput: true }),
+        ) as never,
       stream: (name, options) =>
         readStream(this.#host, this.#key, name, options, {
           find: () => this.#findUnlessReplaced(),
@@ -91,11 +94,11 @@ export class RunTracker {
     return (await findStartsAfterStop(this.#key, this.#host)).includes(requestId);
   }
 
-  async #find(): Promise<WorkflowRecord | undefined> {
+  async #find(hints?: ReadHints): Promise<WorkflowRecord | undefined> {
     await this.#sender.storePublishedEvents(this.#key);
     if (this.#pendingCallId !== undefined && (await this.#host.records.receipts.has(this.#pendingCallId)))
       this.#pendingCallId = undefined;
-    const record = await findAddressedRun(this.#key, this.#address, this.#host);
+    const record = await findAddressedRun(this.#key, this.#address, this.#host, hints);
     if (record === undefined) return undefined;
     this.#address = { ...this.#address, startId: startIdOf(record) };
     this.#pendingCallId = undefined;
@@ -114,8 +117,8 @@ export class RunTracker {
   }
 
   /** @returns undefined while the start is on the topic */
-  async #findUnlessReplaced(): Promise<WorkflowRecord | undefined> {
-    const record = await this.#find();
+  async #findUnlessReplaced(hints?: ReadHints): Promise<WorkflowRecord | undefined> {
+    const record = await this.#find(hints);
     if (record === undefined && this.#pendingCallId === undefined) throw runReplacedError(this.#key);
     return record;
   }

@@ -29,7 +29,7 @@ export async function awaitWorkflowResult(
   host: ClientHost,
   key: WorkflowKey,
   options: ResultOptions,
-  read?: () => Promise<WorkflowRecord | undefined>,
+  read = (): Promise<WorkflowRecord | undefined> => host.records.quiet.runs.getWithoutInput(key),
 ): Promise<unknown> {
   assertValidOptions('result', RESULT_OPTIONS, options);
   warnOfMistakenTimes({ timeoutMs: options.timeoutMs }, { workflow: key.name, id: key.id, call: 'result' }, host);

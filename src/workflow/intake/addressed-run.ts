@@ -1,5 +1,6 @@
 // Finds the run that a handle or an event names.
 import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { ReadHints } from '../../ports/omitted-values.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
@@ -11,15 +12,18 @@ import { restartIfSignalsUnread, requestsAwaitingStop, requestsForNextRun } from
 
 /**
  * A start whose signal is left unread moves on to the next run, which this call begins if no worker has done so yet.
+ * @param hints with `omitsInput`, the input may be missing
  * @returns undefined if the run was replaced or deleted
  */
 export async function findAddressedRun(
   key: WorkflowKey,
   address: RunAddress,
   deps: IntakeDependencies,
+  hints?: ReadHints,
 ): Promise<WorkflowRecord | undefined> {
   const { startId, requestId, requestMs = 0 } = address;
-  const record = await deps.records.runs.get(key);
+  const { runs } = deps.records;
+  const record = await (hints?.omitsInput === true ? runs.getWithoutInput(key) : runs.get(key));
   if (record === undefined) return undefined;
   const isKnownRun = startIdOf(record) === startId;
   if (requestId === undefined) return isKnownRun ? record : undefined;
@@ -30,7 +34,7 @@ export async function findAddressedRun(
   if (requestsForNextRun(snapshot, policy).some(({ eventId }) => eventId === requestId)) {
     await restartIfSignalsUnread(snapshot, policy, undefined, deps);
     deps.dispatch(key, false);
-    return findAddressedRun(key, address, deps);
+    return findAddressedRun(key, address, deps, hints);
   }
   if (startIdOf(snapshot.record) === startId || takenStartIds(snapshot).includes(requestId)) return snapshot.record;
   if (startId !== undefined) return undefined;

@@ -77,7 +77,8 @@ export function withPayloadCodec(
         plainDataWarning?.checkInbox(key, events);
         return decoder.decodeEvents(events);
       }),
-    get: (key) => store.get(key).then((record) => record && decoder.decodeRecord(withoutInputAcceptance(record))),
+    get: (...args) =>
+      store.get(...args).then((record) => record && decoder.decodeRecord(withoutInputAcceptance(record))),
     list: async (filter) =>
       (await store.list(filter)).map(withoutInputAcceptance).map(decoder.decodeRecordOrKeepEncoded),
     ...(remove !== undefined && { delete: remove }),

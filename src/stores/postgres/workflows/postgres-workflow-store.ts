@@ -4,7 +4,7 @@
 import { toError } from '../../../core/base/errors.js';
 import { RefCountedResource } from '../../../core/records/ref-counted-resource.js';
 import { hasEnded } from '../../../core/records/workflow-journal.js';
-import { storesThatOmitValues } from '../../../ports/omitted-values.js';
+import { storesThatOmitValues, type ReadHints } from '../../../ports/omitted-values.js';
 import { storesThatShareStarts } from '../../../ports/shared-starts.js';
 import { wakeUpChannelByStore } from '../../../ports/wake-up-channel.js';
 import { PolledWorkflowChanges } from '../../../ports/workflow-changes.js';
@@ -67,6 +67,7 @@ import {
   parseInboxEvents,
   toPartialSnapshot,
   toExpiredSignal,
+  toListedRecord,
   toWorkflowRecord,
   toWorkflowSnapshot,
   parseOutgoingMessageRow,
@@ -304,8 +305,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
     await this.#query('deleting published workflow messages', this.#statements.deleteSentMessages(messageIds));
   }
 
-  async get(key: WorkflowKey): Promise<WorkflowRecord | undefined> {
-    const [row] = await this.#runBatched('get', buildWorkflowCall(key));
+  async get(key: WorkflowKey, hints?: ReadHints): Promise<WorkflowRecord | undefined> {
+    const [row] = await this.#runBatched('get', buildWorkflowCall(key, { omits_input: hints?.omitsInput }));
     return row && toWorkflowRecord(row);
   }
 
@@ -333,7 +334,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const rows = await searchWorkflows(this.#schema, filter, (statement) =>
       this.#query('listing workflows', statement),
     );
-    return rows.map(toWorkflowRecord);
+    return rows.map(toListedRecord);
   }
 
   async count(names: readonly string[], nowMs?: number): Promise<readonly WorkflowCount[]> {

@@ -17,6 +17,7 @@ import type {
   WorkflowRecord,
   WorkflowSnapshot,
 } from '../../../ports/workflow-store.js';
+import type { HintedWorkflowRecord } from '../../../ports/omitted-values.js';
 import type { WorkflowState } from '../../../ports/workflow-state.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import type { PostgresRow } from '../database/postgres-client.js';
@@ -32,6 +33,23 @@ const BEGINNING_WITHOUT_INPUT = `coalesce(CASE WHEN octet_length(beginning) > 65
 
 export const RECORD_COLUMNS_WITHOUT_VALUES: string = `${BEGINNING_WITHOUT_INPUT} AS beginning, ${STATE_COLUMNS}`;
 export const RECORD_COLUMNS: string = `beginning, ${STATE_COLUMNS}, input, result`;
+
+/** A small input is always sent, so that a reader without the codec's key fails at once. */
+const MAX_UNWANTED_INPUT_BYTES = 4 * 1024;
+
+/** @param omitsInput an expression that may be null */
+export function recordColumnsSql(omitsInput: string): string {
+  const isOmitted = `${omitsInput} AND octet_length(input) > ${MAX_UNWANTED_INPUT_BYTES}`;
+  return `beginning, ${STATE_COLUMNS}, CASE WHEN ${isOmitted} THEN NULL ELSE input END AS input, result`;
+}
+
+/** The columns of a record, without the values of a large one. The server knows a length without reading the value. */
+export function smallRecordColumnsSql(maxBytes: number): string {
+  const bytes = ['beginning', 'input', 'result'].map((column) => `coalesce(octet_length(${column}), 0)::bigint`);
+  const isSmall = `${bytes.join(' + ')} <= ${maxBytes}`;
+  return `${RECORD_COLUMNS_WITHOUT_VALUES}, CASE WHEN ${isSmall} THEN input END AS input,
+    CASE WHEN ${isSmall} THEN result END AS result, CASE WHEN NOT ${isSmall} THEN 1 END AS omitted_values`;
+}
 
 /** The fields that rarely or never change, stored together in one column. */
 type StaticWorkflowFields = Omit<
@@ -93,6 +111,11 @@ export function toWorkflowRecord(row: PostgresRow): WorkflowRecord {
   if (isNumeric(endedMs)) record.endedMs = Number(endedMs);
   if (isNumeric(wakeMs)) record.wakeMs = Number(wakeMs);
   return record;
+}
+
+export function toListedRecord(row: PostgresRow): HintedWorkflowRecord {
+  const record = toWorkflowRecord(row);
+  return isNumeric(row['omitted_values']) ? { ...record, hasOmittedValues: true } : record;
 }
 
 /** @param row has the columns from `selectInboxSql` and, optionally, `selectJournalSql` */

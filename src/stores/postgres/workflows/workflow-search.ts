@@ -7,7 +7,12 @@ import type { HintedWorkflowFilter } from '../../../ports/omitted-values.js';
 import type { WorkflowFilter } from '../../../ports/workflow-store.js';
 import type { PostgresRow } from '../database/postgres-client.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
-import { RECORD_COLUMNS, RECORD_COLUMNS_WITHOUT_VALUES, toAttributeIndexKey } from './workflow-rows.js';
+import {
+  RECORD_COLUMNS,
+  RECORD_COLUMNS_WITHOUT_VALUES,
+  smallRecordColumnsSql,
+  toAttributeIndexKey,
+} from './workflow-rows.js';
 import { StatementParameters, type Statement } from './workflow-statements.js';
 
 const FIRST_BUDGET = 250;
@@ -19,7 +24,7 @@ export async function searchWorkflows(
   query: (statement: Statement) => Promise<readonly PostgresRow[]>,
 ): Promise<readonly PostgresRow[]> {
   const table = `${quoteIdentifier(schema)}.workflow`;
-  const columns = filter.omitsValues === true ? RECORD_COLUMNS_WITHOUT_VALUES : RECORD_COLUMNS;
+  const columns = columnsFor(filter);
   const run = (build: (put: StatementParameters['put']) => string): Promise<readonly PostgresRow[]> => {
     const { boundValues: values, put } = new StatementParameters();
     return query({ text: build(put), values });
@@ -125,4 +130,9 @@ function createdRangeConditions(
   const time = put(after.createdMs, 'double precision');
   const key = [after.name, after.id].map((text) => put(toStorableText(text), 'text')).join(', ');
   return [...bounds, `created_ms ${beyond}= ${time}`, `(created_ms <> ${time} OR (name, id) ${beyond} (${key}))`];
+}
+
+function columnsFor({ omitsValues, maxWholeRecordBytes }: HintedWorkflowFilter): string {
+  if (omitsValues !== true) return RECORD_COLUMNS;
+  return maxWholeRecordBytes === undefined ? RECORD_COLUMNS_WITHOUT_VALUES : smallRecordColumnsSql(maxWholeRecordBytes);
 }

@@ -9,9 +9,9 @@ const MAX_WORKFLOWS_SCANNED_PER_QUERY = 1_000;
 /** The most matches that one query sorts, once a search has scanned as many workflows without filling its page. */
 const MAX_MATCHES_SORTED = 20_000;
 const WORKFLOWS_WITH_ATTRIBUTE_SQL = 'SELECT workflow FROM pulsework_workflow_attribute WHERE key = ? AND value = ?';
-/** SQLite rejects deeply nested JSON that JavaScript can parse. */
-const COLUMNS_WITHOUT_VALUES = `number, created_ms, wake_ms, epoch, owner, until_ms, write_version, last_epoch, was_released,
-  iif(json_valid(state), json_remove(state, '$.input', '$.result', '$.acceptedInput'), state) AS state`;
+const COLUMNS_BESIDE_STATE =
+  'number, created_ms, wake_ms, epoch, owner, until_ms, write_version, last_epoch, was_released';
+const STATE_WITHOUT_VALUES_SQL = `json_remove(state, '$.input', '$.result', '$.acceptedInput')`;
 
 type Condition = readonly [sql: string, ...values: SqliteValue[]];
 type ListCursor = NonNullable<WorkflowFilter['after']>;
@@ -31,7 +31,7 @@ export function searchWorkflowPage(
   const [direction, upTo] = filter.order === 'newest' ? ['DESC', '>='] : ['ASC', '<='];
   const select = (index: string, where: readonly Condition[], limit = filter.limit, offset = 0): readonly SqliteRow[] =>
     sql(
-      `SELECT ${filter.omitsValues === true ? COLUMNS_WITHOUT_VALUES : '*'} FROM pulsework_workflow WHERE number IN (
+      `SELECT ${columnsFor(filter)} FROM pulsework_workflow WHERE number IN (
          SELECT number FROM pulsework_workflow ${index} WHERE ${['1', ...where.map(([text]) => text)].join(' AND ')}
          ORDER BY created_ms ${direction}, name ${direction}, id ${direction} LIMIT ? OFFSET ?)
        ORDER BY +created_ms ${direction}, name ${direction}, id ${direction}`,
@@ -91,4 +91,15 @@ function indexRangeConditions(filter: WorkflowFilter, end?: ListCursor): Conditi
 
 function cursorCondition(operator: string, { createdMs, name, id }: ListCursor): Condition {
   return [`(+created_ms, name, id) ${operator} (?, ?, ?)`, createdMs, toStorableText(name), toStorableText(id)];
+}
+
+/** `json_valid` is false for deeply nested JSON that JavaScript can parse. Such a record stays whole. */
+function columnsFor({ omitsValues, maxWholeRecordBytes }: HintedWorkflowFilter): string {
+  if (omitsValues !== true) return '*';
+  if (maxWholeRecordBytes === undefined) {
+    return `${COLUMNS_BESIDE_STATE}, iif(json_valid(state), ${STATE_WITHOUT_VALUES_SQL}, state) AS state`;
+  }
+  const isLarge = `length(state) > ${maxWholeRecordBytes} AND json_valid(state)`;
+  const marked = `json_set(${STATE_WITHOUT_VALUES_SQL}, '$.hasOmittedValues', json('true'))`;
+  return `${COLUMNS_BESIDE_STATE}, iif(${isLarge}, ${marked}, state) AS state`;
 }
