@@ -10,4 +10,20 @@ export interface ExpectedFailure {
   readonly wrongResult: string;
 }
 
-export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [];
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
+  {
+    file: 'test/handlers/settlement/outcomes.test.ts',
+    test: 'whose delay is invalid, counts as a failed attempt',
+    wrongResult: 'A negative `retryAfterMs` turned an outage into failed attempts, and then into dead letters.',
+  },
+  {
+    file: 'test/unit/core/outcome/settlement.test.ts',
+    test: 'reports a negative outage delay',
+    wrongResult: 'A negative `retryAfterMs` turned an outage into failed attempts, and then into dead letters.',
+  },
+  {
+    file: 'test/workflow/flow/misuse.test.ts',
+    test: 'stepFailure rejects invalid arguments',
+    wrongResult: "A negative or NaN delay dead-lettered the request of a remote step, which bypassed the step's hold.",
+  },
+];

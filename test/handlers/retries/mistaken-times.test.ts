@@ -12,6 +12,7 @@ import {
   type MessageOptions,
   type Outcome,
 } from 'pulsework';
+import { DeadLetters, Messages } from 'pulsework/operations';
 import { testFleet, type TestFleet } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
 
@@ -92,6 +93,18 @@ it.each<[string, string, (dueMs: number) => MessageOptions]>([
   for (const name of ['mails', 'notes'])
     expect(logged(fleet, warning)).toContainEqual(expect.objectContaining({ topic: name, parameter }));
   expect(fleet.published(mails)).toHaveLength(1);
+});
+
+it('the operations warn of a range that begins at a date from epoch seconds', async () => {
+  const { fleet } = await start(() => success());
+  const since = inSeconds(fleet.clock.now());
+  await fleet.operate((config, transport) => new DeadLetters({ ...config, transport }).groups({ since }));
+  await fleet.operate((config, transport) => new Messages({ ...config, transport }).replay({ handler: 'send', since }));
+
+  expect(logged(fleet, SECONDS)).toMatchObject([
+    { call: 'DeadLetters', parameter: 'since' },
+    { call: 'Messages', parameter: 'since' },
+  ]);
 });
 
 it('a transaction warns of a timestamp as its timeout', async () => {

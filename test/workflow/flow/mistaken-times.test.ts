@@ -117,6 +117,18 @@ it.each<[string, (run: TimedRun, dueMs: number) => Promise<unknown>]>([
   expect(run.logged(TIMESTAMP)).toMatchObject([{ workflow: 'main', call, parameter: 'timeoutMs' }]);
 });
 
+it('resolve() warns of a timestamp as its timeout', async () => {
+  const { api, at, fleet, notes, logged } = await play(async (flow, { note }) => {
+    const { token, result } = await flow.callback('approval');
+    await flow.step('ask', () => note(token));
+    return result;
+  });
+  await at(1);
+  await fleet.run(api.resolve(String(notes[0]), true, { timeoutMs: fleet.clock.now() }));
+
+  expect(logged(TIMESTAMP)).toMatchObject([{ call: 'resolve', parameter: 'timeoutMs' }]);
+});
+
 it('start() warns of a start time from epoch seconds, and starts the run at once', async () => {
   const { api, fleet, endingAt, logged } = await timedRun(async () => 'done');
   await api.start('main', { id: 'a', input: null, startAt: inSeconds(fleet.clock.now() + days(1)) });
