@@ -1,6 +1,8 @@
 // Describes a handler's error rules, in the order in which they are tried.
 import { findHidingRule, rulesInOrder, type PlannedRules } from '../plan/rule-order.js';
-import type { HandlerExplanation, RuleExplanation } from './explanation-types.js';
+import type { HandlerExplanation } from './explanation-types.js';
+
+type RuleExplanation = NonNullable<HandlerExplanation['rules']>[number];
 
 export function explainRules(plan: PlannedRules): readonly RuleExplanation[] {
   const rules = rulesInOrder(plan);

@@ -27,18 +27,6 @@ export interface CrashConsequence {
   readonly consequence: string;
 }
 
-/** One error class of an `onError` or `outage` rule. */
-export interface RuleExplanation {
-  /** The handler's option that has the rule, or `config` for the config's `onError`. */
-  readonly source: 'onError' | 'outage' | 'config';
-  /** The name of the class. */
-  readonly error: string;
-  /** Omitted unless this is an `outage` rule. */
-  readonly dependency?: string | undefined;
-  /** The class of an earlier rule that matches all of this rule's errors. Omitted if there is none. */
-  readonly hiddenBy?: string | undefined;
-}
-
 /** The effective behaviour of one handler. Topic names are fully qualified. */
 export interface HandlerExplanation extends TopologyEntry {
   /** Maximum number of concurrent runs, or of batches for a batch handler. */
@@ -58,8 +46,19 @@ export interface HandlerExplanation extends TopologyEntry {
   readonly errorRules: readonly string[];
   /** Errors that indicate an outage if no `onError` rule of the handler matches. They precede the config's rules. */
   readonly outageRules: readonly { readonly dependency: string; readonly errors: readonly string[] }[];
-  /** All error rules, in the order in which they are tried. Omitted if there are none. */
-  readonly rules?: readonly RuleExplanation[] | undefined;
+  /** Each error class of each rule, in the order in which they are tried. Omitted if there are none. */
+  readonly rules?:
+    | readonly {
+        /** The handler's option that has the rule, or `config` for the config's `onError`. */
+        readonly source: 'onError' | 'outage' | 'config';
+        /** The name of the class. */
+        readonly error: string;
+        /** Omitted unless this is an `outage` rule. */
+        readonly dependency?: string | undefined;
+        /** The class of an earlier rule that matches all of this rule's errors. Omitted if there is none. */
+        readonly hiddenBy?: string | undefined;
+      }[]
+    | undefined;
   /** The names of the runtime's plugins and then of the handler's, outermost first. Omitted if there are none. */
   readonly plugins?: readonly string[] | undefined;
   /** True if `redact` is a function or has a pattern, and otherwise omitted. */

@@ -48,7 +48,15 @@ function failingHook(hook: 'aroundPublish' | 'onCreate', failure: () => Error | 
     const error = name.endsWith('receipts') ? failure() : undefined;
     if (error !== undefined) throw error;
   };
-  if (hook === 'onCreate') return { name: 'blobs', onCreate: ({ name }) => void check(name) };
+  if (hook === 'onCreate') {
+    return {
+      name: 'blobs',
+      onCreate({ name }) {
+        check(name);
+        return undefined;
+      },
+    };
+  }
   return {
     name: 'blobs',
     aroundPublish(request, next) {

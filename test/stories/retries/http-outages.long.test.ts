@@ -80,7 +80,7 @@ it('three workers with the sample keep every order through 20 minutes of refusal
 
   for (const id of ids('order', 20)) await fleet.publish('orders', { id, items: [id] });
   await fleet.advanceBy(minutes(10));
-  await fleet.worker(1).crash();
+  fleet.worker(1).crash();
   await fleet.advanceBy(minutes(10));
   isDown = false;
   await fleet.publish('orders', { id: 'without items' });
