@@ -1,5 +1,5 @@
 // The worker process of the `two-clients` campaign. It never calls `process.exit`, so an open handle shows as a hang.
-import { Runtime, consoleLogger } from 'pulsework';
+import { Runtime, consoleLogger, type Plugin } from 'pulsework';
 import { drainOnSignals } from 'pulsework/plugins';
 import { pulsar } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
@@ -13,15 +13,23 @@ const { prices, config } = createApplication(namespace, (value) => {
   heard.push(value);
   tellParent(`heard ${value}`);
 });
+// A table cannot be read after the runtime has closed.
+let finalTable: WorkerResult['table'] = {};
+const tableCopier: Plugin = {
+  name: 'table-copier',
+  onDrain: () => {
+    finalTable = Object.fromEntries(prices);
+  },
+};
 
 const runtime = await Runtime.start({
   ...config,
   transport: pulsar({ module: loadAddon(), serviceUrl: officialUrl, readers: wire({ serviceUrl: builtInUrl }) }),
-  plugins: [drainOnSignals()],
+  plugins: [drainOnSignals(), tableCopier],
   logger: consoleLogger({ write: (line) => console.error(line) }),
 });
 tellParent('started');
 await runtime.closed;
 const { complete } = await runtime.drain();
-const result: WorkerResult = { isDrained: complete, table: Object.fromEntries(prices), heard };
+const result: WorkerResult = { isDrained: complete, table: finalTable, heard };
 tellParent(`result ${JSON.stringify(result)}`);
