@@ -1,4 +1,4 @@
-// Checks the connecting guide's table of the official client's limitations against the transport.
+// Checks the guide's table of the official client's limitations against the transport.
 import { EmptySchema } from '@bufbuild/protobuf/wkt';
 import {
   Runtime,
@@ -19,7 +19,7 @@ import { codeSpans, sectionOf, tableRows } from './markdown.js';
 
 // The transport does not connect before its first use.
 const official = pulsar({ serviceUrl: 'pulsar://127.0.0.1:1' });
-const rows = tableRows(sectionOf('docs/guides/connecting.md', 'Limits of the official client'));
+const rows = tableRows(sectionOf('docs/guides/official-client.md', 'Limits'));
 const cellOf = (area: string): string => rows.find(([first]) => first === area)?.[1] ?? `no row "${area}"`;
 
 /** How the table names each capability. A new capability fails to compile here. */
@@ -84,6 +84,9 @@ it.each<{ name: string; options: Partial<RuntimeOptions>; remedy: string }>([
 ])('the table lists $name, and the error says what to change', async ({ name, options, remedy }) => {
   const transport = pulsar({ serviceUrl: 'pulsar://127.0.0.1:1' });
 
-  await expect(Runtime.start({ transport, handlers: [], ...options })).rejects.toThrow(remedy);
-  expect(codeSpans(cellOf('Readers'))).toContain(name);
+  const starting = Runtime.start({ transport, handlers: [], ...options });
+
+  await expect(starting).rejects.toThrow(remedy);
+  await expect(starting).rejects.toThrow('pass "readers: wireFromEnv()" to pulsar()');
+  expect(codeSpans(cellOf('Without `readers`'))).toContain(name);
 });

@@ -64,7 +64,7 @@ test.for([
   expect(problems().includes(WARNING)).toBe(hasSignal);
 });
 
-test("the connecting guide lists the dashboard's pages that do not work", async ({ module, pulsar }) => {
+test("the guide lists the dashboard's pages that need status", async ({ module, pulsar }) => {
   const plugin = dashboard({ port: 0 });
   const source = topic(pulsar.newTopic());
   const handlers = [defineHandler({ name: 'h', source, subscription: 's', handle: () => success() })];
@@ -81,8 +81,8 @@ test("the connecting guide lists the dashboard's pages that do not work", async 
     Workflows: 'workflows',
     Schedules: 'schedules',
   };
-  const rows = tableRows(sectionOf('docs/guides/connecting.md', 'Limits of the official client'));
-  const listed = rows.find(([area]) => area === 'Dashboard pages')?.[1] ?? '';
+  const rows = tableRows(sectionOf('docs/guides/official-client.md', 'Limits'));
+  const listed = rows.find(([area]) => area === 'Dashboard pages without `status`')?.[1] ?? '';
 
   for (const [page, route] of Object.entries(routeByPage)) {
     const { status, body } = await callApi(plugin, route);
