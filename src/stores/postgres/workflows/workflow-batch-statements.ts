@@ -32,7 +32,8 @@ export type BatchableOperation =
 /** Where a start finds its input, and a write its entries. */
 export type ValueSource = 'calls' | 'parameter' | 'lz4Parameter';
 
-const WITH_LZ4_SQL = `WHERE set_config('default_toast_compression', 'lz4', true) = 'lz4'`;
+/** A condition of the write's first change, so that it applies to a large result as well as to the entries. */
+const WITH_LZ4_SQL = `AND set_config('default_toast_compression', 'lz4', true) = 'lz4'`;
 const SELECT_INPUT_SQL: Readonly<Record<ValueSource, string>> = {
   calls: 'input FROM given',
   parameter: '$2::text FROM given',
@@ -42,7 +43,7 @@ const SELECT_INPUT_SQL: Readonly<Record<ValueSource, string>> = {
 const SELECT_ENTRIES_SQL: Readonly<Record<ValueSource, string>> = {
   calls: 'SELECT number, entries FROM written WHERE entries IS NOT NULL',
   parameter: 'SELECT number, $2::text FROM written',
-  lz4Parameter: `SELECT number, $2::text FROM written ${WITH_LZ4_SQL}`,
+  lz4Parameter: 'SELECT number, $2::text FROM written',
 };
 const OPTIONAL_WRITE_CLAUSES: readonly OptionalWriteClause[] = [
   'events',
@@ -291,7 +292,7 @@ export class WorkflowBatchStatements {
           ${parts.includes('attributes') ? ', beginning = coalesce(g.beginning, w.beginning)' : ''}
         FROM given g
         WHERE w.number = g.number AND w.epoch = g.epoch AND w.write_version = g.write_version AND ${IS_UNFINISHED_SQL}
-          AND (g.unless_new_event IS NOT TRUE OR w.last_event <= g.handled)
+          AND (g.unless_new_event IS NOT TRUE OR w.last_event <= g.handled) ${source === 'lz4Parameter' ? WITH_LZ4_SQL : ''}
         RETURNING g.*, w.was_released, w.last_event),
       ${parts.map((part) => `${this.#writeClauseSql(part)},`).join(' ')}
       ${insertInOrderSql('added', this.#journalTable, ['workflow', 'entry'], SELECT_ENTRIES_SQL[source])}

@@ -1,4 +1,4 @@
-// A caller that waits for a result does not download the input again.
+// Large inputs and results cost PostgreSQL and a waiting caller no more work than they need.
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, vi } from 'vitest';
@@ -49,4 +49,23 @@ test('a small input is read all the same, so that a caller without the key of th
       value: expect.objectContaining({ input: 'small' }) as unknown,
     });
   });
+});
+
+test('a large result and its journal entry are compressed with lz4', async ({ postgres: { pool, schema }, skip }) => {
+  const methods = await pool.query(
+    `SELECT FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)`,
+  );
+  skip(methods.rowCount === 0, 'the server has no lz4');
+
+  await new Fleet(() => postgresWorkflowStore({ pool, schema })).run(async (fleet) => {
+    const report = defineWorkflow({ name: 'report', version: 1, input: z.null(), run: async () => LARGE });
+    const { workflows } = await fleet.worker([report]);
+
+    expect(await (await workflows.start(report, { id: 'a', input: null })).result()).toBe(LARGE);
+  });
+
+  const { rows } =
+    await pool.query(`SELECT pg_column_compression(result) AS result, pg_column_compression(entry) AS entry
+    FROM ${schema}.workflow w JOIN ${schema}.workflow_entry e ON e.workflow = w.number WHERE length(entry) > ${LARGE.length}`);
+  expect(rows).toEqual([{ result: 'lz4', entry: 'lz4' }]);
 });
