@@ -31,4 +31,24 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     test: 'a new project ships an order over TLS with a token, and shuts down cleanly',
     wrongResult: 'The unchanged project of `pulsework init` did not start with `--client official`.',
   },
+  {
+    file: 'test/unit/runtime/explain/explain.test.ts',
+    test: 'describes a handler with default options',
+    wrongResult: 'The report did not say whether `redact` is set, so it hid a handler that had lost its patterns.',
+  },
+  {
+    file: 'test/unit/runtime/explain/explain.test.ts',
+    test: 'describes a handler with a retry topic, timeouts and error rules',
+    wrongResult: 'The report did not say whether `redact` is set, so it hid a handler that had lost its patterns.',
+  },
+  {
+    file: 'test/unit/runtime/explain/explain.test.ts',
+    test: 'says that an ordered handler runs messages in publish order',
+    wrongResult: 'The report did not say whether `redact` is set, so it hid a handler that had lost its patterns.',
+  },
+  {
+    file: 'test/handlers/retries/config-error-rules.test.ts',
+    test: "explain lists the rules after a handler's own",
+    wrongResult: "The report listed the config's rules before the outage rules, although they are tried after them.",
+  },
 ];
