@@ -53,6 +53,6 @@ console.log(await api.workflows.handle(invoice, 'A-1').result());
 
 await Promise.all([api.stop(), warehouse.drain(), worker.drain()]);
 await transport.close();
-const cleaner = new pg.Pool({ connectionString });
+const cleaner = new pg.Pool({ connectionString }).on('error', console.error);
 await cleaner.query(`DROP SCHEMA ${schema}, ${schema}_pulsework CASCADE`);
 await cleaner.end();
