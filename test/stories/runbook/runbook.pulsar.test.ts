@@ -261,7 +261,7 @@ incident(
     'Find a message',
     'Reprocess messages after a bad release',
     'Run waiting retries now',
-    'Hold workflows while you fix a bug',
+    'Pause workflows while you fix a bug',
     'Retry failed workflows',
   ],
   async (site, expect) => {
