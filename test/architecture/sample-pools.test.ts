@@ -1,0 +1,20 @@
+// A pool without an `error` listener ends the process when PostgreSQL closes an idle connection, and users copy samples.
+import { expect, it } from 'vitest';
+import { documentSamples } from './markdown.js';
+import { repositoryFiles, textOf } from './source-files.js';
+
+const POOL = /new (?:pg\.)?Pool\(/g;
+const ERROR_LISTENER = /\.on\('error'/g;
+
+const countOf = (pattern: RegExp, text: string): number => text.match(pattern)?.length ?? 0;
+
+it('every pool in the manual, the examples and the project templates has an error listener', () => {
+  const programs = repositoryFiles
+    .filter((path) => /^(examples|src\/cli\/templates)\/.+\.ts$/.test(path))
+    .map((name) => ({ name, text: textOf(name) }));
+  const withPool = [...documentSamples(), ...programs].filter(({ text }) => countOf(POOL, text) > 0);
+  const unsafe = withPool.filter(({ text }) => countOf(ERROR_LISTENER, text) < countOf(POOL, text));
+
+  expect(withPool.length).toBeGreaterThan(10);
+  expect(unsafe.map(({ name }) => name)).toEqual([]);
+});
