@@ -47,21 +47,25 @@ it('a run outside a step is taken over with one further write, whose count the n
 });
 
 it('workers that all die soon after their start block no run', async () => {
+  const slowMsByCall = { acquire: seconds(3), renew: 2, write: seconds(20) };
   let isCrashing = false;
-  const { api, fleet, reports, supervise } = await supervisedFleet(
+  const { api, fleet, reports, supervise, writes } = await supervisedFleet(
     ({ clock, crash }) => {
       if (isCrashing) clock.setTimer(seconds(20), () => void crash());
       return [define('main', (flow) => flow.sleep('wait', seconds(10)))];
     },
     // Each worker dies between a count and the next write.
-    { latencyMs: (call) => (isCrashing && call === 'write' ? seconds(20) : 2) },
+    { latencyMs: (call) => (isCrashing ? slowMsByCall[call] : 2) },
   );
   for (const id of idsUpTo(5)) await api.start('main', { id, input: null });
   await fleet.advanceBy(seconds(1));
 
   isCrashing = true;
+  // The workers acquire the runs when their timers end, and die before the answers.
+  await fleet.advanceBy(seconds(10));
   for (const worker of fleet.workers) worker.crash();
   await supervise(minutes(4));
+  expect(writes.some(({ change }) => 'error' in change && change.error?.fields?.['workerDeaths'] === 2)).toBe(true);
   isCrashing = false;
   await supervise(minutes(2));
 
