@@ -42,7 +42,7 @@ export function buildHandlerWaits({ name, label, worker, pause, subscription, ba
     {
       ...subject,
       reason: 'handler',
-      count: backlog && countReadyEntries(backlog, postponed, worker?.health.running ?? 0),
+      count: backlog && countReadyEntries(backlog, postponed, worker),
       ...(subscription?.delayed === undefined && { isUpperBound: true }),
       ...(isPaused ? { isPaused } : { oldestMs: worker?.health.oldestWaitMs }),
     },
@@ -55,8 +55,8 @@ export function buildHandlerWaits({ name, label, worker, pause, subscription, ba
  * The backlog counts a producer batch once, but workers count each of its retries, so the retries can outnumber it.
  * Running messages then show that not everything is postponed.
  */
-function countReadyEntries(backlog: number, postponed: number, running: number): number {
-  return backlog > postponed ? backlog - postponed : Math.min(backlog, running);
+function countReadyEntries(backlog: number, postponed: number, worker: HandlerBacklog['worker']): number {
+  return backlog > postponed ? backlog - postponed : Math.min(backlog, worker?.health.running ?? 0);
 }
 
 export function buildWorkflowWaits(counts: readonly WorkflowCount[], pausedTypes: readonly string[]): WaitRow[] {

@@ -22,8 +22,7 @@ export async function findAddressedRun(
   hints?: ReadHints,
 ): Promise<WorkflowRecord | undefined> {
   const { startId, requestId, requestMs = 0 } = address;
-  const { runs } = deps.records;
-  const record = await (hints?.omitsInput === true ? runs.getWithoutInput(key) : runs.get(key));
+  const record = await readRecord(key, deps, hints);
   if (record === undefined) return undefined;
   const isKnownRun = startIdOf(record) === startId;
   if (requestId === undefined) return isKnownRun ? record : undefined;
@@ -39,6 +38,14 @@ export async function findAddressedRun(
   if (startIdOf(snapshot.record) === startId || takenStartIds(snapshot).includes(requestId)) return snapshot.record;
   if (startId !== undefined) return undefined;
   return (await standsForStart(snapshot, requestId, requestMs, deps)) ? snapshot.record : undefined;
+}
+
+function readRecord(
+  key: WorkflowKey,
+  { records }: IntakeDependencies,
+  hints: ReadHints | undefined,
+): Promise<WorkflowRecord | undefined> {
+  return hints?.omitsInput === true ? records.runs.getWithoutInput(key) : records.runs.get(key);
 }
 
 /** Returns the request ids of the starts that belong to the run that follows a cancelled or terminated one. */

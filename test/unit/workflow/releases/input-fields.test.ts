@@ -5,7 +5,7 @@ import { findUnknownField } from '../../../../src/workflow/releases/input-fields
 const own = { items: { sku: {} }, notes: {} };
 const later = { items: { sku: {}, colour: {} } };
 
-it.each([
+it.each<{ name: string; input: unknown; unknown: string | undefined }>([
   { name: 'known fields', input: { items: [{ sku: 'a' }] }, unknown: undefined },
   { name: 'any field below a leaf', input: { notes: { gift: true } }, unknown: undefined },
   { name: 'a new field of a later item', input: { items: [{ sku: 'a' }, [{ colour: 'red' }]] }, unknown: 'colour' },
