@@ -22,6 +22,10 @@ export function hasErrorClass<E>(value: unknown, errorClass: abstract new (...ar
   return false;
 }
 
+export function isBuiltInErrorClass(errorClass: unknown): boolean {
+  return BUILT_IN_ERROR_CLASSES.has(errorClass);
+}
+
 /** Makes `instanceof` accept the same class from another copy of this package. Subclasses keep the ordinary check. */
 export function matchAcrossBundles(errorClass: { readonly prototype: Error }, name: string): void {
   const brand = Symbol.for(`pulsework.error-class.${name}`);

@@ -10,12 +10,12 @@ import {
   type ErrorRule,
   type Outcome,
 } from '../../core/outcome/outcome.js';
-import { listedCausesOf, type ErrorClass } from '../../core/outcome/caused-by.js';
+import { ConnectionFailure, listedCausesOf, type ErrorClass } from '../../core/outcome/caused-by.js';
 import { causeOf } from '../../core/outcome/failure-report.js';
 import type { Logger } from '../../ports/logger.js';
 import type { HandlerPlan, ResolvedOutageRule } from '../plan/handler-plan.js';
 import { findOutageCause } from '../base/publish-failure.js';
-import { hasErrorClass } from '../../core/base/error-class.js';
+import { hasErrorClass, isBuiltInErrorClass } from '../../core/base/error-class.js';
 import { tryRead } from '../../core/base/try-read.js';
 import { RoundedKeyError } from '../base/rounded-integers.js';
 import { MissedRules } from './missed-rules.js';
@@ -80,8 +80,8 @@ export class OutcomeRules {
    */
   isOutputOutage(error: Error): boolean {
     const { onError, sharedErrorRules } = this.#plan;
-    // A rule for `Error` would hold an output that a plugin always rejects.
-    const matches = ({ errorClass }: ErrorRule): boolean => errorClass !== Error && hasErrorClass(error, errorClass);
+    const matches = ({ errorClass }: ErrorRule): boolean =>
+      hasErrorClass(error, errorClass) && isSpecificForOutput(errorClass, error);
     const isOutage = (): boolean => {
       if (this.#findOutageRule(error, anyClass) !== undefined) return true;
       const rule = [...onError, ...sharedErrorRules].find(matches);
@@ -152,6 +152,15 @@ export class OutcomeRules {
 
 function classFilterFor(error: Error): ClassFilter {
   return findOutageCause(error) === undefined ? anyClass : ordinaryClass;
+}
+
+/**
+ * A rule for a built-in class also matches a bug in a plugin, and would hold that output forever. A rule for `TypeError`
+ * still applies to a failed `fetch`.
+ */
+function isSpecificForOutput(errorClass: ErrorClass, error: Error): boolean {
+  if (!isBuiltInErrorClass(errorClass)) return true;
+  return errorClass !== Error && error instanceof ConnectionFailure;
 }
 
 /** Only this delivery waits. `StalledDeliveries` decides when the whole subscription pauses. */

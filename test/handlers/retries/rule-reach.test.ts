@@ -67,11 +67,16 @@ function failingHook(hook: 'aroundPublish' | 'onCreate', failure: () => Error | 
 }
 
 describe.each(['aroundPublish', 'onCreate'] as const)('an error of %s for the output of success()', (hook) => {
-  async function afterOutage(options: HandlerOptions, onError: ErrorRule[], failingMs = minutes(20)) {
+  async function afterOutage(
+    options: HandlerOptions,
+    onError: ErrorRule[],
+    failingMs = minutes(20),
+    error: Error = new Down(),
+  ) {
     let isDown = true;
     await using kit = await testRuntime({
       ...billing(({ payload }) => success(receipts.message(payload)), { ...options, publishes: [receipts] }),
-      plugins: [failingHook(hook, () => (isDown ? new Down() : undefined))],
+      plugins: [failingHook(hook, () => (isDown ? error : undefined))],
       onError,
     });
     await kit.publish(orders, 'A');
@@ -96,6 +101,13 @@ describe.each(['aroundPublish', 'onCreate'] as const)('an error of %s for the ou
     },
   ])('is an outage under $name', async ({ options, config }) => {
     expect(await afterOutage(options, config)).toEqual({ published: 1, dead: 0 });
+  });
+
+  it('is an outage under a rule for TypeError if fetch has failed, but not if the plugin has a bug', async () => {
+    const afterError = (error: Error) => afterOutage({}, [on(TypeError, pause)], minutes(20), error);
+
+    expect(await afterError(await refusedFetch())).toEqual({ published: 1, dead: 0 });
+    expect(await afterError(new TypeError('a bug'))).toEqual({ published: 0, dead: 1 });
   });
 
   it('is an outage for a batch handler', async () => {
