@@ -2,7 +2,7 @@
 // error, or let a timeout count as an attempt, on purpose.
 import { hasErrorClass } from '../../core/base/error-class.js';
 import { tryRead } from '../../core/base/try-read.js';
-import { ConnectionFailure, errorAndCauses } from '../../core/outcome/caused-by.js';
+import { ConnectionFailure, errorAndCauses, listedCausesOf } from '../../core/outcome/caused-by.js';
 import type { Logger } from '../../ports/logger.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { rulesInOrder, type OrderedRule, type PlannedRules } from '../plan/rule-order.js';
@@ -12,6 +12,8 @@ const WARNINGS = {
     'an error rule did not apply, because its class matches only a cause of the thrown error; to match causes too, wrap the class in causedBy()',
   connection:
     'a connection failed, but no outage rule matches that error, so messages use up their attempts; if every message needs that connection, add ConnectionFailure to the rule',
+  shadowed:
+    'an outage rule did not apply, because an onError rule matches that error first; if the error means an outage, put an onError rule that returns dependencyDown() for it before that rule',
   timedOut:
     'an onError rule did not apply, because the run had timed out; if the error means an outage, list it in the handler\'s "outage" option instead',
 } as const;
@@ -19,6 +21,8 @@ const WARNINGS = {
 interface Miss {
   readonly kind: keyof typeof WARNINGS;
   readonly rule?: OrderedRule;
+  /** The rule that applied instead. */
+  readonly hiddenBy?: OrderedRule;
 }
 
 export class MissedRules {
@@ -41,22 +45,43 @@ export class MissedRules {
     // A class can have its own `instanceof`, which may throw.
     const miss = tryRead(() => findMiss(this.#rules, error, hasTimedOut));
     if (miss === undefined) return;
-    const { kind, rule } = miss;
+    const { kind, rule, hiddenBy } = miss;
     const key = `${kind} ${rule === undefined ? '' : this.#rules.indexOf(rule)}`;
     if (this.#reported.has(key)) return;
     this.#reported.add(key);
-    const fields = { handler: this.#handler, ...(rule && { rule: rule.errorClass.name }), error };
-    this.#logger.warn(WARNINGS[kind], fields);
+    this.#logger.warn(WARNINGS[kind], {
+      handler: this.#handler,
+      ...(rule && { rule: rule.errorClass.name }),
+      ...(hiddenBy && { hiddenBy: hiddenBy.errorClass.name }),
+      error,
+    });
   }
 }
 
 function findMiss(rules: readonly OrderedRule[], error: Error, hasTimedOut: boolean): Miss | undefined {
   const matched = rules.find(({ errorClass }) => hasErrorClass(error, errorClass));
-  if (matched !== undefined)
+  if (matched !== undefined) {
+    const shadowed = findShadowedOutageRule(rules, matched, error);
+    if (shadowed !== undefined) return { kind: 'shadowed', rule: shadowed, hiddenBy: matched };
     return hasTimedOut && matched.source !== 'outage' ? { kind: 'timedOut', rule: matched } : undefined;
+  }
   const errors = errorAndCauses(error);
   const ofCause = rules.find(({ errorClass }) => errors.some((each) => hasErrorClass(each, errorClass)));
   if (ofCause !== undefined) return { kind: 'wrapped', rule: ofCause };
   const hasOutageRule = rules.some(({ source }) => source === 'outage');
   return hasOutageRule && error instanceof ConnectionFailure ? { kind: 'connection' } : undefined;
+}
+
+/**
+ * A rule for a client's class, such as `AxiosError`, also takes its failed connections, which the check at start cannot
+ * see. An `onError` rule that looks at causes itself is a deliberate exception.
+ */
+function findShadowedOutageRule(
+  rules: readonly OrderedRule[],
+  matched: OrderedRule,
+  error: Error,
+): OrderedRule | undefined {
+  const looksAtCauses = ({ errorClass }: OrderedRule): boolean => listedCausesOf(errorClass) !== undefined;
+  if (matched.source !== 'onError' || looksAtCauses(matched)) return undefined;
+  return rules.find((rule) => rule.source === 'outage' && looksAtCauses(rule) && hasErrorClass(error, rule.errorClass));
 }

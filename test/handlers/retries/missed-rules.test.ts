@@ -57,6 +57,8 @@ interface Case {
 const CAUSE = /matches only a cause.*causedBy\(\).*rule: 'Down'/;
 const CONNECTION = /no outage rule matches.*add ConnectionFailure/;
 const TIMEOUT = /had timed out.*"outage".*rule: 'Down'/;
+const SHADOWED = /onError rule matches that error first.*rule: 'ConnectionFailure'.*hiddenBy: 'TypeError'/;
+const connectionOutage = [{ dependency: 'bank', errors: [ConnectionFailure] }];
 const timeoutMs = seconds(1);
 
 it.each<Case & { warning: RegExp }>([
@@ -87,6 +89,12 @@ it.each<Case & { warning: RegExp }>([
     options: { outage: [{ dependency: 'bank', errors: [causedBy('ENOTFOUND')] }] },
     warning: CONNECTION,
   },
+  {
+    name: "a failed connection that an onError rule takes by the client's class",
+    handle: throwing(refusal),
+    options: { outage: connectionOutage, onError: [on(TypeError, retry)] },
+    warning: SHADOWED,
+  },
   { name: 'a timeout', handle: hanging(new Down()), options: { timeoutMs }, config: [pause], warning: TIMEOUT },
 ])('warns once, at the first failure, about $name', async ({ handle, options, config, warning }) => {
   const { logger, problems } = problemLog();
@@ -109,6 +117,24 @@ it.each<Case>([
     name: 'a failed connection that has its own rule',
     handle: throwing(refusal),
     options: { outage, onError: [on(ConnectionFailure, retry)] },
+  },
+  {
+    name: "a bug that an onError rule takes by the client's class",
+    handle: throwing(new TypeError('a bug')),
+    options: { outage: connectionOutage, onError: [on(TypeError, retry)] },
+  },
+  {
+    name: 'a failed connection that onError exempts with causedBy',
+    handle: throwing(refusal),
+    options: { outage: connectionOutage, onError: [on(causedBy(TypeError), retry)] },
+  },
+  {
+    name: 'a failed connection that onError takes for an outage first',
+    handle: throwing(refusal),
+    options: {
+      outage: connectionOutage,
+      onError: [on(ConnectionFailure, () => dependencyDown('bank')), on(TypeError, retry)],
+    },
   },
   { name: 'a rule that applies', handle: throwing(new Down()), options: { outage } },
   { name: 'an outage after a timeout', handle: hanging(new Down()), options: { outage, timeoutMs } },
