@@ -1,5 +1,5 @@
-// The errors with which Node, `fetch` and `pg` report a failed connection. `ConnectionFailure` and the PostgreSQL stores
-// share this list.
+// The errors with which Node, `fetch`, axios and `pg` report a failed connection. `ConnectionFailure` and the PostgreSQL
+// stores share this list.
 
 const SOCKET_ERROR_CODES: ReadonlySet<unknown> = new Set([
   'ECONNREFUSED',
@@ -41,6 +41,9 @@ const PG_CONNECTION_MESSAGES: ReadonlySet<unknown> = new Set([
   POOL_TIMEOUT_MESSAGE,
 ]);
 
+/** The server closed the connection during a response. axios uses the code of this error for an HTTP status too. */
+const AXIOS_CUT_RESPONSE_MESSAGE = 'stream has been aborted';
+
 /** Returns undefined unless a PostgreSQL server or pooler sent the error. */
 export function sqlStateOf(error: Error): string | undefined {
   const { code, severity } = error as Error & Readonly<Record<string, unknown>>;
@@ -58,6 +61,7 @@ export function isFailedConnection(error: Error): boolean {
   // PgBouncer reports a lost server with this state. PostgreSQL, which names a routine, uses it for a missing parameter.
   if (state === PROTOCOL_VIOLATION) return routine === undefined;
   if (state !== undefined) return isConnectionSqlState(state);
+  if (code === 'ERR_BAD_RESPONSE') return message === AXIOS_CUT_RESPONSE_MESSAGE;
   // The Unix socket of a stopped server gives ENOENT, like any missing file.
   return syscall === 'connect' || SOCKET_ERROR_CODES.has(code) || PG_CONNECTION_MESSAGES.has(message);
 }

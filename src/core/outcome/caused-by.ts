@@ -20,19 +20,21 @@ const MAX_ERRORS = 32;
 /**
  * Returns a class for `outage`, `on()` and `instanceof`. It matches an error if the error or one of its causes has a
  * listed `code` or class. The members of an `AggregateError` count as causes. An `on()` rule receives the thrown error,
- * not the cause that matched.
+ * not the cause that matched. Write a numeric code as a string, such as `'11000'`.
  * @throws ConfigurationError unless the arguments are error codes or classes.
  * @example
  * const onError = [on(causedBy('23505'), () => skip('the row exists'))];
  */
 export function causedBy(
   ...causes: readonly (string | (abstract new (...args: never[]) => Error))[]
-): abstract new (...args: never[]) => Error {
+): abstract new (...args: never[]) => Error & { readonly cause?: unknown } {
+  // If the class were typed as plain `Error`, a false `instanceof` would narrow every error to `never`.
   const check = new OptionChecker('causedBy()');
   if (causes.length === 0) check.problem('it needs at least one error code or class');
   for (const cause of causes) {
     const isValid = typeof cause === 'string' ? cause !== '' : isErrorClass(cause);
-    if (!isValid) check.problem(`each argument must be an error code or an error class, got ${describeValue(cause)}`);
+    if (!isValid)
+      check.problem(`each argument must be an error class or a string with a code, got ${describeValue(cause)}`);
   }
   check.throwIfAny();
   const names = causes.map((cause) => (typeof cause === 'string' ? cause : cause.name));
@@ -44,7 +46,7 @@ export function causedBy(
 /**
  * Matches an error if it or one of its causes reports a connection that could not be opened or was lost. It knows the
  * errors of Node's sockets and DNS lookups, of `fetch` and of `pg`, including a PostgreSQL restart. It does not match an
- * HTTP status, a rejected certificate or the timeout of a request.
+ * HTTP status, a rejected certificate, or the timeout of a request unless its code is `ETIMEDOUT`.
  * @example
  * const outage = [{ dependency: 'database', errors: [ConnectionFailure] }];
  */
@@ -96,7 +98,12 @@ function isOrdinaryInstance(value: unknown, errorClass: ErrorClass): boolean {
 }
 
 function hasCodeOrClass(error: Error, cause: Cause): boolean {
-  const matches = (): boolean =>
-    typeof cause === 'string' ? Reflect.get(error, 'code') === cause : hasErrorClass(error, cause);
+  const matches = (): boolean => (typeof cause === 'string' ? codeOf(error) === cause : hasErrorClass(error, cause));
   return tryRead(matches) === true;
+}
+
+/** Clients such as MongoDB and gRPC use numbers. */
+function codeOf(error: Error): unknown {
+  const code: unknown = Reflect.get(error, 'code');
+  return typeof code === 'number' ? String(code) : code;
 }

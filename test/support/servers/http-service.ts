@@ -4,8 +4,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 
-/** `reset` and `close` end the connection after the request has arrived. */
-type Behaviour = 'answer' | 'reset' | 'close' | 503;
+/** `reset` and `close` end the connection after the request has arrived, and `cut` in the middle of the response. */
+type Behaviour = 'answer' | 'reset' | 'close' | 'cut' | 503;
 
 export class HttpService {
   behaviour: Behaviour = 'answer';
@@ -56,6 +56,9 @@ export class HttpService {
         return;
       case 'close':
         request.socket.destroy();
+        return;
+      case 'cut':
+        response.write('the first half', () => request.socket.end());
         return;
       case 503:
         response.writeHead(503).end();

@@ -36,6 +36,21 @@ describe('causedBy', () => {
     expect(wrapped(new Declined())).not.toBeInstanceOf(causedBy(Stolen));
   });
 
+  it('matches a numeric code by its digits', () => {
+    const duplicateKey = Object.assign(new Error('duplicate key'), { code: 11_000 });
+
+    expect(wrapped(duplicateKey)).toBeInstanceOf(causedBy('11000'));
+    expect(duplicateKey).not.toBeInstanceOf(causedBy('11001'));
+    expect(new Declined()).not.toBeInstanceOf(causedBy('undefined'));
+  });
+
+  it('leaves the type of an error that it does not match', () => {
+    const Duplicate = causedBy('23505');
+    const describeError = (error: Error): string => (error instanceof Duplicate ? 'duplicate' : error.message);
+
+    expect(describeError(new Declined('declined'))).toBe('declined');
+  });
+
   it('accepts ConnectionFailure and its own results', async () => {
     expect(await refusedFetch()).toBeInstanceOf(causedBy('E1', ConnectionFailure));
     expect(wrapped(new Declined())).toBeInstanceOf(causedBy(causedBy(Declined)));
@@ -65,8 +80,8 @@ describe('causedBy', () => {
     { given: [''], problem: 'got ""' },
     { given: [503], problem: 'got 503' },
     { given: [undefined], problem: 'got undefined' },
-    { given: [['ECONNREFUSED']], problem: 'must be an error code or an error class' },
-    { given: [Date], problem: 'must be an error code or an error class' },
+    { given: [['ECONNREFUSED']], problem: 'must be an error class or a string' },
+    { given: [Date], problem: 'must be an error class or a string' },
   ])('rejects the arguments $given', ({ given, problem }) => {
     const call = (): unknown => Reflect.apply(causedBy, undefined, given);
 
@@ -77,7 +92,7 @@ describe('causedBy', () => {
 
 describe('ConnectionFailure', () => {
   const httpClients = [
-    { client: 'fetch', call: (url: string): Promise<unknown> => fetch(url) },
+    { client: 'fetch', call: (url: string): Promise<unknown> => fetch(url).then((response) => response.text()) },
     { client: 'axios', call: (url: string): Promise<unknown> => axios.get(url, { proxy: false }) },
   ];
 
@@ -85,7 +100,7 @@ describe('ConnectionFailure', () => {
     await using service = await HttpService.start();
 
     expect(await errorOf(call((await stoppedService()).url))).toBeInstanceOf(ConnectionFailure);
-    for (const behaviour of ['reset', 'close'] as const) {
+    for (const behaviour of ['reset', 'close', 'cut'] as const) {
       service.behaviour = behaviour;
       expect(await errorOf(call(service.url))).toBeInstanceOf(ConnectionFailure);
     }
