@@ -1,5 +1,5 @@
 // Bounds the size of a value as JSON, without the cost of serialising it.
-import { isContainer } from '../values/value-paths.js';
+import { isObjectLiteral } from '../../core/base/is-object-literal.js';
 
 /** The length of an escape such as `\u0000`. */
 const MAX_BYTES_PER_CHARACTER = 6;
@@ -16,7 +16,7 @@ export function jsonBytesAtMost(value: unknown, levels: number, limit: number): 
   if (typeof value !== 'object' || value === null) return MAX_BYTES_PER_SCALAR;
   if (levels === 0 || 'toJSON' in value) return Infinity;
   if (Array.isArray(value)) return arrayBytesAtMost(value, levels, limit);
-  return isContainer(value) ? objectBytesAtMost(value, levels, limit) : Infinity;
+  return isObjectLiteral(value) ? objectBytesAtMost(value, levels, limit) : Infinity;
 }
 
 function arrayBytesAtMost(items: readonly unknown[], levels: number, limit: number): number {
