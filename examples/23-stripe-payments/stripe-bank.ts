@@ -60,7 +60,9 @@ export class StripeBank implements Bank {
   }
 
   async refund(paymentId: string, idempotencyKey: string): Promise<void> {
-    const { id, status } = await this.#stripe.refunds.create({ payment_intent: paymentId }, { idempotencyKey });
+    const { id } = await this.#stripe.refunds.create({ payment_intent: paymentId }, { idempotencyKey });
+    // The answer may be a repeated one, from before the refund failed.
+    const { status } = await this.#stripe.refunds.retrieve(id);
     if (status !== 'succeeded' && status !== 'pending') throw new Error(`refund ${id} has the status "${status}"`);
   }
 

@@ -1,4 +1,4 @@
-// A model of the four Stripe routes that `StripeBank` calls, written from Stripe's documentation. It answers the real
+// A model of the five Stripe routes that `StripeBank` calls, written from Stripe's documentation. It answers the real
 // `stripe` client inside this process, so no request reaches a network.
 import { days, type Clock } from 'pulsework';
 import { Stripe } from 'stripe';
@@ -15,6 +15,13 @@ export interface ModelPayment {
   readonly cents: number;
   status: Status;
   refundedCents: number;
+}
+
+interface ModelRefund {
+  readonly id: string;
+  readonly payment: ModelPayment;
+  readonly cents: number;
+  status: 'succeeded' | 'pending' | 'failed';
 }
 
 interface Answer {
@@ -47,6 +54,7 @@ export class StripeModel {
       this.#respond(new Request(url, init), typeof init?.body === 'string' ? init.body : ''),
     ),
   });
+  readonly #refunds: ModelRefund[] = [];
   readonly #answerByKey: Map<string, StoredAnswer> = new Map();
   readonly #clock: Pick<Clock, 'now'>;
 
@@ -66,6 +74,15 @@ export class StripeModel {
       const isPending = payment.status === 'processing' || payment.status === 'requires_action';
       if (payment.reference !== reference || !isPending) continue;
       payment.status = result === 'succeeded' ? 'succeeded' : 'requires_payment_method';
+    }
+  }
+
+  /** Fails the refunds of a reference, as the customer's bank does for a closed account. */
+  failRefunds(reference: string): void {
+    for (const refund of this.#refunds) {
+      if (refund.payment.reference !== reference || refund.status === 'failed') continue;
+      refund.status = 'failed';
+      refund.payment.refundedCents -= refund.cents;
     }
   }
 
@@ -90,6 +107,8 @@ export class StripeModel {
 
   #read({ pathname, searchParams }: URL): Answer {
     if (pathname === '/v1/payment_intents') return this.#listPayments(searchParams);
+    const refund = this.#refunds.find(({ id }) => pathname === `/v1/refunds/${id}`);
+    if (refund !== undefined) return { status: 200, body: toRefund(refund) };
     const payment = this.payments.find(({ id }) => pathname === `/v1/payment_intents/${id}`);
     if (payment === undefined) return failure(404, 'invalid_request_error', 'resource_missing');
     return { status: 200, body: toIntent(payment, searchParams.get('expand[0]') === 'latest_charge') };
@@ -155,8 +174,15 @@ export class StripeModel {
     }
     const status = this.nextRefunds.shift() ?? 'succeeded';
     if (status === '500') return failure(500, 'api_error', 'internal_error');
-    if (status !== 'failed') payment.refundedCents = payment.cents;
-    return { status: 200, body: { id: `re_${payment.id}`, object: 'refund', status } };
+    const refund: ModelRefund = {
+      id: `re_${this.#refunds.length + 1}`,
+      payment,
+      cents: payment.cents - payment.refundedCents,
+      status,
+    };
+    this.#refunds.push(refund);
+    if (status !== 'failed') payment.refundedCents += refund.cents;
+    return { status: 200, body: toRefund(refund) };
   }
 }
 
@@ -169,6 +195,10 @@ function toIntent({ id, status, reference, cents, refundedCents }: ModelPayment,
     metadata: { reference },
     latest_charge: isChargeExpanded ? charge : charge.id,
   };
+}
+
+function toRefund({ id, status }: ModelRefund): object {
+  return { id, object: 'refund', status };
 }
 
 function failure(status: number, type: string, code: string): Answer {

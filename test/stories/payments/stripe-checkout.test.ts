@@ -166,4 +166,16 @@ describe('an order that is out of stock', () => {
 
     expect(await shop.outcome()).toEqual(FAILED);
   });
+
+  it('cannot be refunded again on the day on which its refund has failed, and the caller learns that', async () => {
+    const shop = await unshippableOrder('pending');
+    expect(await shop.outcome()).toEqual(FAILED);
+    shop.stripe.failRefunds(ID);
+
+    await expect(shop.payments.refundIfPaid(ID)).rejects.toThrow('refund re_1 has the status "failed"');
+
+    await shop.skipHours(24);
+    await shop.payments.refundIfPaid(ID);
+    expect(await shop.outcome()).toEqual(FAILED);
+  });
 });
