@@ -15,6 +15,9 @@ import { redactText, type Redact } from './redaction.js';
 
 /** An error with more causes and members than this is not searched. */
 const MAX_LINKED_ERRORS = 32;
+/** A field with more values than this is not searched. */
+const MAX_FIELD_VALUES = 1_000;
+const PLAIN_PROTOTYPES: readonly unknown[] = [null, Object.prototype, Array.prototype, Date.prototype];
 const STANDARD_FIELDS: readonly PropertyKey[] = ['name', 'message', 'stack', 'code'];
 
 interface ErrorField {
@@ -34,13 +37,29 @@ function hasRedactedText(error: Error, redact: Redact): boolean {
   return texts.some((text) => redacted(text) !== text);
 }
 
-/** Also checks the fields of the error and its causes, which a logger can print. An object in a field may hold anything. */
+/** Also checks the fields of the error and its causes, which a logger can print. */
 export function mayHoldRedactedText(error: Error, redact: Redact): boolean {
   const mayHoldText = ({ value, isCustom }: ErrorField): boolean =>
-    typeof value === 'string'
-      ? redactText(value, redact) !== value
-      : isCustom && typeof value === 'object' && value !== null;
+    (isCustom || typeof value === 'string') && mayPrintRedactedText(value, redact);
   return hasRedactedText(error, redact) || (tryRead(() => fieldsOf(error)?.some(mayHoldText)) ?? true);
+}
+
+/**
+ * Searches plain data only, because any other object may print anything.
+ * @throws TypeError if the value cannot be written as JSON
+ */
+function mayPrintRedactedText(field: unknown, redact: Redact): boolean {
+  const isRedacted = (text: string): boolean => redactText(text, redact) !== text;
+  const values = new Set([field]);
+  for (const value of values) {
+    if (typeof value === 'string' && isRedacted(value)) return true;
+    if (typeof value !== 'object' || value === null) continue;
+    if (!PLAIN_PROTOTYPES.includes(Object.getPrototypeOf(value))) return true;
+    for (const name of Reflect.ownKeys(value)) values.add(Reflect.get(value, name));
+    if (values.size > MAX_FIELD_VALUES) return true;
+  }
+  // A pattern can also match the name of a field, or a number.
+  return typeof field === 'object' && isRedacted(JSON.stringify(field));
 }
 
 /** Whether the error or one of its causes has a field such as the `detail` of an error from `pg`. */
@@ -48,13 +67,15 @@ export function hasCustomFields(error: Error): boolean {
   return tryRead(() => fieldsOf(error)?.some(({ isCustom }) => isCustom)) ?? true;
 }
 
-/** The own fields of an error and of the errors that it links to. Undefined if there are too many errors. */
+/** The own fields and the JSON of an error and of the errors that it links to. Undefined if there are too many errors. */
 function fieldsOf(error: Error): readonly ErrorField[] | undefined {
   const fields: ErrorField[] = [];
   const errors = new Set<Error>([error]);
   for (const each of errors) {
     if (errors.size > MAX_LINKED_ERRORS) return undefined;
     const isForeign = !(each instanceof PulseworkError);
+    const json = (each as { readonly toJSON?: () => unknown }).toJSON?.();
+    if (json !== undefined) fields.push({ value: json, isCustom: true });
     for (const name of Reflect.ownKeys(each)) {
       const value: unknown = Reflect.get(each, name);
       const members: readonly unknown[] = name === 'errors' && Array.isArray(value) ? value : [value];

@@ -11,6 +11,7 @@ function createRules(): RedactRules {
   rules.addHandlers([
     { name: 'bill', redact: [/card-\d+/] },
     { name: 'mail', redact: [/\w+@\w+/] },
+    { name: 'login', redact: [/"password":"\w+"/] },
     { name: 'fields', redact: [] },
     { name: 'plain' },
   ]);
@@ -45,9 +46,19 @@ it.each([
   });
 });
 
+class SerializedError extends Error {
+  readonly #card = 'card-1';
+
+  toJSON(): object {
+    return { card: this.#card };
+  }
+}
+
 it.each<[string, Error]>([
   ['a field', Object.assign(new Error('rejected'), { detail: 'card-1' })],
   ['an object in a field', Object.assign(new Error('rejected'), { response: { body: 'card-1' } })],
+  ['the name of a nested field', Object.assign(new Error('rejected'), { limits: { 'card-1': 5 } })],
+  ['a Map in a field', Object.assign(new Error('rejected'), { cards: new Map([['first', 'card-1']]) })],
   ['its code', Object.assign(new Error('rejected'), { code: 'card-1' })],
   ['a field of its cause', new Error('rejected', { cause: Object.assign(new Error('why'), { detail: 'card-1' }) })],
   ['a cause that is no error', new Error('rejected', { cause: { a: { b: { c: 'card-1' } } } })],
@@ -67,6 +78,32 @@ it('the logger receives the error itself if it has nothing to hide', () => {
 
   expect(write({ error })['error']).toBe(error);
   expect(write({ handler: 'bill', error: hookError })['error']).toBe(hookError);
+});
+
+it('the logger receives the error itself if the data in its fields has nothing to hide', () => {
+  const context = { tenant: 'acme', ids: [1, 2], since: new Date(0), parent: null };
+  const error = Object.assign(new RangeError('the queue is full', { cause: { status: 429 } }), { context });
+
+  expect(write({ plugin: 'audit', error })['error']).toBe(error);
+});
+
+it.each([{ plugin: 'audit' }, { handler: 'bill' }])('a JSON logger prints no secret in a line about %o', (subject) => {
+  expect(JSON.stringify(write({ ...subject, error: new SerializedError('rejected') }))).not.toContain('card-1');
+});
+
+it('a pattern for JSON applies to an object in a field', () => {
+  const error = Object.assign(new Error('rejected'), { user: { password: 'secret' } });
+
+  expect(JSON.stringify(write({ error }))).not.toContain('secret');
+});
+
+it('the logger receives a copy of an error whose data is circular or too large to search', () => {
+  const circular: Record<string, unknown> = {};
+  circular['self'] = circular;
+
+  for (const data of [circular, Array.from({ length: 5_000 }, (_, index) => index)]) {
+    expect(write({ error: Object.assign(new Error('rejected'), { data }) })['error']).not.toHaveProperty('data');
+  }
 });
 
 it("an empty list keeps an error's own fields out of the lines about its handler", () => {
