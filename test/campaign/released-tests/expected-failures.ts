@@ -13,7 +13,7 @@ export interface ExpectedFailure {
 export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
   {
     file: 'test/handlers/settlement/outcomes.test.ts',
-    test: 'whose delay is invalid, counts as a failed attempt',
+    test: "such as { kind: 'dependency-down'",
     wrongResult: 'A negative `retryAfterMs` turned an outage into failed attempts, and then into dead letters.',
   },
   {
