@@ -72,9 +72,10 @@ function countWaiting(facts: HandlerFacts): Count {
   const entries = backlog + retries;
   const reports = groupReportsByHandler(workers)(row);
   const running = reports.reduce((sum, { runningEntries, health }) => sum + (runningEntries ?? health.running), 0);
-  // Then a report is out of date, or an older worker has counted each message of a producer batch.
-  if (running > entries) return entries;
-  return entries - running;
+  if (running <= entries) return entries - running;
+  // Runs have ended since the report, unless an older worker has counted each message of a producer batch.
+  const countsMessages = reports.some(({ runningEntries }) => runningEntries === undefined);
+  return countsMessages ? entries : 0;
 }
 
 function countRunning({ row: { figures }, plan, workers, subscriptions }: HandlerFacts): Count {

@@ -11,6 +11,7 @@ import {
   topic,
   type HandlerOptions,
   type HandlerType,
+  type Outcome,
 } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { Handlers } from 'pulsework/operations';
@@ -75,6 +76,21 @@ it.each([
     expect(await status()).toMatchObject([{ waiting, running: Math.min(concurrency, batches * size) }]);
   },
 );
+
+it('counts no message as waiting if runs have ended since the last report', async () => {
+  const endings: (() => void)[] = [];
+  const handle = () => new Promise<Outcome>((resolve) => endings.push(() => resolve(success())));
+  const handlers = [defineHandler({ name: 'charge', source: 'orders', subscription: 'billing', handle })];
+  const fleet = await startFleet({ status: true, handlers }, { workers: 1 });
+  for (let order = 0; order < 8; order++) await fleet.publish('orders', order);
+  await fleet.advanceBy(seconds(6));
+
+  for (const end of endings.slice(0, 3)) end();
+  await fleet.advanceBy(500);
+
+  const status = await fleet.operate((config, transport) => new Handlers({ ...config, transport }).status());
+  expect(status).toMatchObject([{ waiting: 0, running: 8 }]);
+});
 
 it("tells an outage from an operator's pause", async () => {
   const { fleet, call, status } = await start();
