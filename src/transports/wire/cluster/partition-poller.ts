@@ -54,9 +54,7 @@ export class PartitionPoller {
         this.#partitionCount = count;
       }
     } catch (error) {
-      options.logger?.warn(`${topic}: partition discovery failed and will be retried: ${toError(error).message}`, {
-        error,
-      });
+      options.logger?.warn(`${topic}: partition discovery failed and will be retried`, { error: toError(error) });
     }
   }
 }

@@ -174,9 +174,9 @@ export class ScalableSubscriptionRegistration {
       await this.#attachMember(await pool.to(controller.physical, controller.proxyToBroker));
       this.#joinedController = undefined;
     } catch (error) {
-      this.#context.options.logger?.debug(
-        `cannot leave the consumer group of ${this.#topic}: ${toError(error).message}`,
-      );
+      this.#context.options.logger?.debug(`cannot leave the consumer group of ${this.#topic}`, {
+        error: toError(error),
+      });
     } finally {
       await pool.close();
     }

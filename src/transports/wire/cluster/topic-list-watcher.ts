@@ -187,10 +187,9 @@ export class TopicListWatcher implements TopicListListener {
       await this.#context.pool.askService((host) => this.#fetchTopics(host), { hedge: false });
     } catch (error) {
       const { logger } = this.#context.options;
-      logger?.warn(
-        `topics for pattern ${this.#pattern.displayText} could not be listed, will retry: ${toError(error).message}`,
-        { error },
-      );
+      logger?.warn(`topics for pattern ${this.#pattern.displayText} could not be listed, will retry`, {
+        error: toError(error),
+      });
     }
   }
 

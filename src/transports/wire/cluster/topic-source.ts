@@ -150,7 +150,7 @@ export class PatternTopicSource implements TopicSource {
     try {
       return await this.#context.lookup.partitionsNow(topic);
     } catch (error) {
-      this.#context.options.logger?.debug(`partition lookup of ${topic} failed: ${toError(error).message}`);
+      this.#context.options.logger?.debug(`partition lookup of ${topic} failed`, { error: toError(error) });
       return known;
     }
   }

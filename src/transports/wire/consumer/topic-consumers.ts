@@ -161,6 +161,6 @@ export class TopicConsumers {
   #reportFailure(count: number, reason: unknown): void {
     this.#deps.stall.set(toError(reason));
     const text = `${this.#deps.logLabel}: ${count} topics could not be subscribed to and will be retried`;
-    this.#options.logger?.warn(`${text}; first error: ${toError(reason).message}`, { error: reason });
+    this.#options.logger?.warn(text, { error: toError(reason) });
   }
 }

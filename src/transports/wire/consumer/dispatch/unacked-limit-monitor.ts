@@ -202,9 +202,7 @@ export class UnackedLimitMonitor {
       return isBlocked;
     } catch (error) {
       this.#isAdminApiRefused = isAccessDenied(error);
-      this.#warn(
-        `cannot read topic statistics; check "adminUrl" and the role's permissions: ${toError(error).message}`,
-      );
+      this.#warn(`cannot read topic statistics; check "adminUrl" and the role's permissions`, toError(error).message);
       return undefined;
     }
   }
@@ -240,12 +238,12 @@ export class UnackedLimitMonitor {
     return last.entryId - (last.ledgerId === newest.ledgerId ? newest.entryId : -1);
   }
 
-  #warn(text: string): void {
+  #warn(text: string, reason?: string): void {
     const { clock, logger } = this.#context.options;
     if (this.#closed || clock.elapsedMs() - this.#lastWarningMs < WARNING_INTERVAL_MS) return;
     this.#lastWarningMs = clock.elapsedMs();
     const { topic, subscription } = this.#deps;
-    logger?.warn(text, { topic, subscription });
+    logger?.warn(text, { topic, subscription, ...(reason !== undefined && { reason }) });
   }
 }
 
