@@ -73,6 +73,18 @@ it('a run that loops on a result from a pause is blocked', async () => {
   expect(deathsMs).toHaveLength(4);
 });
 
+it('a run that begins to loop right after a database outage is still blocked', async () => {
+  const { api, deathsMs, fleet, superviseUntilBlocked } = await supervisedFleet(loopAfterTimer);
+  await api.start('main', { id: 'a', input: null });
+  const endOutage = fleet.isolateDatabase();
+  await fleet.advanceBy(seconds(35));
+  endOutage();
+
+  await superviseUntilBlocked();
+
+  expect(deathsMs.length).toBeLessThanOrEqual(5);
+});
+
 it('a block is logged and reported once, although workers start and signals arrive', async () => {
   const { deathsMs, fleet, handle, reports, supervise } = await withBlockedRun(loopAfterTimer);
 

@@ -99,6 +99,28 @@ it('a database so slow that leases expire blocks no run', async () => {
   expect(await api.list({ status: 'completed' })).toHaveLength(20);
 });
 
+it('a database that keeps failing just before a turn is stored blocks no run', async () => {
+  let outagesLeft = 5;
+  const failDatabase = (): void => {
+    if (outagesLeft === 0) return;
+    outagesLeft -= 1;
+    fleet.clock.setTimer(seconds(35), fleet.isolateDatabase());
+  };
+  const { api, fleet, reports } = await supervisedFleet(() => [
+    define('main', async (flow) => {
+      await flow.sleep('wait', seconds(1));
+      failDatabase();
+    }),
+  ]);
+  const handle = await api.start('main', { id: 'a', input: null });
+
+  await fleet.advanceBy(minutes(6));
+
+  expect(reports.filter(({ status }) => status === 'blocked')).toEqual([]);
+  expect(await handle.describe()).toMatchObject({ status: 'completed' });
+  expect(outagesLeft).toBe(0);
+});
+
 it('runs that are taken over together with a looping one are not blocked with it', async () => {
   const { api, fleet, reports, supervise } = await supervisedFleet(
     ({ loop }) => [

@@ -24,7 +24,7 @@ export interface CrashTrialDependencies {
   readonly leaseMs: number;
   readonly heartbeatMs: number;
   readonly random: () => number;
-  readonly queuedCalls: { readonly workerStartedMs: number };
+  readonly queuedCalls: { readonly outageEndMs: number; readonly workerStartedMs: number };
 }
 
 /** Returns when a run with this count is tried again, or undefined if the count does not block it. */
@@ -55,8 +55,9 @@ export class CrashTrial {
     this.#leased = leased;
     this.storedCount = storedCount;
     this.#deps = deps;
-    // A slow store or a blocked event loop may cost this lease too, and the run would get the blame.
-    this.#mayCount = !leased.lease.wasAcquiredLate;
+    // A slow or failing store, or a blocked event loop, may cost this lease too, and the run would get the blame.
+    const followsOutage = deps.clock.now() < deps.queuedCalls.outageEndMs + deps.leaseMs;
+    this.#mayCount = !leased.lease.wasAcquiredLate && !followsOutage;
     this.#needsJitter = this.#mayCount && storedCount !== undefined;
   }
 
