@@ -26,6 +26,8 @@ export function withLateResult(
   const cause = causeOfDoubt(command, facts);
   const hasBetterResult = command.hasResult || command.doubtful?.cause === 'abort';
   if (cause === 'stall' && hasBetterResult) return entry;
+  // A rerun that was aborted too knows no more than the attempt that it verifies.
+  if (cause === 'abort' && command.isVerifyingResult) return entry;
   if (cause !== undefined && entry.kind === 'attempt-failed') return { ...entry, doubtful: { result, cause } };
   const fields = { late: result };
   return { ...entry, ...fields };

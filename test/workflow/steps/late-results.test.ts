@@ -76,8 +76,9 @@ async function startOrder(attempts: readonly Attempt[], { options, code = oneSte
     act: (action: 'cancel' | 'resume' | 'retry' | 'terminate') =>
       during(seconds(1), application.workflows!.handle('order', 'a')[action]()),
     fork: () => during(seconds(1), application.workflows!.fork('order', 'a', { id: 'b', from: 'charge' })),
-    async restart() {
+    async restart(changedOptions: object = {}) {
       await stop();
+      Object.assign(stepOptions, changedOptions);
       application = await startApplication(config, embedded({ clock }));
     },
     async outcome(id = 'a') {
@@ -154,6 +155,7 @@ describe('a cancellation after an attempt has caught its abort', () => {
       { name: 'keeps throwing', rerun: throws },
       { name: 'is declined', rerun: declines },
       { name: 'keeps timing out', rerun: catchesAbort('payment') },
+      { name: 'catches its abort too', rerun: catchesAbort('not paid') },
     ])("refunds the attempt's result if the rerun $name", async ({ rerun }) => {
       const order = await startOrder([catchesAbort('payment'), rerun], { options: HOLD, code });
 
@@ -213,6 +215,16 @@ describe('a cancellation refunds a late result without a rerun', () => {
     { name: 'has no onCancel', attempt: catchesAbort('payment'), options: { ...HOLD, onCancel: undefined } },
   ])('if the step $name', async ({ attempt, options }) => {
     const order = await startOrder([attempt, throws], { options });
+
+    await order.act('cancel');
+
+    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
+    expect(order.attemptCount()).toBe(1);
+  });
+
+  it('if a deploy has removed onCancel since the attempt', async () => {
+    const order = await startOrder([catchesAbort('payment'), throws], { options: HOLD });
+    await order.restart({ onCancel: undefined });
 
     await order.act('cancel');
 

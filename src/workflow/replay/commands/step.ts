@@ -56,7 +56,7 @@ export class StepCommand extends Command {
   isAskingAgain = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
   late: { readonly value?: unknown } | undefined;
-  /** Decides only what a worker writes, so a worker that ignores it replays the run in the same way. */
+  /** While the step reruns on a cancellation, a worker that ignores this replays the run in the same way. */
   doubtful: DoubtfulResult | undefined;
   /** An outage has moved the timeout of the current attempt, which happens only once. */
   isTimeoutExtended = false;
@@ -197,6 +197,8 @@ export class StepCommand extends Command {
     if (!this.isUnanswered) this.#requests?.begunAttempts.delete(this.#attempts);
     this.late = late ?? this.late;
     this.doubtful = doubtful ?? this.doubtful;
+    // A deploy has removed `onCancel`, so no rerun will find a better result.
+    if (doubtful?.cause === 'abort' && this.step.rerunsOnCancel !== true) this.late = doubtful.result;
     this.#lastFailureMs = atMs;
     if (spent) this.failures += 1;
     this.uncountedFailures = spent ? 0 : this.uncountedFailures + 1;
