@@ -3,6 +3,7 @@ import type pg from 'pg';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import { expect, onTestFinished, vi } from 'vitest';
+import type { HintedWorkflowReader } from '../../../src/ports/omitted-values.js';
 import { databaseOf } from '../../../src/ports/store-database.js';
 import { beginWithLocksSql } from '../../../src/stores/postgres/database/locked-statement.js';
 import { toWorkflowIndexKey } from '../../../src/stores/postgres/workflows/workflow-rows.js';
@@ -165,6 +166,20 @@ test('identical reads share a statement, but not their objects', async ({ postgr
   expect(query).toHaveBeenCalledTimes(1);
   expect([first?.input, second?.input]).toEqual([[1], [1]]);
   expect(first?.input).not.toBe(second?.input);
+});
+
+test('simultaneous reads with and without the input take one statement for each kind', async ({ postgres }) => {
+  const { store, query } = await openStore(postgres);
+  const reader: HintedWorkflowReader = store;
+  const input = 'x'.repeat(5_000);
+  await store.start(KEY, { ...NEW, input }, 0);
+  query.mockClear();
+  const hints = { omitsInput: true };
+  const records = await Promise.all([hints, undefined, hints, undefined].map((each) => reader.get(KEY, each)));
+
+  expect(query).toHaveBeenCalledTimes(2);
+  expect(records.map((record) => record?.id)).toEqual([KEY.id, KEY.id, KEY.id, KEY.id]);
+  expect(records.map((record) => record?.input)).toEqual([undefined, input, undefined, input]);
 });
 
 test('a large journal entry is read back unchanged, and leaves the settings of its connection alone', async ({

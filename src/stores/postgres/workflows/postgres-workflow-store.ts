@@ -306,7 +306,9 @@ export class PostgresWorkflowStore implements WorkflowStore {
   }
 
   async get(key: WorkflowKey, hints?: ReadHints): Promise<WorkflowRecord | undefined> {
-    const [row] = await this.#runBatched('get', buildWorkflowCall(key, { omits_input: hints?.omitsInput }));
+    // Within one operation, reads of a workflow share a statement only if their arguments are the same.
+    const operation = hints?.omitsInput === true ? 'getWithoutInput' : 'get';
+    const [row] = await this.#runBatched(operation, buildWorkflowCall(key));
     return row && toWorkflowRecord(row);
   }
 

@@ -8,7 +8,12 @@ import { SET_TCP_USER_TIMEOUT_SQL } from '../database/postgres-connection.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
 import { insertInOrderSql } from '../database/sequence-guard.js';
 import type { WorkflowCall, OptionalWriteClause } from './workflow-calls.js';
-import { RECORD_COLUMNS, recordColumnsSql, selectInboxSql, selectJournalSql } from './workflow-rows.js';
+import {
+  RECORD_COLUMNS,
+  RECORD_COLUMNS_WITHOUT_LARGE_INPUT,
+  selectInboxSql,
+  selectJournalSql,
+} from './workflow-rows.js';
 
 export const IS_SINGLE_RUN_ID_SQL: string = `event_id LIKE ANY ('{${SINGLE_RUN_EVENT_ID_PATTERNS.join().replaceAll('*', '%')}}')`;
 /** The newest event stays, because `last_event` must be the highest stored `seq`. */
@@ -25,6 +30,7 @@ export type BatchableOperation =
   | 'write'
   | 'inbox'
   | 'get'
+  | 'getWithoutInput'
   | 'read'
   | 'readSince'
   | 'stream';
@@ -139,8 +145,10 @@ export class WorkflowBatchStatements {
       case 'stream':
         return this.#readStreamSql();
       case 'get':
-        return `SELECT key, ${recordColumnsSql('c.omits_input')}
-          FROM ${jsonCallsAsRowsSql('omits_input boolean')} JOIN ${this.#workflowsTable} USING (key)`;
+        return `SELECT key, ${RECORD_COLUMNS} FROM ${jsonCallsAsRowsSql()} JOIN ${this.#workflowsTable} USING (key)`;
+      case 'getWithoutInput':
+        return `SELECT key, ${RECORD_COLUMNS_WITHOUT_LARGE_INPUT}
+          FROM ${jsonCallsAsRowsSql()} JOIN ${this.#workflowsTable} USING (key)`;
     }
   }
 

@@ -20,7 +20,7 @@ const MAX_SINGLE_RENEWALS = 10;
 const GROUP_WAIT_LEASE_RATIO = 1 / 3;
 /** lz4 needs a fraction of the CPU time of the default method, but not every server has it. */
 const FIND_LZ4_SQL = `SELECT 1 FROM pg_catalog.pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)`;
-const READS: readonly BatchableOperation[] = ['inbox', 'read', 'readSince', 'stream', 'get'];
+const READS: readonly BatchableOperation[] = ['inbox', 'read', 'readSince', 'stream', 'get', 'getWithoutInput'];
 
 const SETTINGS_BY_OPERATION: Readonly<
   Record<BatchableOperation, { readonly doing: string; readonly skipsLocked: boolean }>
@@ -36,6 +36,7 @@ const SETTINGS_BY_OPERATION: Readonly<
   readSince: { doing: 'reading a workflow', skipsLocked: false },
   stream: { doing: 'reading a workflow stream', skipsLocked: false },
   get: { doing: 'reading a workflow', skipsLocked: false },
+  getWithoutInput: { doing: 'reading a workflow', skipsLocked: false },
 };
 
 type Rows = readonly PostgresRow[];

@@ -36,12 +36,8 @@ export const RECORD_COLUMNS: string = `beginning, ${STATE_COLUMNS}, input, resul
 
 /** A small input is always sent, so that a reader without the codec's key fails at once. */
 const MAX_UNWANTED_INPUT_BYTES = 4 * 1024;
-
-/** @param omitsInput an expression that may be null */
-export function recordColumnsSql(omitsInput: string): string {
-  const isOmitted = `${omitsInput} AND octet_length(input) > ${MAX_UNWANTED_INPUT_BYTES}`;
-  return `beginning, ${STATE_COLUMNS}, CASE WHEN ${isOmitted} THEN NULL ELSE input END AS input, result`;
-}
+export const RECORD_COLUMNS_WITHOUT_LARGE_INPUT: string = `beginning, ${STATE_COLUMNS},
+  CASE WHEN octet_length(input) <= ${MAX_UNWANTED_INPUT_BYTES} THEN input END AS input, result`;
 
 /** The columns of a record, without the values of a large one. The server knows a length without reading the value. */
 export function smallRecordColumnsSql(maxBytes: number): string {
