@@ -21,6 +21,7 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     'Runtime members': ['Runtime'],
     Stalls: ['StallHealth'],
     explain: ['ExplainOptions'],
+    'Worker options': ['WorkflowsOptions'],
     healthEndpoint: ['HealthEndpointOptions'],
   },
   stores: {
@@ -31,7 +32,6 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
   telemetry: { Options: ['OpenTelemetryOptions'] },
   '../guides/workflows': { 'Definition options': ['WorkflowOptions'] },
   '../guides/workflow-steps': { 'Retries and timeouts': ['StepOptions', 'StepPolicy'] },
-  '../guides/workflow-operations': { 'Worker options': ['WorkflowsOptions'] },
   '../guides/connecting': {
     'Connection options': ['WireOptions'],
     'Consumer options': ['ConsumerOptions'],

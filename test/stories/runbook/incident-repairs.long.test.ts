@@ -1,4 +1,4 @@
-// The repairs of docs/guides/runbook.md and troubleshooting.md, when the incident is less tidy than their examples.
+// The repairs that docs/guides/runbook.md leads to, when the incident is less tidy than their examples.
 import {
   days,
   defineHandler,
@@ -77,7 +77,7 @@ describe('correct wrong charges', () => {
       bank.refundByKey.set(dated(key), `${id} ${cents}`);
       if (!bank.answers) throw new Error('the bank did not answer');
     }
-    const { CorrectCharge } = loadRecipe('runbook', 'correct-charge.ts', {
+    const { CorrectCharge } = loadRecipe('correct-a-bad-release', 'correct-charge.ts', {
       bank: {
         netCorrection,
         refund,

@@ -1,4 +1,4 @@
-// Reads the commands of the runbook, and the recipes that it links to, as they are printed.
+// Reads the commands of the incident guides, and the recipes of any guide, as they are printed.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as timers from 'node:timers/promises';
@@ -14,16 +14,34 @@ const guide = (name: string) => readFileSync(join(ROOT, `docs/guides/${name}.md`
 const blocksOf = (text: string, language: string) =>
   [...text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)\n\`\`\``, 'gms'))].map(([, code]) => code!);
 
-/** The commands of each section that has any, by its heading. An indented line continues a command. */
-export const INCIDENTS = new Map(
-  guide('runbook')
+const INCIDENT_GUIDES = [
+  'runbook',
+  'worker-incidents',
+  'repair-messages',
+  'repair-workflows',
+  'roll-back',
+  'correct-a-bad-release',
+  'database-incidents',
+];
+/** test/workflow/recovery/crashing-code.test.ts covers this incident, so the runbook's stories leave it out. */
+const ENDLESS_LOOP = 'Stop an endless loop';
+
+/** An indented line continues a command. */
+function commandsBySection(name: string): (readonly [string, string[]])[] {
+  return guide(name)
     .split('\n## ')
     .map((section) => {
       const commands = blocksOf(section, 'sh').flatMap((block) => block.replaceAll(/\\\n */g, '').split(/\n(?! )/));
       return [section.split('\n')[0]!, commands] as const;
     })
-    .filter(([, commands]) => commands.length > 0),
-);
+    .filter(([, commands]) => commands.length > 0);
+}
+
+/** The commands of each section that has a block of them, by its heading. */
+export const INCIDENTS = new Map([
+  ...INCIDENT_GUIDES.flatMap(commandsBySection).filter(([heading]) => heading !== ENDLESS_LOOP),
+  ...commandsBySection('personal-data').filter(([heading]) => heading === "Erase a customer's data"),
+]);
 
 export const sqlOf = (name: string) => blocksOf(guide(name), 'sql')[0]!;
 
