@@ -87,7 +87,7 @@ it.each<[string, string, object]>([
   ['options', 'deliveryPause', defaultsOf(DELIVERY_PAUSE_OPTIONS)],
   ['options', 'transactional', DEFAULT_TRANSACTIONAL_OPTIONS],
   ['options', 'Runtime.start', { ...runtimeDefaults, telemetry, attemptStore, outbox }],
-  ['../guides/connecting', 'Connection options', DEFAULT_WIRE_OPTIONS],
+  ['client-options', 'Connection options', DEFAULT_WIRE_OPTIONS],
   ['options', 'Worker options', DEFAULT_WORKFLOWS_OPTIONS],
 ])('%s.md documents the actual defaults under "%s"', (page, heading, defaults) => {
   expect(documentedDefaults(page, heading)).toMatchObject(defaults);

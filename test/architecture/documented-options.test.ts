@@ -32,7 +32,7 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
   telemetry: { Options: ['OpenTelemetryOptions'] },
   '../guides/workflows': { 'Definition options': ['WorkflowOptions'] },
   '../guides/workflow-steps': { 'Retries and timeouts': ['StepOptions', 'StepPolicy'] },
-  '../guides/connecting': {
+  'client-options': {
     'Connection options': ['WireOptions'],
     'Consumer options': ['ConsumerOptions'],
     'Producer options': ['ProducerOptions'],

@@ -13,7 +13,7 @@ it('the index links to every page', () => {
 it('each removed page redirects to a page that exists', () => {
   const moves = Object.entries(JSON.parse(textOf('site/moved-pages.json')) as Record<string, string>);
 
-  expect(moves).toContainEqual(['docs/guides/outbox.md', expect.stringContaining('docs/guides/idempotency.md')]);
+  expect(moves).toContainEqual(['docs/guides/workflow-operations.md', 'docs/guides/repair-workflows.md']);
   expect(moves.filter(([from, to]) => manualPages.includes(from) || !manualPages.includes(to.split('#')[0]!))).toEqual(
     [],
   );

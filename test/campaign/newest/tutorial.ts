@@ -28,7 +28,7 @@ export async function followTutorial(lab: NewestLab, name: string, source: strin
   await lab.run(project, `${PULSEWORK} init --install`);
   // As a colleague or a pipeline does.
   await lab.run(project, 'npm ci');
-  await lab.run(project, commandIn('docs/guides/observability.md', /^npm install .*sdk-node.*$/m));
+  await lab.run(project, commandIn('docs/guides/tracing.md', /^npm install .*sdk-node.*$/m));
 
   const { dependencies, devDependencies } = readManifest(project);
   const names = Object.keys({ ...dependencies, ...devDependencies, ...readManifest(ROOT).peerDependencies });

@@ -130,7 +130,7 @@ export const SET_UPS = {
   'outage+retryTopic': handler({ outage, timeoutMs, retryTopic: true }),
   'outage+fairness': handler({ outage, timeoutMs, fairness }),
   'outage+default-slots': handler({ outage, timeoutMs, concurrency: undefined }),
-  /** What the retry guide advises for a tenant that fails alone. */
+  /** What the outage guide advises for a tenant that fails alone. */
   patient: handler(({ exponentialBackoff }) => ({
     timeoutMs,
     fairness,

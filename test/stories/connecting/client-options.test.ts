@@ -1,4 +1,4 @@
-// The producer and consumer options of docs/guides/connecting.md on three workers.
+// The producer and consumer options of docs/reference/client-options.md on three workers.
 import { minutes, success, topic, type ProducerOptions } from 'pulsework';
 import { expect, it } from 'vitest';
 import { ORDERS, billing, collectInto, distinct, placeOrders, reader, receipts } from '../support/shop.js';

@@ -236,7 +236,7 @@ it.each([
       if (cents < 0) throw new Error('a price cannot be negative');
       written.push(`${sku} ${cents}`);
     };
-    const { Catalog } = loadRecipe('handlers', 'catalog.ts', { writePrice }) as { Catalog: new () => object };
+    const { Catalog } = loadRecipe('batches', 'catalog.ts', { writePrice }) as { Catalog: new () => object };
     return { handlers: [Catalog] };
   });
   const skus = ids('sku', 12);

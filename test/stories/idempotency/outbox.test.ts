@@ -1,4 +1,4 @@
-// The outbox recipes of docs/guides/idempotency.md on three workers.
+// The recipes of docs/guides/outbox.md on three workers.
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// "Pause while the database is down" in docs/guides/retries.md, with the real `pg`, Drizzle and PostgreSQL.
+// "Pause while the database is down" in docs/guides/outages.md, with the real `pg`, Drizzle and PostgreSQL.
 import { drizzle } from 'drizzle-orm/node-postgres';
 import { integer, pgTable, text } from 'drizzle-orm/pg-core';
 import type pg from 'pg';
@@ -31,7 +31,7 @@ function withPg(postgres: PostgresPlace): new () => object {
     return poolIn(postgres, options);
   }
   const quiet = { console: { error: () => undefined } };
-  const sample = loadRecipe('retries', 'order-records.ts', quiet, { pg: { Pool } });
+  const sample = loadRecipe('outages', 'order-records.ts', quiet, { pg: { Pool } });
   return (sample as { OrderRecords: new () => object }).OrderRecords;
 }
 
@@ -108,7 +108,7 @@ test('a client that has lost its connection fails its next statement with a Conn
 });
 
 test('the rules of the causedBy sample match the errors of pg and of Drizzle', async ({ postgres }) => {
-  const { onError } = loadRecipe('retries', 'order-rules.ts') as { onError: ErrorRule[] };
+  const { onError } = loadRecipe('../reference/error-rules', 'order-rules.ts') as { onError: ErrorRule[] };
   await createTable(postgres);
   const pool = poolIn(postgres);
   await pool.query("INSERT INTO orders VALUES ('A', 1)");

@@ -1,4 +1,4 @@
-// The queue size of "Retry a tenant that fails alone" in docs/guides/retries.md.
+// The queue size of "Retry a tenant that fails alone" in docs/guides/outages.md.
 import { hours, minutes, seconds } from 'pulsework';
 import { expect, it } from 'vitest';
 import { loadRecipe } from '../support/runbook-commands.js';
@@ -10,7 +10,7 @@ it('a tenant that hangs with 5 messages a second delays nobody for an hour, and 
     ({ sleep }) => {
       const callWebhook = (event: string, signal: AbortSignal) =>
         event === 'hangs' ? sleep(hours(1), signal) : sent.add(event);
-      const { Webhooks } = loadRecipe('retries', 'webhooks.ts', { callWebhook }) as { Webhooks: new () => object };
+      const { Webhooks } = loadRecipe('outages', 'webhooks.ts', { callWebhook }) as { Webhooks: new () => object };
       return { handlers: [Webhooks] };
     },
     { workers: 1 },

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/retries.md and transactions.md, with mixed traffic and outages that last.
+// The recipes of docs/guides/retries.md, outages.md and transactions.md, with mixed traffic and outages that last.
 import {
   days,
   defineHandler,
@@ -73,7 +73,7 @@ it.each(HANDLER_EVENTS)("the guide's handler rides out a bank that hangs for hou
   const fleet = await startFleet(({ sleep }) => {
     const chargeCard = (id: string, signal: AbortSignal) =>
       sleep(bank.hangs ? hours(1) : 10, signal).then(() => void bank.charged.push(id));
-    const { Billing } = loadRecipe('retries', 'billing.ts', { chargeCard }) as { Billing: new () => object };
+    const { Billing } = loadRecipe('outages', 'billing.ts', { chargeCard }) as { Billing: new () => object };
     return { handlers: [Billing] };
   });
   await placeOrders(fleet);

@@ -1,4 +1,4 @@
-// Healthy messages keep moving while a few others hang or fail, as in docs/guides/retries.md.
+// Healthy messages keep moving while a few others hang or fail, as in docs/guides/outages.md.
 import { dependencyDown, hours, minutes, seconds, success, topic, type HandlerOptions } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';
@@ -170,7 +170,7 @@ it.each(['hangs', 'refuses'])("the guide's webhook handler serves others while a
       if (isFaulty) throw new Error('connection refused');
       sent.push(event);
     }
-    const { Webhooks } = loadRecipe('retries', 'webhooks.ts', { callWebhook }) as { Webhooks: new () => object };
+    const { Webhooks } = loadRecipe('outages', 'webhooks.ts', { callWebhook }) as { Webhooks: new () => object };
     return { status: false, handlers: [Webhooks] };
   });
   const [bad, good] = [ids('bad', 30), ids('good', 30)];

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/retries.md on three workers.
+// The recipes of docs/guides/retries.md and outages.md on three workers.
 import {
   defer,
   dependencyDown,
@@ -151,7 +151,7 @@ it("the guide's handler for a client that throws only an abort error rides out a
   const fleet = await startFleet(({ sleep }) => {
     const chargeCard = (id: string, signal: AbortSignal) =>
       sleep(bank.hangs ? hours(1) : 10, signal).then(() => void bank.charged.push(id));
-    const { Billing } = loadRecipe('retries', 'billing.ts', { chargeCard }) as { Billing: new () => object };
+    const { Billing } = loadRecipe('outages', 'billing.ts', { chargeCard }) as { Billing: new () => object };
     return { handlers: [Billing] };
   });
   await placeOrders(fleet);

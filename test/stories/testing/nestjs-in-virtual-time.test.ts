@@ -1,4 +1,4 @@
-// The NestJS test of docs/guides/testing.md.
+// The NestJS test of docs/guides/nestjs.md.
 import 'reflect-metadata';
 import * as assert from 'node:assert';
 import * as common from '@nestjs/common';
@@ -14,7 +14,7 @@ it("the guide's test of a NestJS module passes", async () => {
   const test = (_name: string, run: () => Promise<void>) => tests.push(run());
 
   loadRecipe(
-    'testing',
+    'nestjs',
     'billing-spec.ts',
     { test },
     {

@@ -93,7 +93,8 @@ async function inTime(clock: FakeClock, work: Promise<void>): Promise<void> {
 }
 
 it('every Prometheus metric and label named in the documentation or an alert is exported by the runtime', () => {
-  const pages = textOf('docs/guides/observability.md') + textOf('docs/reference/telemetry.md') + ALERT_RULES;
+  const paths = ['guides/observability', 'guides/tracing', 'guides/scaling', 'reference/telemetry'];
+  const pages = paths.map((path) => textOf(`docs/${path}.md`)).join('') + ALERT_RULES;
   const written = [...pages.matchAll(/\b(?:pulsework|messaging)_\w+/g)].map(([word]) => word);
   const known = new Set([...exported].flatMap(([metric, labels]) => [metric, ...labels]));
 
