@@ -21,6 +21,7 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     'Runtime members': ['Runtime'],
     Stalls: ['StallHealth'],
     explain: ['ExplainOptions'],
+    'Definition options': ['WorkflowOptions'],
     'Worker options': ['WorkflowsOptions'],
     healthEndpoint: ['HealthEndpointOptions'],
   },
@@ -30,7 +31,6 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     File: ['FileAttemptStoreOptions'],
   },
   telemetry: { Options: ['OpenTelemetryOptions'] },
-  '../guides/workflows': { 'Definition options': ['WorkflowOptions'] },
   '../guides/workflow-steps': { 'Retries and timeouts': ['StepOptions', 'StepPolicy'] },
   'client-options': {
     'Connection options': ['WireOptions'],

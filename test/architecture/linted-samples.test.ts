@@ -11,7 +11,7 @@ const samples: Readonly<Record<string, string>> = Object.fromEntries([
   ...Object.entries(DEFAULT_TEMPLATE.sourceFiles).filter(([path]) => isTypeScript(path)),
 ]);
 
-const mistakes = tableRows(sectionOf('docs/guides/workflows.md', 'Catch common mistakes')).flatMap(
+const mistakes = tableRows(sectionOf('docs/reference/lint-rules.md', 'Catch common mistakes')).flatMap(
   ([title, ...cells], index) => {
     const [wrong = '', right = '', rule] = cells.map((cell) => codeSpans(cell)[0]);
     return rule?.startsWith('no-') === true ? [{ title, wrong, right, rule, index }] : [];
@@ -45,7 +45,7 @@ it('the rules report nothing in samples, examples and the new project, apart fro
   expect(new Set(reported)).toEqual(new Set(marked));
 });
 
-it('the workflow guide lists a dozen mistakes that the linter catches', () => {
+it('the lint reference lists a dozen mistakes that the linter catches', () => {
   expect(mistakes.length).toBeGreaterThanOrEqual(12);
 });
 
@@ -56,8 +56,8 @@ it.each(mistakes)('in a new project, $rule reports $title, and accepts the corre
   expect(rulesIn(`right-${index}.ts`)).toEqual([]);
 });
 
-it('the workflow guide shows the rules and the oxlint version of a new project', () => {
-  const setup = sectionOf('docs/guides/workflows.md', 'Set up the lint rules');
+it('the lint reference shows the rules and the oxlint version of a new project', () => {
+  const setup = sectionOf('docs/reference/lint-rules.md', 'Set up the lint rules');
   const shown = JSON.parse(/```json\n(.*?)```/s.exec(setup)?.[1] ?? '') as { rules: object };
   const { jsPlugins, rules } = JSON.parse(DEFAULT_TEMPLATE.settingsFiles['.oxlintrc.json']!) as Record<string, unknown>;
 

@@ -1,4 +1,4 @@
-// The remote payment of docs/guides/workflow-steps.md, as it is printed, while the bank loses its answers.
+// The remote payment of docs/guides/remote-steps.md, as it is printed, while the bank loses its answers.
 import { minutes, topic } from 'pulsework';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
@@ -16,7 +16,7 @@ async function placeOrder(losesAnswersTo: 'charges' | 'refunds') {
     if (kind === losesAnswersTo && !bank.hasRecovered) throw new Error('the gateway timed out');
     return 'payment-1';
   };
-  const { charge, Payments } = loadRecipe('workflow-steps', 'payments.ts', {
+  const { charge, Payments } = loadRecipe('remote-steps', 'payments.ts', {
     chargeCard: book('charges', bank.chargeKeys),
     refundPayment: book('refunds', bank.refundKeys),
   }) as { charge: (flow: ExtendedFlow, orderId: string) => Promise<string>; Payments: new () => object };

@@ -1,4 +1,4 @@
-// "Write to a database exactly once" of docs/guides/workflow-steps.md on three workers.
+// The recipes of docs/guides/transactional-steps.md on three workers.
 import { aesGcmCodec, days, minutes, poison, seconds, topic, type EffectStore, type RecordedOutcome } from 'pulsework';
 import {
   FakeClock,
