@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { buildDeadLetterMessage } from '../../src/core/outcome/dead-letter.js';
 import { buildRetryLetterMessage } from '../../src/core/outcome/retry-letter.js';
 import { VERSION } from '../../src/core/base/version.js';
-import { codeSpans, firstColumn, sectionOf } from './markdown.js';
+import { anchorOf, codeSpans, firstColumn, sectionOf } from './markdown.js';
 import { ROOT, repositoryFiles, textOf } from './source-files.js';
 
 const documents = repositoryFiles.filter((path) => path.endsWith('.md'));
@@ -39,12 +39,7 @@ it('relative links in the documentation point to existing files and headings', (
 
 /** The link anchors of all headings. */
 function titlesOf(text: string): readonly string[] {
-  return [...text.matchAll(/^#+ (.*)$/gm)].map(([, title = '']) =>
-    title
-      .toLowerCase()
-      .replace(/[^\w -]/g, '')
-      .replaceAll(' ', '-'),
-  );
+  return [...text.matchAll(/^#+ (.*)$/gm)].map(([, title = '']) => anchorOf(title));
 }
 
 it('the format reference lists exactly the properties of retry messages and dead letters', () => {

@@ -1,10 +1,27 @@
-// Keeps every page of the manual reachable.
+// Keeps every page of the manual reachable, the production path short, and every incident in the runbook's table.
+import { basename } from 'node:path';
 import { expect, it } from 'vitest';
-import { manualPages } from './markdown.js';
+import { anchorOf, manualPages, sectionOf, tableRows } from './markdown.js';
 import { textOf } from './source-files.js';
 
+const INDEX = 'docs/README.md';
+const RUNBOOK = 'docs/guides/runbook.md';
+
+function linksIn(text: string): string[] {
+  return [...text.matchAll(/\]\(([^)]+)\)/g)].map(([, link = '']) => link);
+}
+
+function pagesUnder(heading: string): string[] {
+  return linksIn(sectionOf(INDEX, heading)).map((link) => `docs/${link}`);
+}
+
+/** Counts as `wc -w` does, so samples and tables count too. */
+function countWords(paths: readonly string[]): number {
+  return paths.flatMap((path) => textOf(path).match(/\S+/g) ?? []).length;
+}
+
 it('the index links to every page', () => {
-  const index = textOf('docs/README.md');
+  const index = textOf(INDEX);
   const others = manualPages.filter((path) => !path.endsWith('README.md'));
 
   expect(others.filter((path) => !index.includes(`](${path.replace('docs/', '')})`))).toEqual([]);
@@ -17,4 +34,31 @@ it('each removed page redirects to a page that exists', () => {
   expect(moves.filter(([from, to]) => manualPages.includes(from) || !manualPages.includes(to.split('#')[0]!))).toEqual(
     [],
   );
+});
+
+it('the production path for handlers has at most 9,000 words, including the index', () => {
+  const pages = pagesUnder('Production path: handlers');
+
+  expect(pages).toEqual(expect.arrayContaining(['docs/getting-started.md', 'docs/guides/production.md']));
+  expect(countWords([INDEX, ...pages])).toBeLessThanOrEqual(9_000);
+});
+
+it('the production path with workflows has at most 16,500 words, including the index', () => {
+  const pages = [...pagesUnder('Production path: handlers'), ...pagesUnder('Production path: workflows')];
+
+  expect(pages).toEqual(expect.arrayContaining(['docs/guides/workflows.md', 'docs/guides/workflow-versioning.md']));
+  expect(countWords([INDEX, ...pages])).toBeLessThanOrEqual(16_500);
+});
+
+it("the runbook's table links to each incident page as a whole, or to each of its sections", () => {
+  const links = linksIn(tableRows(textOf(RUNBOOK)).flat().join(' '));
+  const sections = pagesUnder('In an incident')
+    .filter((path) => path !== RUNBOOK && !links.includes(basename(path)))
+    .flatMap((path) => {
+      const headings = textOf(path).match(/(?<=^## ).+/gm) ?? [];
+      return headings.map((heading) => `${basename(path)}#${anchorOf(heading)}`);
+    });
+
+  expect(sections).toContain('worker-incidents.md#a-dependency-is-down');
+  expect(sections.filter((section) => !links.includes(section))).toEqual([]);
 });

@@ -12,6 +12,14 @@ export function sectionOf(path: string, heading: string): string {
   return section;
 }
 
+/** The part after `#` in a link to this heading. */
+export function anchorOf(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replace(/[^\w -]/g, '')
+    .replaceAll(' ', '-');
+}
+
 /** The cells of every table row, without header rows. */
 export function tableRows(text: string): string[][] {
   return [...text.matchAll(/^\| (.*)\|$(?!\n\|-)/gm)].map(([, row = '']) => row.split('|').map((cell) => cell.trim()));
