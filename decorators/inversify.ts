@@ -195,12 +195,14 @@ async function resolveInstance(handlerClass: ResolvableClass, child: Container):
     return await child.getAsync(handlerClass);
   } catch (error) {
     // Binding DELIVERY in order to throw would break the services that inject it as optional.
-    if (isWorkflowClass(handlerClass) && firstLine(error).includes(String(DELIVERY)))
+    if (isWorkflowClass(handlerClass) && firstLine(error).includes(String(DELIVERY))) {
       throw new ConfigurationError([
         `workflow class ${handlerClass.name}: it or one of its services injects DELIVERY, but workflows have no delivery; pass the value in the workflow's input, or restore it in a plugin's aroundStep`,
       ]);
-    if (typeof error === 'object' && error !== null && INVERSIFY_ERROR_SYMBOL in error)
+    }
+    if (typeof error === 'object' && error !== null && INVERSIFY_ERROR_SYMBOL in error) {
       throw bindingError(handlerClass, error);
+    }
     const message = `handler class ${handlerClass.name} could not be created: ${firstLine(error)}`;
     throw new PulseworkError('START_FAILED', message, { cause: error });
   }
@@ -235,14 +237,16 @@ function ensureInjectable(handlerClass: ResolvableClass, container: Container): 
 function isMessageScoped(handlerClass: ResolvableClass, declared: boolean, roots: readonly PlannedBinding[]): boolean {
   const { own, shared } = splitOwnAndSharedBindings(roots);
   const subject = `handler class ${handlerClass.name}`;
-  if (shared.some(({ token }) => token === DELIVERY))
+  if (shared.some(({ token }) => token === DELIVERY)) {
     throw new ConfigurationError([
       `${subject}: a singleton depends on DELIVERY and would keep the first message; bind it with inRequestScope()`,
     ]);
-  if (declared && roots.some(({ scope }) => scope === 'Singleton'))
+  }
+  if (declared && roots.some(({ scope }) => scope === 'Singleton')) {
     throw new ConfigurationError([
       `${subject}: it has scope "message" but is bound as a singleton; remove the binding or use inRequestScope()`,
     ]);
+  }
   return own.some(({ token, scope }) => scope === 'Request' || token === DELIVERY);
 }
 

@@ -17,8 +17,9 @@ export function watchBootstrapHooks(modules: ModulesContainer, onFailure: (error
     .flatMap((wrapper): unknown[] =>
       wrapper.isTransient ? wrapper.getStaticTransientInstances().map((host) => host?.instance) : [wrapper.instance],
     );
-  for (const instance of new Set(instances))
+  for (const instance of new Set(instances)) {
     if (typeof instance === 'object' && instance !== null) watchHook(instance, onFailure);
+  }
 }
 
 function watchHook(instance: object, onFailure: (error: unknown) => void): void {

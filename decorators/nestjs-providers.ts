@@ -60,10 +60,11 @@ export class NestProviders {
 
   isScoped(handlerClass: ResolvableClass, declared: boolean): boolean {
     const { wrapper } = this.#providerOf(handlerClass);
-    if (declared && wrapper.isDependencyTreeStatic() && wrapper.metatype !== handlerClass)
+    if (declared && wrapper.isDependencyTreeStatic() && wrapper.metatype !== handlerClass) {
       throw new ConfigurationError([
         `class ${handlerClass.name}: it has scope "message" but its provider is a singleton; set scope: Scope.REQUEST on the provider`,
       ]);
+    }
     return !wrapper.isDependencyTreeStatic();
   }
 

@@ -130,13 +130,15 @@ class Worker {
   async #start(): Promise<void> {
     const { transport, standby = false, ...options } = this.options;
     const { workflows, handlers = [], references = [], logger = nestLogger(), ...config } = options;
-    if (typeof standby !== 'boolean')
+    if (typeof standby !== 'boolean') {
       throw new ConfigurationError(['PulseworkModule: "standby" must be true or false']);
+    }
     const providers = new NestProviders(this.modules);
-    if (workflows === undefined && providers.workflows.length > 0)
+    if (workflows === undefined && providers.workflows.length > 0) {
       throw new ConfigurationError([
         'PulseworkModule: providers with @Workflow need the option "workflows": { store }',
       ]);
+    }
     const definitions = [...new Set([...providers.workflows, ...(workflows?.definitions ?? [])])];
     const application: PulseworkConfig = {
       ...config,

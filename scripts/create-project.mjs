@@ -16,8 +16,9 @@ if (given === '' || given.startsWith('-') || surplus.length > 0) fail('usage: np
 // npm starts scripts in the checkout, wherever the user typed the command.
 const cwd = process.env['INIT_CWD'] ?? process.cwd();
 const folder = resolve(cwd, given);
-if (existsSync(folder) && (!statSync(folder).isDirectory() || readdirSync(folder).length > 0))
+if (existsSync(folder) && (!statSync(folder).isDirectory() || readdirSync(folder).length > 0)) {
   fail(`${given} is not an empty folder; choose another name`, 2);
+}
 
 if (!existsSync(join(ROOT, 'node_modules'))) {
   // npm is a script on Windows, so it needs a shell.

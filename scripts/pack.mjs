@@ -22,8 +22,9 @@ function pack(destination) {
   const published = Object.fromEntries(Object.entries(manifest).filter(([field]) => !CHECKOUT_FIELDS.includes(field)));
   const copy = mkdtempSync(join(tmpdir(), 'pulsework-pack-'));
   try {
-    for (const name of [...manifest.files, ...IMPLICIT_FILES])
+    for (const name of [...manifest.files, ...IMPLICIT_FILES]) {
       cpSync(join(ROOT, name), join(copy, name), { recursive: true });
+    }
     writeFileSync(join(copy, 'package.json'), `${JSON.stringify(published, undefined, 2)}\n`);
     mkdirSync(destination, { recursive: true });
     // npm is a script on Windows, so it needs a shell. A variable passes the folder without any quoting.

@@ -40,8 +40,9 @@ export class SummaryReporter {
   /** One line per reason, the most frequent first. */
   skipLines() {
     const counts = new Map();
-    for (const { name, reason = `no reason given: ${name}` } of this.#skips)
+    for (const { name, reason = `no reason given: ${name}` } of this.#skips) {
       counts.set(reason, (counts.get(reason) ?? 0) + 1);
+    }
     return [...counts]
       .sort(([, a], [, b]) => b - a)
       .map(([reason, count]) => `skipped: ${count} ${count === 1 ? 'test' : 'tests'}: ${reason}`);

@@ -29,8 +29,9 @@ const DRAWING_MS = 2_000;
 const MARGIN_PX = 10;
 
 async function readSignInUrl(output: NodeJS.ReadableStream): Promise<URL> {
-  for await (const line of createInterface(output))
+  for await (const line of createInterface(output)) {
     if (line.startsWith('Dashboard: ')) return new URL(line.slice('Dashboard: '.length));
+  }
   throw new Error('the demo ended without printing its link');
 }
 

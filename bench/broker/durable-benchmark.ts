@@ -65,8 +65,9 @@ async function measureBroker(dir: string, inFlight: number, messages: number): P
   const stopwatch = new Stopwatch();
   await Promise.all([acknowledgeAll(), ...Array.from({ length: inFlight }, lane)]);
   const measurement = stopwatch.perMessage(messages);
-  if (transport.broker.stats(TOPIC_NAME).subscriptions.get(bareSubscription(1).subscription)?.backlog !== 0)
+  if (transport.broker.stats(TOPIC_NAME).subscriptions.get(bareSubscription(1).subscription)?.backlog !== 0) {
     throw new Error('something is left');
+  }
   await transport.close();
   return measurement;
 }

@@ -21,8 +21,9 @@ function variant(name: string, factor: number): Variant {
       const measurement: Record<string, number> = {};
       for (const shape of SHAPES) {
         const payload = shape.build(shape.size * factor);
-        for (const [codecName, codec] of Object.entries(shape.codecs))
+        for (const [codecName, codec] of Object.entries(shape.codecs)) {
           measurement[`cpu-µs, ${codecName}, ${shape.name}`] = cpuMicrosPerCall(() => codec.decode(payload));
+        }
       }
       return measurement;
     },

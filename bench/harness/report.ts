@@ -40,8 +40,9 @@ export function rowsOf(benchmark: Benchmark, samples: Samples): Row[] {
         ...(comparable ? comparedWith(baseline, pairedRatios(values, baselineValues)) : NOT_COMPARED),
       };
       rows.push(row);
-      if (unit.startsWith('ns/'))
+      if (unit.startsWith('ns/')) {
         rows.push(perSecond(row), ...otherBaselines.flatMap((other) => rateAgainst(other, row, samples)));
+      }
       if (!comparable || !lessBaseline) continue;
       const less = values.map((value, round) => value - (baselineValues[round] ?? NaN));
       const difference = { name: benchmark.name, variant: `${variant}, less ${baseline}`, unit };

@@ -61,8 +61,9 @@ export async function backlogOf(
   const subscription = await transport.subscribe(bareSubscription(0));
   await subscription.close();
   const publisher = await transport.publisher(TOPIC_NAME);
-  for (let n = 0; n < count; n++)
+  for (let n = 0; n < count; n++) {
     await publisher.publish({ payload: PAYLOAD, properties: propertiesOf(n) }, publisher.nextSequenceId());
+  }
   await publisher.close();
   if (backlog(transport) !== count) throw new Error(`${backlog(transport)} of ${count} messages are waiting`);
   return transport;

@@ -36,8 +36,9 @@ export const relayBenchmarks: readonly Benchmark[] = [0, 1].map((eachWayMs) => (
 async function prepareDatabase(): Promise<string | undefined> {
   const { PostgresServer, postgresMissing } = (await import(SERVER_MODULE)) as typeof Server;
   const missing = postgresMissing();
-  if (missing === undefined)
+  if (missing === undefined) {
     process.env[DATABASE] ??= (await PostgresServer.start({ fsync: 'on', full_page_writes: 'on' })).url;
+  }
   return missing;
 }
 

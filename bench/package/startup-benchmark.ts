@@ -52,10 +52,12 @@ function createProject(checkout: string, template: string): string {
   process.once('exit', () => rmSync(project, { recursive: true, force: true }));
   const modules = join(project, 'node_modules');
   mkdirSync(modules);
-  for (const name of readdirSync(join(ROOT, 'node_modules')))
+  for (const name of readdirSync(join(ROOT, 'node_modules'))) {
     symlinkSync(join(ROOT, 'node_modules', name), join(modules, name));
-  for (const name of ['package.json', 'dist'])
+  }
+  for (const name of ['package.json', 'dist']) {
     cpSync(join(checkout, name), join(modules, 'pulsework', name), { recursive: true });
+  }
   execFileSync(process.execPath, [join(ROOT, 'dist/src/cli/bin.js'), 'init', '--template', template], {
     cwd: project,
     stdio: 'pipe',

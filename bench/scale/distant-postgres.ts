@@ -35,8 +35,9 @@ export class DistantPostgres {
     clearInterval(keepAlive);
     await postgres.#query(`ALTER SYSTEM SET synchronous_standby_names = '*'`);
     await postgres.#query('SELECT pg_reload_conf()');
-    while ((await postgres.#query(`SELECT FROM pg_stat_replication WHERE sync_state = 'sync'`)).rowCount === 0)
+    while ((await postgres.#query(`SELECT FROM pg_stat_replication WHERE sync_state = 'sync'`)).rowCount === 0) {
       await sleep(20);
+    }
     return postgres;
   }
 

@@ -29,8 +29,9 @@ export const scaleBenchmarks: readonly Benchmark[] = Object.entries(SHAPES).map(
 
 function positiveNumbers(variable: string): readonly number[] | undefined {
   const numbers = process.env[variable]?.split(',').map(Number);
-  if (numbers?.some((each) => !Number.isInteger(each) || each < 1))
+  if (numbers?.some((each) => !Number.isInteger(each) || each < 1)) {
     throw new RangeError(`${variable} accepts only positive integers`);
+  }
   return numbers;
 }
 

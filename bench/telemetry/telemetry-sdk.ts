@@ -69,8 +69,9 @@ export async function checkRecorded(): Promise<void> {
   if (reader !== undefined) {
     const { resourceMetrics, errors } = await reader.collect();
     const recorded = resourceMetrics.scopeMetrics.flatMap((scope) => scope.metrics);
-    if (errors.length > 0 || !recorded.some(({ descriptor }) => descriptor.name === 'messaging.process.duration'))
+    if (errors.length > 0 || !recorded.some(({ descriptor }) => descriptor.name === 'messaging.process.duration')) {
       throw new AggregateError(errors, 'no duration was recorded');
+    }
   }
 }
 

@@ -48,8 +48,9 @@ async function fillTopic(): Promise<undefined> {
   const publisher = await client.publisher(name);
   const publish = (n: number): Promise<unknown> =>
     publisher.publish({ key: keyOf(n), payload: Buffer.from(jsonOf(n)), properties: {} }, publisher.nextSequenceId());
-  for (let first = 0; first < KEYS; first += PUBLISHES_IN_FLIGHT)
+  for (let first = 0; first < KEYS; first += PUBLISHES_IN_FLIGHT) {
     await Promise.all(Array.from({ length: PUBLISHES_IN_FLIGHT }, (_, offset) => publish(first + offset)));
+  }
   await client.close();
   return undefined;
 }

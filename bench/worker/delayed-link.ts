@@ -13,8 +13,9 @@ export async function startDelayedLink(brokerUrl: string, eachWayMs: number, top
   const server = createServer({ noDelay: true }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const serviceUrl = `pulsar://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  if (serviceUrl.length !== brokerUrl.length)
+  if (serviceUrl.length !== brokerUrl.length) {
     throw new Error('a delayed link needs a broker on 127.0.0.1 with a five-digit port; unset PULSAR_URL');
+  }
 
   let rewritten = 0;
   server.unref().on('connection', (client) => {

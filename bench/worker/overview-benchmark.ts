@@ -33,8 +33,9 @@ async function measure(): Promise<Measurement> {
   if (own === undefined) throw new Error('the runtime has no status reporter');
   const report = { ...own, handlers: own.handlers.map((handler) => ({ ...handler, latency: LATENCY })) };
   await countWorkers();
-  for (let n = 1; n < WORKERS; n++)
+  for (let n = 1; n < WORKERS; n++) {
     await transport.broker.publish(STATUS_TOPIC, encodeReport({ ...report, id: `worker-${n}` }));
+  }
   const stopwatch = new Stopwatch();
   while ((await countWorkers()) !== WORKERS);
   const { 'ns/message': wallNs = 0, 'cpu-ns/message': cpuNs = 0 } = stopwatch.perMessage(1);

@@ -37,8 +37,9 @@ async function measure(batching: boolean, build: Build): Promise<Measurement> {
   // The first publish opens the producer.
   await publisher.publish(ORDER);
   const startedMs = performance.now();
-  for (let sent = 0; sent < MESSAGES; sent += BURST)
+  for (let sent = 0; sent < MESSAGES; sent += BURST) {
     await Promise.all(Array.from({ length: BURST }, () => publisher.publish(ORDER)));
+  }
   const elapsedMs = performance.now() - startedMs;
   await runtime.drain();
   return { 'ns/message': (elapsedMs * 1e6) / MESSAGES };

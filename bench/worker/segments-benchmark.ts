@@ -75,8 +75,9 @@ async function publishBacklog(client: WireClient, name: string): Promise<void> {
     const payload = jsonCodec.encode({ id: `o-${n}`, cents: 10 + (n % 90), note: 'x'.repeat(151) });
     return publisher.publish({ payload, key: `key-${n % KEYS}`, properties: {} });
   };
-  for (let first = 0; first < MESSAGES; first += BURST)
+  for (let first = 0; first < MESSAGES; first += BURST) {
     await Promise.all(Array.from({ length: BURST }, (_, n) => publish(first + n)));
+  }
 }
 
 async function measure(name: string, build: Build): Promise<Measurement> {

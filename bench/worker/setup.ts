@@ -76,8 +76,9 @@ export async function publishOrders(topic: string, backlog: Backlog): Promise<vo
     const key = keyed ? `key-${Math.floor(batched ? n / BATCH_SIZE : n) % KEYS}` : undefined;
     return publisher.publish({ payload: codec.encode(order), key, properties: {} });
   };
-  for (let first = 0; first < messages; first += BURST)
+  for (let first = 0; first < messages; first += BURST) {
     await Promise.all(Array.from({ length: Math.min(BURST, messages - first) }, (_, n) => publish(first + n)));
+  }
   await client.close();
 }
 

@@ -62,8 +62,9 @@ async function runWorkflows(store: WorkflowStore, completed: number): Promise<nu
     };
     await Promise.all(Array.from({ length: IN_FLIGHT }, lane));
     // A run that waits for its signal has no wake time.
-    while ((await store.due({ names: [tenSteps.name], beforeMs: Date.now() + 1e9, limit: 1 })).length > 0)
+    while ((await store.due({ names: [tenSteps.name], beforeMs: Date.now() + 1e9, limit: 1 })).length > 0) {
       await new Promise((resolve) => setTimeout(resolve, 50));
+    }
   };
   await runUpTo(WARM_UP);
   const startedMs = performance.now();
@@ -143,8 +144,9 @@ async function runRehearsal(
   await transport.close();
   const { ok, checked } = JSON.parse(output) as Rehearsal;
   if (!ok || checked.runs !== WORKFLOWS) throw new Error(`the rehearsal did not pass every run: ${output}`);
-  if (hasCompleted && checked.completedRuns === 0)
+  if (hasCompleted && checked.completedRuns === 0) {
     throw new Error(`the rehearsal replayed no completed run: ${output}`);
+  }
   return { rate: (WORKFLOWS * 1_000) / tookMs, peakBytes };
 }
 

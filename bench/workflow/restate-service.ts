@@ -19,8 +19,9 @@ interface Context {
 
 async function run(context: Context, chain: Chain): Promise<number> {
   const { steps, stepMs, shape } = chain;
-  if (shape === 'child')
+  if (shape === 'child') {
     return context.workflowClient({ name: 'chain' }, `${context.key}-child`).run({ steps, stepMs });
+  }
   if (shape === 'signal') await context.promise('go');
   let sum = 0;
   for (let n = 0; n < steps; n++) sum += countOf(await context.run('one', () => step(chain)));

@@ -149,19 +149,21 @@ function Reasons({
 
 function Count({ change }: { change: RedriveOrPurgeJob }): VNode {
   const { state, counted, progress, error } = change;
-  if (state === 'counting')
+  if (state === 'counting') {
     return (
       <div class="letters-scan muted">
         <progress aria-label="Letters counted" value={progress?.scanned} max={progress?.total || 1} />
         {progress === undefined ? 'Waiting for the topic…' : 'Counting letters…'}
       </div>
     );
-  if (counted === undefined)
+  }
+  if (counted === undefined) {
     return (
       <Notice tone="bad" title="Nothing was changed">
         {error}
       </Notice>
     );
+  }
   const { selected, skipped, problems } = counted;
   return (
     <>
@@ -192,12 +194,13 @@ function Consequences({
   const { handler, 'retry-topic': retried } = counted.routes;
   const scope =
     (change.letter ?? change.ids) !== undefined ? '' : 'Letters that arrive after this count are not affected.';
-  if (change.action === 'purge')
+  if (change.action === 'purge') {
     return (
       <Notice tone="bad" title={`This permanently deletes ${plural(counted.selected, 'letter')}`}>
         Only a file from <code>pulsework dead-letters export</code> can restore them. {scope}
       </Notice>
     );
+  }
   return (
     <>
       <p>

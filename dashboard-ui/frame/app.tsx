@@ -40,18 +40,20 @@ export function App({ pages }: AppProps): VNode {
 
 function Authenticated({ pages }: AppProps): VNode {
   const poll = usePoll<Session>('session', {}, ({ broker }) => (broker === 'connected' ? 5_000 : 1_000));
-  if (poll.error?.status === 401)
+  if (poll.error?.status === 401) {
     return (
       <main class="entrance">
         <SignIn />
       </main>
     );
-  if (poll.data === undefined)
+  }
+  if (poll.data === undefined) {
     return (
       <main class="entrance">
         <Loaded poll={poll}>{() => null}</Loaded>
       </main>
     );
+  }
   return (
     <SessionContext.Provider value={{ ...poll.data, skewMs: poll.data.nowMs - (poll.updatedMs ?? Date.now()) }}>
       <Frame pages={pages} online={poll.error === undefined} />
@@ -118,12 +120,13 @@ function Frame({ pages, online }: AppProps & { readonly online: boolean }): VNod
 
 function CurrentPage({ pages, path, query }: AppProps & ReturnType<typeof parseAddress>): VNode {
   const error: unknown = useErrorBoundary((thrown) => reportError(thrown))[0];
-  if (error !== undefined)
+  if (error !== undefined) {
     return (
       <Notice tone="bad" title="This view failed. Reload the page.">
         {messageOf(error)}
       </Notice>
     );
+  }
   for (const page of pages) {
     const params = matchPath(page.path, path);
     if (params !== undefined) return <page.component params={params} query={query} />;

@@ -179,7 +179,7 @@ interface LoadedProps<T> {
 export function Loaded<T>({ poll, children }: LoadedProps<T>): VNode {
   const { data, error, slow, updatedMs = 0, refresh } = poll;
   const problem = error?.message ?? (slow ? 'The server is slow to answer.' : undefined);
-  if (data !== undefined)
+  if (data !== undefined) {
     return (
       <>
         {problem !== undefined && (
@@ -190,12 +190,14 @@ export function Loaded<T>({ poll, children }: LoadedProps<T>): VNode {
         <Fragment key="content">{children(data)}</Fragment>
       </>
     );
-  if (error === undefined)
+  }
+  if (error === undefined) {
     return (
       <div class="loading" role="status">
         Loading… {problem}
       </div>
     );
+  }
   return (
     <Notice tone="bad" title={error.status === 404 ? 'Not found' : 'Could not load this view'}>
       <p>{problem}</p>

@@ -21,8 +21,9 @@ addEventListener('hashchange', () => address.set(location.hash));
 
 export function withQuery(path: string, query: Query = {}): string {
   const search = new URLSearchParams();
-  for (const [name, value] of query instanceof URLSearchParams ? query : Object.entries(query))
+  for (const [name, value] of query instanceof URLSearchParams ? query : Object.entries(query)) {
     if (value !== undefined && value !== null) search.append(name, String(value));
+  }
   return search.toString() === '' ? path : `${path}?${search.toString()}`;
 }
 

@@ -42,8 +42,9 @@ export function usePoll<T>(
     if (url === undefined) return undefined;
     const stop = new AbortController();
     const update = (next: Partial<State<T>>): void => {
-      if (!stop.signal.aborted)
+      if (!stop.signal.aborted) {
         setState((previous) => ({ ...(previous.url === url ? previous : LOADING), ...next, url }));
+      }
     };
     void repeat(stop.signal, async () => {
       const timer = setTimeout(() => update({ slow: true }), SLOW_MS);
@@ -70,7 +71,8 @@ async function repeat(signal: AbortSignal, load: () => Promise<number>): Promise
     const pauseMs = await load();
     if (pauseMs === Infinity) return;
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
-    if (document.hidden)
+    if (document.hidden) {
       await new Promise((resolve) => document.addEventListener('visibilitychange', resolve, { once: true, signal }));
+    }
   }
 }

@@ -50,8 +50,9 @@ export function PauseButton({ name: handler, label, workerScope, worker, pause }
       />
     );
   }
-  if (pause !== undefined)
+  if (pause !== undefined) {
     return <Action key="resume" label="Resume" run={() => sendCommand('resume', { handler }, 'Resumed.')} />;
+  }
   return (
     <Action
       key="pause"

@@ -132,7 +132,7 @@ export function WaitingRetries(detail: HandlerDetail): JSX.Element {
   const onTopic = subscription?.retryBacklog;
   const total = waitingRetries.total + (onTopic ?? 0);
   const link = total > 0 && <a href={retriesHref(detail.name)}>{plural(total, 'waiting retry', 'waiting retries')}</a>;
-  if (waitingRetries.total === 0 && (retryTopics.length > 0 || (onTopic ?? 0) > 0))
+  if (waitingRetries.total === 0 && (retryTopics.length > 0 || (onTopic ?? 0) > 0)) {
     return (
       <Card title="Waiting retries" actions={link} note={SCOPES.subscription}>
         <Empty
@@ -142,6 +142,7 @@ export function WaitingRetries(detail: HandlerDetail): JSX.Element {
         </Empty>
       </Card>
     );
+  }
   const due = (ms: number): string => (ms === 0 ? 'now' : `in ${formatDuration(Math.ceil(ms / 1_000) * 1_000)}`);
   const shared =
     onTopic === undefined ? '' : `. The retry topic holds ${formatCount(onTopic)} for the whole subscription.`;

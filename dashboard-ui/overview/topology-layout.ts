@@ -92,8 +92,9 @@ export function layOut(handlers: readonly Wiring[], workflows: readonly Workflow
       deadLetterTopics.flatMap((each) =>
         consumed.has(each) ? node('topic', each) : showsDeadLetters ? node('dead', name) : [],
       ),
-    ))
+    )) {
       edges.push({ from, to, kind: 'dead' });
+    }
   }
   for (const { name, outputs } of workflows) {
     const from = workflowNode(name);

@@ -128,7 +128,7 @@ function Node({ node, overview }: { readonly node: Group['nodes'][number]; reado
   }
   const { deadLetters = 0, status } = handler;
   if (kind === 'retry') return <RetryNode handler={handler} style={style} />;
-  if (kind === 'dead')
+  if (kind === 'dead') {
     return (
       <a
         class="node node-dead node-error"
@@ -139,6 +139,7 @@ function Node({ node, overview }: { readonly node: Group['nodes'][number]; reado
         <small>{plural(deadLetters, 'dead letter')}</small>
       </a>
     );
+  }
   return (
     <a
       class={`node node-handler node-${status.level}`}

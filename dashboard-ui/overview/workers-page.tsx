@@ -30,7 +30,7 @@ export function WorkersPage(): JSX.Element {
 }
 
 function Workers({ workerScope, isLoading, error, workers }: WorkerList): JSX.Element {
-  if (workerScope === 'worker')
+  if (workerScope === 'worker') {
     return (
       <Card>
         <Empty title="The workers do not report their status">
@@ -38,6 +38,7 @@ function Workers({ workerScope, isLoading, error, workers }: WorkerList): JSX.El
         </Empty>
       </Card>
     );
+  }
   return (
     <div class="stack">
       {error !== undefined && (
@@ -60,8 +61,9 @@ function Workers({ workerScope, isLoading, error, workers }: WorkerList): JSX.El
 
 function State({ state, problem }: WorkerRow): JSX.Element {
   if (state === 'missing') return <Badge tone="bad">Missing</Badge>;
-  if (problem === undefined)
+  if (problem === undefined) {
     return state === 'running' ? <Badge tone="good">Running</Badge> : <Badge tone="warn">Draining</Badge>;
+  }
   return (
     <>
       <Badge tone="bad">Degraded</Badge>

@@ -51,8 +51,9 @@ console.log(`booked while bob's account is locked: ${ledger.booked.toSorted().jo
 
 ledger.locked.delete('bob');
 await until(() => ledger.booked.includes('bob 3'));
-for (const { key, cause, reason } of subscription.blockedKeys())
+for (const { key, cause, reason } of subscription.blockedKeys()) {
   console.log(`${String(key)} is blocked: ${cause}, ${reason}`);
+}
 
 // An operator skips the booking. It is dead-lettered, and the account continues.
 subscription.skip('carol');

@@ -34,8 +34,9 @@ const approval = expenseApproval(
       log.push(`${id}: ${who} asked`);
       const answer = ANSWERS[id];
       // In a real application, a web request would send this signal.
-      if (answer?.who === who)
+      if (answer?.who === who) {
         await workflows.signal(approval, id, 'decision', { by: who, approved: answer.approved }, { eventId: who });
+      }
     },
     async remind(_who, { id }) {
       if (id === 'E-4') reminders += 1;

@@ -30,8 +30,9 @@ const logger = consoleLogger({ level: 'error' });
 const config = defineConfig({ topics, handlers: [Ledger], logger });
 const { runtime } = await startApplication(config, transport).catch(startFailed);
 
-for (const number of NUMBERS)
+for (const number of NUMBERS) {
   for (const account of ACCOUNTS) await runtime.publisher(payments).publish({ account, number }, { key: account });
+}
 await finished;
 await runtime.drain();
 

@@ -23,8 +23,9 @@ function resolve(workflowClass: ResolvableClass): object {
   if (workflowClass === HedgedQuote) return new HedgedQuote({ quote });
   if (workflowClass === ImportPage) return new ImportPage({ load: async () => 100 });
   if (workflowClass === Account) return new Account({ pay: async () => undefined });
-  if (workflowClass === Digest)
+  if (workflowClass === Digest) {
     return new Digest({ send: async (user, lines) => console.log(`digest for ${user}: ${lines.join(', ')}`) });
+  }
   return new workflowClass();
 }
 

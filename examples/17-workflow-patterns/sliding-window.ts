@@ -53,11 +53,12 @@ export class Import {
 
     for (const id of carried?.running ?? []) watch(id);
     for (let page = firstPage; page < pages; page++) {
-      if (page === firstPage + STARTS_PER_RUN)
+      if (page === firstPage + STARTS_PER_RUN) {
         return flow.continueAsNew({
           pages,
           carried: { nextPage: page, rows: this.#rows, running: [...running.keys()] },
         });
+      }
       if (running.size === WINDOW) await finishOne();
       watch((await flow.startChild(ImportPage, page, { id: `${flow.id}/${page}` })).id);
     }

@@ -82,8 +82,9 @@ async function askModel(model: LanguageModel, messages: ModelMessage[], step: Ex
   step.signal.throwIfAborted();
   const reason = await reply.finishReason;
   // The same request would be cut off again.
-  if (reason === 'length' || reason === 'content-filter')
+  if (reason === 'length' || reason === 'content-filter') {
     return poison(`the reply of the model was cut off: ${reason}`);
+  }
   if (reason !== 'stop' && reason !== 'tool-calls') throw new Error('the reply of the model is incomplete');
   return {
     text: await reply.text,

@@ -48,8 +48,9 @@ async function sendTokens(workflows: WorkflowClient, id: string, after: string |
   const { signal } = closed;
   response.on('close', () => closed.abort());
   response.writeHead(200, EVENT_HEADERS).flushHeaders();
-  for await (const { cursor, ...event } of workflows.handle(support, id).stream('tokens', { after, signal }))
+  for await (const { cursor, ...event } of workflows.handle(support, id).stream('tokens', { after, signal })) {
     if (!response.write(`id: ${cursor}\ndata: ${JSON.stringify(event)}\n\n`)) await once(response, 'drain', { signal });
+  }
   const run = await workflows.handle(support, id).describe();
   // A run that an operator has just retried has no end, so the browser reconnects.
   response.end(run?.endedMs === undefined ? '' : `event: end\ndata: ${run.status}\n\n`);

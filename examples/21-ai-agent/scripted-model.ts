@@ -32,12 +32,14 @@ export function scriptedModel(say: (word: string) => string | Promise<string> = 
 }
 
 function nextTurn([order, refund]: readonly string[]): Turn {
-  if (order === undefined)
+  if (order === undefined) {
     return { text: 'Let me look up your order. ', call: { toolName: 'findOrder', input: { orderId: 'A-1' } } };
-  if (refund === undefined)
+  }
+  if (refund === undefined) {
     return {
       text: 'The lamp cost 42 euros, and I will ask a colleague to approve a refund. ',
       call: { toolName: 'refund', input: { orderId: 'A-1', cents: 4200 } },
     };
+  }
   return { text: refund.includes('refunded') ? 'The money is on its way.' : 'Sorry, it was not approved.' };
 }

@@ -42,8 +42,9 @@ export function workflowRoutes(workflows: WorkflowClient, contract: WorkflowCont
       else if (route !== 'GET ') return new Response(null, { status: 405 });
       return await state(id, waitMs);
     } catch (error) {
-      if (error instanceof SyntaxError || error instanceof URIError)
+      if (error instanceof SyntaxError || error instanceof URIError) {
         return Response.json({ message: error.message }, { status: 400 });
+      }
       const status = error instanceof PulseworkError && STATUS_BY_CODE[error.code];
       if (!status) throw error;
       return Response.json({ code: error.code, message: error.message }, { status });

@@ -22,8 +22,9 @@ export async function runTraffic(runtime: Runtime, workflows: Workflows, signal:
     const order = newOrder(number);
     planHandlerFaults(order.orderId, number < OPENING_ORDERS ? 0.2 : 0.004);
     await runtime.publisher(orders).publish(order, { key: order.orderId });
-    for (const { sku, quantity } of order.items)
+    for (const { sku, quantity } of order.items) {
       await runtime.publisher(stockChanges).publish({ sku, change: -quantity }, { key: sku });
+    }
     if (number % ORDERS_PER_WORKFLOW === 0) await fulfil(workflows, order, number / ORDERS_PER_WORKFLOW);
     if (number >= OPENING_ORDERS) await sleep((250 + 120 * Math.sin(number / 40)) * (0.5 + random()));
   }

@@ -70,8 +70,9 @@ export const catalogImport = defineWorkflow({
   version: 1,
   input: z.object({ pages: z.int() }),
   async run(flow, { pages }) {
-    for (let page = 1; page <= pages; page++)
+    for (let page = 1; page <= pages; page++) {
       await flow.step(`import-page-${page}`, () => call('supplier', `${page}`, 5), { redelivery });
+    }
     return { pages };
   },
 });

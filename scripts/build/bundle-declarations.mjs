@@ -64,8 +64,9 @@ function usersOfPeers(texts) {
     [...texts].flatMap(([file, text]) => (text.match(SPECIFIER)?.some((path) => test(path, file)) ? [file] : []));
   const peers = Object.keys(manifest.peerDependencies);
   const users = new Set(importers((path) => peers.some((peer) => `${path}/`.startsWith(`${peer}/`))));
-  for (const user of users)
+  for (const user of users) {
     for (const importer of importers((path, file) => declarationAt(file, path) === user)) users.add(importer);
+  }
   return users;
 }
 

@@ -325,10 +325,12 @@ export class EmbeddedBroker {
   createSubscription(name: string, subscription: string): void {
     checkSubscriptionName('createSubscription', subscription);
     const full = this.fullName(name);
-    if (isNonPersistentName(full))
+    if (isNonPersistentName(full)) {
       throw notSupported(`cannot create a durable subscription on non-persistent topic "${full}"`);
-    for (const partition of this.partitionsOf(name))
+    }
+    for (const partition of this.partitionsOf(name)) {
       this.#registryOrThrowIfNotOpen.getOrCreate(partition).subscription(subscription, 'earliest');
+    }
   }
 
   /**
@@ -414,15 +416,17 @@ export class EmbeddedBroker {
     await this.transactions.open(this.#hasExclusiveStore ? topics : undefined);
     const hasUnknownIds = await this.transactions.skipStoredIds(topics);
     if (this.transactions.isLessDurableThanTopics) this.warnings.warn(VOLATILE_TRANSACTIONS_WARNING);
-    else if (hasUnknownIds)
+    else if (hasUnknownIds) {
       this.warnings.warn('the transaction store has no record of some stored messages, so they may count as aborted');
+    }
   }
 
   #restore(stored: StoredBroker): void {
     this.#ledgerIdAllocator.skipIdsUpTo(stored.lastLedgerId);
     // A cursor can be in an empty ledger, which the store does not count. It would skip new ledgers with lower ids.
-    for (const { subscriptions } of stored.topics)
+    for (const { subscriptions } of stored.topics) {
       for (const { ledgerId } of subscriptions) this.#ledgerIdAllocator.skipIdsUpTo(ledgerId);
+    }
     // Reusing a name from an earlier broker would collide with its sequence ids and chunks.
     const startId = this.#ledgerIdAllocator.next();
     this.#producerNamePrefix = `embedded-${startId}`;
@@ -436,8 +440,9 @@ export class EmbeddedBroker {
     if (this.transactions === undefined) return;
     const topics = [...this.#topicRegistry.all()];
     // The next broker will not find the records that these outcomes come from.
-    if (this.transactions.isLessDurableThanTopics)
+    if (this.transactions.isLessDurableThanTopics) {
       await Promise.allSettled(topics.map((topic) => topic.applyTransactionOutcomes()));
+    }
     await Promise.all(topics.map((topic) => topic.closeTransactions()));
     await this.transactions.close();
   }

@@ -58,8 +58,9 @@ export function nameValueCollector(
     if (at < 1) throw new InvalidArgumentError('Use name=value.');
     const name = text.slice(0, at);
     const value = text.slice(at + 1);
-    if (Object.hasOwn(previous, name) && previous[name] !== value)
+    if (Object.hasOwn(previous, name) && previous[name] !== value) {
       out.printToStderr(`warning: ${text} replaces ${name}=${previous[name]}, because a name can have only one value`);
+    }
     return { ...previous, [name]: value };
   };
 }
@@ -69,8 +70,9 @@ export function rejectRepeatedFilters(command: Command, names: readonly string[]
   for (const name of names) {
     const values = new Set<string>();
     command.on(`option:${name}`, (value: string) => {
-      if (values.add(value).size > 1)
+      if (values.add(value).size > 1) {
         command.error(`error: --${name} is given more than once; run the command once per value`);
+      }
     });
   }
   return command;

@@ -63,8 +63,9 @@ export class Cli {
       command.option('-c, --config <file>', 'the config file (default: pulsework.config.ts or .js)');
       command.option('--namespace <tenant/namespace>', 'the namespace of short topic names');
     }
-    if (spec.connectsToBroker !== false)
+    if (spec.connectsToBroker !== false) {
       command.option('--url <url>', 'the broker (default: PULSAR_URL, or a running "dev")');
+    }
     if (spec.hasJsonOption !== false) command.option('--json', 'print JSON, one value per line');
     if (spec.destructive === true) command.option('-y, --yes', 'do not ask for confirmation');
     return command
@@ -163,15 +164,17 @@ export class Cli {
   async #connectionOptions(defaults: Partial<WireOptions>): Promise<WireOptions> {
     const { connection = {} } = await this.config();
     const { brokerUrl: serviceUrl } = this;
-    if (serviceUrl === undefined)
+    if (serviceUrl === undefined) {
       throw new CliError(
         'no broker address; set PULSAR_URL, pass --url, or start "pulsework dev" in this folder',
         EXIT.usage,
       );
+    }
     const devUrl = readRunningDevBrokerUrl(this.host.cwd);
     const isDev = isDevBroker(this.host.cwd, serviceUrl);
-    if (devUrl !== undefined && !isDev && this.#options.url === undefined)
+    if (devUrl !== undefined && !isDev && this.#options.url === undefined) {
       this.out.printToStderr(`Using PULSAR_URL (${serviceUrl}). To use "pulsework dev" instead, pass --url ${devUrl}`);
+    }
     const options = { ...defaults, ...withoutUndefined(connection), serviceUrl };
     const { wireOptionsFromEnv } = await import('../transports/wire/wire-from-env.js');
     // The credentials and the admin address of a cluster do not apply to the development broker.

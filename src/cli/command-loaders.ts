@@ -62,7 +62,8 @@ export function loadCommands(firstArgument = ''): Promise<readonly AddCommand[]>
 function inHelpGroup(heading: string, name: string, add: AddCommand): AddCommand {
   return (program, cli) => {
     add(program.commandsGroup(`${heading}:`), cli);
-    for (const subcommand of program.commands.at(-1)?.commands ?? [])
+    for (const subcommand of program.commands.at(-1)?.commands ?? []) {
       if (RARE_SUBCOMMANDS[name]?.includes(subcommand.name())) subcommand.helpGroup('More:');
+    }
   };
 }

@@ -27,8 +27,9 @@ export function findConfig(host: ProcessHost, given: string | undefined): string
 
 export async function loadConfig(host: ProcessHost, file: string): Promise<PulseworkConfig> {
   const exported = (await importExports(host, file))['default'];
-  if (exported === undefined)
+  if (exported === undefined) {
     throw new CliError(`${file} has no default export; add: export default defineConfig({ handlers })`, EXIT.usage);
+  }
   const config: unknown = await (typeof exported === 'function' ? (exported as () => unknown)() : exported);
   const { defineConfig } = await import('../operations/config.js');
   return defineConfig(config as PulseworkConfig);
@@ -41,8 +42,9 @@ export async function loadHandlers(host: ProcessHost, files: readonly string[]):
     const exports = await importExports(host, file);
     // Node does not detect every named export of a CommonJS module.
     const found = [...Object.values(exports), ...Object.values<unknown>({ ...(exports['default'] as object) })];
-    if (!('handlers' in exports) && (exports['default'] as PulseworkConfig | undefined)?.handlers !== undefined)
+    if (!('handlers' in exports) && (exports['default'] as PulseworkConfig | undefined)?.handlers !== undefined) {
       throw new CliError(`${file} is a config file; pass it with --config`, EXIT.usage);
+    }
     handlers.push(...found.flat().filter(isHandler));
   }
   if (handlers.length > 0) return [...new Set(handlers)];
@@ -60,8 +62,9 @@ function isHandler(value: unknown): value is AnyHandler {
 async function importExports(host: ProcessHost, file: string): Promise<Readonly<Record<string, unknown>>> {
   const path = resolve(host.cwd, file);
   if (!existsSync(path)) throw new CliError(`${file} does not exist`, EXIT.usage);
-  if (statSync(path).isFile() && detectEncoding(readFileSync(path)) !== 'utf-8')
+  if (statSync(path).isFile() && detectEncoding(readFileSync(path)) !== 'utf-8') {
     throw new CliError(`${file} is UTF-16, which Node cannot import; save it as UTF-8`, EXIT.usage);
+  }
   try {
     const exports = await host.importModule(path);
     const compiled = exports['default'] as Readonly<Record<string, unknown>> | null | undefined;

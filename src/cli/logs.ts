@@ -37,8 +37,9 @@ function formatReadableLines({ timestamp, level, message, error, ...fields }: Lo
   const pairs = Object.entries(shown).map(([name, value]) => `${name}=${formatFieldValue(value)}`);
   const head = [new Date(timestamp).toTimeString().slice(0, 8), level.toUpperCase().padEnd(5), message, ...pairs];
   if (error === undefined) return [head.join(' ')];
-  if (typeof error === 'string' || typeof error?.stack !== 'string')
+  if (typeof error === 'string' || typeof error?.stack !== 'string') {
     return [`${head.join(' ')} error=${formatFieldValue(error)}`];
+  }
   const causes = error.causes === undefined ? [] : [`  caused by ${error.causes}`];
   return [head.join(' '), `  ${error.name}: ${error.message}`, ...applicationStackFrames(error.stack), ...causes];
 }

@@ -20,8 +20,9 @@ export function createProgram(cli: Cli, commands: readonly AddCommand[]): Comman
     })
     .addHelpText('after', `\nExamples:\n  pulsework init my-worker\n  pulsework publish --help\n\n${EXIT_CODES_HELP}`);
   for (const add of commands) add(program, cli);
-  for (const group of [program, ...program.commands.filter((command) => command.commands.length > 0)])
+  for (const group of [program, ...program.commands.filter((command) => command.commands.length > 0)]) {
     group.helpCommand('help [command]', 'Show the help of a command.');
+  }
   return program;
 }
 

@@ -22,8 +22,9 @@ export async function toPulsarOptions(connection: WireOptions): Promise<PulsarOp
   // This also checks the certificate files, which the addon reports only as a failed connection.
   const usesTls = resolveWireOptions(connection).serviceUrl.tls;
   const problems = describeUnsupportedSettings(connection, usesTls);
-  if (problems.length > 0)
+  if (problems.length > 0) {
     throw new ConfigurationError(problems.map((problem) => `the official client ${problem}, or omit --client`));
+  }
   const { serviceUrl, tls = {}, connectTimeoutMs, operationTimeoutMs, listenerName, logger, clock } = connection;
   const files = { trustCertsFilePath: tls.caFile, certificateFilePath: tls.certFile, privateKeyFilePath: tls.keyFile };
   return {
@@ -48,8 +49,9 @@ function describeUnsupportedSettings(connection: WireOptions, usesTls: boolean):
   if (tls.passphrase !== undefined) problems.push('cannot use a passphrase; give it a key file without one');
   if (Object.keys(encryptionKeys).length > 0) problems.push('cannot decrypt messages; remove "encryptionKeys"');
   if (/^http/i.test(serviceUrl)) problems.push('cannot use an HTTP service URL; use pulsar:// or pulsar+ssl://');
-  if (authentication !== undefined && !['token', 'basic', 'tls'].includes(authentication.method))
+  if (authentication !== undefined && !['token', 'basic', 'tls'].includes(authentication.method)) {
     problems.push(`cannot use "${authentication.method}" authentication; use a token, a password or a certificate`);
+  }
   return problems;
 }
 
@@ -58,8 +60,9 @@ async function toPulsarAuthentication({ authentication, tls }: WireOptions): Pro
   const readCredentials = async (): Promise<string> => Buffer.from(await authentication.data()).toString();
   // Token files and OAuth2 use this method too. The addon asks again for each connection, so the token can rotate.
   if (authentication.method === 'token') return { method: 'token', token: readCredentials };
-  if (authentication.method === 'tls')
+  if (authentication.method === 'tls') {
     return { method: 'tls', certificatePath: tls?.certFile ?? '', privateKeyPath: tls?.keyFile ?? '' };
+  }
   const [username = '', ...password] = (await readCredentials()).split(':');
   return { method: 'basic', username, password: password.join(':') };
 }

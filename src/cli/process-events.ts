@@ -9,10 +9,11 @@ export function handleProcessEvents(
 ): Pick<ProcessHost, 'onOutputError' | 'holdPreloadedListeners'> {
   const preloaded = STOP_SIGNALS.map((signal) => ({ signal, listeners: self.listeners(signal) }));
   // Linux discards a signal that process 1 does not handle, as in a container.
-  for (const signal of self.pid === 1 ? STOP_SIGNALS : [])
+  for (const signal of self.pid === 1 ? STOP_SIGNALS : []) {
     self.prependListener(signal, () => {
       if (self.listenerCount(signal) === 1) self.exit(EXIT.interrupted);
     });
+  }
 
   let onOutputError = (error: NodeJS.ErrnoException): void => {
     // A reader such as `head` has closed the pipe.

@@ -29,23 +29,25 @@ export function printRehearsal(out: Output, { ok, findings, checked, notChecked 
   out.printLine(
     `Checked ${pluralizeCount(runs, 'unfinished run')}, ${pluralizeCount(schedules, 'schedule')}, ${pluralizeCount(schemas, 'schema')} and ${pluralizeCount(subscriptions, 'subscription')}.`,
   );
-  if (completedRuns > 0)
+  if (completedRuns > 0) {
     out.printLine(`Replayed ${pluralizeCount(completedRuns, 'completed run')} to see what awaits the unfinished ones.`);
+  }
   for (const { handler, topic, waiting, hasMoreWaiting, recent } of topics.filter(
     (each) => each.waiting + each.recent > 0 || each.hasMoreWaiting,
-  ))
+  )) {
     out.printLine(
       `Decoded ${waiting.toLocaleString('en-US')} waiting and ${pluralizeCount(recent, 'recent message')} of ${topic} for "${handler}".${hasMoreWaiting ? ' More may be waiting.' : ''}`,
     );
-  if (ok)
+  }
+  if (ok) {
     out.printLine(
       findings.some(({ status }) => status === 'warning')
         ? 'These checks found no certain harm. Read the warnings before you deploy.'
         : 'These checks found no harm.',
     );
-  else if (findings.some(({ status }) => status === 'error')) out.printLine('This release is not safe to deploy.');
-  else if (findings.some(({ status }) => status === 'unchecked'))
+  } else if (findings.some(({ status }) => status === 'error')) out.printLine('This release is not safe to deploy.');
+  else if (findings.some(({ status }) => status === 'unchecked')) {
     out.printLine('Some checks could not be made, so this release is not known to be safe.');
-  else out.printLine('This release has warnings. Remove their causes, or accept each one with --accept.');
+  } else out.printLine('This release has warnings. Remove their causes, or accept each one with --accept.');
   for (const subject of notChecked) out.printLine(`Not checked: ${subject}.`);
 }

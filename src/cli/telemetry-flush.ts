@@ -32,7 +32,8 @@ export function flushTelemetryAtExit(cli: Cli, telemetry: Telemetry | undefined)
     await callHeldListeners?.();
   };
   cli.addCleanup(async () => {
-    if (!(await endsWithin(systemClock, flush(), TELEMETRY_FLUSH_TIMEOUT_MS)))
+    if (!(await endsWithin(systemClock, flush(), TELEMETRY_FLUSH_TIMEOUT_MS))) {
       warn(`the export did not finish within ${TELEMETRY_FLUSH_TIMEOUT_MS / 1_000} s`);
+    }
   });
 }

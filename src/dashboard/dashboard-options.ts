@@ -46,17 +46,20 @@ export function checkDashboardOptions(options: DashboardOptions, tokenVariable: 
   const check = new OptionChecker('dashboard');
   checkOptionsArgument(DASHBOARD_OPTIONS, options, check, '{ port: 8090 }');
   const { token = tokenVariable ?? false } = options;
-  if (token !== false && (typeof token !== 'string' || !TOKEN_PATTERN.test(token)))
+  if (token !== false && (typeof token !== 'string' || !TOKEN_PATTERN.test(token))) {
     check.problem(`"token" or ${TOKEN_VARIABLE} must have 16 to 1024 ASCII characters and no spaces`);
+  }
   checkUrls(options, check);
   check.throwIfAny();
 }
 
 function checkUrls({ publicUrl, traceUrl }: DashboardOptions, check: OptionChecker): void {
-  if (publicUrl !== undefined && (!isHttpUrl(publicUrl) || /[?#@]/.test(publicUrl)))
+  if (publicUrl !== undefined && (!isHttpUrl(publicUrl) || /[?#@]/.test(publicUrl))) {
     check.problem('"publicUrl" must be an http or https URL such as https://ops.example.com/pulsework/');
-  if (traceUrl !== undefined && (!isHttpUrl(traceUrl) || !traceUrl.includes('{traceId}')))
+  }
+  if (traceUrl !== undefined && (!isHttpUrl(traceUrl) || !traceUrl.includes('{traceId}'))) {
     check.problem('"traceUrl" must be an http or https URL that contains {traceId}');
+  }
 }
 
 function isHttpUrl(value: unknown): boolean {

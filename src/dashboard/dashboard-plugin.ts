@@ -79,10 +79,12 @@ export class DashboardPlugin implements Dashboard {
 
   async onStart(control: RuntimeControl): Promise<void> {
     const internals = internalsOf(control);
-    if (internals === undefined)
+    if (internals === undefined) {
       throw new PulseworkError('START_FAILED', 'import the dashboard and the runtime from the same copy of pulsework');
-    if (this.#closeContext !== undefined)
+    }
+    if (this.#closeContext !== undefined) {
       throw new PulseworkError('START_FAILED', 'this dashboard is used by another runtime; create one per runtime');
+    }
     const { context, close } = openDashboardContext(internals, this.options, this.#settings.config);
     this.#closeContext = close;
     try {

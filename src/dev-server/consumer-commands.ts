@@ -55,9 +55,9 @@ export function consumerCommands(session: Session): CommandHandlers {
       session.send('CONSUMER_STATS_RESPONSE', consumerStatsResponse(required(consumerId), requestId)),
     UNSUBSCRIBE: (command) => {
       const { handle, request } = required(command.consumerId);
-      if (command.force === true)
+      if (command.force === true) {
         session.broker.deleteSubscription(request.topic, request.subscription, { force: true });
-      else handle.unsubscribe();
+      } else handle.unsubscribe();
       return close(command);
     },
     CLOSE_CONSUMER: close,

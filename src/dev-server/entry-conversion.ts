@@ -34,8 +34,9 @@ export type EntryContent =
 export function toEntryContent(entry: Entry, section: Buffer, schemas: readonly SchemaInfo[]): EntryContent {
   const { metadata } = entry;
   const { numMessagesInBatch: count = 1, deliverAtTime: deliverAtMs, schemaVersion } = metadata;
-  if (count < 1 || count > MAX_BATCH_MESSAGES)
+  if (count < 1 || count > MAX_BATCH_MESSAGES) {
     throw publishRefused(`a batch must hold 1 to ${MAX_BATCH_MESSAGES} messages, got ${count}`);
+  }
   const schema = schemaVersion && schemaWithVersion(schemas, schemaVersion);
   const messages = tryDecodeMessages(entry) ?? wrapUndecodedEntry(metadata, section);
   const [message = PLACEHOLDER_MESSAGE, ...others] = messages.map((one) => ({ ...one, schema, deliverAtMs }));
@@ -50,8 +51,9 @@ function tryDecodeMessages({ metadata, payload }: Entry): readonly EncodedMessag
   if (compression !== 0 || encryptionKeys !== undefined) return undefined;
   const parts =
     count === undefined ? [{ metadata, payloadStart: 0, payloadEnd: payload.length }] : decodeBatch(payload, count);
-  if (parts.some((part, index) => (part.metadata.sequenceId ?? sequenceId + index) !== sequenceId + index))
+  if (parts.some((part, index) => (part.metadata.sequenceId ?? sequenceId + index) !== sequenceId + index)) {
     return undefined;
+  }
   const messages = parts.map((part) => ({
     ...messageFieldsOf(part.metadata),
     payload: part.metadata.nullValue === true ? null : payload.subarray(part.payloadStart, part.payloadEnd),

@@ -40,9 +40,11 @@ export function errorResponse({ name, body }: Command, cause: unknown): Buffer |
   if (name === 'PARTITIONED_METADATA') return encodeCommand(`${name}_RESPONSE`, { ...failure, response: 1 });
   if (name === 'ACK') return encodeCommand('ACK_RESPONSE', { ...body, ...failure });
   if (name === 'TC_CLIENT_CONNECT_REQUEST') return encodeCommand('TC_CLIENT_CONNECT_RESPONSE', failure);
-  if (name === 'NEW_TXN' || name === 'END_TXN')
+  if (name === 'NEW_TXN' || name === 'END_TXN') {
     return encodeCommand(`${name}_RESPONSE`, { txnidMostBits: 0n, ...body, ...failure });
-  if (name === 'GET_SCHEMA' || name === 'GET_OR_CREATE_SCHEMA' || name === 'CONSUMER_STATS')
+  }
+  if (name === 'GET_SCHEMA' || name === 'GET_OR_CREATE_SCHEMA' || name === 'CONSUMER_STATS') {
     return encodeCommand(`${name}_RESPONSE`, { requestId, errorCode: failure.error, errorMessage: failure.message });
+  }
   return encodeCommand('ERROR', failure);
 }

@@ -59,8 +59,9 @@ function watchTopics(session: Session, request: CommandBody<'WATCH_TOPIC_LIST'>)
     topics = matching();
     const newTopics = changed.filter((topic) => topics.includes(topic) && !before.includes(topic));
     const deletedTopics = changed.filter((topic) => before.includes(topic) && !topics.includes(topic));
-    if (newTopics.length + deletedTopics.length > 0)
+    if (newTopics.length + deletedTopics.length > 0) {
       session.send('WATCH_TOPIC_UPDATE', { watcherId, newTopics, deletedTopics, topicsHash: hashTopicList(topics) });
+    }
   });
 }
 

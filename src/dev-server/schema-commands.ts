@@ -15,8 +15,9 @@ export function schemaCommands(session: Session): CommandHandlers {
     GET_SCHEMA: ({ requestId, topic, schemaVersion = new Uint8Array() }) => {
       const known = broker.schemas.versions(broker.fullName(topic));
       const schema = schemaVersion.length === 0 ? known.at(-1) : schemaWithVersion(known, schemaVersion);
-      if (schema === undefined)
+      if (schema === undefined) {
         throw new TransportError('TOPIC_NOT_FOUND', `schema not found for topic "${topic}"`, { retriable: false });
+      }
       session.send('GET_SCHEMA_RESPONSE', {
         requestId,
         schema: toSchemaData(schema),

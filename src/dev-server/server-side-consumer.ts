@@ -36,8 +36,9 @@ export function removeNonDurableSubscriptions(broker: EmbeddedBroker): void {
 }
 
 function removeIfUnused(broker: EmbeddedBroker, topic: string, { name, consumers }: SubscriptionStats): void {
-  if (name.startsWith(NON_DURABLE_SUBSCRIPTION_PREFIX) && consumers.length === 0)
+  if (name.startsWith(NON_DURABLE_SUBSCRIPTION_PREFIX) && consumers.length === 0) {
     broker.deleteSubscription(topic, name);
+  }
 }
 
 export class ServerSideConsumer implements ConsumerSink {
@@ -62,8 +63,9 @@ export class ServerSideConsumer implements ConsumerSink {
     const schema = toRegistrableSchema(subscribe.schema);
     if (schema !== undefined) broker.schemas.admit(topic, schema);
     // This broker does not compact, so it keeps every message of a topic that a table reads.
-    if (subscribe.durable === false && subscribe.readCompacted === true)
+    if (subscribe.durable === false && subscribe.readCompacted === true) {
       broker.createSubscription(topic, COMPACTION_SUBSCRIPTION);
+    }
     // A reader that reconnects after a seek still has its subscription, and keeps that position.
     if (subscribe.durable === false && this.stats() === undefined) this.#createSubscriptionAtStartId(subscribe);
     this.handle = broker.subscribe(this.request, this);

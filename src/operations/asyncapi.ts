@@ -31,25 +31,28 @@ export function asyncApiDocument(
   const document = new AsyncApiBuilder();
   for (const [topic, declared] of topics) document.declareTopic(topic, declared);
   for (const plan of plans) addHandler(document, plan);
-  for (const { topic } of tables)
+  for (const { topic } of tables) {
     document.addOperation('table', 'receive', topic, 'Keeps the latest value of each key in every worker.');
+  }
   const { declaredWorkflows } = new WorkflowHandlers(config.workflows);
   for (const [topic, name] of new Map(workflows.map((each) => [each.topic, each.name]))) {
     const versions = declaredWorkflows.filter((each) => each.name === name).map(({ options }) => options);
     document.describeEvents(topic, versions);
   }
-  for (const { name, options } of declaredWorkflows)
+  for (const { name, options } of declaredWorkflows) {
     for (const output of options.publishes ?? []) {
       const topic = resolveFullTopicName(config, output.name);
       if (!topics.has(topic)) document.declareTopic(topic, output);
       document.addOperation(name, 'send', topic, 'Publishes outgoing messages.');
     }
+  }
   const selection = resolveSelection(config);
   const others = new Set<unknown>(
     selection && [...selection.otherConsumers.map(({ name }) => name), ...selection.others.workflows],
   );
-  for (const operation of document.operations.values())
+  for (const operation of document.operations.values()) {
     if (others.has(operation['title'])) operation['x-pulsework-runs-elsewhere'] = true;
+  }
   return {
     asyncapi: '3.0.0',
     info,

@@ -65,10 +65,12 @@ export function defineConfig(config: PulseworkConfig): PulseworkConfig {
   if ('transport' in config) check.problem('remove "transport"; set PULSAR_URL and put client options in "connection"');
   const { handlers = [], workflows, connection = {}, health = false, namespace = DEFAULT_NAMESPACE } = config;
   if (!Array.isArray(handlers)) check.problem('"handlers" must be an array');
-  if (workflows !== undefined && check.object('workflows', workflows, '{ store, definitions }'))
+  if (workflows !== undefined && check.object('workflows', workflows, '{ store, definitions }')) {
     check.required(workflows, { store: 'a workflow store', definitions: 'an array of workflows' }, 'workflows.');
-  if (check.object('connection', connection) && 'serviceUrl' in connection)
+  }
+  if (check.object('connection', connection) && 'serviceUrl' in connection) {
     check.problem('remove "connection.serviceUrl"; set PULSAR_URL or pass --url');
+  }
   if (health !== false) check.object('health', health, '{ port: 9000 }');
   checkOnlyOption(config.only, check);
   checkReferencesOption(config.references, check);
@@ -94,8 +96,9 @@ export function resolveFullTopicName(config: PulseworkConfig, name: string): str
 }
 
 function checkOnlyOption(only: unknown, check: OptionChecker): void {
-  if (only !== undefined && !(Array.isArray(only) && only.every((name) => typeof name === 'string')))
+  if (only !== undefined && !(Array.isArray(only) && only.every((name) => typeof name === 'string'))) {
     check.problem('"only" must be an array of handler and workflow names, or [] to run none');
+  }
 }
 
 export function runtimeOptionsOf(config: PulseworkConfig, transport: RuntimeOptions['transport']): RuntimeOptions {

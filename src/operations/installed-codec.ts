@@ -30,8 +30,9 @@ export async function loadAutoCodec(declared?: Codec): Promise<AutoCodec> {
 /** Returns a codec that names the records of Avro unions, or warns of them, only if `declared` does. */
 export function withUnionsOf(declared: Codec | undefined, auto: AutoCodec): AutoCodec {
   const codecFor = (schema: SchemaInfo, settings: UnionSettings | undefined): SchemaCodec => {
-    if (schema.type !== 'key-value')
+    if (schema.type !== 'key-value') {
       return loadedFormatBySchemaType.get(schema.type)?.(schema, settings) ?? auto.codecFor(schema);
+    }
     const { key, value } = splitKeyValueSchema(schema);
     return createKeyValueCodec(schema, codecFor(key, settings?.key), codecFor(value, settings?.value));
   };
@@ -56,10 +57,11 @@ export function writesJsonSchema(declared: Codec): boolean {
  * chunks are one folder below the entry points, as this file is.
  */
 async function loadSchemaFormat(type: string, path: string, packageName: string): Promise<SchemaFormat> {
-  if (!loadedFormatBySchemaType.has(type) && !importErrorByPath.has(path))
+  if (!loadedFormatBySchemaType.has(type) && !importErrorByPath.has(path)) {
     await import(/* webpackIgnore: true */ /* @vite-ignore */ path).catch((error: unknown) =>
       importErrorByPath.set(path, error),
     );
+  }
   const cause = importErrorByPath.get(path);
   const missing: SchemaFormat = (schema) => {
     if (schema.type !== type) return undefined;

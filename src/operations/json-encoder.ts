@@ -66,8 +66,9 @@ export function encodeRejectingUnknownFields(value: unknown, codec: Codec): Enco
     return pair;
   }
   const payload = codec.encode(value);
-  if (['avro', 'json', 'key-value'].includes(String(schema?.type)))
+  if (['avro', 'json', 'key-value'].includes(String(schema?.type))) {
     assertNoDroppedFields(value, codec.decode(payload), '');
+  }
   return { payload };
 }
 

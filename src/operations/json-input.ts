@@ -30,8 +30,9 @@ export function describeJsonSyntaxError(text: string): string | undefined {
     const [, reason, position] = /^(.*) at position (\d+)$/s.exec(toError(error).message) ?? [];
     const lines = text.slice(0, Number(position)).split('\n');
     const place = `line ${lines.length}, column ${(lines.at(-1) ?? '').length + 1}`;
-    if (reason !== undefined)
+    if (reason !== undefined) {
       return `${place}: ${reason.replace(/'[^']{8,}'/, '"…"').slice(0, 100)}${syntaxErrorHint(text)}`;
+    }
   }
   return 'it cannot be parsed';
 }
@@ -101,11 +102,12 @@ class JsonRecordSplitter {
     }
     const records: JsonRecord[] = [];
     const rest = this.topLevelArrayState === 'closed' ? line : this.#scanElements(line, records);
-    if (this.topLevelArrayState === 'closed' && rest.trim() !== '')
+    if (this.topLevelArrayState === 'closed' && rest.trim() !== '') {
       throw new InputError(
         this.#lineNumber,
         'text follows the JSON array; if each array is one message, pass --no-split',
       );
+    }
     this.#appendToRecord(`${rest}\n`);
     const isComplete = this.#bracketDepth <= 0 || this.#recordText.length > MAX_TEXT_LENGTH;
     return this.topLevelArrayState === 'none' && isComplete && this.#recordText !== '' ? this.finishRecord() : records;
@@ -154,8 +156,9 @@ class JsonRecordSplitter {
   }
 
   #appendToRecord(part: string): void {
-    if (this.#recordText === '')
+    if (this.#recordText === '') {
       [this.#recordStartLine, this.#recordIndentWidth] = [this.#lineNumber, part.search(/\S/)];
+    }
     this.#recordText += this.#recordText === '' ? part.trimStart() : part;
     if (this.#recordText.length > MAX_TEXT_LENGTH && !this.isInSkippedRecord) this.assertInputComplete();
   }

@@ -114,8 +114,9 @@ export async function encodeJsonMessages(options: PublishJsonOptions): Promise<E
   const encoder = await createJsonEncoder(declaration, await transport.schemaOf?.(topic));
   const producer = declaration?.producer && sharedProducerOptionsOf(declaration);
   const messages: EncodedMessage[] = [];
-  for await (const record of readJsonRecords(input, split, 0))
+  for await (const record of readJsonRecords(input, split, 0)) {
     messages.push({ ...(await encodeRecord(record, encoder, options)), producer });
+  }
   return messages;
 }
 
@@ -161,14 +162,17 @@ async function encodeRecord(
     const read = declaration && options.validate !== false && (await decodePayload(encoded, declaration));
     if (read instanceof DecodeFailure) throw read.error;
     const key = keyField === undefined ? options.key : extractKeyAtPath(text, keyField);
-    if (key !== undefined && encoded.key !== undefined)
+    if (key !== undefined && encoded.key !== undefined) {
       throw new TypeError('this schema takes the key from the payload');
+    }
     const message = { ...encoded, key: encoded.key ?? key, properties: copyProperties(options.properties) };
-    if (declaration?.tombstones === true && isEmptyProtobufValue(message, encoder.schema))
+    if (declaration?.tombstones === true && isEmptyProtobufValue(message, encoder.schema)) {
       throw new TypeError(EMPTY_PROTOBUF_PROBLEM);
+    }
     // With producer options, compression or chunking may make the message fit.
-    if (declaration?.producer === undefined && estimateMessageBytes(message) > transport.maxMessageBytes)
+    if (declaration?.producer === undefined && estimateMessageBytes(message) > transport.maxMessageBytes) {
       throw new RangeError(`the message exceeds the broker's limit of ${transport.maxMessageBytes} bytes`);
+    }
     return message;
   } catch (error) {
     throw new InputError(line, toError(error).message);
@@ -180,8 +184,9 @@ function extractKeyAtPath(text: string, path: string): string {
     .split('.')
     .reduce((value, name) => (value as Record<string, unknown> | null)?.[name], parseLossless(text, true));
   // Data frames write whole numbers with a point, and rounding would give different ids the same key.
-  if (key instanceof RawJsonNumber)
+  if (key instanceof RawJsonNumber) {
     return identifiesDouble(key.text) ? String(Number(key.text)) : key.text.replace(/\.0+$/, '');
+  }
   if (typeof key === 'string' || typeof key === 'number' || typeof key === 'bigint') return String(key);
   throw new TypeError(`the key field "${path}" is missing, or is not a string or a number`);
 }

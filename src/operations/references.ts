@@ -35,10 +35,11 @@ async function findRefInstances<R extends object>(
   for (const resolver of new Set([resolve, workflows?.resolve])) {
     if (typeof resolver !== 'object' || resolver.reference === undefined) continue;
     const reference = await resolver.reference(referenceClass);
-    if (reference !== (await resolver.reference(referenceClass)))
+    if (reference !== (await resolver.reference(referenceClass))) {
       throw new ConfigurationError([
         `the container creates a new ${referenceClass.name} for each use; bind it as a singleton, or remove the binding`,
       ]);
+    }
     found.add(reference);
   }
   return [...found].filter((reference): reference is R => reference instanceof referenceClass);

@@ -114,7 +114,8 @@ function toJsonTree(value: unknown, parents: readonly object[]): unknown {
 }
 
 function withNamedFields(value: object): object {
-  if (types.isMap(value) && [...value.keys()].every((key) => typeof key === 'string'))
+  if (types.isMap(value) && [...value.keys()].every((key) => typeof key === 'string')) {
     return Object.fromEntries(value as Map<string, unknown>);
+  }
   return types.isNativeError(value) ? Object.assign({ name: value.name, message: value.message }, value) : value;
 }

@@ -28,10 +28,11 @@ export function resolveSelection(config: PulseworkConfig): Selection | undefined
   const workflowNames = [...new Set(new WorkflowHandlers(workflows).declaredWorkflows.map(({ name }) => name))];
   const handlerNames = [...new Set(plans.flatMap(namesOf))];
   const unknown = only.filter((name) => !handlerNames.includes(name) && !workflowNames.includes(name));
-  if (unknown.length > 0)
+  if (unknown.length > 0) {
     throw new ConfigurationError([
       `"only": no handler or workflow is named ${unknown.map((name) => JSON.stringify(name)).join(', ')}; known handlers: ${listOf(handlerNames)}; known workflows: ${listOf(workflowNames)}`,
     ]);
+  }
   const partsWhere = (isListed: boolean): Parts => ({
     handlers: plans
       .filter((plan) => namesOf(plan).some((name) => only.includes(name)) === isListed)

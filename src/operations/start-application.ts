@@ -44,11 +44,12 @@ export async function startApplication(
 ): Promise<RunningApplication> {
   const { namespace = DEFAULT_NAMESPACE, logger } = defineConfig(config);
   const variable = systemEnvironment.getVariable('PULSEWORK_NAMESPACE');
-  if (variable !== undefined && variable !== namespace)
+  if (variable !== undefined && variable !== namespace) {
     safeLogger(logger ?? consoleLogger()).warn(
       'this application ignores PULSEWORK_NAMESPACE, which the pulsework command obeys; set "namespace" in the config from that variable',
       { namespace, ignoredNamespace: variable },
     );
+  }
   return assembleApplication(config, transport, host);
 }
 

@@ -51,10 +51,11 @@ const IDLE_BEFORE_END_CHECK_MS = 100;
 export async function* tailTopic(options: TailOptions): AsyncGenerator<TailedMessage> {
   const { transport, from = 'latest', follow = true, signal = new AbortController().signal } = options;
   const topic = fullTopicName(options.topic);
-  if (!isNonPersistentTopic(topic) && (await transport.client.inspector.topicExists(topic)) === false)
+  if (!isNonPersistentTopic(topic) && (await transport.client.inspector.topicExists(topic)) === false) {
     throw new TransportError('TOPIC_NOT_FOUND', `${topic} does not exist; check the name and the namespace`, {
       retriable: false,
     });
+  }
   const codec = options.codec ?? (await loadAutoCodec());
   const schemas = new WriterSchemas(transport);
   const reader = await transport.client.reader({ topic, start: from, acceptsAnySchema: true });

@@ -47,8 +47,9 @@ export function workflowEventSchema(versions: readonly WorkflowOptions[], descri
     add(`start (version ${version})`, { ...START_FIELDS, version: { const: version } }, required, { input });
     const kind = { const: 'signal' };
     if (signals === undefined) add(`any signal (version ${version})`, { kind, name: NAME }, ['eventId', 'name']);
-    for (const [name, payload] of Object.entries(signals ?? {}))
+    for (const [name, payload] of Object.entries(signals ?? {})) {
       add(`signal ${name} (version ${version})`, { kind, name: { const: name } }, ['eventId', 'name'], { payload });
+    }
   }
   add('cancel, terminate or resume', { kind: { enum: ['cancel', 'terminate', 'resume'] } }, ['eventId']);
   add('reply to a remote step', { kind: { const: 'step-done' }, payload: STEP_REPLY }, ['eventId', 'payload']);

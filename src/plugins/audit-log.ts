@@ -173,8 +173,9 @@ class QueuedAuditLog implements AuditLog {
       try {
         // An untyped writer may return anything. Only objects need awaiting.
         const writing: unknown = this.#write(record);
-        if (typeof writing === 'object' && writing !== null)
+        if (typeof writing === 'object' && writing !== null) {
           warnIfObservable(await Promise.resolve(writing), runtime.logger, 'write of auditLog');
+        }
         if (this.#clearIfStillInFlight(record)) this.#writtenCount += 1;
       } catch (error) {
         if (this.#clearIfStillInFlight(record)) this.#writeFailureCounter.add(1, runtime, toError(error));

@@ -44,8 +44,9 @@ class DrainOnSignals implements Plugin {
 
   onStart(runtime: RuntimeControl): void {
     this.#firstSignal = undefined;
-    for (const signal of new Set(this.#signals))
+    for (const signal of new Set(this.#signals)) {
       this.#listenerRemovers.push(this.#processSignals.on(signal, () => this.#onSignal(signal, runtime)));
+    }
   }
 
   onClose(): void {
@@ -65,8 +66,9 @@ class DrainOnSignals implements Plugin {
       this.#stop('drain', runtime);
       return;
     }
-    if (signal === this.#firstSignal.signal && clock.now() - this.#firstSignal.atMs < DUPLICATE_SIGNAL_WINDOW_MS)
+    if (signal === this.#firstSignal.signal && clock.now() - this.#firstSignal.atMs < DUPLICATE_SIGNAL_WINDOW_MS) {
       return;
+    }
     // Restore default handling, so that a third signal terminates the process.
     this.#removeListeners();
     logger.warn('second signal received; closing without waiting for running handlers', { signal });
@@ -86,9 +88,9 @@ class DrainOnSignals implements Plugin {
 
   /** The runtime cannot stop while other plugins are starting, so retry instead of losing the signal. */
   #onStopFailed(how: 'drain' | 'close', runtime: RuntimeControl, error: Error): void {
-    if (error instanceof PulseworkError && error.code === 'ILLEGAL_STATE')
+    if (error instanceof PulseworkError && error.code === 'ILLEGAL_STATE') {
       this.#stopRetryTimer = runtime.clock.setTimer(STOP_RETRY_DELAY_MS, () => this.#stop(how, runtime));
-    else runtime.logger.error(`the runtime failed to ${how}`, { plugin: this.name, error });
+    } else runtime.logger.error(`the runtime failed to ${how}`, { plugin: this.name, error });
   }
 }
 

@@ -28,8 +28,9 @@ export class FailoverLimitWarning {
 
   /** Partitions are unknown at the start, and can be added later. */
   checkPartition({ id, handler }: Delivery): void {
-    if (id.partition > 0 && this.#handlers.length > 0)
+    if (id.partition > 0 && this.#handlers.length > 0) {
       this.#warnOf(this.#handlers.filter(({ name }) => name === handler));
+    }
   }
 
   #warnOf(handlers: readonly LimitedHandler[]): void {

@@ -90,11 +90,12 @@ class HttpHealthEndpoint implements HealthEndpoint {
   }
 
   async onStart(runtime: RuntimeControl): Promise<void> {
-    if (this.#runtime !== undefined)
+    if (this.#runtime !== undefined) {
       throw new PulseworkError(
         'START_FAILED',
         'this health endpoint is used by another runtime; create one per runtime',
       );
+    }
     this.#runtime = runtime;
     this.#isDraining = false;
     const server = createLimitedServer((request, response) => void this.#serve(request, response));
@@ -180,8 +181,9 @@ class HttpHealthEndpoint implements HealthEndpoint {
     const paths = ['/livez', '/runningz', '/readyz', ...(this.#renderMetrics === undefined ? [] : ['/metrics'])];
     const path = url.split('?', 1)[0] ?? '';
     if (!paths.includes(path)) return jsonReply(404, { status: 'not-found', paths });
-    if (method !== 'GET' && method !== 'HEAD')
+    if (method !== 'GET' && method !== 'HEAD') {
       return { ...jsonReply(405, { status: 'method-not-allowed' }), headers: { allow: 'GET, HEAD' } };
+    }
     if (path === '/livez') return jsonReply(200, { status: 'alive' });
     if (path === '/runningz') {
       const phase = this.#phase();

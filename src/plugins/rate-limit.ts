@@ -115,8 +115,9 @@ class RateLimit implements Plugin {
     const key = this.#isLimitPerHandler ? handler : '';
     const known = this.#queues.get(key);
     if (known !== undefined) return known;
-    if (this.#clock === undefined)
+    if (this.#clock === undefined) {
       throw new PulseworkError('ILLEGAL_STATE', `plugin ${JSON.stringify(this.name)} has not started`);
+    }
     const made = new TokenQueue(this.#rate, this.#clock);
     this.#queues.set(key, made);
     return made;

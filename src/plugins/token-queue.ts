@@ -118,11 +118,12 @@ export class TokenQueue {
   }
 
   #releaseWaiting(): void {
-    for (const waiters of [this.#lateWaiters, this.#waiters])
+    for (const waiters of [this.#lateWaiters, this.#waiters]) {
       for (const { grant } of waiters) {
         if (!this.#hasFreeToken()) return this.#scheduleNextToken();
         grant();
       }
+    }
     this.#nextTokenAlarm.cancel();
   }
 

@@ -23,11 +23,12 @@ export function sumCountedGroups(groups: Iterable<CountedGroup>, nowMs: number |
     const known = sums.get(key);
     const waiting = { worker: NO_WAIT, limit: NO_WAIT, ...known?.waiting };
     const hasWaits = nowMs !== undefined && status === 'running';
-    if (hasWaits && reason !== undefined)
+    if (hasWaits && reason !== undefined) {
       waiting[reason] = {
         count: waiting[reason].count + count,
         oldestMs: Math.max(waiting[reason].oldestMs, nowMs - sinceMs),
       };
+    }
     sums.set(key, { name, status, count: (known?.count ?? 0) + count, ...(hasWaits && { waiting }) });
   }
   return [...sums.values()];

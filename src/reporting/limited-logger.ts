@@ -74,22 +74,25 @@ export class LimitedLogger implements Logger {
 
   #write(level: LogLineLevel, message: string, fields?: LogFields): void {
     // The `OutageLogger` behind this one limits these lines, across all handlers.
-    if ((level === 'warn' || level === 'error') && outageCodeOfLine(level, fields) !== undefined)
+    if ((level === 'warn' || level === 'error') && outageCodeOfLine(level, fields) !== undefined) {
       return this.#options.logger[level](message, fields);
+    }
     if (!this.isEnabled(level)) return;
     const { kindOf = (text) => text } = this.#options;
     // The message, error class and code identify a fault without its variable details.
     const fault = errorKindOf(fields?.['error']);
     const kind = `${level} ${kindOf(message)} ${fault}`;
-    if (this.#closed || this.#shouldWrite(kind, `${level} ${message} ${fault}`))
+    if (this.#closed || this.#shouldWrite(kind, `${level} ${message} ${fault}`)) {
       this.#options.logger[level](message, fields);
+    }
   }
 
   #shouldWrite(kind: string, line: string): boolean {
     const { clock, maxRepeats } = this.#options;
     let repeats = this.#windowsByKind.get(kind);
-    if (repeats === undefined || clock.now() >= repeats.startMs + this.#windowMs)
+    if (repeats === undefined || clock.now() >= repeats.startMs + this.#windowMs) {
       repeats = this.#startWindow(kind, line);
+    }
     if (repeats.writtenCount < maxRepeats) {
       repeats.writtenCount++;
       return true;

@@ -9,8 +9,9 @@ export function copyFieldsSafely(
   reserved: ReadonlySet<string>,
 ): Record<string, unknown> {
   const read = Object.create(null) as Record<string, unknown>;
-  for (const name of readFieldNamesSafely(fields))
+  for (const name of readFieldNamesSafely(fields)) {
     read[reserved.has(name) ? `${name}_` : name] = readFieldValueSafely(fields, name);
+  }
   return read;
 }
 

@@ -62,8 +62,9 @@ export class OutageLogger implements Logger {
     if (code === undefined) return this.#logger[level](message, fields);
     const cause = `${level} ${code}`;
     const nowMs = this.#clock.elapsedMs();
-    for (const [known, lastMs] of this.#lastSeenMsByErrorCode)
+    for (const [known, lastMs] of this.#lastSeenMsByErrorCode) {
       if (nowMs - lastMs >= OUTAGE_END_QUIET_PERIOD_MS) this.#lastSeenMsByErrorCode.delete(known);
+    }
     if (this.#lastSeenMsByErrorCode.size === 0) {
       this.#repeatsByMessageKind.clear();
       this.#summaryDueMs = nowMs + SUMMARY_INTERVAL_MS;

@@ -23,8 +23,9 @@ export interface PinoLike {
  */
 export function pinoLogger(pino: PinoLike): Logger {
   const given: unknown = pino;
-  if (!isPinoLike(given))
+  if (!isPinoLike(given)) {
     throw new ConfigurationError([`pinoLogger expects a pino logger such as pino(), got ${describeValue(given)}`]);
+  }
   const at = (level: LogLineLevel) => (message: string, fields?: LogFields) =>
     pino[level](toPinoFields(fields), message);
   return {

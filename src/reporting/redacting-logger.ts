@@ -36,8 +36,9 @@ export function withSharedRedaction(logger: Logger, rules: RedactRules): Logger 
     if (redact === undefined) return given;
     const shown = withRedactedTexts(fields, redact);
     const { error } = fields;
-    if (isError(error) && ((isOwn && hasCustomFields(error)) || mayHoldRedactedText(error, redact)))
+    if (isError(error) && ((isOwn && hasCustomFields(error)) || mayHoldRedactedText(error, redact))) {
       shown['error'] = keepOutageCode(copyWithRedaction(error, redact), error);
+    }
     return shown;
   };
   return new RedactingLogger(logger, redactFields);

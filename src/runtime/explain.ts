@@ -134,8 +134,9 @@ const EXPLAIN_OPTIONS = {
 
 function optionProblems(handlers: unknown, options: ExplainOptions): readonly string[] {
   const check = new OptionChecker('explain');
-  if (!Array.isArray(handlers))
+  if (!Array.isArray(handlers)) {
     check.problem(`expected a runtime or an array of handlers, got ${describeValue(handlers)}`);
+  }
   if (!check.object('options', options)) return check.problems;
   checkOptions(EXPLAIN_OPTIONS, options, check);
   return check.problems;

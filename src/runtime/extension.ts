@@ -49,8 +49,9 @@ export class RefCountedResolvers {
     const share: RefCountedResolver = {
       ...resolver,
       close: async () => {
-        if (this.#openResolvers.delete(share) && ![...this.#openResolvers.values()].includes(given))
+        if (this.#openResolvers.delete(share) && ![...this.#openResolvers.values()].includes(given)) {
           await resolver.close();
+        }
       },
     };
     this.#openResolvers.set(share, given);

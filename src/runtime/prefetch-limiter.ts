@@ -220,8 +220,9 @@ export class PrefetchLimiter implements PrefetchWorker {
         queued.length === 0 &&
         plan.spec.type === 'shared' &&
         clock.now() - this.#lastActivityMs >= MAX_EXPECTED_QUEUE_WAIT_MS
-      )
+      ) {
         await this.#replaceIdleConsumers(control.overRequestedTopics?.() ?? []);
+      }
       return;
     }
     const topics = topicsOf(this.#nackIndividually(queued));
@@ -232,8 +233,9 @@ export class PrefetchLimiter implements PrefetchWorker {
   /** Estimates how many queued messages start within `MAX_EXPECTED_QUEUE_WAIT_MS`. An explicit `prefetch` is the minimum. */
   #estimateMessagesStartingSoon(finished: number): number {
     const { plan, scheduler, registry, clock } = this.#options;
-    if (finished === 0 && this.#freeSlots === 0)
+    if (finished === 0 && this.#freeSlots === 0) {
       this.#averageRunMs = Math.max(this.#averageRunMs ?? 0, clock.now() - (registry.newestRunStartMs ?? Infinity));
+    }
     const runMs = this.#averageRunMs ?? 0;
     const expected =
       runMs >= MAX_EXPECTED_QUEUE_WAIT_MS ? 0 : (scheduler.concurrencyLimit * MAX_EXPECTED_QUEUE_WAIT_MS) / runMs;
@@ -271,9 +273,11 @@ export class PrefetchLimiter implements PrefetchWorker {
   #topicsInUse(): ReadonlyMap<string, TopicUsage> {
     const { registry, control, gate, clock } = this.#options;
     const pins = registry.topicsInUse(clock.now() + MAX_EXPECTED_QUEUE_WAIT_MS, gate.stopsNewRuns);
-    if (!gate.isDraining)
-      for (const { id } of control.queuedMessages())
+    if (!gate.isDraining) {
+      for (const { id } of control.queuedMessages()) {
         if (id.batchSize > 1 && registry.hasEntryStartedProcessing(id)) pins.set(id.topic, 'lasting');
+      }
+    }
     return pins;
   }
 
@@ -309,9 +313,10 @@ export class PrefetchLimiter implements PrefetchWorker {
     const isWorthwhile =
       returnable.length > QUEUED_PER_SLOT_TO_QUIESCE * scheduler.concurrencyLimit &&
       nowMs >= this.#earliestNextQuiesceAtMs;
-    if (isInVain || (gate.mode === 'quiescing' && !isWorthwhile))
+    if (isInVain || (gate.mode === 'quiescing' && !isWorthwhile)) {
       this.#earliestNextQuiesceAtMs =
         nowMs + QUIESCE_BACKOFF_FACTOR * (isInVain ? Math.max(MAX_EXPECTED_QUEUE_WAIT_MS, underusedMs) : underusedMs);
+    }
     gate.setQuiescing(isWorthwhile && !isInVain);
   }
 

@@ -71,8 +71,9 @@ export class ProducerBatchDrain {
 
   /** Whether the transport may still hold messages of an open batch. */
   expectsMoreMessages(): boolean {
-    for (const [topic, { id }] of this.#partlyReceivedBatchByTopic)
+    for (const [topic, { id }] of this.#partlyReceivedBatchByTopic) {
       if (!this.#options.receiver.isReceivingBatch(id)) this.#partlyReceivedBatchByTopic.delete(topic);
+    }
     return this.#partlyReceivedBatchByTopic.size > 0;
   }
 
@@ -97,8 +98,9 @@ export class ProducerBatchDrain {
     if (kind === 'left-unacked' || this.#isRetryPastCutoff(record)) this.#abandon(batch);
     const { failures } = record.history;
     if (kind === 'settled' && failures > 0) this.#consecutiveFailedRetries = 0;
-    if (kind === 'delayed' && failures > 1 && ++this.#consecutiveFailedRetries === MAX_CONSECUTIVE_FAILED_RETRIES)
+    if (kind === 'delayed' && failures > 1 && ++this.#consecutiveFailedRetries === MAX_CONSECUTIVE_FAILED_RETRIES) {
       this.#abandonSlowBatches();
+    }
   }
 
   /** Whether waiting can still finish a batch. Call after starting all work that is possible now. */
@@ -116,11 +118,13 @@ export class ProducerBatchDrain {
     const { pauses, slots, scheduler, plan } = this.#options;
     const isWorking = slots.inProgressCount > 0 || (scheduler.hasReadyDeliveries && !pauses.has('outage'));
     for (const batch of this.#finishableBatches) {
-      if (batch.recordByBatchIndex.size === 0 && this.#partlyReceivedBatchByTopic.get(batch.id.topic) !== batch)
+      if (batch.recordByBatchIndex.size === 0 && this.#partlyReceivedBatchByTopic.get(batch.id.topic) !== batch) {
         this.#finishableBatches.delete(batch);
+      }
       // With a retry topic, the second phase moves the waiting retries there.
-      for (const { state } of batch.recordByBatchIndex.values())
+      for (const { state } of batch.recordByBatchIndex.values()) {
         if (state === 'queued' ? isWorking : state !== 'delayed' || plan.retry === undefined) return true;
+      }
     }
     return false;
   }
@@ -151,9 +155,11 @@ export class ProducerBatchDrain {
   }
 
   #abandonSlowBatches(): void {
-    for (const batch of this.#finishableBatches)
-      if ([...batch.recordByBatchIndex.values()].some((record) => this.#isRetryPastCutoff(record)))
+    for (const batch of this.#finishableBatches) {
+      if ([...batch.recordByBatchIndex.values()].some((record) => this.#isRetryPastCutoff(record))) {
         this.#abandon(batch);
+      }
+    }
   }
 
   #isRetryPastCutoff({ state, dueMs, startedMs, attempt }: DeliveryRecord): boolean {
@@ -174,8 +180,9 @@ export class ProducerBatchDrain {
   #abandon(batch: BatchEntry): void {
     this.#finishableBatches.delete(batch);
     this.#abandonedBatches.add(batch);
-    if (this.#partlyReceivedBatchByTopic.get(batch.id.topic) === batch)
+    if (this.#partlyReceivedBatchByTopic.get(batch.id.topic) === batch) {
       this.#partlyReceivedBatchByTopic.delete(batch.id.topic);
+    }
   }
 
   /** The official client does not report batch sizes, and a redelivered batch can lack its last message. */

@@ -100,8 +100,9 @@ export class SubscriptionStalls {
   updateBackpressure(hasProgressed: boolean, hasDelayed: boolean): void {
     if (!hasProgressed && (!hasDelayed || this.#hasDelayedDeliveries)) return;
     this.#hasDelayedDeliveries = hasDelayed;
-    for (const reason of BACKPRESSURE_REASONS)
+    for (const reason of BACKPRESSURE_REASONS) {
       if (this.#pauses.removeWaiter(reason)) this.onPauseChanged(reason, true, []);
+    }
   }
 
   /** From now on, a stall of this topic affects the handler. */
@@ -143,8 +144,9 @@ export class SubscriptionStalls {
     if (subkind === 'missing-release' || subkind === 'workflow') return false;
     if (subkind === 'table') return this.#plan.tables.some((table) => table.topic === topic);
     if (handler !== undefined) return handler === name;
-    if (subscription === undefined)
+    if (subscription === undefined) {
       return topic === undefined || (kind !== 'publish' && kind !== 'slow-call') || this.#mayNeedOutput(topic, stalls);
+    }
     // The topic of a publish stall is the destination, not the source.
     if (topic === undefined || kind === 'publish') return subscription === spec.subscription;
     return [spec, retry?.spec].some(

@@ -70,20 +70,23 @@ class TypeComparison {
     if (own.type === 'union') return Math.min(...own.branches.map((branch) => this.#fit(branch, rival)));
     if (rival.type === 'union') return Math.min(...rival.branches.map((branch) => this.#fit(own, branch)));
     if (rival.type === 'record') return this.#compareWithRecord(own, rival);
-    if (own.type === 'record' && rival.type === 'map')
+    if (own.type === 'record' && rival.type === 'map') {
       return combineFits([FIT.worse, ...own.fields.map(({ type }) => this.#fit(type, rival.items))]);
+    }
     // An empty array or map fits any type of item.
-    if ('items' in own && 'items' in rival && own.type === rival.type)
+    if ('items' in own && 'items' in rival && own.type === rival.type) {
       return Math.min(FIT.equal, this.#fit(own.items, rival.items));
+    }
     return 'fields' in own || 'items' in own || 'items' in rival ? FIT.never : compareScalars(own, rival);
   }
 
   #compareWithRecord(own: AvroType, rival: AvroRecord): number {
-    if (own.type === 'map')
+    if (own.type === 'map') {
       return combineFits([
         FIT.better,
         ...rival.fields.map((field) => Math.min(fitIfMissing(field), this.#fit(own.items, field.type))),
       ]);
+    }
     if (own.type !== 'record') return FIT.never;
     // A record that would drop a field always loses.
     if (own.fields.some(({ name }) => findField(rival, name) === undefined)) return FIT.never;
@@ -108,8 +111,9 @@ function fitIfMissing(field: AvroField): number {
 
 /** A union can have hundreds of events with the same fields, so the common pairs need no samples. */
 function compareScalars(own: AvroType, rival: AvroType): number {
-  if (own.name === rival.name && own.logicalType === rival.logicalType && own.logicalType !== 'decimal')
+  if (own.name === rival.name && own.logicalType === rival.logicalType && own.logicalType !== 'decimal') {
     return FIT.equal;
+  }
   return own.type === 'null' || rival.type === 'null' ? FIT.never : compareSamples(own, rival);
 }
 
@@ -119,8 +123,9 @@ function compareSamples(own: AvroType, rival: AvroType): number {
     const stored = scalarConverterFor(own).toAvro(sample, own);
     if (stored === undefined || (own.asNumber === true && typeof sample === 'bigint')) continue;
     const value = fromAvro(stored, own);
-    if (scalarConverterFor(rival).toAvro(value, rival) !== undefined)
+    if (scalarConverterFor(rival).toAvro(value, rival) !== undefined) {
       best = Math.min(best, Math.sign(conversionCost(value, rival) - conversionCost(value, own)));
+    }
   }
   return best;
 }

@@ -41,8 +41,9 @@ let remainingDecodableItems = 0;
  */
 class ItemLimitLogicalType extends avsc.types.LogicalType {
   protected override _fromValue(): null {
-    if (--remainingDecodableItems < 0)
+    if (--remainingDecodableItems < 0) {
       throw new RangeError('an array or map declares more items than the payload can hold');
+    }
     return null;
   }
 
@@ -65,8 +66,9 @@ export class AvroBinarySerializer {
     buildScalar(value, type) {
       const converted = toAvro(value, type);
       if (type.type === 'string') checkWellFormed(converted as string);
-      else if (type.type === 'float' && overflowsFloat(converted as number))
+      else if (type.type === 'float' && overflowsFloat(converted as number)) {
         throw new TypeError('is too large for a 32-bit float');
+      }
       return type.type === 'enum' ? generatedMemberName(type.symbols.indexOf(converted as string)) : converted;
     },
     buildRecord: (values) => Object.fromEntries(values.map((value, index) => [generatedMemberName(index), value])),

@@ -54,8 +54,9 @@ export function avroCodec(source: unknown, options?: Partial<DeriveOptions> & Av
   const [namedUnions, isDerived] = [options?.namedUnions, '~standard' in Object(source)];
   const check = new OptionChecker('avroCodec');
   checkKnownOptionValues(AVRO_OPTIONS, { namedUnions }, check);
-  if (isDerived && namedUnions === true)
+  if (isDerived && namedUnions === true) {
     check.problem('"namedUnions" needs an Avro definition; with a validator, use a discriminated union');
+  }
   check.throwIfAny();
   const parsed = buildRecordSchema('avro', source, options);
   return createAvroCodec(parsed, isDerived ? { namedUnions: false, derived: parsed } : { namedUnions });

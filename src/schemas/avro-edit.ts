@@ -46,8 +46,9 @@ function applyEdit(
   type: AvroType,
 ): unknown {
   if (original !== undefined && isUnchanged(original.displayedValue, edited)) return original.avscValue;
-  if (type.type === 'union' && edited !== null)
+  if (type.type === 'union' && edited !== null) {
     return applyEditToUnion(binary, original, edited, candidateBranches(binary, edited, type));
+  }
   const container = applyEditToContainer(
     binary,
     original ?? { avscValue: undefined, displayedValue: {} },

@@ -54,8 +54,9 @@ class SchemaResolver {
     const to = this.#findReaderType(from, wanted);
     if (to === undefined) throw new TypeError(`is written as ${from.name}, which cannot be read as ${wanted.name}`);
     if ('fields' in from && 'fields' in to) return this.#resolveRecord(from, to, isNamedUnion(wanted));
-    if (from.type === 'enum' && to.type === 'enum')
+    if (from.type === 'enum' && to.type === 'enum') {
       return createEnumReader(from.symbols, to.isOpen === true ? from.symbols : to.symbols, to.default);
+    }
     if (!('items' in from && 'items' in to)) return createScalarReader(from, to);
     const readItem = this.#resolveLazily(from.items, to.items);
     const read = (item: unknown, name: string | number, checkText: TextCheck): unknown => {
@@ -66,9 +67,10 @@ class SchemaResolver {
         throw new FieldError(name, error);
       }
     };
-    if (from.type === 'array')
+    if (from.type === 'array') {
       return (array, checkText) =>
         (array as AvscCollectionItem[]).map(({ item }, index) => read(item, index, checkText));
+    }
     return (map, checkText) =>
       Object.fromEntries((map as AvscMap).entries.map(({ key = '', item }) => [key, read(item, key, checkText)]));
   }
@@ -134,8 +136,9 @@ class SchemaResolver {
     }));
     return (value, checkText) => {
       for (const { name, read } of readers) {
-        if (value === null ? name === 'null' : name in (value as Fields))
+        if (value === null ? name === 'null' : name in (value as Fields)) {
           return read(value === null ? null : (value as Fields)[name], checkText);
+        }
       }
       throw new TypeError('has an unknown union branch');
     };
@@ -211,11 +214,13 @@ function knownLogicalTypeOf({ logicalType = '' }: AvroType): string | undefined 
 function createScalarReader(from: AvroType, to: AvroType): ValueReader {
   const [written, wanted] = [knownLogicalTypeOf(from), knownLogicalTypeOf(to)];
   // Brokers ignore logical types, but microseconds that are read as milliseconds are wrong.
-  if (written !== undefined && wanted !== undefined && written !== wanted)
+  if (written !== undefined && wanted !== undefined && written !== wanted) {
     throw new TypeError(`is written as ${written}, which cannot be read as ${wanted}`);
+  }
   if ('size' in from && 'size' in to && from.size !== to.size) throw new TypeError('is written with a different size');
-  if (from.type === 'string' && to.type === 'bytes')
+  if (from.type === 'string' && to.type === 'bytes') {
     return (value, checkText) => Buffer.from(checkText(value as string));
+  }
   const { fromAvro } = scalarConverterFor(to);
   // The writer's scale determines the value of a decimal.
   const scaled = from.logicalType === 'decimal' ? from : to;

@@ -14,8 +14,9 @@ import { declaresPath, typesOfPart } from './union-branches.js';
  */
 export function decodeBase64Objects(value: unknown, schema: SchemaInfo): unknown {
   if (schema.type === 'bytes') return decodeObject(value);
-  if (schema.type === 'avro' || schema.type === 'json')
+  if (schema.type === 'avro' || schema.type === 'json') {
     return decodeParts(value, [parseRegisteredSchema(schema).rootType]);
+  }
   if (schema.type !== 'key-value' || !isLiteralOrInstance(value)) return value;
   const parts = splitKeyValueSchema(schema);
   return mapValues(value, (part, name) =>

@@ -28,12 +28,14 @@ export function deriveAvro(validator: unknown, name: string): unknown {
     path: 'payload',
     defaultTypeName: name,
   });
-  if (others.length > 0 && ![record, ...others].includes('null'))
+  if (others.length > 0 && ![record, ...others].includes('null')) {
     throw new TypeError(
       "the validator must describe an object, because a Pulsar schema cannot be a union; put the union in a field, as in z.object({ event: z.discriminatedUnion('type', [...]) }), and route with when: { event: { type: 'paid' } }",
     );
-  if (others.length > 0 || avroTypeNameOf(record ?? '') !== 'record')
+  }
+  if (others.length > 0 || avroTypeNameOf(record ?? '') !== 'record') {
     throw new TypeError('the validator must describe an object');
+  }
   return record;
 }
 
@@ -88,24 +90,27 @@ class AvroSchemaDeriver {
     );
     const distinct = [...new Map(all.map((branch) => [JSON.stringify(branch), branch])).values()];
     const kinds = distinct.map((branch) => (typeof branch === 'string' ? branch : (branch.name ?? branch.type)));
-    if (new Set(kinds).size < kinds.length)
+    if (new Set(kinds).size < kinds.length) {
       throw unsupportedTypeError(location, 'is a union of two types with the same Avro type');
+    }
     return distinct;
   }
 
   #deriveSingleType(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType {
     const { type, enum: symbols, items, minimum = -Infinity, maximum = Infinity } = shape;
     if (symbols?.every(isAvroName) === true) return this.#deriveEnum(shape, location);
-    if (type === 'integer')
+    if (type === 'integer') {
       return minimum >= -(2 ** 31) && maximum < 2 ** 31 ? 'int' : { type: 'long', asNumber: true };
+    }
     if (type === 'object') return this.#deriveRecordOrMap(shape, location);
     if (shape.prefixItems !== undefined) throw unsupportedTypeError(location, 'is a tuple');
-    if (type === 'array')
+    if (type === 'array') {
       return {
         type,
         items: toUnionOrSingleType(this.deriveUnionBranches(items ?? {}, location)),
         ...this.#deriveItemDefault(items, location),
       };
+    }
     const simple = AVRO_TYPE_BY_JSON_TYPE[String(type)];
     if (simple === undefined) throw unsupportedTypeError(location, 'has no single JSON type');
     return simple;
@@ -125,12 +130,13 @@ class AvroSchemaDeriver {
 
   #deriveRecordOrMap(shape: JsonSchemaNode, location: FieldLocation): DerivedAvroType {
     const { properties, required = [], additionalProperties: rest = false } = shape;
-    if (properties === undefined)
+    if (properties === undefined) {
       return {
         type: 'map',
         values: toUnionOrSingleType(this.deriveUnionBranches(typeof rest === 'object' ? rest : {}, location)),
         ...this.#deriveItemDefault(rest, location),
       };
+    }
     if (rest !== false) throw unsupportedTypeError(location, 'allows undeclared properties');
     return this.#declareNamedType(shape, location, (name) => ({
       type: 'record',
@@ -149,8 +155,9 @@ class AvroSchemaDeriver {
   }
 
   #deriveField(name: string, shape: JsonSchemaNode, isRequired: boolean, location: FieldLocation): object {
-    if (!isAvroName(name))
+    if (!isAvroName(name)) {
       throw unsupportedTypeError(location, 'has a name with characters other than letters, digits and _');
+    }
     const branches = this.deriveUnionBranches(shape, location);
     const others = branches.filter((branch) => branch !== 'null');
     const isNullable = others.length < branches.length;
@@ -161,8 +168,9 @@ class AvroSchemaDeriver {
         others.length > 1 ||
         typeof shape.default === 'object' ||
         shape.anyOf?.some(({ avro }) => avro !== undefined) === true
-      )
+      ) {
         throw unsupportedTypeError(location, 'is nullable and has a default that is not a simple value');
+      }
       return { name, type: [...others, 'null'], default: this.#deriveNullableDefault(shape, shape.default, location) };
     }
     // The validator applies other defaults. A generated one would change the schema at every start.
@@ -210,8 +218,9 @@ class AvroSchemaDeriver {
       return (key === 'defaultIndex' || key === 'isCaught') && typeof value !== 'object' ? undefined : value;
     });
     if (this.#jsonSchemaByTypeName.get(name) === content) return name;
-    if (this.#jsonSchemaByTypeName.has(name))
+    if (this.#jsonSchemaByTypeName.has(name)) {
       throw unsupportedTypeError(location, `shares the name ${name} with a different type`);
+    }
     this.#jsonSchemaByTypeName.set(name, content);
     this.#typeNameByNode.set(shape, name);
     return declare(name);

@@ -7,16 +7,18 @@ import { FieldError, definedEntries, isLiteralOrInstance, type Fields } from './
  * does not work the other way: a shown string has changed if it is now a number or `{ base64 }`.
  */
 export function isUnchanged(shown: unknown, edited: unknown): boolean {
-  if (Array.isArray(shown))
+  if (Array.isArray(shown)) {
     return (
       Array.isArray(edited) &&
       shown.length === edited.length &&
       shown.every((item, at) => isUnchanged(item, edited[at]))
     );
+  }
   if (isLiteralOrInstance(shown) && typeof shown['toJSON'] !== 'function') return hasUnchangedFields(shown, edited);
   if (shown instanceof Uint8Array || shown instanceof Date) return canonicalJson(shown) === canonicalJson(edited);
-  if (shown instanceof RawJsonNumber || typeof shown === 'number' || typeof shown === 'bigint')
+  if (shown instanceof RawJsonNumber || typeof shown === 'number' || typeof shown === 'bigint') {
     return !isLiteralOrInstance(edited) && canonicalJson(shown) === canonicalJson(edited);
+  }
   // Other objects, such as a Map from a custom codec, are encoded again.
   return (shown ?? null) === (edited ?? null);
 }

@@ -16,10 +16,11 @@ export function parseIsoTime(text: string): number {
   if (time === '') return date.getTime();
   const hasZone = ZONE_PATTERN.test(time);
   const epochMs = date.getTime() + Date.parse(`1970-01-01${time}${hasZone ? '' : /\d$/.test(time) ? 'Z' : ' Z'}`);
-  if (!hasZone && !Number.isNaN(epochMs))
+  if (!hasZone && !Number.isNaN(epochMs)) {
     emitWarningOnce(
       'PULSEWORK_TIMESTAMP_WITHOUT_ZONE',
       'A timestamp has no time zone and is read as UTC. Have its producer add "Z" or an offset.',
     );
+  }
   return epochMs;
 }

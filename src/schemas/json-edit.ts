@@ -46,10 +46,12 @@ function applyEdit(
   // An Instant that was copied from the stored JSON may have lost the fraction that marks it as seconds.
   if (stored instanceof RawJsonNumber && !isQuoted && isUnchanged(stored, edited)) return stored;
   const type = declared && findContainerType(edited, declared);
-  if (isLiteralOrInstance(edited) && (type !== undefined || isLiteralOrInstance(stored)))
+  if (isLiteralOrInstance(edited) && (type !== undefined || isLiteralOrInstance(stored))) {
     return applyEditToObject(stored, shown, edited, { type, fillsMissingFields });
-  if (!Array.isArray(edited) || (type === undefined && !Array.isArray(shown)))
+  }
+  if (!Array.isArray(edited) || (type === undefined && !Array.isArray(shown))) {
     return convertEditedScalar(stored, edited, declared);
+  }
   const [storedItems, shownItems] = [asArrayOrEmpty(stored), asArrayOrEmpty(shown)];
   const item: JsonEditSchema = { type: fieldOrItemType(type, ''), fillsMissingFields };
   return findOriginalItemIndexes(shownItems, edited).map((from, to) =>
@@ -66,12 +68,12 @@ function applyEditToObject(
   const fields = new Map<string, unknown>();
   for (const [key, part] of definedEntries(edited)) {
     const [before, definition] = [ownProperty(stored, key), { type: fieldOrItemType(type, key), fillsMissingFields }];
-    if (type === undefined || before !== undefined || definition.type !== undefined)
+    if (type === undefined || before !== undefined || definition.type !== undefined) {
       fields.set(
         key,
         withFieldNameInErrors(key, () => applyEdit(before, ownProperty(shown, key), part, definition)),
       );
-    else if (part !== null) throw new UnknownFieldError(key);
+    } else if (part !== null) throw new UnknownFieldError(key);
   }
   if (type?.type === 'record') checkAndFillMissingFields(fields, stored, type, fillsMissingFields);
   return Object.fromEntries(fields);
@@ -101,8 +103,9 @@ function convertEditedScalar(stored: unknown, edited: unknown, type: AvroType | 
   if (type === undefined) return checkJsonCanHold(edited);
   // Bytes have no JSON form without their type.
   const hasStored = stored !== undefined && stored !== null && !(edited instanceof Uint8Array);
-  if (hasStored && (findContainerType(stored, type) ?? firstMatchingScalar(stored, type)) === undefined)
+  if (hasStored && (findContainerType(stored, type) ?? firstMatchingScalar(stored, type)) === undefined) {
     return checkJsonCanHold(edited);
+  }
   // Decimals are shown as digits in a string, so an edited string is never Kafka Connect's base64.
   const asRead = typeof edited === 'string' ? undefined : firstMatchingScalar(edited, type);
   return convertValue(asRead?.value ?? unwrapRawJsonNumbers(edited), type, JSON_WRITER);

@@ -76,10 +76,11 @@ export const JSON_READER: ValueBuilder = {
 
 /** Converts the forms that Jackson and Kafka Connect write. */
 function fromJavaJsonValue(value: unknown, type: AvroType): unknown {
-  if (type.type === 'enum')
+  if (type.type === 'enum') {
     return (typeof value === 'string' || value === null) && !type.symbols.includes(value as string)
       ? type.default
       : value;
+  }
   if (type.logicalType === 'date') return fromJavaDate(value);
   if (type.logicalType === 'decimal' && type.isConnect === true && typeof value === 'string') {
     const bytes = Buffer.from(value, 'base64');
@@ -156,8 +157,9 @@ function readObjectLeniently(value: Fields, type: AvroType, reading: LenientRead
   for (const field of reading.conversions === 'all' && type.type === 'record' ? type.fields : []) {
     const key = [field.name, ...field.aliases].find((name) => written.has(name));
     if (key !== undefined) fields.push([field.name, readJsonLeniently(written.get(key), field.type, reading)]);
-    else if (field.default !== undefined || unionBranchesOf(field.type).some((branch) => branch.type === 'null'))
+    else if (field.default !== undefined || unionBranchesOf(field.type).some((branch) => branch.type === 'null')) {
       fields.push([field.name, parseAvroDefault(field.default ?? null, field.type)]);
+    }
     written.delete(key ?? field.name);
   }
   for (const [key, part] of written) fields.push([key, readJsonLeniently(part, fieldOrItemType(type, key), reading)]);
@@ -195,8 +197,9 @@ export function firstMatchingScalar(
 /** The cases in which a typed codec converts a value of another kind. */
 function wouldCoerce(value: unknown, type: AvroType): boolean {
   if (type.type === 'enum') return !type.symbols.includes(value as string);
-  if (typeof value === 'bigint' && (type.type === 'float' || type.type === 'double'))
+  if (typeof value === 'bigint' && (type.type === 'float' || type.type === 'double')) {
     return !Number.isFinite(Number(value)) || BigInt(Number(value)) !== value;
+  }
   if (typeof value !== 'string') return type.type === 'string' && type.javaClass?.startsWith('java.math.') !== true;
   // A time without an offset stays text, because only its reader knows the zone.
   return type.type === 'long' && !(type.logicalType === 'timestamp-millis' && /T[^T]*(Z|[+-]\d\d:?\d\d)$/.test(value));

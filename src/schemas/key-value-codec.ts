@@ -42,8 +42,9 @@ export function keyValueCodec<K, V>(
 ): SchemaCodec<KeyValue<K, V>> {
   const check = new OptionChecker('keyValueCodec');
   check.required({ key, value }, { key: 'a codec', value: 'a codec' });
-  for (const [name, codec] of Object.entries({ key, value }))
+  for (const [name, codec] of Object.entries({ key, value })) {
     check.methods(name, codec, ['encode', 'decode'], 'e.g. stringCodec');
+  }
   checkOptionsArgument(KEY_VALUE_OPTIONS, options, check);
   check.throwIfAny();
   const isSeparated = options.encoding === 'separated';

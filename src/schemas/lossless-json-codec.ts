@@ -73,8 +73,9 @@ function restoreNumbers(rounded: unknown, quoted: unknown, parseNumber: (digits:
   if (typeof rounded === 'number' && typeof quoted === 'string') return parseNumber(quoted);
   if (typeof rounded !== 'object' || rounded === null) return rounded;
   const parts = rounded as Record<string, unknown>;
-  for (const key of Array.isArray(rounded) ? rounded.keys() : Object.keys(rounded))
+  for (const key of Array.isArray(rounded) ? rounded.keys() : Object.keys(rounded)) {
     parts[key] = restoreNumbers(parts[key], (quoted as typeof parts)[key], parseNumber);
+  }
   return parts;
 }
 
@@ -130,8 +131,9 @@ export function mapJson(
   rename = (key: string): string => key,
 ): unknown {
   if (Array.isArray(value)) return value.map((item) => mapJson(item, change, rename));
-  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype)
+  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype) {
     return change(value);
+  }
   return Object.fromEntries(Object.entries(value).map(([key, part]) => [rename(key), mapJson(part, change, rename)]));
 }
 

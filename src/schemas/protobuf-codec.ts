@@ -76,14 +76,16 @@ function createProtobufCodec<D extends DescMessage>(
   message: D,
   describe: (message: D) => SchemaInfo,
 ): SchemaCodec<MessageShape<D>> {
-  if ((message as { kind?: unknown } | undefined)?.kind !== 'message')
+  if ((message as { kind?: unknown } | undefined)?.kind !== 'message') {
     throw new ConfigurationError(['a Protobuf codec needs a message schema from protoc-gen-es 2, such as OrderSchema']);
+  }
   return createSchemaCodec<MessageShape<D>>(describe(message), {
     encode(value: unknown) {
       // `create` would turn anything else into an empty message.
       const isObject = typeof value === 'object' && value !== null;
-      if (!isObject || ('$typeName' in value && value.$typeName !== message.typeName))
+      if (!isObject || ('$typeName' in value && value.$typeName !== message.typeName)) {
         throw new TypeError(`expected a ${message.typeName} message`);
+      }
       checkCollections(message, value);
       return encodeProtobuf(message, create(message, value as MessageInitShape<D>));
     },

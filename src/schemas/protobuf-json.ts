@@ -26,23 +26,27 @@ const TIMESTAMP_PATTERN = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 
 /** The descriptors in generated Java, Python and C++ code omit every JSON name that follows from the field's name. */
 export function addJsonNames(fields: readonly FieldDescriptorProto[], messages: readonly DescriptorProto[]): void {
-  for (const field of fields)
+  for (const field of fields) {
     field.jsonName ||= field.name.replace(/_+(.?)/g, (_, letter: string) => letter.toUpperCase());
+  }
   for (const { field, extension, nestedType } of messages) addJsonNames([...field, ...extension], nestedType);
 }
 
 export function parseMessage(type: DescMessage, value: unknown, registry: Registry): Message {
   const invalidTimes: [name: string, text: string][] = [];
   const text = JSON.stringify(unwrapRawJsonNumbers(value), function (this: Fields, name, part: unknown) {
-    if (typeof part === 'string' && TIMESTAMP_PATTERN.test(part) && Number.isNaN(parseIsoTime(part)))
+    if (typeof part === 'string' && TIMESTAMP_PATTERN.test(part) && Number.isNaN(parseIsoTime(part))) {
       invalidTimes.push([name, part]);
+    }
     return toJsonMappingValue(name, this[name], part);
   });
   const message = fromJson(type, JSON.parse(text) as JsonValue, { registry });
   // The library turns February 30 into March 2 in a Timestamp. A string field keeps the text.
-  for (const [name, time] of invalidTimes)
-    if (!JSON.stringify(messageToJson(type, message, registry)).includes(time))
+  for (const [name, time] of invalidTimes) {
+    if (!JSON.stringify(messageToJson(type, message, registry)).includes(time)) {
       throw new TypeError(`${name || 'it'} must be a valid time`);
+    }
+  }
   return message;
 }
 
@@ -109,10 +113,11 @@ function collectMessagesWithoutJson(parent: ReflectMessage, registry: Registry, 
 function valueToJson(value: unknown, field: DescField, registry: Registry, withoutJson: Set<Message>): unknown {
   if (isReflectMessage(value)) return messageToJson(value.desc, value.message, registry, withoutJson);
   if (isReflectList(value)) return Array.from(value, (item) => valueToJson(item, field, registry, withoutJson));
-  if (isReflectMap(value))
+  if (isReflectMap(value)) {
     return Object.fromEntries(
       Array.from(value, ([key, item]) => [String(key), valueToJson(item, field, registry, withoutJson)]),
     );
+  }
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
   if (field.enum !== undefined) return field.enum.value[value as number]?.name ?? value;
   return typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)) ? String(value) : value;
@@ -132,8 +137,9 @@ export function editMessage(
     !isLiteralOrInstance(shown) ||
     !isLiteralOrInstance(edited) ||
     /^google\.protobuf\.(Any|Struct|Value)$/.test(type.typeName)
-  )
+  ) {
     return parseMessage(type, edited, registry);
+  }
   const before = reflect(type, stored);
   const isReused = (field: DescField): boolean => {
     const [was, is] = [shown[field.jsonName], edited[field.jsonName]];
@@ -146,8 +152,9 @@ export function editMessage(
   const changed = Object.entries(edited).filter(([name]) => !reused.some(({ jsonName }) => jsonName === name));
   const after = reflect(type, parseMessage(type, Object.fromEntries(changed), registry));
   for (const field of reused) {
-    if (field.oneof !== undefined && after.oneofCase(field.oneof) !== undefined)
+    if (field.oneof !== undefined && after.oneofCase(field.oneof) !== undefined) {
       throw new TypeError(`only one field of ${field.oneof.name} can be set`);
+    }
     const [value, was, is] = [before.get(field) as unknown, shown[field.jsonName], edited[field.jsonName]];
     const edit = (item: unknown, shownItem: unknown, editedItem: unknown): unknown => {
       const itemType = field.message as DescMessage;
@@ -161,8 +168,9 @@ export function editMessage(
       else if (field.fieldKind !== 'list' || !isReflectList(value)) after.set(field, edit(value, was, is));
       else {
         const [shownItems, items] = [was as unknown[], is as unknown[]];
-        for (const [to, from] of findOriginalItemIndexes(shownItems, items).entries())
+        for (const [to, from] of findOriginalItemIndexes(shownItems, items).entries()) {
           after.get(field).add(edit(value.get(from), shownItems[from], items[to]));
+        }
       }
     });
   }

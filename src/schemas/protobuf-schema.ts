@@ -52,8 +52,9 @@ function toAvroFieldSchema(field: DescField, declared: Set<string>): AvroFieldSc
 
 function toAvroElementSchema(field: DescField, declared: Set<string>): AvroFieldSchema {
   if (field.message !== undefined) return { type: toAvroNamedType(field.message, declared) };
-  if (field.enum !== undefined)
+  if (field.enum !== undefined) {
     return { type: toAvroNamedType(field.enum, declared), default: field.enum.values[0]?.name };
+  }
   return toAvroScalarSchema(field.scalar);
 }
 

@@ -47,8 +47,9 @@ export function buildRecordSchema(
       const definition = typeof source === 'string' ? source : stringifyLossless(source);
       return parseRegisteredSchema({ type, definition, properties: JAVA_TIME_SCHEMA_PROPERTIES });
     }
-    if (typeof options?.name !== 'string')
+    if (typeof options?.name !== 'string') {
       throw new TypeError("pass the record's name, as in { name: 'com.acme.Order' }");
+    }
     const derived = deriveAvro(source, options.name);
     const definition = JSON.stringify(derived, (key, value: unknown) =>
       CONVERSION_ATTRIBUTES.has(key) ? undefined : value,

@@ -53,8 +53,9 @@ export function convertValue(value: unknown, type: AvroType, builder: ValueBuild
   if (type.type === 'union') return convertUnion(value ?? null, type, builder, changes);
   if (builder.skipsConversion?.(type) === true) return builder.buildScalar(value, type);
   if (changes !== undefined) {
-    if (type.type === 'record' && type.mayBeRecursive === true && value !== changes.subject)
+    if (type.type === 'record' && type.mayBeRecursive === true && value !== changes.subject) {
       return convertRecursiveRecord(value, type, builder, changes);
+    }
     changes.cost += conversionCost(value, type);
   }
   return 'items' in type || 'fields' in type
@@ -91,12 +92,13 @@ function convertContainer(
     if (changes !== undefined) addDroppedKeys(changes, undeclaredKeys(fields, type));
     const values: unknown[] = [];
     // A callback would use more of the stack, which limits the depth of a value.
-    for (const field of type.fields)
+    for (const field of type.fields) {
       values.push(
         hasValue(fields, field.name)
           ? inner(field.name, fields[field.name], field.type)
           : convertMissingField(fields, field, builder, inner),
       );
+    }
     return builder.buildRecord(values, type, fields);
   }
   const item = (part: unknown, name: string | number): unknown =>
@@ -199,8 +201,9 @@ function startChanges(subject: unknown, choices: BranchChoices): Changes {
 /** Caches the choice, and adds its changes to those of the branch that an outer union is trying. */
 function recordChoice(outer: Changes, value: unknown, type: AvroType, choice: BranchChoice | Error): void {
   const { choices } = outer;
-  if (typeof value === 'object')
+  if (typeof value === 'object') {
     choices.set(type, (choices.get(type) ?? new Map<unknown, BranchChoice | Error>()).set(value, choice));
+  }
   if (choice instanceof Error) return;
   outer.cost += choice.changes.cost;
   outer.dropCount += choice.changes.dropCount;

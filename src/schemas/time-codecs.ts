@@ -71,8 +71,9 @@ export const TIME_CODECS: readonly SchemaCodec[] = Object.entries(TIME_ENCODINGS
         return bytes;
       },
       decode(bytes) {
-        if (bytes.length !== layout.byteLength)
+        if (bytes.length !== layout.byteLength) {
           throw new RangeError(`expected ${layout.byteLength} bytes, got ${bytes.length}`);
+        }
         const nanos = layout.readEpochNanos(asBuffer(bytes));
         const epochMs = Number(floorDivide(nanos, 1_000_000n)[0]);
         if (!isInDateRange(epochMs)) return bytes;

@@ -53,16 +53,18 @@ function zodOptions(defaults: DefaultFactory[]): Record<string, unknown> {
       const avro = AVRO_TYPE_BY_VALIDATOR_TYPE[def.type];
       if (avro !== undefined) jsonSchema.avro ??= avro;
       if (def.type === 'catch') jsonSchema.isCaught = true;
-      if (def.type === 'default' || def.type === 'prefault')
+      if (def.type === 'default' || def.type === 'prefault') {
         jsonSchema.defaultIndex =
           defaults.push({
             create: () => createZodDefaultInput(zodSchema),
             createApproximation: () => createValidScalarDefault(zodSchema),
           }) - 1;
+      }
       const inner = defaults[jsonSchema.defaultIndex ?? jsonSchema.anyOf?.[0]?.defaultIndex ?? -1];
-      if (def.type === 'pipe' && inner !== undefined)
+      if (def.type === 'pipe' && inner !== undefined) {
         jsonSchema.defaultIndex =
           defaults.push({ ...inner, create: () => createPipedDefaultInput(zodSchema, inner.create) }) - 1;
+      }
     },
   };
 }

@@ -72,8 +72,9 @@ const AES_GCM_CODEC_OPTIONS = {
 function validateAndImportKeys(options: AesGcmCodecOptions): ReadonlyMap<string, KeyObject> {
   const check = new OptionChecker('aesGcmCodec');
   const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
-  if (!isObject(options) || !isObject(options.keys) || options.keys instanceof Uint8Array)
+  if (!isObject(options) || !isObject(options.keys) || options.keys instanceof Uint8Array) {
     check.problem('pass { keys: { [id]: key }, encryptWith: id }');
+  }
   check.throwIfAny();
   checkOptions(AES_GCM_CODEC_OPTIONS, options, check);
   const keys = new Map<string, KeyObject>();
@@ -82,13 +83,15 @@ function validateAndImportKeys(options: AesGcmCodecOptions): ReadonlyMap<string,
       typeof given === 'string' && BASE64_KEY_PATTERN.test(given.trim()) ? Buffer.from(given, 'base64') : given;
     if (!KEY_ID_PATTERN.test(id)) check.problem('a key id must be 1 to 64 letters, digits, ".", "_" or "-"');
     else if (bytes instanceof Uint8Array && bytes.length === KEY_BYTES) keys.set(id, createSecretKey(bytes));
-    else
+    else {
       check.problem(
         `"keys.${id}" ${given === undefined ? 'is not set' : 'must be 32 bytes, or their base64'}; create a key with: openssl rand -base64 32`,
       );
+    }
   }
-  if (typeof (options.encryptWith as unknown) !== 'string' || !Object.hasOwn(options.keys, options.encryptWith))
+  if (typeof (options.encryptWith as unknown) !== 'string' || !Object.hasOwn(options.keys, options.encryptWith)) {
     check.problem('"encryptWith" must be the id of one of the "keys"');
+  }
   check.throwIfAny();
   return keys;
 }

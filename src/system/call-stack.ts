@@ -20,8 +20,9 @@ export function framesOf(captured: CapturedStack): readonly NodeJS.CallSite[] {
   const own = Object.getOwnPropertyDescriptor(Error, 'prepareStackTrace');
   const replacement = { value: (_: unknown, frames: unknown): unknown => frames };
   // Defining the property bypasses a setter that would wrap the function.
-  if (!Reflect.defineProperty(Error, 'prepareStackTrace', own ? replacement : { ...replacement, configurable: true }))
+  if (!Reflect.defineProperty(Error, 'prepareStackTrace', own ? replacement : { ...replacement, configurable: true })) {
     return [];
+  }
   try {
     const { stack } = captured;
     return Array.isArray(stack) ? (stack as NodeJS.CallSite[]) : [];

@@ -73,8 +73,9 @@ export class PromiseGraph {
     // The wrapper of a plain value. It has suspended nothing, and the next subscription suspends `caller`.
     const caller = detachAwaitWrapper(node);
     if (caller === undefined) return;
-    if (node.hasSuspendedCaller && node.callerPromise !== undefined)
+    if (node.hasSuspendedCaller && node.callerPromise !== undefined) {
       this.#asyncCallsBeforeFirstAwait.push(node.callerPromise);
+    }
     node.hasSuspendedCaller = false;
     this.#asyncCallsBeforeFirstAwait.push(caller);
   }
@@ -97,8 +98,9 @@ export class PromiseGraph {
         source.hasSuspendedCaller &&
         source.callerPromise !== undefined &&
         !this.#asyncCallsBeforeFirstAwait.includes(source.callerPromise)
-      )
+      ) {
         this.#asyncCallsBeforeFirstAwait.push(source.callerPromise);
+      }
       source.hasSuspendedCaller = false;
       source.dependentPromises.push(node);
       if (!source.isSettled) source.onAwait?.();
@@ -134,8 +136,15 @@ export class PromiseGraph {
  */
 function detachAwaitWrapper(node: PromiseNode): PromiseNode | undefined {
   const parent = node.parentPromise;
-  if (parent === undefined || parent.isSettled || parent.isChainedPromise || parent.isLeaf || parent.origin !== 'other')
+  if (
+    parent === undefined ||
+    parent.isSettled ||
+    parent.isChainedPromise ||
+    parent.isLeaf ||
+    parent.origin !== 'other'
+  ) {
     return undefined;
+  }
   parent.dependentPromises.splice(parent.dependentPromises.lastIndexOf(node), 1);
   node.parentPromise = undefined;
   node.isChainedPromise = false;
@@ -163,9 +172,9 @@ export function hasLostRace(start: PromiseNode): boolean {
   let hasLost = false;
   for (const node of reached) {
     if (node.isSettled && (node.isLinkedCombinator || node.origin !== 'other')) hasLost = true;
-    else if (node.dependentPromises.length > 0)
+    else if (node.dependentPromises.length > 0) {
       for (const subscriber of node.dependentPromises) reached.add(subscriber);
-    else {
+    } else {
       const next = node.owner ?? awaitingCallerOf(node);
       if (next === undefined) return false;
       reached.add(next);

@@ -159,8 +159,9 @@ export class SystemPromiseScope implements PromiseScope {
   #onRejected(node: TrackedNode, reason: unknown): void {
     if (!node.isLeaf) this.onRejection?.(reason);
     const { dependentPromises } = node;
-    if (dependentPromises.every(({ isSettled }) => isSettled))
+    if (dependentPromises.every(({ isSettled }) => isSettled)) {
       this.#rejectionsByNode.set(node, { reason, subscribers: dependentPromises.length });
+    }
   }
 
   #attachNode(promise: Promise<unknown>): TrackedNode {
@@ -224,8 +225,9 @@ function onPromiseInit(promise: Promise<unknown>, parent: Promise<unknown> | und
   const node = currentScope.track(promise);
   const isChained = parent !== undefined;
   node.parentPromise = TrackedPromise.nodeOf(parent);
-  if (isChained ? graph.mayEncloseSubscriptionTo(node.parentPromise) : !isAsyncFunctionStarting)
+  if (isChained ? graph.mayEncloseSubscriptionTo(node.parentPromise) : !isAsyncFunctionStarting) {
     node.createdBy = guessOrigin ?? captureOrigin(isChained, onPromiseInit);
+  }
   isAsyncFunctionStarting = false;
   if (isChained) graph.onChainedPromiseCreated(node, node.parentPromise ? [node.parentPromise] : []);
   else graph.onRootPromiseCreated(node);

@@ -4,8 +4,9 @@ import { PulseworkError, toError } from '../core/base/errors.js';
 import { SystemPromiseScope } from './promise-scope.js';
 
 export function findPromiseTrackingProblem(): string | undefined {
-  if (!types.isPromise(Promise.resolve()))
+  if (!types.isPromise(Promise.resolve())) {
     return `${'Zone' in globalThis ? 'zone.js' : 'a library'} has replaced the global Promise`;
+  }
   try {
     const scope = new SystemPromiseScope();
     const { isSeen, hasLost } = loseRace(scope);

@@ -6,8 +6,9 @@ import type { HttpAnswer, HttpFetch, HttpRequest } from '../ports/http.js';
 export const systemHttp: HttpFetch = async (request) => {
   const { method, url, headers = {}, body, signal, maxBytes } = request;
   // `fetch` cannot ignore this variable. It is still the first choice, because it uses the application's proxy dispatcher.
-  if (process.env['NODE_TLS_REJECT_UNAUTHORIZED'] === '0' && new URL(url).protocol === 'https:')
+  if (process.env['NODE_TLS_REJECT_UNAUTHORIZED'] === '0' && new URL(url).protocol === 'https:') {
     return sendVerified(request);
+  }
   const response = await fetch(url, { method, headers, body: body ?? null, signal, redirect: 'manual' });
   return { status: response.status, body: await readBody(response.body, maxBytes) };
 };

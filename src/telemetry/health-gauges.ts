@@ -76,14 +76,16 @@ export class HealthGauges {
   #observeStalls(result: BatchObservableResult): void {
     const instrument = this.#gaugesByName.get('stalls');
     if (instrument === undefined) return;
-    for (const { runtime, attributes } of this.#sources)
+    for (const { runtime, attributes } of this.#sources) {
       if (runtime.stalls !== undefined) this.#runtimeAttributeSets.add(attributes);
+    }
     for (const attributes of this.#runtimeAttributeSets) {
       const counts = { ...ZERO_STALL_COUNTS };
       const sources = [...this.#sources].filter((source) => source.attributes === attributes);
       for (const stall of sources.flatMap(({ runtime }) => runtime.stalls?.() ?? [])) counts[exactKindOf(stall)] += 1;
-      for (const [kind, count] of Object.entries(counts))
+      for (const [kind, count] of Object.entries(counts)) {
         result.observe(instrument, count, { ...attributes, [STALL_KIND]: kind });
+      }
     }
   }
 
@@ -137,8 +139,9 @@ export class HealthGauges {
       const own = copies.filter((copy) => copy.attributes === attributes);
       const observeHighest = (gauge: GaugeName, valueOf: (health: TableHealth) => number): void => {
         const instrument = this.#gaugesByName.get(gauge);
-        if (instrument !== undefined)
+        if (instrument !== undefined) {
           result.observe(instrument, Math.max(0, ...own.map(({ health }) => valueOf(health))), attributes);
+        }
       };
       observeHighest('tableKeys', ({ keys }) => keys);
       observeHighest('tableInvalidKeys', ({ invalidKeys }) => invalidKeys);
@@ -166,8 +169,9 @@ export class HealthGauges {
 }
 
 function observeSubscriptionGauges(observe: ObserveGauge, healths: readonly SubscriptionHealth[]): void {
-  for (const name of ['running', 'held', 'kept', 'blocked', 'waitingKeys'] as const)
+  for (const name of ['running', 'held', 'kept', 'blocked', 'waitingKeys'] as const) {
     observe(name, sum(healths.map((health) => health[name])));
+  }
   observe('dependenciesDown', sum(healths.map(({ dependenciesDown }) => dependenciesDown.length)));
   observe('oldestRun', maxAgeSeconds(healths.map(({ oldestRunMs }) => oldestRunMs)));
   observe('oldestWait', maxAgeSeconds(healths.map(({ oldestWaitMs }) => oldestWaitMs)));

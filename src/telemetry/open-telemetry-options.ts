@@ -74,8 +74,9 @@ export type ResolvedOptions = WithDefaults<OpenTelemetryOptions, typeof OPEN_TEL
 export function resolveOpenTelemetryOptions(options: OpenTelemetryOptions): ResolvedOptions {
   const check = new OptionChecker('openTelemetry()');
   checkOptionsArgument(OPEN_TELEMETRY_OPTIONS, options, check, '{ traceMode }');
-  if (options.serverPort !== undefined && options.serverAddress === undefined)
+  if (options.serverPort !== undefined && options.serverAddress === undefined) {
     check.problem('"serverPort" requires "serverAddress"');
+  }
   check.throwIfAny();
   return withDefaults(OPEN_TELEMETRY_OPTIONS, options);
 }

@@ -78,8 +78,9 @@ export class RuntimeMetrics {
 
   /** @param drainedMs how long the drain took; undefined where there was none */
   close(drainedMs: number | undefined): void {
-    if (drainedMs !== undefined)
+    if (drainedMs !== undefined) {
       recordMsAsSeconds(this.#metrics.instruments.drainDuration, drainedMs, this.#commonAttributes);
+    }
     this.#metrics.healthGauges.removeSource(this.#healthSource);
   }
 
@@ -89,19 +90,21 @@ export class RuntimeMetrics {
     const known = this.#runSeriesByHandlerAndTopic.get(handler)?.get(topic);
     if (known !== undefined) return known;
     const bounded = this.#runSeriesCount >= this.#maxSeriesCount && handler !== names.CARDINALITY_OVERFLOW_VALUE;
-    if (bounded)
+    if (bounded) {
       return this.#runSeriesOf({
         handler: names.CARDINALITY_OVERFLOW_VALUE,
         topic: names.CARDINALITY_OVERFLOW_VALUE,
         subscription: names.CARDINALITY_OVERFLOW_VALUE,
       });
+    }
     this.#runSeriesCount += 1;
     const destination = topicTemplate === undefined ? names.DESTINATION_NAME : names.DESTINATION_TEMPLATE;
     const own = { [destination]: topic, [names.SUBSCRIPTION_NAME]: subscription, [names.HANDLER]: handler };
     const series = new HandlerMetricSeries(this.#metrics, { ...this.#commonAttributes, ...own });
     let topics = this.#runSeriesByHandlerAndTopic.get(handler);
-    if (topics === undefined)
+    if (topics === undefined) {
       this.#runSeriesByHandlerAndTopic.set(handler, (topics = new Map<string, HandlerMetricSeries>()));
+    }
     topics.set(topic, series);
     return series;
   }
@@ -109,8 +112,9 @@ export class RuntimeMetrics {
   #publishSeriesOf(topic: string): PublishMetricSeries {
     const known = this.#publishSeriesByTopic.get(topic);
     if (known !== undefined) return known;
-    if (this.#publishSeriesByTopic.size >= this.#maxSeriesCount && topic !== names.CARDINALITY_OVERFLOW_VALUE)
+    if (this.#publishSeriesByTopic.size >= this.#maxSeriesCount && topic !== names.CARDINALITY_OVERFLOW_VALUE) {
       return this.#publishSeriesOf(names.CARDINALITY_OVERFLOW_VALUE);
+    }
     const series = new PublishMetricSeries(this.#metrics, this.#commonAttributes, topic);
     this.#publishSeriesByTopic.set(topic, series);
     return series;

@@ -43,22 +43,25 @@ export class WorkflowMetrics {
       this.#instruments.ended.add(1, ended);
       this.#instruments.duration.record(progress.durationMs / 1_000, ended);
     }
-    if (progress.kind === 'completed' && progress.lateMs !== undefined)
+    if (progress.kind === 'completed' && progress.lateMs !== undefined) {
       this.#instruments.lateness.record(progress.lateMs / 1_000, workflow);
+    }
     if (progress.kind === 'attempt-failed') this.#recordStepAttempt(progress, progress.isDeferred ? 'defer' : 'retry');
-    if (progress.kind === 'completed' || progress.kind === 'failed' || progress.kind === 'stuck')
+    if (progress.kind === 'completed' || progress.kind === 'failed' || progress.kind === 'stuck') {
       this.#recordStepAttempt(progress, progress.kind);
+    }
   }
 
   recordUnfinishedCounts(counts: readonly WorkflowCount[]): void {
     for (const { name } of counts) this.#reportedWorkflowNames.add(name);
-    for (const name of this.#reportedWorkflowNames)
+    for (const name of this.#reportedWorkflowNames) {
       for (const status of UNFINISHED_STATUSES) {
         const found = counts.find((each) => each.name === name && each.status === status);
         const attributes = { [names.WORKFLOW_NAME]: name, [names.WORKFLOW_STATUS]: status };
         this.#instruments.open.record(found?.count ?? 0, attributes);
         if (status === 'running') this.#recordWaits(name, found?.waiting);
       }
+    }
   }
 
   recordSkippedTicks({ workflow, schedule, reason, count }: SkippedTicks): void {

@@ -13,8 +13,9 @@ function linesWithRegExp(text: string): readonly number[] {
   const source = parse(text);
   const lines: number[] = [];
   const visit = (node: ts.Node, compared: boolean): void => {
-    if (compared && ts.isRegularExpressionLiteral(node))
+    if (compared && ts.isRegularExpressionLiteral(node)) {
       lines.push(source.getLineAndCharacterOfPosition(node.getStart()).line + 1);
+    }
     if (!ts.isCallExpression(node)) return ts.forEachChild(node, (child) => visit(child, compared));
     const { expression } = node;
     const compares = ts.isPropertyAccessExpression(expression) && COMPARISONS.has(expression.name.text);

@@ -29,8 +29,9 @@ function bareFormatsIn(source: ts.SourceFile): string[] {
   const found: string[] = [];
   const isFormat = (text: string): boolean => FORMAT_NAME.test(text) && !OTHER_FORMAT.test(text);
   const visit = (node: ts.Node): void => {
-    if (ts.isNumericLiteral(node) && contextOf(node).some((each) => isFormat(each.getText())))
+    if (ts.isNumericLiteral(node) && contextOf(node).some((each) => isFormat(each.getText()))) {
       found.push(node.parent.getText());
+    }
     ts.forEachChild(node, visit);
   };
   visit(source);

@@ -30,11 +30,13 @@ function exportedNames(path: string): string[] {
 function declaredExport(statement: ts.Statement): string[] {
   const modifiers = ts.canHaveModifiers(statement) ? (ts.getModifiers(statement) ?? []) : [];
   if (!modifiers.some((modifier) => modifier.kind === ts.SyntaxKind.ExportKeyword)) return [];
-  if (ts.isInterfaceDeclaration(statement) || ts.isTypeAliasDeclaration(statement))
+  if (ts.isInterfaceDeclaration(statement) || ts.isTypeAliasDeclaration(statement)) {
     return [`type ${statement.name.text}`];
+  }
   if (ts.isVariableStatement(statement)) return statement.declarationList.declarations.map((d) => d.name.getText());
-  if (ts.isFunctionDeclaration(statement) || ts.isClassDeclaration(statement))
+  if (ts.isFunctionDeclaration(statement) || ts.isClassDeclaration(statement)) {
     return [statement.name?.text ?? 'default'];
+  }
   throw new Error(`an export of a kind that this test does not know: ${statement.getText().slice(0, 60)}`);
 }
 

@@ -36,8 +36,9 @@ function reachableDocstrings(): readonly (readonly [path: string, text: string])
     for (const statement of source.statements) {
       // An entry point exposes its re-exports, but not its imports.
       if (name === undefined && ts.isImportDeclaration(statement)) continue;
-      for (const { local, target, original } of bindingsOf(path, statement))
+      for (const { local, target, original } of bindingsOf(path, statement)) {
         if (isWanted(local)) follow(target, original, isExported);
+      }
       const declared = ts.isVariableStatement(statement) ? statement.declarationList.declarations[0] : statement;
       if (isWanted((declared as ts.NamedDeclaration).name)) visit(path, statement, isExported);
     }

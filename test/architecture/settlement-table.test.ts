@@ -151,8 +151,9 @@ const rows = tableRows(sectionOf('docs/reference/guarantees.md', 'Actions by out
 
 function documentedAction(outcome: string, type: string, batch: boolean): string | undefined {
   const [, shared, exclusive, ordered] = rows.find(([name]) => name === outcome) ?? [];
-  if (type === 'Shared' || type === 'Key_Shared')
+  if (type === 'Shared' || type === 'Key_Shared') {
     return batch && shared === 'delayed nack' ? 'in-memory retry' : shared;
+  }
   if (type === 'Exclusive' || type === 'Failover') return exclusive;
   // With PIP-493, an ordered handler can nack an unbatched message.
   return type === IN_ORDER && !batch && shared === 'delayed nack' ? shared : ordered;

@@ -29,10 +29,12 @@ function leaksIn(source: ts.SourceFile, mayCallStore: boolean): string[] {
   const leaks: string[] = [];
   const visit = (node: ts.Node): void => {
     if ((ts.isStringLiteralLike(node) || ts.isTemplateHead(node)) && isStoredName(node.text)) leaks.push(node.text);
-    if (ts.isImportSpecifier(node) && PRIVATE_NAMES.includes((node.propertyName ?? node.name).text))
+    if (ts.isImportSpecifier(node) && PRIVATE_NAMES.includes((node.propertyName ?? node.name).text)) {
       leaks.push(node.getText());
-    if (!mayCallStore && ts.isCallExpression(node) && isStoreMethod(node.expression))
+    }
+    if (!mayCallStore && ts.isCallExpression(node) && isStoreMethod(node.expression)) {
       leaks.push(node.expression.getText());
+    }
     ts.forEachChild(node, visit);
   };
   visit(source);

@@ -57,18 +57,21 @@ function textWithImports(path: string): string {
 
 function problemsOf(path: string, text: string): string[] {
   const [, stem, suffix] = /^([^.]+)(?:\.([^.]+))?\.test\.ts$/.exec(basename(path)) ?? [];
-  if (stem === undefined || (suffix !== undefined && !Object.hasOwn(PROJECTS_BY_SUFFIX, suffix)))
+  if (stem === undefined || (suffix !== undefined && !Object.hasOwn(PROJECTS_BY_SUFFIX, suffix))) {
     return [`${path}: no project runs a file with this name`];
-  if (![...FOLDERS, 'examples/'].some((folder) => path.startsWith(folder)))
+  }
+  if (![...FOLDERS, 'examples/'].some((folder) => path.startsWith(folder))) {
     return [`${path}: docs/internals/tests.md lists no such folder`];
+  }
 
   const problems: string[] = [];
   for (const [name, { sign, suffixes }] of Object.entries(NEEDS)) {
     // The integration tests run every story in full.
     if (name === 'a full run' && path.startsWith('test/stories/') && suffix !== 'sampled') continue;
     const isNeeded = sign.test(text);
-    if (isNeeded && !suffixes.some((each) => each === suffix))
+    if (isNeeded && !suffixes.some((each) => each === suffix)) {
       problems.push(`${path}: needs ${name}, so its name must end in .${suffixes[0]}.test.ts`);
+    }
     if (!isNeeded && NEED_BY_SUFFIX[suffix ?? ''] === name) problems.push(`${path}: does not need ${name}`);
   }
   return problems;

@@ -37,11 +37,13 @@ export function parseArguments(
   const { problems, names, numbers, chosen } = readArguments(args, choices);
   const [name = ''] = names;
   if (names.length !== 1) problems.push(`one campaign must be named, got ${names.length}`);
-  for (const unknown of names.filter((each) => !known.includes(each)))
+  for (const unknown of names.filter((each) => !known.includes(each))) {
     problems.push(`unknown campaign ${JSON.stringify(unknown)}`);
+  }
   const minutes = numbers.get('--minutes');
-  if (minutes !== undefined && known.includes(name) && !timed.includes(name))
+  if (minutes !== undefined && known.includes(name) && !timed.includes(name)) {
     problems.push(`${name} takes no --minutes`);
+  }
   const own = known.includes(name) ? checkedChoices(name, choices[name] ?? {}, chosen, problems) : {};
   if (problems.length > 0) {
     throw new RangeError(`${problems.join('; ')}; campaigns are ${known.join(', ')}; usage: ${USAGE}`);
@@ -75,8 +77,9 @@ function checkedChoices(
   for (const [option, choice] of chosen) {
     const possible = own[option];
     if (possible === undefined) problems.push(`${name} takes no --${option}`);
-    else if (possible.length > 0 && !possible.includes(choice))
+    else if (possible.length > 0 && !possible.includes(choice)) {
       problems.push(`--${option} must be one of ${possible.join(', ')}, got ${JSON.stringify(choice)}`);
+    }
   }
   return Object.fromEntries(Object.entries(own).map(([option, [first = '']]) => [option, chosen.get(option) ?? first]));
 }

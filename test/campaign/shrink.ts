@@ -32,9 +32,11 @@ export async function smallest<Program>(
 
 /** Half of the steps left out, then a quarter, then one by one. */
 export function* fewerSteps<Setting, Step>({ setting, steps }: Steps<Setting, Step>): Generator<Steps<Setting, Step>> {
-  for (let size = Math.ceil(steps.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2))
-    for (let from = steps.length - size; from > -size; from -= size)
+  for (let size = Math.ceil(steps.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
+    for (let from = steps.length - size; from > -size; from -= size) {
       yield { setting, steps: [...steps.slice(0, Math.max(0, from)), ...steps.slice(from + size)] };
+    }
+  }
 }
 
 /** @param usual what a setting is when it has nothing to do with a violation. */
@@ -42,6 +44,7 @@ export function* usualSettings<Setting extends object, Step>(
   { setting, steps }: Steps<Setting, Step>,
   usual: Partial<Setting>,
 ): Generator<Steps<Setting, Step>> {
-  for (const [name, value] of Object.entries(usual))
+  for (const [name, value] of Object.entries(usual)) {
     if (setting[name as keyof Setting] !== value) yield { setting: { ...setting, [name]: value }, steps };
+  }
 }

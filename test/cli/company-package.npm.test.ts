@@ -24,8 +24,9 @@ beforeAll(async () => {
   // The peers are above both projects, so the tarball works only if it leaves them to its user.
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(PACKAGE_UNDER_TEST!, join(folder, 'node_modules/pulsework'), 'junction');
-  for (const name of ['@types', 'inversify', 'reflect-metadata', 'zod'])
+  for (const name of ['@types', 'inversify', 'reflect-metadata', 'zod']) {
     symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name), 'junction');
+  }
   cpSync(join(ROOT, 'examples/19-plugin-packages'), platform, { recursive: true });
   cpSync(join(ROOT, 'test/consumer/projects/company-service'), service, { recursive: true });
 

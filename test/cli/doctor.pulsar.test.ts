@@ -16,8 +16,9 @@ const connection = { operationTimeoutMs: 60_000 };
 async function namespaceWith(pulsar: SharedPulsar, policies: Record<string, Json> = {}) {
   const namespace = `public/doctor-${randomUUID()}`;
   await pulsar.admin.createNamespace(namespace);
-  for (const [name, value] of Object.entries(policies))
+  for (const [name, value] of Object.entries(policies)) {
     await pulsar.admin.call('POST', `/namespaces/${namespace}/${name}`, value);
+  }
   await pulsar.admin.createTopic(`persistent://${namespace}/orders`);
   const env = { PULSAR_URL: pulsar.serviceUrl, PULSAR_ADMIN_URL: pulsar.address.adminUrl };
   const run = (args: string[], handler: HandlerDefinition, more = {}) =>
@@ -92,8 +93,9 @@ test.for([
   const full = (name: string): string => `persistent://${namespace}/${name}`;
   for (const name of ['receipts', 'orders-billing-DLQ', 'open']) await pulsar.admin.createTopic(full(name));
   await pulsar.admin.createPartitionedTopic(full('invoices'), 2);
-  for (const name of ['orders', 'receipts', 'orders-billing-DLQ', 'invoices-partition-1'])
+  for (const name of ['orders', 'receipts', 'orders-billing-DLQ', 'invoices-partition-1']) {
     await pulsar.admin.terminate(full(name));
+  }
   const publishes = ['receipts', 'invoices', 'open'].map((name) => topic(name));
 
   const found = await problems(defineHandler({ ...base, publishes }), env);

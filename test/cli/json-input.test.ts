@@ -44,8 +44,9 @@ it('the JSON input reader returns every value of an array or of a newline-separa
   const property = fc.asyncProperty(records, fc.nat(2), fc.integer({ min: 1, max: 99 }), async (rest, indent, size) => {
     const values = [{}, ...rest];
     const stream = values.map((value) => JSON.stringify(value, undefined, indent)).join('\n');
-    for (const input of [stream, JSON.stringify(values, undefined, indent)])
+    for (const input of [stream, JSON.stringify(values, undefined, indent)]) {
       expect(JSON.stringify(JSON.parse(`[${(await read(input, size)).texts.join()}]`))).toBe(JSON.stringify(values));
+    }
   });
   await fc.assert(property, { seed: 1 });
 });

@@ -52,8 +52,9 @@ beforeAll(async () => {
   const { runtime, workflows } = application;
   await runtime.publisher(orders).publish('a', { key: 'order-a' });
   await workflows!.start(pay, { id: 'by-client', input: 'declined' });
-  for (const [id, status] of Object.entries({ 'pay-a': 'completed', 'by-client': 'stuck' }))
+  for (const [id, status] of Object.entries({ 'pay-a': 'completed', 'by-client': 'stuck' })) {
     await vi.waitUntil(async () => (await workflows!.describe(pay, id))?.status === status, 60_000);
+  }
 });
 afterAll(async () => {
   await application.runtime.close();

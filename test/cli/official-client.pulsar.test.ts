@@ -63,9 +63,11 @@ afterAll(() => {
 function installPackages(): void {
   mkdirSync(join(folder, 'node_modules'));
   cpSync(PACKAGE_UNDER_TEST!, join(folder, 'node_modules/pulsework'), { recursive: true });
-  for (const name of readdirSync(join(ROOT, 'node_modules')))
-    if (!name.startsWith('.') && name !== 'pulsar-client' && name !== 'pulsework')
+  for (const name of readdirSync(join(ROOT, 'node_modules'))) {
+    if (!name.startsWith('.') && name !== 'pulsar-client' && name !== 'pulsework') {
       symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
+    }
+  }
 }
 
 function writeFile(name: string, text: string): string {

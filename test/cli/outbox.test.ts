@@ -44,7 +44,8 @@ it('`outbox retry` requeues only the selected rejected messages, and `outbox dro
 it('`outbox drop` deletes nothing without a valid selection and a confirmation', async () => {
   const { run, summary } = await rejectedMessages('ann');
 
-  for (const args of [['--yes'], ['--all'], ['1', '--all', '--yes'], ['one', '--yes']])
+  for (const args of [['--yes'], ['--all'], ['1', '--all', '--yes'], ['one', '--yes']]) {
     expect((await run('drop', ...args)).code).toBe(2);
+  }
   expect(await summary()).toMatchObject({ refused: 1 });
 });

@@ -87,8 +87,9 @@ test('processes divide the routes, a broadcast and a workflow, and the tools cov
   await start('shipping', ['ship']);
 
   const publisher = api.runtime.publisher(events);
-  for (const type of ['created', 'paid'] as const)
+  for (const type of ['created', 'paid'] as const) {
     await Promise.all(IDS.map((id) => publisher.publish({ type, id }, { key: id })));
+  }
   const shipment = await api.workflows!.start('ship', { id: 'A-1', input: 'A-1' });
   expect(await shipment.result()).toBe('shipping');
   await expect

@@ -38,8 +38,9 @@ async function createProject(runs: readonly string[]) {
   const start = (args: string[], env = {}) => {
     const child = spawn(process.execPath, [...program, ...args], { cwd, env });
     const output = { stdout: '', stderr: '' };
-    for (const name of ['stdout', 'stderr'] as const)
+    for (const name of ['stdout', 'stderr'] as const) {
       child[name].on('data', (chunk: Buffer) => (output[name] += String(chunk)));
+    }
     const done = once(child, 'close').then(([code]: unknown[]) => ({ code, ...output }));
     onTestFinished(async () => void (child.kill(), await done));
     return { output, done };

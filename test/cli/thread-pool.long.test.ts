@@ -28,8 +28,9 @@ async function createProject(extension: 'ts' | 'js'): Promise<string> {
   onTestFinished(() => rmSync(root, { recursive: true }));
   mkdirSync(join(root, 'node_modules'));
   symlinkSync(PACKAGE_UNDER_TEST ?? ROOT, join(root, 'node_modules/pulsework'), 'junction');
-  for (const name of ['piscina', 'zod', ...(extension === 'ts' ? ['tsx'] : [])])
+  for (const name of ['piscina', 'zod', ...(extension === 'ts' ? ['tsx'] : [])]) {
     symlinkSync(join(ROOT, 'node_modules', name), join(root, 'node_modules', name), 'junction');
+  }
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(root, `pulsework.config.${extension}`), CONFIG_WITH_TRAFFIC);
   for (const { name, text } of documentSamples().filter((sample) => sample.name.includes('/heavy-work/'))) {

@@ -236,8 +236,9 @@ test(
     const options = ['--url', pulsar.serviceUrl, '--namespace', namespace];
     const auditBacklog = async () => (await pulsar.admin.stats(orders)).subscriptions['audit']!.msgBacklog;
     await pulsar.admin.createNamespace(namespace);
-    for (const topic of [orders, `persistent://${namespace}/receipts`])
+    for (const topic of [orders, `persistent://${namespace}/receipts`]) {
       await pulsar.admin.createSubscription(topic, 'audit');
+    }
     saveHandler(BROKEN);
     const worker = start('run', '--health-port', '0', ...options);
     await pulsework('publish', 'orders', 'orders.ndjson', ...options);

@@ -169,8 +169,9 @@ it('`explain`, `publish` and `tail` accept a config with compression, batching, 
   const handlers = [defineHandler({ ...charge, consumer: { priorityLevel: 1 }, publishes: [clicks, payments] })];
   const setup = { env: { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl }, config: { handlers } };
 
-  for (const line of ['explain', 'explain --asyncapi', 'publish clicks -d 1', 'tail clicks --no-follow'])
+  for (const line of ['explain', 'explain --asyncapi', 'publish clicks -d 1', 'tail clicks --no-follow']) {
     expect(await runCli(line.split(' '), setup)).toMatchObject({ code: 0, stderr: '' });
+  }
 });
 
 it.each([

@@ -46,8 +46,9 @@ async function startWorker(config: string, { launcher = [] as string[], nodeFlag
     rmSync(cwd, { recursive: true });
   });
   const output = { stdout: '', stderr: '' };
-  for (const name of ['stdout', 'stderr'] as const)
+  for (const name of ['stdout', 'stderr'] as const) {
     child[name].on('data', (bytes: Buffer) => (output[name] += bytes.toString()));
+  }
   const notes = (): string[] => readFileSync(join(cwd, 'notes'), 'utf8').split('\n').slice(0, -1);
   return {
     ...{ child, output, notes },

@@ -77,8 +77,9 @@ it.each([
 
 it('`list` selects by id, and counts all matches whatever its limit', async () => {
   const { run, store } = await open();
-  for (let index = 0; index < 400; index++)
+  for (let index = 0; index < 400; index++) {
     await store.start({ name: 'other', id: `o-${index}` }, { version: 1, seed: 's', attributes: {} }, 0);
+  }
   const output = async (line: string) => (await run(`list ${line}`)).stdout.trim();
 
   expect(await output('--count --limit 1')).toBe('405');

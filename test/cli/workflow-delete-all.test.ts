@@ -26,8 +26,9 @@ afterAll(() => dev.close());
 async function shop() {
   const workflowStore = memoryWorkflowStore();
   const fleet = await startFleet(running(order, mail), { workers: 1, workflowStore });
-  for (const id of ['a', 'b'])
+  for (const id of ['a', 'b']) {
     await (await fleet.workflows.start(order, { id, input: null, attributes: { customer: id } })).result();
+  }
   const store = storeWith(workflowStore, { name: 'shared', close: async () => undefined });
   async function deleteAll(flags: string, definitions = [order, mail]) {
     const result = await runCli(['workflows', 'delete-all', ...flags.split(' ')], {

@@ -14,8 +14,9 @@ it.each([
 ])('workflows purge %s prints "%s"', async (line, text, left) => {
   const store = Object.assign(memoryWorkflowStore(), { name: 'shared' });
   await store.open();
-  for (const name of ['order', 'removed'])
+  for (const name of ['order', 'removed']) {
     await store.start({ name, id: 'a' }, { version: 1, seed: 's', attributes: {} }, 0);
+  }
   const config = { workflows: { store, definitions: [order] } };
   const result = await runCli(['workflows', 'purge', ...line.split(' ')], { config });
   expect(result.stdout + result.stderr).toContain(text);

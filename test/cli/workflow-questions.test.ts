@@ -23,8 +23,9 @@ async function shop() {
   const definitions = [order, ...createRepairShop().definitions];
   const workflowStore = memoryWorkflowStore();
   const fleet = await startFleet(running(...definitions), { workers: 1, workflowStore });
-  for (const id of ['open', 'done'])
+  for (const id of ['open', 'done']) {
     await fleet.workflows.start(order, { id, input: id, attributes: { customer: id } });
+  }
   await fleet.workflows.start('video', { id: 'v', input: 'render' });
   await fleet.advanceBy(seconds(1));
   const store = storeWith(workflowStore, { name: 'shared', close: async () => undefined });

@@ -45,8 +45,9 @@ async function open(plans: Plans, childPlans: Plans = {}, more: WorkflowsOptions
   const workflows = await Workflows.start({ runtime, store, definitions });
   const broker = await startDevBroker();
   onTestFinished(async () => void (await Promise.all([runtime.close(), broker.close()])));
-  for (const id of Object.keys(plans))
+  for (const id of Object.keys(plans)) {
     await workflows.start('order', { id, input: null, ...(id === 'timed-out' && { timeoutMs: 500 }) });
+  }
   await clock.advanceBy(1_000);
   const setup = { env: { PULSAR_URL: broker.serviceUrl }, config: { workflows: { store, definitions } } };
   const run = (line: string, extra?: CliSetup) => runCli(['workflows', ...line.split(' ')], { ...setup, ...extra });

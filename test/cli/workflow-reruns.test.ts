@@ -28,11 +28,12 @@ test('on a terminal, a retry shows the harm and starts from the step that the op
   const handle = await workflows.start('video', { id: 'a', input: 'render' });
   await reaches('video', 'a', 'failed');
   world.isFixed = true;
-  for (const line of ['retry video a', 'retry video a --from render'])
+  for (const line of ['retry video a', 'retry video a --from render']) {
     expect(await run(line, { tty: true, stdin: '\n' })).toMatchObject({
       code: 1,
       stderr: expect.stringMatching(/has undone.*2\) Retry from step "create server".*nothing was changed/s),
     });
+  }
 
   const stdin = new PassThrough();
   const { output, done } = startCli(['workflows', 'retry', 'video', 'a'], { ...setup, tty: true, stdin });

@@ -22,7 +22,7 @@ export function apiMembers(root: string): Record<string, string> {
   );
   const checker = program.getTypeChecker();
   const api: Record<string, string> = {};
-  for (const { entry, file } of entries)
+  for (const { entry, file } of entries) {
     for (const exported of checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)!)!)) {
       const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
       const kind = symbol.flags & ts.SymbolFlags.Value ? 'value' : 'type';
@@ -35,8 +35,10 @@ export function apiMembers(root: string): Record<string, string> {
         .map(({ name, flags }) => (flags & ts.SymbolFlags.Optional ? `${name}?` : name))
         .join(' ');
       const strings = type.isUnion() ? type.types.filter((each) => each.isStringLiteral()) : [];
-      if (strings.length > 0)
+      if (strings.length > 0) {
         api[`${entry.replace('.', 'pulsework')} union ${exported.name}`] = strings.map(({ value }) => value).join(' ');
+      }
     }
+  }
   return api;
 }

@@ -2,7 +2,8 @@ import { expect } from 'vitest';
 import { RELEASES, releasedReport, resumeStoredData } from '../compat/stored-data.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 
-for (const release of RELEASES)
+for (const release of RELEASES) {
   test(`a worker finishes the pending work that release ${release} stored in PostgreSQL`, async ({ postgres }) => {
     expect(await resumeStoredData(release, postgres)).toMatchObject(releasedReport(release, 'postgres'));
   });
+}

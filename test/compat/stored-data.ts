@@ -57,10 +57,11 @@ function extendSqliteOutcomes(dir: string): void {
   for (const name of readdirSync(dir, { recursive: true, encoding: 'utf8' })) {
     if (!/(keys|application)\.db$/.test(name)) continue;
     const database = new Database(join(dir, name));
-    if (database.prepare("SELECT 1 FROM sqlite_master WHERE name = 'pulsework_idempotency'").all().length > 0)
+    if (database.prepare("SELECT 1 FROM sqlite_master WHERE name = 'pulsework_idempotency'").all().length > 0) {
       database.exec(
         `UPDATE pulsework_idempotency SET until_ms = until_ms + ${OUTCOME_EXTENSION_MS} WHERE outcome IS NOT NULL`,
       );
+    }
     database.close();
   }
 }

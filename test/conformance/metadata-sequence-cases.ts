@@ -62,8 +62,9 @@ export const sequenceCases: readonly MetadataStoreCase[] = [
           if (seen === 30) all.resolve(undefined);
         });
       });
-      for (let n = 0; n < 3; n++)
+      for (let n = 0; n < 3; n++) {
         await Promise.all(Array.from({ length: 10 }, () => store.append('/events/s', bytes(''))));
+      }
 
       await all.promise;
       watch.close();

@@ -229,8 +229,9 @@ const indexCases: readonly MetadataStoreCase[] = [
   {
     title: 'resumes an index scan after a given entry, even among equal keys',
     run: async (store) => {
-      for (const path of ['/a', '/b', '/c', '/d'])
+      for (const path of ['/a', '/b', '/c', '/d']) {
         await store.put(path, bytes(''), { indexes: [{ index: 'i', key: path < '/d' ? 'k' : 'l' }] });
+      }
 
       expect(await inIndex(store, { index: 'i', limit: 2 })).toEqual(['k /a', 'k /b']);
       const after = { key: 'k', path: '/b' };

@@ -27,10 +27,10 @@ describe.concurrent('the pulsar-client transport against a real broker', () => {
     const { description, needs = [], realTime = 'gate' } = conformanceCase;
     const reason = UNSUPPORTED[description];
     if (realTime !== 'gate') test(description, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));
-    else if (reason !== undefined)
+    else if (reason !== undefined) {
       test(description, ({ skip }) => skip(`not possible with the official client: ${reason}`));
-    else if (needs.includes('producer-batches'))
+    } else if (needs.includes('producer-batches')) {
       test(description, ({ module, pulsar, java, skip }) => run(conformanceCase, { module, pulsar, java }, skip));
-    else test(description, ({ module, pulsar, skip }) => run(conformanceCase, { module, pulsar }, skip));
+    } else test(description, ({ module, pulsar, skip }) => run(conformanceCase, { module, pulsar }, skip));
   }
 });

@@ -116,8 +116,9 @@ export async function readToEnd(
     const messages: ReceivedMessage[] = [];
     while (await reader.hasMessageAvailable()) {
       const message = await reader.read(AbortSignal.timeout(READ_LIMIT_MS));
-      if (message === undefined)
+      if (message === undefined) {
         throw new Error(`${topic} did not deliver its next message within ${READ_LIMIT_MS} ms`);
+      }
       messages.push(message);
     }
     return messages;

@@ -8,12 +8,12 @@ describe.concurrent('the built-in wire client against a real broker', () => {
   for (const conformanceCase of conformanceCases) {
     const { description, needs = [], realTime = 'gate' } = conformanceCase;
     if (realTime !== 'gate') test(description, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));
-    else if (needs.includes('transactions'))
+    else if (needs.includes('transactions')) {
       test(description, ({ skip }) =>
         skip('the shared broker has no transactions: test/handlers/transactions/transactions.pulsar.test.ts runs it'),
       );
-    else if (needs.includes('producer-batches'))
+    } else if (needs.includes('producer-batches')) {
       test(description, ({ pulsar, java, skip }) => runOnRealBroker(conformanceCase, wireHarness(pulsar, java), skip));
-    else test(description, ({ pulsar, skip }) => runOnRealBroker(conformanceCase, wireHarness(pulsar), skip));
+    } else test(description, ({ pulsar, skip }) => runOnRealBroker(conformanceCase, wireHarness(pulsar), skip));
   }
 });

@@ -265,8 +265,9 @@ export async function expectSameAnswersAsMemory(store: Port.WorkflowStore, seed:
   await Promise.all([model.open(), store.open()]);
   const [expected, actual] = [new WorkflowStoreWalk(model, seed), new WorkflowStoreWalk(store, seed)];
   try {
-    for (let round = 1; round <= 300; round++)
+    for (let round = 1; round <= 300; round++) {
       expect(await actual.next(), `round ${round}`).toEqual(await expected.next());
+    }
   } finally {
     await store.close();
   }

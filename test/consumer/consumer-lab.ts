@@ -61,8 +61,9 @@ export class ConsumerLab {
   async prepare(): Promise<void> {
     for (const name of PROJECTS) {
       const project = await this.install(name, 'shared');
-      for (const config of ['tsconfig.json', 'tsconfig.standard.json'])
+      for (const config of ['tsconfig.json', 'tsconfig.standard.json']) {
         await run(project, process.execPath, 'node_modules/typescript/bin/tsc', '-p', config);
+      }
     }
   }
 
@@ -70,8 +71,9 @@ export class ConsumerLab {
   async install(name: string, ...otherParts: string[]): Promise<string> {
     this.#tarball ??= await pack(this.#folder);
     const project = join(this.#folder, name);
-    for (const part of [...otherParts, name])
+    for (const part of [...otherParts, name]) {
       cpSync(join(ROOT, 'test/consumer/projects', part), project, { recursive: true });
+    }
     const flags = ['--strict-peer-deps', '--prefer-offline', '--ignore-scripts', '--no-audit'];
     await run(project, 'npm', 'install', ...flags, this.#tarball);
     return project;

@@ -8,8 +8,9 @@ import { LetterDashboard, storeLetter } from '../support/fixtures/letter-dashboa
 it('the response with the letters of a group describes that group, unless the group is unknown', async () => {
   const { broker } = embedded();
   const world = new DeadLetterWorld(() => embedded({ broker }));
-  for (const [index, reason] of ['declined', 'expired', 'expired'].entries())
+  for (const [index, reason] of ['declined', 'expired', 'expired'].entries()) {
     await storeLetter(world, String(index), '{}', { 'pulsework-reason': reason });
+  }
   const board = await LetterDashboard.start(world);
   const lettersOf = (group: string) => board.call<LettersResponse>(`letters?group=${group}`);
 

@@ -76,6 +76,7 @@ for (const page of [
   'span?run=1&index=0&',
   'repeats?',
   'export?download=history&',
-])
+]) {
   await open(`workflows/${page}name=echo&id=a`);
+}
 await runtime.close();

@@ -280,8 +280,9 @@ it('the handler view shows markup as text, and offers no controls when read-only
     ['Blocked keys', 2],
     ['Recent failures', 2],
     ['Consumers', 1],
-  ] as const)
+  ] as const) {
     await expect.poll(() => page.getByRole('table', { name }).getByText(MARKUP).count(), WAIT).toBe(cells);
+  }
   expect(await page.locator('main img, main button').count()).toBe(0);
   expect((await callApi(plugin, 'handler/pause', { handler: MARKUP })).status).toBe(403);
   await screenshots(page, 'handler-markup');

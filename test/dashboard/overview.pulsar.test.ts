@@ -103,8 +103,9 @@ test('a worker reports the backlog of all partitions, with or without the admin 
   for (const { plugin } of [plain, withAdmin]) await callApi(plugin, 'handler/pause', { handler: 'charge' });
   await Promise.all(Array.from({ length: 30 }, (_, n) => plain.orders.publish('valid', { key: `key-${n}` })));
 
-  for (const { plugin } of [plain, withAdmin])
+  for (const { plugin } of [plain, withAdmin]) {
     await expect.poll(async () => (await charge(plugin)).subscription?.backlog ?? 0, WAIT).toBeGreaterThanOrEqual(30);
+  }
   expect(await charge(await command(''))).toMatchObject({ brokerStats: 'no-admin-url', status: { level: 'unknown' } });
   expect((await charge(plain.plugin)).worker?.totals.succeeded).toBe(0);
 

@@ -16,8 +16,9 @@ it('a queued workflow counts only those with its key as ahead, and the key is re
     ...config,
     workflows: { ...config.workflows, definitions: [scan] },
   });
-  for (const [id, input] of ['sk_a', 'sk_b', 'sk_a', 'sk_b', 'sk_a'].entries())
+  for (const [id, input] of ['sk_a', 'sk_b', 'sk_a', 'sk_b', 'sk_a'].entries()) {
     await workflows.start(scan, { id: String(id), input });
+  }
 
   await expect
     .poll(async () => (await callApi(board, 'workflows/related?name=scan&id=4')).body, WAIT)

@@ -28,8 +28,9 @@ it('an operator sees whose code a replay runs, and corrects the workflows behind
   );
   context.onTestFinished(async () => void (await runtime.close()));
   bugs.mispricedIds = new Set(['wrong', 'open']);
-  for (const id of ['wrong', 'open', 'right'])
+  for (const id of ['wrong', 'open', 'right']) {
     await runtime.publisher(sessions).publish({ id, customer: '1', cents: 100 });
+  }
   for (const id of ['wrong', 'right']) await runtime.publisher(unplugs).publish(id);
   await expect.poll(() => Object.values(bank).flat(), WAIT).toHaveLength(5);
   bugs.mispricedIds.clear();

@@ -20,9 +20,11 @@ it('no other entry point, including the CLI, loads the dashboard code', async ()
   });
   const loadsDashboard = (entry: string): boolean => {
     const loaded = new Set([entry]);
-    for (const file of loaded)
-      for (const { path, kind } of metafile.inputs[file]?.imports ?? [])
+    for (const file of loaded) {
+      for (const { path, kind } of metafile.inputs[file]?.imports ?? []) {
         if (kind !== 'dynamic-import') loaded.add(path);
+      }
+    }
     return [...loaded].some((path) => path.startsWith('src/dashboard/'));
   };
 

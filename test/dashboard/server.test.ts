@@ -73,8 +73,9 @@ it.each<[Record<string, string>, DashboardOptions, number]>([
 it('the dashboard server serves its assets with or without the path prefix, and no other files', async () => {
   const { status } = await startServer({ publicUrl });
 
-  for (const path of ['/', '/pulsework/', '/pulsework/app.js', '/pulsework/api/item?id=1'])
+  for (const path of ['/', '/pulsework/', '/pulsework/app.js', '/pulsework/api/item?id=1']) {
     expect(await status(path), path).toBe(200);
+  }
   for (const path of ['/../package.json', '/constructor', '//', '/%']) expect(await status(path), path).toBe(404);
   expect(await status('/pulsework')).toBe(307);
 });
@@ -84,8 +85,9 @@ it('the dashboard server rejects an action that is sent as GET or with an invali
 
   expect(await status('/api/remove?id=1')).toBe(404);
   expect(await status('/api/remove', { 'content-type': 'text/plain' }, '{"id":"1"}')).toBe(415);
-  for (const body of ['', 'private', 'null', '[]', '{}', '{"id":1}'])
+  for (const body of ['', 'private', 'null', '[]', '{}', '{"id":1}']) {
     expect(await status('/api/remove', {}, body)).toBe(400);
+  }
   expect(await status('/api/remove', {}, JSON.stringify({ id: 'x'.repeat(2 ** 20) }))).toBe(413);
   expect(removed).toEqual([]);
   expect(JSON.stringify(lines)).not.toContain('private');
@@ -195,8 +197,9 @@ it('the dashboard server logs rejected requests without their token or query, an
 
   await status('/api/session', { 'x-pulsework-token': '' });
   await status('/api/item?id=private', { 'x-pulsework-token': 'private' });
-  for (let n = 0; n < 25; n++)
+  for (let n = 0; n < 25; n++) {
     await status('/api/remove', { 'x-pulsework-token': '', 'x-forwarded-for': '192.0.2.7' }, '{}');
+  }
 
   expect(lines.slice(0, 2)).toMatchObject([
     { level: 'warn', message: 'dashboard read rejected', path: '/api/item', reason: 'the token is missing or wrong' },

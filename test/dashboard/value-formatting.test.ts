@@ -23,12 +23,13 @@ it('a preview is the start of the download, and has its size', async () => {
   const value = [{}, [], 'é\\"[,:', { a: [1, { b: '\\' }] }];
   const whole = JSON.stringify(value, null, 2);
 
-  for (let length = 0; length <= whole.length; length++)
+  for (let length = 0; length <= whole.length; length++) {
     expect(await previewValue(value, undefined, '', length)).toMatchObject({
       text: whole.slice(0, length),
       bytes: Buffer.byteLength(whole),
       truncated: length < whole.length,
     });
+  }
 });
 
 it('a preview obeys a rule that matches across a long list, and leaves the value unchanged', async () => {

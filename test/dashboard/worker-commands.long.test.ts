@@ -93,8 +93,9 @@ it('`pulsework release` and `skip` unblock a key, and fail if no such key is blo
     }),
   );
   const runtime = await worker();
-  for (const id of ['ann-1', 'bob-1', 'bob-2'])
+  for (const id of ['ann-1', 'bob-1', 'bob-2']) {
     await runtime.publisher(topic('orders')).publish(id, { key: id.slice(0, 3) });
+  }
   await expect.poll(() => runtime.health()[0]?.blocked, WAIT).toBe(2);
   isBroken = false;
 
@@ -197,8 +198,9 @@ it('`workflows` commands and `status` say that a type is paused', async () => {
   const run = await withHeldOrder();
   await run('workflows pause order');
 
-  for (const line of ['retry-all order --dry-run', 'cancel-all order --yes', 'resume order a'])
+  for (const line of ['retry-all order --dry-run', 'cancel-all order --yes', 'resume order a']) {
     expect((await run(`workflows ${line}`)).stderr).toContain('The type order is paused');
+  }
   // An idle worker reads the pause only at an activation, and "a" may have been cancelled before the pause applied.
   let started = 0;
   await expect

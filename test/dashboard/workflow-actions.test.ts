@@ -13,8 +13,9 @@ import { storeWith } from '../support/workflow/store-with.js';
 import { storedRecord } from '../support/workflow/stored-workflows.js';
 
 async function failOrders({ workflows, reaches }: Shop, regions: Record<string, string>): Promise<void> {
-  for (const [id, region] of Object.entries(regions))
+  for (const [id, region] of Object.entries(regions)) {
     await workflows.start('order', { id, input: 'tea', attributes: { region } });
+  }
   for (const id of Object.keys(regions)) await reaches('order', id, 'failed');
 }
 

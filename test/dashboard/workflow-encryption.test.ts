@@ -39,8 +39,9 @@ test('the CLI and the dashboard encode and decode workflow payloads with the con
   expect(await worker.handle(order, 'a').result()).toBe('SECRET-input SECRET-signal');
   expect(await stored()).toContain('completed');
   expect(await stored()).not.toContain('SECRET');
-  for (const command of ['show order a', 'export order a', 'list --json'])
+  for (const command of ['show order a', 'export order a', 'list --json']) {
     expect(await output(`workflows ${command}`)).toContain('SECRET-input SECRET-signal');
+  }
   const withoutCodec = await runCli(['workflows', 'show', 'order', 'a'], { ...setup, config: { workflows } });
   expect(withoutCodec).toMatchObject({ code: 1, stderr: expect.stringContaining('"workflowCodec"') as unknown });
 

@@ -131,8 +131,9 @@ test('the workflow routes reject an action on an unknown workflow or one in the 
 test('the overview groups failed workflows by name, redacts their error and stops counting a group at 20', async (context) => {
   const { runtime, store } = await openShop(context, { redact: [/secret/] });
   const failed = { status: 'failed', error: { name: 'Error', message: 'bad secret' } } as const;
-  for (let n = 0; n < 40; n++)
+  for (let n = 0; n < 40; n++) {
     await store.restore!({ record: storedRecord(n < 2 ? 'parcel' : 'order', n, failed), journal: [] });
+  }
   expect(await new WorkflowOperations(runtime).listProblemGroups()).toMatchObject([
     { workflow: 'order', status: 'failed', count: 20, isCapped: true, reason: 'bad [redacted]' },
     { workflow: 'parcel', status: 'failed', count: 2, isCapped: false },

@@ -32,8 +32,9 @@ test('the CLI delays and replaces a workflow, and the dashboard shows the delay'
   expect((await run(`start job a 1 --start-at ${time} --run-timeout 1h`)).stdout).toContain(`starts at ${time}`);
   const { createdMs, timeoutMs } = (await worker.describe(job, 'a'))!;
   expect(timeoutMs).toBe(hours(1));
-  for (const line of ['list', 'show job a'])
+  for (const line of ['list', 'show job a']) {
     expect((await run(line)).stdout).toContain(`waits for its start at ${time}`);
+  }
   const cli = startCli(['dashboard', '--port', '0'], setup);
   onTestFinished(async () => void (cli.signal(), await cli.done));
   await expect.poll(() => cli.output.stdout).toContain('Dashboard at');

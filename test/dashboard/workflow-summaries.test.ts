@@ -57,10 +57,11 @@ it('the overview blames only the type that has failed, and a warning names the k
     { title: 'refund: 1 failed workflow', cause: expect.stringContaining('no funds') },
   ]);
   expect(await repeats('action=retry')).toEqual({ saferStarts: [] });
-  for (const action of ['retry', 'fork'])
+  for (const action of ['retry', 'fork']) {
     expect(await repeats(`action=${action}&from=approved`)).toMatchObject({
       warning: expect.stringContaining(`The ${action} would wait again for`),
     });
+  }
   expect((await callApi(board, 'workflows/related?name=refund&id=a')).body).toEqual({ moreChildren: 0 });
 });
 

@@ -111,8 +111,9 @@ test('the workflow list shows loading, error and empty states, and supports sear
   gate = undefined;
   await page.getByText('Workflows appear here').waitFor();
 
-  for (let n = 0; n < 53; n++)
+  for (let n = 0; n < 53; n++) {
     await inner.restore!({ record: storedRecord('order', n, { attributes: { last: `=${n % 10}` } }), journal: [] });
+  }
   const ids = () => page.locator('tbody a').allTextContents();
   await page.getByRole('button', { name: 'Next page' }).click();
   await expect.poll(ids).toEqual(['w-2', 'w-1', 'w-0']);

@@ -40,11 +40,12 @@ test('through kill -9, a deploy and ten reconnects, the client shows the exact t
   const testEnd = new AbortController();
   onTestFinished(() => testEnd.abort());
   const following = (async () => {
-    while (!view.hasEnded && !testEnd.signal.aborted)
+    while (!view.hasEnded && !testEnd.signal.aborted) {
       await view.connect(`${api()}/chats/chat-1`, reconnects < 10 ? 3 : Infinity).then(
         () => reconnects++,
         () => setTimeout(100),
       );
+    }
   })();
 
   await expect.poll(() => view.text).toBe('Let me look up your order. ann: The lamp cost 42 euros, and I will ask a ');

@@ -123,8 +123,9 @@ async function serviceCommand(language: 'python' | 'java'): Promise<string[]> {
 function writePythonSamples(): string {
   const folder = mkdtempSync(join(tmpdir(), 'pulsework-python-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  for (const [, text, name] of GUIDE.matchAll(/^```python\n(# (\w+\.py)\n.*?)^```$/gms))
+  for (const [, text, name] of GUIDE.matchAll(/^```python\n(# (\w+\.py)\n.*?)^```$/gms)) {
     writeFileSync(join(folder, name!), text!);
+  }
   return folder;
 }
 

@@ -30,8 +30,9 @@ test('Python places orders, which a Python or a Java service charges and refunds
     languages.map(async (language) => runStories(await openShop(pulsar, postgresUrl, language))),
   );
 
-  for (const [language, outcome] of Object.entries({ python, java }))
+  for (const [language, outcome] of Object.entries({ python, java })) {
     if (outcome?.status === 'rejected') console.error(`with the ${language} service:`, outcome.reason);
+  }
   expect({ python, java }).toMatchObject({ python: { status: 'fulfilled' }, java: { status: 'fulfilled' } });
 });
 

@@ -24,11 +24,11 @@ function defineFamily(shape: Shape, end: End, size: number) {
     const n = Number(flow.id);
     const type = shape === 'chain of two types' && n % 2 === 0 ? 'other' : 'node';
     await flow.step('begin', () => 1);
-    if (shape === 'wide family' && n === 0)
+    if (shape === 'wide family' && n === 0) {
       await flow.all(Array.from({ length: size - 1 }, (_, i) => flow.child(type, null, { id: String(i + 1) })));
-    else if (shape === 'wide family' || n === size - 1)
+    } else if (shape === 'wide family' || n === size - 1) {
       await flow.step('work', () => ({ completes: 1, fails: poison('closed'), waits: retryAfter(hours(1)) })[end]);
-    else if (shape === 'detached chain') await flow.startChild(type, null, { id: String(n + 1) });
+    } else if (shape === 'detached chain') await flow.startChild(type, null, { id: String(n + 1) });
     else await flow.child(type, null, { id: String(n + 1) });
   }
   return [define('node', run), define('other', run)];

@@ -72,13 +72,13 @@ async function openShop(fleet: Fleet, execute: (sql: string) => unknown) {
 function onRealStores(title: string, body: (shop: Awaited<ReturnType<typeof openShop>>) => Promise<void>): void {
   const run = (newStore: () => WorkflowStore, execute: (sql: string) => unknown) =>
     new Fleet(newStore).run(async (fleet) => body(await openShop(fleet, execute)));
-  if (isPostgresRun())
+  if (isPostgresRun()) {
     test(`${title} (PostgreSQL)`, ({ postgres: { pool, schema } }) =>
       run(
         () => postgresWorkflowStore({ pool, schema }),
         (sql) => pool.query(sql.replaceAll('@', `${schema}.`)),
       ));
-  else
+  } else {
     test(`${title} (SQLite)`, ({ onTestFinished }) => {
       const dir = mkdtempSync(join(tmpdir(), 'pulsework-damaged-'));
       onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
@@ -92,6 +92,7 @@ function onRealStores(title: string, body: (shop: Awaited<ReturnType<typeof open
         },
       );
     });
+  }
 }
 
 onRealStores(
@@ -121,7 +122,7 @@ onRealStores('`cancel` reaches the parent of a damaged child', async ({ start, d
   await eventually(() => statusOf('order', 'a')).toBe('cancelled');
 });
 
-for (const caller of ['client', 'command'])
+for (const caller of ['client', 'command']) {
   onRealStores(
     `the ${caller} terminates the healthy children, and names the damaged one`,
     async ({ fleet, store, workflows, damage, run }) => {
@@ -142,17 +143,19 @@ for (const caller of ['client', 'command'])
       expect(isRequested || (await store.get({ name: 'item', id: 'of-a' }))?.status === 'terminated').toBe(true);
     },
   );
+}
 
 onRealStores('a termination with children names a damaged parent', async ({ workflows, start, damage, run }) => {
   await start('order', 'a', 'waits');
   await damage('a');
 
   await expect(workflows.terminate('order', 'a', { children: true })).rejects.toThrow('"order" "a" is damaged');
-  for (const flag of ['--dry-run', '--yes'])
+  for (const flag of ['--dry-run', '--yes']) {
     expect(await run(`cancel order a --terminate --children ${flag}`)).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('nothing was terminated, because a history in this family is unreadable'),
     });
+  }
 });
 
 onRealStores(

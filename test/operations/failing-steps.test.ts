@@ -8,8 +8,9 @@ import { define } from '../support/workflow/fleet-tools.js';
 
 const declined = () => retryAfter(hours(1), 'declined');
 const order = define('order', async (flow, kind) => {
-  if (kind === 'recovered')
+  if (kind === 'recovered') {
     await flow.step('hold', ({ attempt }) => (attempt === 1 ? retryAfter(1, 'busy') : undefined));
+  }
   if (kind === 'caught') await flow.step('hold', () => poison('closed')).catch(() => undefined);
   if (kind === 'undoing') await flow.step('hold', () => undefined, { compensate: declined });
   if (kind === 'undoing') throw flow.failure('out of stock');

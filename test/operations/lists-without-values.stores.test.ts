@@ -26,8 +26,9 @@ onEveryStore('a search reads no values from a database, but list() does', async 
   const listed = store.name === 'memory' ? whole : { ...whole, input: undefined, result: undefined };
 
   expect(whole).toMatchObject({ input: 'large', result: 'large' });
-  for (const name of ['echo', undefined])
+  for (const name of ['echo', undefined]) {
     expect((await new WorkflowOperations(runtime, undefined).search({ name, limit: 5 })).records).toEqual([listed]);
+  }
 });
 
 onEveryStore('a search omits the copy of an input to which the schema has added a default', async (fleet) => {

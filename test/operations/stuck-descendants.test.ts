@@ -16,8 +16,9 @@ type Tree = 'stuck' | 'waiting' | 'detaching' | 'busy' | 'late parent' | 'stuck 
 
 async function grow(flow: ExtendedFlow, input: unknown): Promise<unknown> {
   const tree = input as Tree;
-  if (typeof tree !== 'string')
+  if (typeof tree !== 'string') {
     return flow.all(tree.map((each, n) => flow.child('node', each, { id: `${flow.id}.${n}` })));
+  }
   if (tree === 'detaching') await flow.startChild('node', 'stuck', { id: 'detached' });
   if (tree === 'busy') {
     // It waits for one healthy child, and for many operations that are no children.

@@ -34,8 +34,9 @@ function machineOn(place: PostgresPlace): AttemptMachine {
 }
 
 describe.each(POSTGRES_SETUPS)('a store of delivery attempt counts ($setup)', ({ test: inSetup }) => {
-  for (const each of attemptStoreCases)
+  for (const each of attemptStoreCases) {
     inSetup(each.title, async ({ postgres }) => runAttemptStoreCase(() => machineOn(postgres), each));
+  }
 });
 
 interface Living {
@@ -129,8 +130,9 @@ describe('a store of delivery attempt counts shared by several processes', () =>
     const other = await live('other');
     await one.store.begin('next', { attempt: 1, alone: false });
 
-    for (const key of [A, B])
+    for (const key of [A, B]) {
       expect(await other.store.find(key)).toEqual({ attempts: 1, notBeforeMs: undefined, suspect: false, deaths: 0 });
+    }
     await one.store.end(A, { attempts: 2 });
     expect(await other.store.find(A)).toEqual({ attempts: 2, notBeforeMs: undefined, suspect: false, deaths: 0 });
     await one.process.die();

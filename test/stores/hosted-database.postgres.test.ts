@@ -25,7 +25,7 @@ const upgrades = {
   'the printed script': ({ pool, schema }: PostgresPlace) => pool.query(migrationScript(schema, undefined)),
 };
 
-for (const [by, upgrade] of Object.entries(upgrades))
+for (const [by, upgrade] of Object.entries(upgrades)) {
   test.for(['new', 'old'])(`${by} gives every table of a schema a replica identity (%s)`, async (age, { postgres }) => {
     if (age === 'old') await createOldSchema(postgres);
     await upgrade(postgres);
@@ -37,6 +37,7 @@ for (const [by, upgrade] of Object.entries(upgrades))
     );
     expect(rows).toEqual([]);
   });
+}
 
 test('a role without DDL rights can still use the tables of 1.0.0', async ({ postgres }) => {
   const { pool, schema } = postgres;

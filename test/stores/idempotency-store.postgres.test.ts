@@ -36,8 +36,9 @@ async function storeWithClock({ pool, schema }: PostgresPlace): Promise<Idempote
 }
 
 describe.each(POSTGRES_SETUPS)('an idempotency store ($setup)', ({ test: inSetup }) => {
-  for (const { title, run } of idempotencyStoreCases)
+  for (const { title, run } of idempotencyStoreCases) {
     inSetup(title, async ({ postgres }) => run(await storeWithClock(postgres)));
+  }
 });
 
 test("the idempotency store uses the server's clock and ignores the caller's", async ({ postgres }) => {

@@ -179,8 +179,9 @@ test("the guide's logical copy loses, repeats and blocks nothing that is in flig
   expect(await next.problems()).toEqual([]);
   await next.debit('debit/6');
   const after = await shop.startWorker(next);
-  for (const { entry, id } of shop.handled.slice(0, 3))
+  for (const { entry, id } of shop.handled.slice(0, 3)) {
     await after.runtime.publisher(entries).publish(entry, { properties: { 'pulsework-message-id': id } });
+  }
   await send(after, 'c', 2);
   await begin(after, 'c');
   for (const id of ['a', 'b', 'c']) await send(after, id, 3);
@@ -217,8 +218,9 @@ test("the guide's repair continues the workflows and the outbox of a copy withou
   const broken = await shop.startWorker(database);
   await broken.workflows.handle('order', 'a').signal('part', 2);
   await database.debit('debit/2');
-  for (const problem of ['the sequence of the table workflow_entry is behind', 'outbox_relay has more than one row'])
+  for (const problem of ['the sequence of the table workflow_entry is behind', 'outbox_relay has more than one row']) {
     await eventually(() => shop.warnings).toContainEqual(expect.stringMatching(`${problem}.*Repair a copied database`));
+  }
   expect(await database.problems()).toContainEqual(expect.stringContaining('workflow_entry_seq_seq is behind'));
   await broken.runtime.close();
   await database.pool.query(`ALTER SEQUENCE ledger_id_seq RESTART; CREATE SCHEMA "Shop";

@@ -116,11 +116,12 @@ test('a lone transaction costs the leader one statement, however many messages i
   const leader = await outbox.lead();
   const { store } = postgresOutbox({ pool: postgres.pool, schema: postgres.schema });
   for (const count of [0, 1, 3, 3, 0]) {
-    if (count > 0)
+    if (count > 0) {
       await store.append(
         postgres.pool,
         Array.from({ length: count }, () => RECORD),
       );
+    }
     outbox.statements.length = 0;
 
     expect(await leader.claim()).toBe(count);
@@ -273,8 +274,9 @@ test('an unopened outbox leaves an unused pool alone, and warns once', async ({ 
   const unused = postgres.newPool();
   const { store } = postgresOutbox({ pool: unused, schema: postgres.schema });
 
-  for (let count = 0; count < 2; count++)
+  for (let count = 0; count < 2; count++) {
     expect(await (await outbox.begin('', postgres.pool, store)).commit()).toBe(true);
+  }
 
   expect(unused.totalCount).toBe(0);
   expect(warn.mock.calls).toEqual([

@@ -54,7 +54,7 @@ async function placeIn(postgres: PostgresPlace, leads: OutboxLead[]): Promise<Ou
 }
 
 describe.each(POSTGRES_SETUPS)('an outbox store ($setup)', ({ test: inSetup }) => {
-  for (const { name, run } of OUTBOX_STORE_CASES)
+  for (const { name, run } of OUTBOX_STORE_CASES) {
     inSetup(name, async ({ postgres }) => {
       const leads: OutboxLead[] = [];
       try {
@@ -63,6 +63,7 @@ describe.each(POSTGRES_SETUPS)('an outbox store ($setup)', ({ test: inSetup }) =
         for (const lead of leads) await lead.end();
       }
     });
+  }
 });
 
 const record = (key: string) => encodeOutboxRecord('t', { payload: null, key, properties: {} });

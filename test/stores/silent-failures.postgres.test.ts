@@ -103,8 +103,9 @@ describe('a worker whose PostgreSQL connection goes silent without closing', () 
     async (operation, { postgres }) => {
       for (let lostAt = 1, isComplete = false; !isComplete; lostAt++) {
         await postgres.pool.query(`DROP SCHEMA IF EXISTS ${postgres.schema} CASCADE`);
-        if (operation !== 'migrating the schema')
+        if (operation !== 'migrating the schema') {
           await postgresEffects({ pool: postgres.pool, schema: postgres.schema }).open();
+        }
         const { proxy, name, options } = await proxied(postgres);
         let statements = 0;
         const lost = deferred<boolean>();
@@ -347,8 +348,9 @@ test('a read-only error makes the store discard all pooled connections, and the 
   const store = postgresEffects({ pool, schema: postgres.schema });
   await store.open();
   const clients = await Promise.all([1, 2, 3].map(() => pool.connect()));
-  for (const client of clients)
+  for (const client of clients) {
     await client.query('SET default_transaction_read_only = on').then(() => client.release());
+  }
 
   await expect(begin(store)).rejects.toMatchObject({
     code: 'STORE_NOT_WRITABLE',
@@ -391,8 +393,9 @@ describe('cleanup of timed-out PostgreSQL calls', () => {
     const store = postgresIdempotencyStore(options);
     await store.claim('before', 'one', LEASE);
     const holder = await pool.connect();
-    for (const key of ['a', 'b', 'c'])
+    for (const key of ['a', 'b', 'c']) {
       expect(await failureOf(store.claim(key, 'one', LEASE), clock, 25_000)).toMatchObject(UNREACHABLE);
+    }
     expect(pool.waitingCount).toBe(1);
 
     holder.release();

@@ -139,8 +139,9 @@ describe.for(ROUTES)('while the standby is away, through %s', (route) => {
     const store = await openWorkflowStore(options);
     expect(await outcomeOf(store.start(KEY, JOB, 0))).toContain('no response');
 
-    for (const [name, write] of Object.entries(WRITES))
+    for (const [name, write] of Object.entries(WRITES)) {
       expect(await outcomeOf(write(options, name))).toContain('check the synchronous standby');
+    }
     expect([await store.get(KEY), await commits()]).toEqual([undefined, 1]);
     await removeStandby();
     await expect.poll(() => outcomeOf(store.start({ ...KEY, id: 'later' }, JOB, 0))).toBe('confirmed');

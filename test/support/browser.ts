@@ -46,10 +46,11 @@ export function useBrowser(): TestBrowser {
         await profile.close();
         expect(problems, 'problems in the browser').toEqual([]);
       });
-      if (token !== null)
+      if (token !== null) {
         await profile.addInitScript(
           `if (origin === '${url.origin}') localStorage['pulsework-token:${url.pathname}'] = ${JSON.stringify(token)}`,
         );
+      }
       const page = await profile.newPage();
       url.hash = path;
       await page.goto(url.href);
@@ -74,8 +75,9 @@ async function watchProblems(profile: BrowserContext, origin: string): Promise<s
 
 /** Runs axe-core in the light theme, and its contrast rule in the dark theme. */
 export async function expectAccessible(page: Page): Promise<void> {
-  if (await page.evaluate('window.axe === undefined'))
+  if (await page.evaluate('window.axe === undefined')) {
     await page.evaluate(`${readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')};0`);
+  }
   for (const colorScheme of ['dark', 'light'] as const) {
     await page.emulateMedia({ colorScheme });
     const options = {

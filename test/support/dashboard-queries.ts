@@ -40,8 +40,9 @@ export function dashboardQueries(): readonly DashboardQuery[] {
   const ofVariables = dashboard.templating.list.flatMap(({ name, type, definition = '' }) => {
     if (type !== 'query') return [];
     const [, expression, label] = /^label_values\((.+), (\w+)\)$/.exec(definition) ?? [];
-    if (expression === undefined)
+    if (expression === undefined) {
       throw new Error(`variable ${name}: ${definition} is no label_values(selector, label)`);
+    }
     return [{ of: `variable ${name}`, expression, label, legend: '' }];
   });
   return [...ofVariables, ...ofPanels];

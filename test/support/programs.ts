@@ -9,7 +9,8 @@ type Program = keyof typeof HARMLESS_ARGUMENTS;
 const isInstalledByProgram = new Map<Program, boolean>();
 
 export function skipWithoutProgram({ skip }: Pick<TestContext, 'skip'>, program: Program): void {
-  if (!isInstalledByProgram.has(program))
+  if (!isInstalledByProgram.has(program)) {
     isInstalledByProgram.set(program, spawnSync(program, HARMLESS_ARGUMENTS[program]).status === 0);
+  }
   skip(isInstalledByProgram.get(program) === false, `${program} is not installed`);
 }

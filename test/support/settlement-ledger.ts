@@ -53,8 +53,9 @@ export class SettlementLedger {
       add(this.#settlements, id);
       const delivered = this.#deliveries.get(id) ?? 0;
       const settled = this.#settlements.get(id) ?? 0;
-      if (settled > delivered)
+      if (settled > delivered) {
         this.violations.push(`${id} ${how}: settled ${settled} times, delivered ${delivered} times`);
+      }
     }
   }
 }

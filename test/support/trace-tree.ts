@@ -66,15 +66,17 @@ class TraceTree {
       parentSpanContext !== undefined && !this.#byId.has(parentSpanContext.spanId) ? ', parent outside' : '';
     this.#lines.push(`${indent}#${this.#labelOf(span)} (${SpanKind[kind]}${outside})`);
     const inner = `${indent}    `;
-    if (status.code !== SpanStatusCode.UNSET)
+    if (status.code !== SpanStatusCode.UNSET) {
       this.#lines.push(`${inner}status ${SpanStatusCode[status.code]}: ${this.#rename(status.message ?? '')}`);
+    }
     this.#lines.push(...this.#attributeLines(span.attributes).map((line) => inner + line));
     for (const { context } of span.links) {
       const linked = this.#byId.get(context.spanId);
       this.#lines.push(`${inner}link to ${linked === undefined ? 'a span outside' : `#${this.#labelOf(linked)}`}`);
     }
-    for (const { name, attributes = {} } of span.events)
+    for (const { name, attributes = {} } of span.events) {
       this.#lines.push(`${inner}event ${name} { ${this.#attributeLines(attributes).join(', ')} }`);
+    }
     for (const child of this.#childrenOf(span)) this.#write(child, `${indent}  `);
   }
 

@@ -32,8 +32,9 @@ test('each worker reports the backlog of all partitions of its subscription', as
 
   for (let n = 0; n < 30; n++) await workers[0]?.publisher(orders).publish(n, { key: `key-${n}` });
 
-  for (const sdk of sdks)
+  for (const sdk of sdks) {
     await expect
       .poll(async () => (await sdk.points()).get('pulsework.subscription.backlog'))
       .toMatchObject([{ value: 30 }]);
+  }
 });

@@ -157,8 +157,9 @@ describe("a message's trace", () => {
       slowHandlerWarning({ afterMs: seconds(5) }),
     ]);
 
-    for (const text of ['handler is slow', 'ack timeout exceeded', '"fairness.by" failed', 'the redelivery policy'])
+    for (const text of ['handler is slow', 'ack timeout exceeded', '"fairness.by" failed', 'the redelivery policy']) {
       expect(new Set(shop.ordersOfLines(text)), text).toEqual(new Set(['A', 'B']));
+    }
   });
 
   it('is active in the logger for the lines about a retry, a dead letter and their failures', async () => {
@@ -229,8 +230,9 @@ describe("a workflow's trace", () => {
 
     await shop.runOrders(ship, [{ name: 'tracker', onWorkflowStatus: decline }]);
 
-    for (const text of ['shipping', 'packing', 'plugin hook failed'])
+    for (const text of ['shipping', 'packing', 'plugin hook failed']) {
       expect(shop.ordersOfLines(text), text).toEqual(['A', 'B']);
+    }
     expect(shop.ordersOfLines('workflow step failed')).toEqual(['A', 'A', 'B', 'B']);
   });
 

@@ -41,8 +41,9 @@ function strictTracer({ tracerProvider }: OtelSdk, version = '11.0.0'): Tracer {
   return {
     startActiveSpan: inner.startActiveSpan.bind(inner),
     startSpan(name, options = {}, parent = context.active()) {
-      if (options.attributes !== undefined)
+      if (options.attributes !== undefined) {
         options.attributes['writes'] = Number(options.attributes['writes'] ?? 0) + 1;
+      }
       const isOrphan = trace.getSpan(parent) === undefined && options.root !== true;
       const span = inner.startSpan(name, options, isOrphan ? trace.setSpanContext(parent, SHARED_PARENT) : parent);
       Reflect.set(span, '_sentryScope', { getClient: () => ({ getSdkMetadata: () => ({ sdk: { version } }) }) });

@@ -211,8 +211,9 @@ it('workflow telemetry that throws in every hook is logged and does not affect t
     expect(test.violations).toEqual([]);
   }
 
-  for (const hook of ['contextOf', 'startActivation', 'onWorkflow', 'onWorkflowCounts', 'within', 'ended'])
+  for (const hook of ['contextOf', 'startActivation', 'onWorkflow', 'onWorkflowCounts', 'within', 'ended']) {
     expect(lines.filter((line) => line.includes(`"hook":"${hook}"`))).not.toEqual([]);
+  }
 });
 
 it('a workflow stores no trace context without telemetry', async () => {

@@ -24,8 +24,9 @@ it('a call of a client gives one trace, with or without a span of the caller', a
   };
 
   await client.start(order, { id: 'a', input: null });
-  for (const [name, call] of Object.entries(requests))
+  for (const [name, call] of Object.entries(requests)) {
     await trace.getTracer('api').startActiveSpan(name, (span) => call().finally(() => span.end()));
+  }
   await kit.advanceBy(1_000);
 
   const roots = sdk.spans.filter((span) => span.parentSpanContext === undefined).map(({ name }) => name);

@@ -36,8 +36,9 @@ test('testRuntime rejects a config with a production outbox, and relays its mess
   const outbox = await outboxWithMessage();
   const config = defineConfig({ outbox });
 
-  for (const given of [config, { ...config, partitions: {} }, { outbox, onStop: () => undefined }])
+  for (const given of [config, { ...config, partitions: {} }, { outbox, onStop: () => undefined }]) {
     await expect(testRuntime(given)).rejects.toThrow(/"outbox" uses the store "production".*realStores: true/);
+  }
   expect(await relayed({ ...config, realStores: true })).toEqual(['A-1']);
 });
 
@@ -106,6 +107,7 @@ test('testRuntime rejects SQLite stores in a file', async ({ onTestFinished }) =
   const folder = mkdtempSync(join(tmpdir(), 'pulsework-real-stores-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
 
-  for (const config of sqliteConfigs(new Database(join(folder, 'app.db'))))
+  for (const config of sqliteConfigs(new Database(join(folder, 'app.db')))) {
     await expect(testRuntime(config)).rejects.toThrow('uses the store "sqlite"');
+  }
 });

@@ -310,8 +310,9 @@ describe('the file', () => {
   ])('must be named by a path, and not by %s', async (_, given) => {
     const stepResults = given as never;
 
-    for (const start of [testWorkflow([], { stepResults }), testRuntime({ handlers: [], stepResults })])
+    for (const start of [testWorkflow([], { stepResults }), testRuntime({ handlers: [], stepResults })]) {
       await expect(start).rejects.toThrow('"stepResults" must be a file path, or { file, test }');
+    }
   });
 });
 

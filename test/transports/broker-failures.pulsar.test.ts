@@ -200,8 +200,9 @@ describe('authentication', PATIENT, () => {
       connect(broker, tokenFileAuthentication(pathOf('token'))),
       connect(broker, tlsAuthentication(), { tls: { ca, certFile: pathOf('cert'), keyFile: pathOf('key') } }),
     ];
-    for (const client of rotating)
+    for (const client of rotating) {
       await expect(client.publisher('rotated')).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' });
+    }
 
     issue(1);
     for (const [index, client] of rotating.entries()) {
@@ -286,8 +287,9 @@ describe('authentication', PATIENT, () => {
       runCli(['doctor'], { config, env: { PULSAR_URL: security.tlsUrl, PULSAR_TOKEN: token } });
     await broker.admin.call('POST', '/namespaces/public/default/permissions/reader', ['consume']);
     await broker.admin.call('POST', '/namespaces/public/default/permissions/writer', ['produce']);
-    for (const name of ['checked', 'checked-s-DLQ'])
+    for (const name of ['checked', 'checked-s-DLQ']) {
       await broker.admin.createSubscription(`persistent://public/default/${name}`, 's');
+    }
 
     const results = await Promise.all(
       [ADMIN, 'reader', 'writer', 'nobody'].map((role) => doctor(security.token(role))),

@@ -30,8 +30,9 @@ test.for([
     const publisher = await transport.client.publisher(topic, { schema: users.pulsar.schema });
     await publisher.publish({ payload: users.encode({ name: 'Ann' }), properties: {} });
 
-    for (let deliveries = 0; deliveries < 2; deliveries++)
+    for (let deliveries = 0; deliveries < 2; deliveries++) {
       consumer.negativeAcknowledge((await consumer.receive(AbortSignal.timeout(60_000)))!);
+    }
 
     await vi.waitFor(async () => expect((await pulsar.admin.stats(deadLetterTopic)).msgInCounter).toBe(1), 60_000);
     const letters = tailTopic({ transport, topic: deadLetterTopic, from: 'earliest' });
@@ -49,13 +50,15 @@ test('two publishers in turn can write dead letters with an Avro schema that has
   const codec = avroCodec({ type: 'record', name: 'R', fields: [{ name: 'n', type: ['null', 'int'], default: 1 }] });
   const copy = { payload: codec.encode({ n: 2 }), properties: {}, schema: codec.pulsar.schema };
 
-  for (const copies of [new MessageCopyPublisher(transport), new MessageCopyPublisher(transport)])
+  for (const copies of [new MessageCopyPublisher(transport), new MessageCopyPublisher(transport)]) {
     await (
       await copies.preparePublish(topic, copy, { subscription: 's' })
     )();
+  }
 
   const payloads: unknown[] = [];
-  for await (const { payload } of tailTopic({ transport, topic, from: 'earliest', follow: false }))
+  for await (const { payload } of tailTopic({ transport, topic, from: 'earliest', follow: false })) {
     payloads.push(payload);
+  }
   expect(payloads).toEqual([{ n: 2 }, { n: 2 }]);
 });

@@ -15,8 +15,9 @@ const PATIENT = { timeout: 400_000 };
 async function violationsOfSample(broker: RealPulsar, newClient: NewClient): Promise<readonly string[]> {
   const place = closedAfterTest(await realPlace(new SharedPulsar(broker)));
   const violations: string[] = [];
-  for (const seed of [1, 2, 3, 4, 5])
+  for (const seed of [1, 2, 3, 4, 5]) {
     violations.push(...(await runPublishes(seed, place, newClient)).map((text) => `seed ${seed}: ${text}`));
+  }
   return violations;
 }
 

@@ -131,12 +131,14 @@ export function resolveBrokerOptions(options: BrokerOptions): ResolvedBrokerOpti
   checkOptionsArgument({ ...BROKER_OPTIONS, ...DEPENDENCY_OPTIONS }, options, check);
   const { clock, maxLedgerEntries } = options as Readonly<Record<string, unknown>>;
   const { now, setTimer } = (clock as Partial<Clock> | null | undefined) ?? {};
-  if (typeof now !== 'function' || typeof setTimer !== 'function')
+  if (typeof now !== 'function' || typeof setTimer !== 'function') {
     check.problem(`"clock" must be a Clock, got ${describeValue(clock)}`);
+  }
 
   const entries = Number(maxLedgerEntries ?? 0);
-  if (entries > MAX_LEDGER_ENTRIES)
+  if (entries > MAX_LEDGER_ENTRIES) {
     check.problem(`"maxLedgerEntries" must be at most ${MAX_LEDGER_ENTRIES}, got ${entries}`);
+  }
   check.throwIfAny();
   return withDefaults(BROKER_OPTIONS, options);
 }

@@ -32,8 +32,9 @@ export class PositionSet {
 
   /** Adds the inclusive range. */
   addRange(from: number, to: number): void {
-    for (let at = from; at <= to; at = (wordIndexOf(at) + 1) * BITS_PER_WORD)
+    for (let at = from; at <= to; at = (wordIndexOf(at) + 1) * BITS_PER_WORD) {
       this.#setBits(wordIndexOf(at), maskOfRangeInWord(at, to));
+    }
   }
 
   /** Returns false if the position was not in the set. */

@@ -76,8 +76,9 @@ export class BrokerFaults {
   /** Returns the delay of an ack receipt, in milliseconds. */
   drawReceiptDelay({ topic, subscription }: TopicAndSubscription): number {
     let lateMs = 0;
-    for (const injection of this.#injections)
+    for (const injection of this.#injections) {
       if (injection.appliesTo(topic, subscription)) lateMs += injection.rollFaultDurationMs('slowAcknowledge') ?? 0;
+    }
     return lateMs;
   }
 

@@ -57,8 +57,9 @@ export class ConsumerConnection implements ConsumerSink {
    * client treats a redelivery as proof that no earlier message is waiting.
    */
   onOrderedNack(ids: readonly EntryPosition[]): void {
-    if (!this.#deps.faults.none || this.#faultTimers.size > 0)
+    if (!this.#deps.faults.none || this.#faultTimers.size > 0) {
       for (const id of ids) this.#nackedEntryKeys.add(entryKey(id));
+    }
   }
 
   deliver(delivered: DeliveredEntry): void {
@@ -173,8 +174,9 @@ export class ConsumerConnection implements ConsumerSink {
         this.#isDroppingDeliveries ||
         this.#consumer?.connected !== true ||
         this.#nackedEntryKeys.has(entryKey(delivered))
-      )
+      ) {
         return;
+      }
       // A duplicate consumes permits, because the client counts it like any other delivery.
       this.#consumer.grantPermits(-(delivered.unacked?.count ?? delivered.entry.messageCount));
       this.#sink.deliver(delivered);

@@ -109,8 +109,9 @@ export function resolveFaults(options: FaultOptions): ResolvedFaults {
       const fault = options[name] === undefined ? undefined : resolveFault(name, options[name], check);
       if (fault !== undefined) faults.set(name, fault);
     }
-    if (FAULT_NAMES.every((name) => options[name] === undefined))
+    if (FAULT_NAMES.every((name) => options[name] === undefined)) {
       check.problem(`no fault is configured; set at least one of ${FAULT_NAMES.join(', ')}`);
+    }
   }
   check.throwIfAny();
   const { seed = 1, topics, subscriptions } = options;
@@ -126,13 +127,15 @@ function resolveFault(name: FaultName, given: unknown, check: OptionChecker): Re
   if (time !== undefined) known.push(time.name);
   if (name === 'failPublish') known.push('stored');
   check.unknownOptions(rule, known, `${name}.`);
-  if (typeof probability !== 'number' || !(probability >= 0 && probability <= 1))
+  if (typeof probability !== 'number' || !(probability >= 0 && probability <= 1)) {
     check.problem(`"${name}.probability" must be a number from 0 to 1, got ${describeValue(probability)}`);
+  }
   if (times !== Infinity) check.positiveInteger(`${name}.times`, times);
   check.boolean(`${name}.stored`, stored);
   const ms = time === undefined ? [0, 0] : parseDurationRange(rule[time.name] ?? time.ms);
-  if (ms === undefined)
+  if (ms === undefined) {
     check.problem(`"${name}.${time?.name}" must be an integer number of milliseconds or a [min, max] range`);
+  }
   return { probability, maxOccurrences: times, storesFailedPublish: stored, durationRangeMs: ms } as ResolvedFault;
 }
 

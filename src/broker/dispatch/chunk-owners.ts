@@ -69,8 +69,9 @@ export class ChunkOwners {
    * @returns The chunks that were waiting for it.
    */
   removeConsumer(consumer: BrokerConsumer): readonly number[] {
-    for (const [message, owner] of this.#consumerByMessageKey)
+    for (const [message, owner] of this.#consumerByMessageKey) {
       if (owner === consumer) this.#consumerByMessageKey.delete(message);
+    }
     const positions = [...(this.#waitingChunksByConsumer.get(consumer) ?? [])];
     this.#waitingChunksByConsumer.delete(consumer);
     this.#waitingChunkCount -= positions.length;

@@ -39,9 +39,9 @@ export class KeySharedDispatcher extends MultiConsumerDispatcher {
   /** @param settings Those of the first consumer. */
   constructor(context: DispatchContext, settings: KeySharedSettings | undefined) {
     super(context);
-    if (settings?.stickyRanges === undefined)
+    if (settings?.stickyRanges === undefined) {
       this.#selector = context.options.keySharedConsistentHashing ? new HashRing() : new AutoSplitKeySelector();
-    else this.#selector = new StickyRanges((owner) => owner.keyShared?.stickyRanges ?? []);
+    } else this.#selector = new StickyRanges((owner) => owner.keyShared?.stickyRanges ?? []);
     this.#preservesOrder = settings?.allowOutOfOrder !== true;
   }
 
@@ -65,8 +65,9 @@ export class KeySharedDispatcher extends MultiConsumerDispatcher {
     nacked: Iterable<number>,
     returned: Iterable<number>,
   ): void {
-    if (this.#preservesOrder && this.context.options.keySharedNegativeAckOrdering)
+    if (this.#preservesOrder && this.context.options.keySharedNegativeAckOrdering) {
       for (const position of nacked) if (consumer.pending.has(position)) this.#markRetrying(position);
+    }
     super.negativeAcknowledgeOrdered(consumer, nacked, returned);
   }
 
@@ -163,8 +164,9 @@ export class KeySharedDispatcher extends MultiConsumerDispatcher {
   /** Linear in the number of held or waiting slots, regardless of the number of entries. */
   #onOwnersChanged(): void {
     this.#drainingHashCount = 0;
-    for (const [slot, { holder }] of this.#ownershipBySlot)
+    for (const [slot, { holder }] of this.#ownershipBySlot) {
       if (this.#selector.select(slot) !== holder) this.#drainingHashCount += 1;
+    }
     this.#replayQueue.reassignAllSlots((slot) => this.#eligibleConsumer(slot));
   }
 

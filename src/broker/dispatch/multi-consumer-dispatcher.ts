@@ -87,8 +87,9 @@ export abstract class MultiConsumerDispatcher implements Dispatcher {
   }
 
   redeliver(consumer: BrokerConsumer, positions: Iterable<number>): void {
-    for (const position of positions)
+    for (const position of positions) {
       if (this.#requestRedelivery(consumer, position)) this.#incrementRedeliveries(position);
+    }
     this.context.scheduleDispatch();
   }
 
@@ -141,8 +142,9 @@ export abstract class MultiConsumerDispatcher implements Dispatcher {
     for (const consumer of this.#consumers) {
       for (const position of positionsInRange(consumer.pending, from, to)) this.#removePendingEntry(consumer, position);
     }
-    for (const position of positionsInRange(this.#redeliveryCountByPosition, from, to))
+    for (const position of positionsInRange(this.#redeliveryCountByPosition, from, to)) {
       this.#clearRedeliveries(position);
+    }
     this.removeRangeFromReplayQueue(from, to);
     this.context.scheduleDispatch();
   }
@@ -175,8 +177,13 @@ export abstract class MultiConsumerDispatcher implements Dispatcher {
       this.#readPosition = position + 1;
       const entry = log.entryAt(position);
       if (entry === undefined) this.context.skipUnstoredEntry(position);
-      else if (!supportsDelayedDelivery || entry.deliverAtMs <= 0 || !this.#delayIfNotDue(position, entry.deliverAtMs))
+      else if (
+        !supportsDelayedDelivery ||
+        entry.deliverAtMs <= 0 ||
+        !this.#delayIfNotDue(position, entry.deliverAtMs)
+      ) {
         return position;
+      }
     }
     return undefined;
   }

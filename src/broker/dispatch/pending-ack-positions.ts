@@ -68,8 +68,9 @@ export class PendingAckPositions {
 
   /** Removes the inclusive range. */
   removeRange(from: number, to: number): void {
-    for (const position of positionsInRange(this.#transactionsByPosition, from, to))
+    for (const position of positionsInRange(this.#transactionsByPosition, from, to)) {
       this.remove({ position, indexes: undefined });
+    }
   }
 
   /** Removes and returns the transaction's pending acks in ascending order. */
@@ -85,8 +86,9 @@ export class PendingAckPositions {
 
   #removeEntry(position: number, holders: PendingAckTransactions): void {
     this.#transactionsByPosition.delete(position);
-    for (const transaction of typeof holders === 'string' ? [holders] : new Set(holders.values()))
+    for (const transaction of typeof holders === 'string' ? [holders] : new Set(holders.values())) {
       this.#unlinkFromTransaction(transaction, position);
+    }
   }
 
   #removeIndexes(position: number, holders: Map<number, string>, indexes: readonly number[]): void {

@@ -103,8 +103,9 @@ export class SingleActiveDispatcher implements Dispatcher {
 
   acknowledgedUpTo(from: number, to: number): void {
     const consumer = this.#activeConsumer;
-    if (consumer !== undefined)
+    if (consumer !== undefined) {
       for (const position of positionsInRange(consumer.pending, from, to)) consumer.forget(position);
+    }
   }
 
   /** Reads again from the first unacknowledged entry. */
@@ -139,8 +140,9 @@ export class SingleActiveDispatcher implements Dispatcher {
       else if (this.#context.hasPendingAck(position)) this.#sentAckSetBySkippedPosition.set(position, undefined);
       else {
         const sent = entry.batchSize > 0 ? this.#context.unackedOf(position) : undefined;
-        if (sent !== undefined && sent !== cursor.unackedOf(position))
+        if (sent !== undefined && sent !== cursor.unackedOf(position)) {
           this.#sentAckSetBySkippedPosition.set(position, sent);
+        }
         return position;
       }
     }

@@ -57,9 +57,9 @@ export class Cursor {
   acknowledge(position: number): AckEffect {
     if (this.isAcked(position)) return 'duplicate';
     if (this.#ackSetByPosition.size > 0) this.#ackSetByPosition.delete(position);
-    if (position === this.#markDeletePosition + 1)
+    if (position === this.#markDeletePosition + 1) {
       this.#moveMarkDeleteTo(this.#ackedAboveMarkDelete.firstMissingAtOrAfter(position + 1) - 1);
-    else this.#ackedAboveMarkDelete.add(position);
+    } else this.#ackedAboveMarkDelete.add(position);
     if (position > this.#furthestIndividualAck) this.#furthestIndividualAck = position;
     return 'whole';
   }
@@ -109,9 +109,11 @@ export class Cursor {
   #moveMarkDeleteTo(markDelete: number): void {
     const from = this.#markDeletePosition + 1;
     if (this.#ackedAboveMarkDelete.size > 0) this.#ackedAboveMarkDelete.removeRange(from, markDelete);
-    if (this.#ackSetByPosition.size > 0)
-      for (const position of positionsInRange(this.#ackSetByPosition, from, markDelete))
+    if (this.#ackSetByPosition.size > 0) {
+      for (const position of positionsInRange(this.#ackSetByPosition, from, markDelete)) {
         this.#ackSetByPosition.delete(position);
+      }
+    }
     this.#markDeletePosition = markDelete;
   }
 }

@@ -82,8 +82,9 @@ export function checkBatch(messages: readonly EncodedMessage[]): void {
   if (!isArray(messages)) throw publishRefused(`a batch must be an array of messages, got ${describeValue(messages)}`);
   if (messages.length === 0) throw publishRefused('a batch must hold at least one message');
   for (const message of messages) checkMessage(message);
-  if (messages.some(({ deliverAtMs }) => deliverAtMs !== undefined))
+  if (messages.some(({ deliverAtMs }) => deliverAtMs !== undefined)) {
     throw publishRefused('a batch cannot contain delayed messages; send them individually');
+  }
 }
 
 function isInTransaction(origin: EntryOrigin): origin is EntryOrigin & { readonly transaction: string } {

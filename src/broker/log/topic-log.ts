@@ -181,8 +181,9 @@ export class TopicLog {
 
   /** Visits all entries in order, including those that are still being stored. */
   forEachEntry(visit: (entry: Entry, position: number) => void): void {
-    for (const { first, entries } of this.#ledgers)
+    for (const { first, entries } of this.#ledgers) {
       entries.forEach((entry, index) => entry && visit(entry, first + index));
+    }
   }
 
   /** The share of its limits that a ledger uses. It is full at 1. */

@@ -75,8 +75,9 @@ export function checkConsumerRequest(request: Unchecked<ConsumerRequest>, sink: 
   if (check.object('request', request)) {
     checkOptions(CONSUMER_FIELDS, request, check);
     const { type, stickyRanges, allowOutOfOrder } = request;
-    if (type !== 'key-shared' && (stickyRanges !== undefined || allowOutOfOrder !== undefined))
+    if (type !== 'key-shared' && (stickyRanges !== undefined || allowOutOfOrder !== undefined)) {
       check.problem('"stickyRanges" and "allowOutOfOrder" require a key-shared subscription');
+    }
   }
   check.throwIfAny();
 }

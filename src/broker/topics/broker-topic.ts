@@ -100,8 +100,9 @@ export class BrokerTopic {
     this.log.seal(this.#awaitsFirstSubscription);
     const entries = ledgers.flatMap((ledger) => ledger.entries);
     for (const entry of entries) this.#messagesInCount += entry?.messages.length ?? 0;
-    if (entries.some((entry) => entry?.transaction !== undefined) || this.transactions.mayHaveStoredRecords)
+    if (entries.some((entry) => entry?.transaction !== undefined) || this.transactions.mayHaveStoredRecords) {
       this.transactions.load();
+    }
     this.#releaseUnneededEntries();
   }
 
@@ -141,8 +142,9 @@ export class BrokerTopic {
     if (this.#isTerminated) throw topicTerminated(this.name);
     const { transaction } = entry;
     if (transaction !== undefined) this.transactions.checkJoined(transaction);
-    if (this.#deduplication?.recordUnlessDuplicate(entry, highestSequenceId) === false)
+    if (this.#deduplication?.recordUnlessDuplicate(entry, highestSequenceId) === false) {
       return this.#appendResultForDuplicate(entry);
+    }
     const position = this.log.append(entry);
     const id = this.#messageIdAt(position, entry.batchSize);
     const stored = this.#context.store.append(

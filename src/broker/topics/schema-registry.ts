@@ -89,8 +89,9 @@ export class SchemaRegistry {
     if (latest === undefined || schemaIdentity(latest) === schemaIdentity(schema)) return;
     const problems = schemaIncompatibilities(latest, schema, rule).join('; ');
     if (problems === '') return;
-    if (schemaIncompatibilities(latest, schema, READABLE_RULE).length === 0)
+    if (schemaIncompatibilities(latest, schema, READABLE_RULE).length === 0) {
       return this.#warnOfRejection(topic, problems);
+    }
     const message = `the schema is incompatible with the latest schema of ${topic}: ${problems}`;
     throw new TransportError('SCHEMA_INCOMPATIBLE', message, { retriable: false });
   }

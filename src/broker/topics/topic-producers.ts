@@ -47,10 +47,12 @@ export class TopicProducers {
         this.#attach(producer);
         return [];
       case 'exclusive':
-        if (this.#hasExclusiveProducer)
+        if (this.#hasExclusiveProducer) {
           throw producerFenced(`topic "${this.#topic}" has an existing exclusive producer`);
-        if (this.#connectedProducers.size > 0)
+        }
+        if (this.#connectedProducers.size > 0) {
           throw producerFenced(`topic "${this.#topic}" has existing shared producers`);
+        }
         this.#attachExclusive(producer);
         return [];
       case 'wait-for-exclusive':

@@ -53,8 +53,9 @@ export class TopicRegistry {
 
   /** Restores the stored topics. Call this first. */
   restore({ partitions, topics }: StoredBroker): void {
-    for (const [full, count] of partitions)
+    for (const [full, count] of partitions) {
       this.#partitionedTopics.set(full, { partitionCount: count, roundRobinIndex: 0 });
+    }
     for (const stored of topics) {
       const topic = this.#deps.create(stored.name);
       topic.restore(stored);
@@ -107,10 +108,11 @@ export class TopicRegistry {
     if (isScalableTopic(full)) throw notSupported(`"${full}" is a scalable topic and cannot be partitioned`);
     if (partitionOf(full) >= 0) throw notSupported(`"${full}" is a partition and cannot itself be partitioned`);
     if (this.#partitionedTopics.has(full)) throw notSupported(`topic "${full}" already exists`);
-    if (this.#topics.has(full))
+    if (this.#topics.has(full)) {
       throw notSupported(
         `topic "${full}" already exists without partitions; create the partitioned topic before any client connects`,
       );
+    }
     this.#partitionedTopics.set(full, { partitionCount: partitions, roundRobinIndex: 0 });
     this.#deps.onChange({ kind: 'partitions', topic: full, partitions });
     for (const name of this.partitionNames(full)) this.getOrCreate(name);
@@ -119,8 +121,9 @@ export class TopicRegistry {
   /** New partitions inherit the first partition's subscriptions. @throws TransportError NOT_SUPPORTED. */
   increasePartitions(full: string, partitions: number): void {
     const known = this.#partitionedTopics.get(full);
-    if (known === undefined)
+    if (known === undefined) {
       throw notSupported(`topic "${full}" ${this.#topics.has(full) ? 'is not partitioned' : 'does not exist'}`);
+    }
     const { partitionCount: before } = known;
     if (partitions < before) {
       throw notSupported(`topic "${full}" has ${before} partitions and cannot be reduced to ${partitions}`);

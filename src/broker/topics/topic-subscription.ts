@@ -66,8 +66,9 @@ export class TopicSubscription {
     this.#topic = topic;
     this.cursor = new Cursor(markDelete);
     this.#skipEmptyRanges();
-    if (topic.pendingAcks?.mayHaveRecords?.({ topic: topic.name, subscription: name }) !== false)
+    if (topic.pendingAcks?.mayHaveRecords?.({ topic: topic.name, subscription: name }) !== false) {
       this.#openTransactionAcks();
+    }
   }
 
   get type(): SubscriptionType | undefined {

@@ -128,8 +128,9 @@ export class BrokerTransactions {
    */
   skipStoredIds(topics: readonly StoredTopic[]): Promise<boolean> {
     const keys = new Set<string | undefined>();
-    for (const { ledgers } of topics)
+    for (const { ledgers } of topics) {
       for (const { entries } of ledgers) entries.forEach((entry) => keys.add(entry?.transaction));
+    }
     return this.#coordinator.skipIds([...keys].filter((key) => key !== undefined));
   }
 
@@ -142,8 +143,9 @@ export class BrokerTransactions {
   /** @throws TransportError from the coordinator, or any error from the store. */
   async end(id: TransactionId, action: TransactionAction): Promise<void> {
     await this.open().catch(rethrowAsStoreError);
-    if (action === 'commit')
+    if (action === 'commit') {
       evictOldest(this.#recentCommitRequests.add(transactionKey(id)), MAX_RECENT_COMMIT_REQUESTS);
+    }
     await this.#coordinator.end(id, action);
   }
 

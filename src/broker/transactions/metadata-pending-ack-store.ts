@@ -126,8 +126,9 @@ export class MetadataPendingAckStore implements PendingAckStore {
       await this.#openTransactions.checkOpen(transaction);
     } catch (error) {
       // The outcome may already have been applied without these operations.
-      if (hasTransactionEndedCode(error))
+      if (hasTransactionEndedCode(error)) {
         await settleAllOrThrow(appends.map(async (path) => this.#metadataStore.deleteOp(await path)));
+      }
       throw error;
     }
   }

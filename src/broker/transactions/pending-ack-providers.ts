@@ -25,8 +25,9 @@ export class DispatchingPendingAckStoreProvider implements PendingAckStoreProvid
 
   async open(owner: PendingAckSubscriptionId): Promise<PendingAckStore> {
     const { records, logs, report } = this.#backends;
-    if (isSegmentTopic(owner.topic) || isScalableTopic(owner.topic))
+    if (isSegmentTopic(owner.topic) || isScalableTopic(owner.topic)) {
       return new MetadataPendingAckStore(records, owner, report);
+    }
     const logged = new LoggedPendingAckStore(await logs.open(owner));
     return new TxnParticipantAckStore(logged, records, owner, report);
   }

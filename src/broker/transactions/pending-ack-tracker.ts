@@ -67,8 +67,9 @@ export class PendingAckTracker {
     const batchSize = this.#cursorView.batchSizeAt(position);
     const unacked = cursor.unackedOf(position);
     // A non-batched entry is always pending as a whole.
-    for (let index = 0; index < batchSize; index++)
+    for (let index = 0; index < batchSize; index++) {
       if (unacked?.has(index) !== false && !this.#isPendingAt(position, index)) return false;
+    }
     return true;
   }
 
@@ -78,8 +79,9 @@ export class PendingAckTracker {
     if (!this.#hasAnyAck(position)) return unacked;
     const batchSize = this.#cursorView.batchSizeAt(position);
     const sendable = new AckSet(batchSize);
-    for (let index = 0; index < batchSize; index++)
+    for (let index = 0; index < batchSize; index++) {
       if (unacked?.has(index) === false || this.#isPendingAt(position, index)) sendable.clear(index);
+    }
     return sendable;
   }
 
@@ -119,8 +121,9 @@ export class PendingAckTracker {
     const current = this.#cumulativeAck;
     if (current?.transaction !== transaction) return;
     current.pendingWriteCount -= 1;
-    if (current.pendingPosition === undefined || isAfter(place, current.pendingPosition))
+    if (current.pendingPosition === undefined || isAfter(place, current.pendingPosition)) {
       current.pendingPosition = place;
+    }
   }
 
   cancelReservedCumulativeAck(transaction: string): void {
@@ -136,21 +139,23 @@ export class PendingAckTracker {
   restoreAcks(transaction: string, parts: readonly EntryOrBatchSubset[]): void {
     for (const part of parts) {
       const left = this.#unackedSubset(part);
-      if (left !== undefined && !this.#pendingPositions.isAnyPending(left))
+      if (left !== undefined && !this.#pendingPositions.isAnyPending(left)) {
         this.#pendingPositions.add(transaction, left);
+      }
     }
   }
 
   restoreCumulativeAck(transaction: string, place: MessagePosition): void {
     const current = this.#cumulativeAck;
     if (place.position <= this.#cursorView.cursor.markDelete) return;
-    if (current === undefined)
+    if (current === undefined) {
       this.#cumulativeAck = { transaction, pendingPosition: place, reservedPosition: place, pendingWriteCount: 0 };
-    else if (
+    } else if (
       current.transaction === transaction &&
       (!current.pendingPosition || isAfter(place, current.pendingPosition))
-    )
+    ) {
       current.pendingPosition = current.reservedPosition = place;
+    }
   }
 
   /** Removes a pending ack after a non-transactional ack (T-14). @param batchIndex -1 for the whole entry. */
@@ -179,19 +184,22 @@ export class PendingAckTracker {
     const unacked = cursor.unackedOf(part.position);
     const isAcked = cursor.isAcked(part.position) || part.indexes?.some((index) => unacked?.has(index) === false);
     if (isAcked === true) throw errors.alreadyAcknowledgedError(subject, this.#cursorView.idOf(part.position));
-    if (this.#pendingPositions.isAnyPending(part) || this.#reservedPositions.isAnyPending(part))
+    if (this.#pendingPositions.isAnyPending(part) || this.#reservedPositions.isAnyPending(part)) {
       throw errors.ackAlreadyPendingError(subject, this.#cursorView.idOf(part.position), part.indexes !== undefined);
+    }
   }
 
   #checkCumulativeConflict(transaction: string, place: MessagePosition): void {
     const { topic, subscription, cursor } = this.#cursorView;
     const subject = { topic, subscription, transaction };
     const id = this.#cursorView.idOf(place.position);
-    if (place.position <= cursor.markDelete)
+    if (place.position <= cursor.markDelete) {
       throw errors.behindMarkDeleteError(subject, id, this.#cursorView.idOf(cursor.markDelete));
+    }
     const current = this.#cumulativeAck;
-    if (current === undefined || (current.transaction === transaction && isAfter(place, current.reservedPosition)))
+    if (current === undefined || (current.transaction === transaction && isAfter(place, current.reservedPosition))) {
       return;
+    }
     throw errors.behindCumulativeAckError(subject, id, this.#cursorView.idOf(current.reservedPosition.position));
   }
 

@@ -143,8 +143,9 @@ export class PendingAcks {
     return this.#storeOpener.runWhenReady(async (store) => {
       const { topic, subscription } = this.#subscription;
       const [only, ...more] = places;
-      if (only === undefined || more.length > 0)
+      if (only === undefined || more.length > 0) {
         throw errors.multipleCumulativeAcksError({ topic, subscription, transaction });
+      }
       const place = normalizePosition(only, this.#subscription);
       const entry = toCumulativeAckedEntry(place, this.#subscription);
       await this.#recordAckWithRetry(transaction, store, {
@@ -227,8 +228,9 @@ export class PendingAcks {
   }
 
   async #tryRecordAck(transaction: string, steps: AckRecordingSteps): Promise<void> {
-    if (this.#sequencer.isEnding(transaction) || this.#unpersistedAcksByTransaction.has(transaction))
+    if (this.#sequencer.isEnding(transaction) || this.#unpersistedAcksByTransaction.has(transaction)) {
       throw errors.transactionEndingError(transaction);
+    }
     // Reserve before recording, so that a conflicting ack leaves no record (T-13).
     steps.reserveAck();
     await this.#sequencer.trackWrite(transaction, persistReservedAck(steps));

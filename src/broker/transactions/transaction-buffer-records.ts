@@ -52,8 +52,9 @@ export class TransactionBufferRecords {
     const { name, log } = this.#topic;
     const id = await this.#metadataStore.readWatermark(name);
     if (id !== undefined) this.#watermarkPosition = log.lastPositionUpTo(id.ledgerId, id.entryId);
-    for (const { transaction, ledgerId, entryId } of await this.#metadataStore.abortedOn(name))
+    for (const { transaction, ledgerId, entryId } of await this.#metadataStore.abortedOn(name)) {
       this.#trackAbortRecord(transaction, { ledgerId, entryId });
+    }
     const aborted = new Set(this.#lastEntryByAbortedTransaction.keys());
     this.onTrimmed();
     return { watermark: this.#watermarkPosition, aborted };
@@ -95,8 +96,9 @@ export class TransactionBufferRecords {
 
   /** Inherits outcomes that the previous buffer could not record. Their dropped entries are no longer in the log. */
   inheritUnrecordedOutcomes(before: TransactionBufferRecords): void {
-    for (const [transaction, { state, lastPosition }] of before.#endedTransactions)
+    for (const [transaction, { state, lastPosition }] of before.#endedTransactions) {
       this.markEnded(transaction, state, lastPosition);
+    }
   }
 
   /**

@@ -279,8 +279,9 @@ export class TxnMetadataStore {
       let key = await this.#findNextIndexKey(index);
       key !== undefined;
       key = await this.#findNextIndexKey(index, key)
-    )
+    ) {
       keys.push(key);
+    }
     return keys;
   }
 

@@ -66,8 +66,9 @@ export function addDevCommand(program: Command, cli: Cli): void {
       const processes = programs.map((file) => superviseProgram(cli, url, file, options));
       // With --url and nothing to run, the worker reports the missing config.
       const isIdle = options.url !== undefined && programs.length === 0;
-      if (modules.length > 0 || isIdle || findConfig(cli.host, options.config) !== undefined)
+      if (modules.length > 0 || isIdle || findConfig(cli.host, options.config) !== undefined) {
         processes.push(superviseWorker(cli, url, [...buildRunCommandArguments(options), '--', ...modules]));
+      }
       if (processes.length > 0) startAndWatch(cli, processes);
       else cli.out.printToStderr('Found no pulsework.config.ts in this folder, so only the broker is running.');
       await stopped;
@@ -77,10 +78,11 @@ export function addDevCommand(program: Command, cli: Cli): void {
 async function startBroker(cli: Cli, { port, memory = false }: DevOptions): Promise<string> {
   const { cwd } = cli.host;
   const running = readRunningDevBrokerUrl(cwd);
-  if (running !== undefined)
+  if (running !== undefined) {
     throw new CliError(
       `"pulsework dev" already runs in this folder, at ${running}; if it does not, delete ${DEV_FOLDER}/dev.json`,
     );
+  }
   // Loaded here, so that the other commands start faster.
   const [{ embedded }, { sqliteStore }, { serveBroker }] = await Promise.all([
     import('../../embedded.js'),
@@ -120,10 +122,11 @@ function superviseWorker({ host, out, interruptSignal }: Cli, url: string, args:
   const fork = (): ChildProcess => {
     const child = host.fork(['run', '--pretty', '--dev-rehearsal', ...args], { PULSAR_URL: url });
     const onExit = (isReplaying: unknown): void => {
-      if (isReplaying !== undefined && !interruptSignal.aborted)
+      if (isReplaying !== undefined && !interruptSignal.aborted) {
         out.printToStderr(
           'error: the replay of a local workflow run never ended; look for a loop that awaits no flow call',
         );
+      }
     };
     void watchReplays(child).then(onExit);
     return child;

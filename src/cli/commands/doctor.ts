@@ -27,7 +27,8 @@ export function addDoctorCommand(program: Command, cli: Cli): void {
           if (fix !== undefined) out.printLine(`         fix: ${fix}`);
         }
       });
-      if (failed.length > 0)
+      if (failed.length > 0) {
         cli.exitCode = failed.some(({ check }) => check === 'connection') ? EXIT.connection : EXIT.failed;
+      }
     });
 }

@@ -23,10 +23,11 @@ export function addEraseOutcomesCommand(program: Command, cli: Cli): void {
 async function erase(cli: Cli, options: EraseOutcomesOptions): Promise<void> {
   const { handler, keys, dryRun = false } = options;
   const messages = await openMessages(cli);
-  if (!dryRun)
+  if (!dryRun) {
     await cli.confirm(
       `Erase the outcomes of ${pluralizeCount(keys.length, 'key')} of ${handler}? An output that is not published yet will be lost.`,
     );
+  }
   const result = await messages.eraseOutcomes(options);
   cli.printResult(result, () =>
     cli.out.printLine(

@@ -117,23 +117,30 @@ function explainResult(cli: Cli, row: HandlerRow, request: CommandAction, result
   const { handler } = row;
   const { action } = request;
   const isUnblock = 'keys' in request;
-  if (!isUnblock && (unconfirmed.length > 0 || confirmed.length === 0))
+  if (!isUnblock && (unconfirmed.length > 0 || confirmed.length === 0)) {
     cli.out.printToStderr(`The ${action} is stored. A worker with "status" applies it when it starts or reconnects.`);
+  }
   const foundNothing = isUnblock && unblocked === 0;
-  if (isUnblock && unconfirmed.length > 0)
+  if (isUnblock && unconfirmed.length > 0) {
     cli.out.printToStderr(
       `A worker that has not confirmed may still apply the ${action} within a minute. Check "pulsework status" before you repeat it.`,
     );
-  else if (foundNothing) cli.out.printToStderr('No worker reported such a blocked key. "pulsework status" lists them.');
-  if (unblocked > 0 && row.pause !== undefined)
+  } else if (foundNothing) {
+    cli.out.printToStderr('No worker reported such a blocked key. "pulsework status" lists them.');
+  }
+  if (unblocked > 0 && row.pause !== undefined) {
     cli.out.printToStderr(`${handler} is paused, so the key continues only after "pulsework resume ${handler}".`);
-  if (action === 'resume' && row.pause === undefined)
+  }
+  if (action === 'resume' && row.pause === undefined) {
     cli.out.printToStderr(`${handler} was not paused by "pulsework pause". "pulsework status" shows its state.`);
+  }
   if (foundNothing || unconfirmed.length > 0) cli.exitCode = EXIT.failed;
 }
 
 function nameOtherDeployments({ out }: Cli, rows: readonly HandlerRow[], own: HandlerRow, action: string): void {
-  for (const other of rows)
-    if (other !== own && other.handler === own.handler && other.subscription === own.subscription)
+  for (const other of rows) {
+    if (other !== own && other.handler === own.handler && other.subscription === own.subscription) {
       out.printToStderr(`The ${action} does not apply to the ${own.handler} that reads ${other.sources?.join(', ')}.`);
+    }
+  }
 }

@@ -80,10 +80,12 @@ async function scaffoldProject(cli: Cli, given: string, flags: InitFlags): Promi
 
 /** The project's own settings files are kept, and may lack what the new code needs. */
 function warnOfExistingSettings({ out }: Cli, folder: string): void {
-  if (!readTextFile(join(folder, 'tsconfig.json')).includes('experimentalDecorators'))
+  if (!readTextFile(join(folder, 'tsconfig.json')).includes('experimentalDecorators')) {
     out.printToStderr('warning: Inversify needs "experimentalDecorators": true in tsconfig.json');
-  if (!readTextFile(join(folder, '.oxlintrc.json')).includes('pulsework/eslint'))
+  }
+  if (!readTextFile(join(folder, '.oxlintrc.json')).includes('pulsework/eslint')) {
     out.printToStderr('warning: to check workflow code, add the rules of "pulsework/eslint" to .oxlintrc.json');
+  }
 }
 
 function hasOtherPackages(folder: string): boolean {
@@ -93,8 +95,9 @@ function hasOtherPackages(folder: string): boolean {
 
 function warnUnlessGitIsAllowed({ out }: Cli, folder: string): void {
   const path = join(folder, '.npmrc');
-  if (!existsSync(path) || !readTextFile(path).includes('allow-git'))
+  if (!existsSync(path) || !readTextFile(path).includes('allow-git')) {
     out.printToStderr('warning: to install Pulsework from git, npm 12 needs "allow-git=root" in .npmrc');
+  }
 }
 
 async function installDependencies({ host }: Cli, folder: string): Promise<void> {
@@ -103,8 +106,9 @@ async function installDependencies({ host }: Cli, folder: string): Promise<void>
   // Standard output is for the result.
   for (const stream of [npm.stdout, npm.stderr]) stream.pipe(host.stderr, { end: false });
   await once(npm, 'close');
-  if (npm.exitCode !== 0)
+  if (npm.exitCode !== 0) {
     throw new CliError(`the project is written, but "npm install" failed; repeat it in ${folder}`);
+  }
 }
 
 /** A Docker build sees only the project folder, so a packed Pulsework is copied there. @returns the new files. */

@@ -19,8 +19,9 @@ export function addMigrateCommand(program: Command, cli: Cli): void {
       if (grant === '') throw new CliError('--grant needs the name of a database role', EXIT.usage);
       const config = await cli.loadApplication(modules);
       const databases = distinctDatabases(listDatabaseUses(config, planApplication(config).plans));
-      if (databases.length === 0)
+      if (databases.length === 0) {
         cli.out.printToStderr('The application has no PostgreSQL store, so there is nothing to migrate.');
+      }
       for (const database of databases) {
         const store = database.name;
         if (print === true) {

@@ -26,7 +26,7 @@ export function addOutboxCommand(program: Command, cli: Cli): void {
   for (const [action, description] of [
     ['retry', 'Publish rejected messages again, unchanged.'],
     ['drop', 'Delete rejected messages permanently, so that their keys continue.'],
-  ] as const)
+  ] as const) {
     cli
       .addCommand(group, action, {
         description,
@@ -39,6 +39,7 @@ export function addOutboxCommand(program: Command, cli: Cli): void {
       .action((ids: number[], { all = false }: { readonly all?: boolean }) =>
         retryOrDropRejectedRows(cli, action, ids, all),
       );
+  }
 }
 
 async function openOutbox(cli: Cli): Promise<Outbox> {
@@ -61,8 +62,9 @@ async function retryOrDropRejectedRows(
     ? (await outbox.refused({ limit: MAX_ROWS_PER_RETRY_OR_DROP })).map(({ id }) => id)
     : [...new Set(given)];
   if (ids.length === 0) cli.out.printToStderr('The outbox has no rejected messages.');
-  else if (action === 'drop')
+  else if (action === 'drop') {
     await cli.confirm(`Delete ${ids.length} rejected outbox ${pluralize(ids.length, 'message')} without publishing?`);
+  }
   for (const id of ids) {
     const changed = await (action === 'drop' ? outbox.skip(id) : outbox.release(id));
     const text = changed ? (action === 'drop' ? 'dropped' : 'queued again') : 'not a rejected message';

@@ -55,8 +55,9 @@ export function addRehearseCommand(program: Command, cli: Cli): void {
       if (flags.supervised === true && parent !== undefined) return rehearseForParent(cli, parent, flags);
       const rehearsal = await rehearseInChildren(cli, flags);
       cli.printResult(rehearsal, () => printRehearsal(cli.out, rehearsal));
-      if (!rehearsal.ok)
+      if (!rehearsal.ok) {
         cli.exitCode = rehearsal.findings.some(({ check }) => check === 'connection') ? EXIT.connection : EXIT.failed;
+      }
     });
 }
 
@@ -82,8 +83,9 @@ async function rehearseInChildren({ host, out, interruptSignal }: Cli, flags: Re
     interruptSignal.throwIfAborted();
     if (result.rehearsal !== undefined) return result.rehearsal;
     if (result.failure !== undefined) throw new CliError(result.failure.message, result.failure.exitCode);
-    if (resumeFrom === undefined)
+    if (resumeFrom === undefined) {
       throw new CliError(`the rehearsal ended without a result (${child.signalCode ?? `exit code ${child.exitCode}`})`);
+    }
   }
 }
 

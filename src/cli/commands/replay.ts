@@ -81,13 +81,14 @@ async function replay(cli: Cli, flags: Flags): Promise<void> {
   await prepareToRunHandlers(cli);
   const showProgress = createProgressPrinter(cli);
   const onProgress = (progress: ReplayProgress): void => {
-    if (progress.replacing !== undefined)
+    if (progress.replacing !== undefined) {
       out.printToStderr(`Deleting the history of ${describeKey(progress.replacing)}.`);
-    else if (progress.position === undefined) showProgress(summarize(progress));
-    else
+    } else if (progress.position === undefined) showProgress(summarize(progress));
+    else {
       out.printToStderr(
         `If this replay stops here, continue with: ${formatReplayCommand({ ...options, from: progress.position })}${target}`,
       );
+    }
   };
   const result = await messages.replay({ ...options, onProgress });
   report(cli, result, summarize(result), target);

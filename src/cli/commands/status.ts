@@ -44,10 +44,11 @@ export function addStatusCommand(program: Command, cli: Cli): void {
       ]);
       const result = { workers, ...assessStatus(handlers, { ...readings, workers: reporting, plans, outbox }), outbox };
       cli.printResult(result, () => printStatus(cli.out, result));
-      if (config.workflows?.store.name === 'memory')
+      if (config.workflows?.store.name === 'memory') {
         cli.out.printToStderr("The workflows were not checked, because their store is in the worker's memory.");
-      else if (plans.length === 0)
+      } else if (plans.length === 0) {
         cli.out.printToStderr("Workflows and dead letters were not checked. That needs the application's config.");
+      }
       const checks = handlers.map(({ consumerCheck }) => consumerCheck);
       reportMissingConsumerCheck(
         cli,

@@ -100,8 +100,9 @@ async function importDeadLetters(cli: Cli, file: string, { subscription, dryRun 
   );
   if (failure === undefined && imported + existing === 0) cli.out.printToStderr('warning: the export is empty');
   if (failure === undefined) return;
-  if (imported > 0 && !dryRun)
+  if (imported > 0 && !dryRun) {
     cli.out.printToStderr('You can repeat the import. It skips the letters that are already there.');
+  }
   const { error, line } = failure;
   if (line === undefined) throw error;
   throw new CliError(`line ${line}: ${error instanceof InputError ? error.problem : error.message}`, exitCodeOf(error));

@@ -64,8 +64,9 @@ async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
   }
   if (rows.length > 0) flush();
   if (count === 0) cli.out.printToStderr(NO_MATCHES_TEXT);
-  if (count === flags.limit)
+  if (count === flags.limit) {
     cli.out.printToStderr(`Stopped after ${formatDeadLetterCount(count)}. Raise --limit, or use "groups".`);
+  }
 }
 
 async function show(cli: Cli, id: string, flags: SelectionFlags): Promise<void> {
@@ -102,8 +103,9 @@ function printLetter(out: Output, letter: DeadLetter): void {
     'Payload error': letter.payloadError,
     Payload: letter.payloadError === undefined ? toJson(letter.payload) : formatBytesAsText(letter.bytes),
   };
-  for (const [name, value] of Object.entries(fields))
+  for (const [name, value] of Object.entries(fields)) {
     if (value !== undefined) out.printLine(name.padEnd(16) + String(value));
+  }
   if (letter.stack !== undefined) out.printMultiline(`\n${moveUserFramesFirst(letter.stack)}`);
 }
 
@@ -111,7 +113,7 @@ async function printDeadLetterGroups(cli: Cli, flags: SelectionFlags): Promise<v
   const { groups: found, ungrouped } = await (await openDeadLetters(cli)).groups(queryFromFlags(cli, flags));
   if (found.length === 0) cli.out.printToStderr(NO_MATCHES_TEXT);
   else if (cli.isJsonOutput) for (const group of found) cli.out.printJson(group);
-  else
+  else {
     cli.out.printTable(
       ['COUNT', 'HANDLER', 'CAUSE', 'LAST FAILED', 'EXAMPLE', 'FINGERPRINT', 'REASON'],
       found.map(({ count, handler, cause, lastFailedAtMs, exampleId, fingerprint, reason }) => [
@@ -124,8 +126,10 @@ async function printDeadLetterGroups(cli: Cli, flags: SelectionFlags): Promise<v
         truncateCell(reason),
       ]),
     );
-  if (ungrouped > 0)
+  }
+  if (ungrouped > 0) {
     cli.out.printToStderr(`Too many groups: ${formatDeadLetterCount(ungrouped)} not shown. Add a filter.`);
+  }
 }
 
 /** Shows the bytes as text if they are valid UTF-8. */

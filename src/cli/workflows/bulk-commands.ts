@@ -83,8 +83,10 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
 }
 
 function* notesOn({ workflows, leftOutCancelled = [] }: WorkflowSelection): Generator<string> {
-  for (const { id, repeats, newKeys, wasCancelled } of workflows)
-    for (const warning of [wasCancelled && 'It was cancelled, and the retry revives it.', repeats, newKeys])
+  for (const { id, repeats, newKeys, wasCancelled } of workflows) {
+    for (const warning of [wasCancelled && 'It was cancelled, and the retry revives it.', repeats, newKeys]) {
       if (warning !== undefined) yield `${id}: ${warning}`;
+    }
+  }
   for (const { id } of leftOutCancelled) yield `Left out ${id}: it was cancelled. Only --id selects it.`;
 }

@@ -82,8 +82,9 @@ export async function runBulkJob<Workflow>(cli: Cli, { dryRun }: BulkFlags, job:
     interruptSignal.throwIfAborted();
   });
   cli.printResult({ ...result, skipped: [...(skipped ?? []), ...result.skipped], hasMore, ...fields }, () => {
-    if (workflows.length > 0 || none === undefined)
+    if (workflows.length > 0 || none === undefined) {
       out.printLine(`${job.past} ${pluralizeCount(result.completed, 'workflow')}.`);
+    }
   });
   reportSkipped(cli, result.skipped);
   if (hasMore) cli.exitCode = EXIT.failed;
@@ -95,8 +96,9 @@ function printPreview<Workflow>(cli: Cli, job: BulkJob<Workflow>): void {
   if (rows.length === 0 && job.none !== undefined) out.printToStderr(job.none);
   if (rows.length > 0 && !cli.isJsonOutput) out.printTable(job.header, rows);
   for (const note of job.notes) out.printToStderr(note);
-  if (job.hasMore)
+  if (job.hasMore) {
     out.printToStderr(`More than ${MAX_SELECTED_WORKFLOWS} workflows match. Run the command again for the others.`);
+  }
   reportSkipped(cli, job.skipped ?? []);
 }
 

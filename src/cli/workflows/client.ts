@@ -48,11 +48,12 @@ async function connect(
   createTransport: () => Transport | Promise<Transport>,
 ): Promise<{ runtime: Runtime; client: WorkflowClient }> {
   const { store, definitions } = await cli.loadWorkflowsConfig();
-  if (store.name === 'memory')
+  if (store.name === 'memory') {
     throw new CliError(
       'the workflow store is in memory, so this command cannot reach it; use sqliteWorkflowStore() or postgresWorkflowStore()',
       EXIT.usage,
     );
+  }
   const { namespace, topics, workflowCodec } = await cli.config();
   const warn = (message: string): void => cli.out.printToStderr(`warning: ${message}`);
   const logger: Logger = { debug: () => undefined, info: () => undefined, warn, error: warn };

@@ -23,8 +23,9 @@ export function addDeleteAllCommand(group: Command, cli: Cli): void {
 }
 
 async function deleteAll(cli: Cli, type: string | undefined, flags: BulkFlags): Promise<void> {
-  if (flags.attribute === undefined && flags.until === undefined)
+  if (flags.attribute === undefined && flags.until === undefined) {
     throw new CliError('pass --attribute or --until to select the workflows to delete', EXIT.usage);
+  }
   const operations = await openWorkflowOperations(cli);
   const { workflows, hasMore, warnings, spared } = await selectForDeletion(operations, filterOf(type, flags));
   const hasUnfinished = workflows.some(({ status }) => !hasEnded(status));

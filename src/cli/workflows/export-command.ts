@@ -39,8 +39,9 @@ async function exportOne(cli: Cli, name: string, id: string, flags: FilterFlags)
 
 async function exportMatches(cli: Cli, name: string, flags: FilterFlags): Promise<void> {
   // An empty variable in a script must not turn the export of one customer's history into that of all customers.
-  if (!hasFilter(flags))
+  if (!hasFilter(flags)) {
     throw new CliError('pass an id or a filter; --since 1970-01-01T00:00Z exports the whole type', EXIT.usage);
+  }
   const { out } = cli;
   const operations = await openStoreOnlyWorkflowOperations(cli);
   const client = operations.clientFor(name);

@@ -50,10 +50,11 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
   const fork = { from, suffix, withSignals: flags.withoutSignals !== true };
   const selection = await selectOriginals(operations, { ...filterOf(name, flags), status }, fork);
   const { workflows, hasMore, skipped, leftOut } = selection;
-  if (leftOut.lacksStep > 0 && workflows.length + leftOut.alreadyForked === 0)
+  if (leftOut.lacksStep > 0 && workflows.length + leftOut.alreadyForked === 0) {
     throw new CliError(
       `no matching workflow has a step ${JSON.stringify(from)}; "pulsework workflows show" lists the steps`,
     );
+  }
   await runBulkJob(cli, flags, {
     workflows,
     hasMore,
@@ -74,6 +75,7 @@ function* notesOn({ workflows, leftOut }: ForkSelection): Generator<string> {
     const [first, ...others] = workflows.filter(({ repeats, newKeys }) => repeats === warning || newKeys === warning);
     yield `${first?.id}${others.length > 0 ? ` and ${others.length} more` : ''}: ${warning}`;
   }
-  for (const [reason, count] of Object.entries(leftOut))
+  for (const [reason, count] of Object.entries(leftOut)) {
     if (count > 0) yield `Left out ${pluralizeCount(count, 'workflow')}: ${LEFT_OUT_LABELS[reason as LeftOutReason]}.`;
+  }
 }

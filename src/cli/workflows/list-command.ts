@@ -57,8 +57,9 @@ async function list(cli: Cli, name: string | undefined, flags: Flags): Promise<v
   const records = found.slice(0, limit);
   if (cli.isJsonOutput) for (const record of records) cli.out.printJson(record);
   else if (records.length === 0) cli.out.printToStderr('No workflows found.');
-  else
+  else {
     cli.out.printTable(['NAME', 'ID', 'STATUS', 'STARTED', 'DETAIL'], await toTableRows(registration.client, records));
+  }
   if (found.length > limit) cli.out.printToStderr(`Showing the first ${limit}; raise --limit to see more.`);
 }
 
@@ -85,8 +86,9 @@ async function readPage(
   const { name } = filter;
   const { definitions } = await cli.loadWorkflowsConfig();
   const names = [...new Set(definitions.flatMap((definition) => workflowNameOf(definition) ?? []))];
-  if (name !== undefined && !names.includes(name) && (await client.list({ name, limit: 1 })).length === 0)
+  if (name !== undefined && !names.includes(name) && (await client.list({ name, limit: 1 })).length === 0) {
     throw notRegisteredError(name, names);
+  }
   if (id === undefined) return listWorkflows(host, filter, omitsValues);
   const searched = name === undefined ? names : [name];
   return (await Promise.all(searched.map((each) => findById(client, { name: each, id }, filter)))).flat();

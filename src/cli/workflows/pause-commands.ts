@@ -7,7 +7,7 @@ import type { Cli } from '../cli.js';
 import { openWorkflowOperations } from './client.js';
 
 export function addPauseCommands(group: Command, cli: Cli): void {
-  for (const kind of ['pause', 'resume'] as const)
+  for (const kind of ['pause', 'resume'] as const) {
     cli
       .addCommand(group, `${kind} <name> [id]`, {
         description: `${kind === 'pause' ? 'Pause' : 'Resume'} one workflow; without an id, ${kind} the whole type without asking.`,
@@ -17,10 +17,11 @@ export function addPauseCommands(group: Command, cli: Cli): void {
       .action(async (name: string, id: string | undefined, { dryRun = false }: { readonly dryRun?: boolean }) => {
         const operations = await openWorkflowOperations(cli);
         const client = operations.clientFor(name);
-        if (!dryRun)
+        if (!dryRun) {
           await (id === undefined ? client[`${kind}Type`](name) : performAction(client, { name, id }, { kind }));
-        else if (id !== undefined)
+        } else if (id !== undefined) {
           checkActionApplies(await requireWorkflowRecord(client.handle(name, id)), { name, id }, { kind });
+        }
         const subject = id === undefined ? `the type ${name}` : `${name} ${id}`;
         cli.printResult({ name, id, action: kind, dryRun }, () =>
           cli.out.printLine(
@@ -33,6 +34,7 @@ export function addPauseCommands(group: Command, cli: Cli): void {
         const notes = await (id === undefined ? stuckWorkflowNotes : pausedTypeNotes)(operations, name);
         for (const note of notes) cli.out.printToStderr(note);
       });
+  }
 }
 
 /** A request is stored during a pause, but has no effect yet. */

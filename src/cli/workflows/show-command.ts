@@ -63,8 +63,9 @@ async function show(cli: Cli, name: string, id: string): Promise<void> {
     () => {
       cli.out.printMultiline(`${workflowTimeline(history)}\n`);
       for (const line of describeRelatedRuns(related)) cli.out.printLine(line);
-      for (const [label, value] of Object.entries({ input, attributes, parent, result }))
+      for (const [label, value] of Object.entries({ input, attributes, parent, result })) {
         if (value !== undefined) cli.out.printLine(`${label}: ${toJson(value)}`);
+      }
       for (const step of details.stepResults) printShortened('result of step', step.name, step.value);
       for (const signal of details.unreadSignals) printShortened('unread signal', signal.name, signal.payload);
       for (const start of waitingStarts) printShortened('waiting start of', id, start.input);

@@ -23,16 +23,18 @@ export async function reviewStop(
     cli.out.printToStderr('warning: waiting starts could not be checked, because stored data is unreadable.');
   };
   const starts = (await client.waitingStartsOf(record).catch(warnOfUncheckedStarts)) ?? [];
-  for (const { input } of starts)
+  for (const { input } of starts) {
     cli.out.printToStderr(
       `This drops an accepted start that waits for the end of this run. Start it again afterwards, with the input ${redactText(toJson(input), redact)}.`,
     );
+  }
   const dropped = starts.length > 0 ? { droppedStarts: starts } : {};
   if (action.kind !== 'terminate' || action.children !== true) return dropped;
   const { children, unreached, damaged } = await client.childrenOf(record).catch(rejectUnreadableFamily);
   for (const child of children) cli.out.printToStderr(`This also terminates ${describeKey(child)}.`);
-  for (const child of unreached)
+  for (const child of unreached) {
     cli.out.printToStderr(`The child ${describeKey(child)} is in another store or has not started.`);
+  }
   for (const child of damaged) cli.out.printToStderr(`The child ${describeDamage(child)}.`);
   if (damaged.length > 0) cli.exitCode = EXIT.failed;
   return { ...dropped, children, unreached, ...(damaged.length > 0 && { damaged }) };

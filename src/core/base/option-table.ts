@@ -47,8 +47,9 @@ export const option = {
   /** @param rule completes "must be". */
   instanceOf: (rule: string, expected: abstract new (...args: never[]) => unknown) =>
     option.custom((check, name, value) => {
-      if (!(value instanceof expected))
+      if (!(value instanceof expected)) {
         check.problem(`"${name}" must be ${rule}, got ${describeValue(value)}${anotherCopyHint(value, expected)}`);
+      }
     }),
   boolean: <const D = undefined>(settings?: OptionSettings<D>) =>
     option.custom((check, name, value) => check.boolean(name, value), settings),
@@ -90,8 +91,9 @@ export function optionNames<Table extends AnyOptionTable>(table: Table): readonl
 
 /** Reports missing, unknown and invalid options. @param prefix the path of nested options, e.g. `redelivery.`. */
 export function checkOptions(table: AnyOptionTable, options: object, check: OptionChecker, prefix = ''): void {
-  for (const [name, { required }] of Object.entries(table))
+  for (const [name, { required }] of Object.entries(table)) {
     if (required !== undefined) check.required(options, { [name]: required }, prefix);
+  }
   check.unknownOptions(options, optionNames(table), prefix);
   checkKnownOptionValues(table, options, check, prefix);
 }

@@ -18,8 +18,10 @@ export function isMarkedByAnotherCopy(value: unknown): boolean {
 /** The end of an error about a value that is no instance of `expected`. Empty unless its class has the same name. */
 export function anotherCopyHint(value: unknown, expected: { readonly name: string }): string {
   if (typeof value !== 'object' || value === null) return '';
-  for (let parent = Reflect.getPrototypeOf(value); parent !== null; parent = Reflect.getPrototypeOf(parent))
-    if (Object.hasOwn(parent, 'constructor') && parent.constructor.name === expected.name)
+  for (let parent = Reflect.getPrototypeOf(value); parent !== null; parent = Reflect.getPrototypeOf(parent)) {
+    if (Object.hasOwn(parent, 'constructor') && parent.constructor.name === expected.name) {
       return `; it seems to come from another copy of pulsework, so ${ONE_COPY_REMEDY}`;
+    }
+  }
   return '';
 }

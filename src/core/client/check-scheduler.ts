@@ -126,8 +126,9 @@ class Check {
     const result = await run(this.#pauseMs);
     this.#isRunning = false;
     if (result === 'active' || this.#wasWokenDuringRun) this.#pause(minPauseMs);
-    else if (result === 'unchanged')
+    else if (result === 'unchanged') {
       this.#pause(Math.min(this.#pauseMs * growth, typeof maxPauseMs === 'number' ? maxPauseMs : maxPauseMs()));
+    }
     this.#wasWokenDuringRun = false;
   }
 

@@ -38,8 +38,9 @@ export function resolveDeliveryPause(options: DeliveryPauseOptions): DeliveryPau
 
 export const deliveryPauseOption = option.nested(DELIVERY_PAUSE_OPTIONS, '{} (all defaults)', (check, options) => {
   const { initialDelayMs, maxDelayMs } = resolveDeliveryPause(options);
-  if (initialDelayMs > maxDelayMs)
+  if (initialDelayMs > maxDelayMs) {
     check.problem(
       `"deliveryPause.maxDelayMs" must not be below "deliveryPause.initialDelayMs", got ${maxDelayMs} and ${initialDelayMs}`,
     );
+  }
 });

@@ -33,7 +33,8 @@ export const fairnessOption = option.nested(
   FAIRNESS_OPTIONS,
   '{ maxConcurrent: 4 }',
   (check, options: FairnessOptions) => {
-    if (options.maxConcurrent === undefined && options.ratePerSecond === undefined)
+    if (options.maxConcurrent === undefined && options.ratePerSecond === undefined) {
       check.problem('"fairness" has no limit; set "maxConcurrent", "ratePerSecond" or both');
+    }
   },
 );

@@ -45,8 +45,9 @@ export function describeMistakenTime(time: number | Date, nowMs: number): string
   // The clock of a test may itself be in 1970.
   if (nowMs < MIN_EPOCH_SECONDS * 1_000) return undefined;
   const dueMs = time instanceof Date ? time.getTime() : nowMs + time;
-  if (time instanceof Date && dueMs >= MIN_EPOCH_SECONDS && dueMs <= MAX_EPOCH_SECONDS)
+  if (time instanceof Date && dueMs >= MIN_EPOCH_SECONDS && dueMs <= MAX_EPOCH_SECONDS) {
     return MISTAKE_WARNINGS.secondsAsDate;
+  }
   const delayMs = dueMs - nowMs;
   const isTimestamp = delayMs >= nowMs - MAX_TIMESTAMP_AGE_MS && delayMs <= nowMs + MAX_TIMESTAMP_LEAD_MS;
   return isTimestamp ? MISTAKE_WARNINGS.timestampAsDelay : undefined;

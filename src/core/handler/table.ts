@@ -90,10 +90,11 @@ export class DeclaredTable implements Table {
   /** @returns the function that removes the copy. @throws ConfigurationError if another copy reads a different topic. */
   attach(copy: TableCopy): () => void {
     const other = this.#copies.find(({ topic }) => topic !== copy.topic);
-    if (other !== undefined)
+    if (other !== undefined) {
       throw new ConfigurationError([
         `table "${this.topic.name}": another runtime reads it from ${other.topic}; call table() once for each namespace`,
       ]);
+    }
     this.#copies = [copy, ...this.#copies];
     return () => void (this.#copies = this.#copies.filter((each) => each !== copy));
   }
@@ -123,8 +124,9 @@ export class DeclaredTable implements Table {
  */
 export function table<Value>(topic: Topic<never, Value>, options?: TableOptions): Table<NonNullable<Value>>;
 export function table(topic: Topic<never>, options: TableOptions = {}): Table {
-  if (!isTopic(topic))
+  if (!isTopic(topic)) {
     throw new ConfigurationError([`table: expected a topic created with topic(), got ${describeValue(topic)}`]);
+  }
   assertValidOptions(`table "${topic.name}"`, TABLE_OPTIONS, options);
   return new DeclaredTable(topic, withDefaults(TABLE_OPTIONS, options).maxBytes);
 }

@@ -44,10 +44,11 @@ export function resolveTransactional(value: boolean | TransactionalOptions): Res
 
 export const transactionalOption = option.custom(
   (check, name, value) => {
-    if (typeof value === 'object' && value !== null && !Array.isArray(value))
+    if (typeof value === 'object' && value !== null && !Array.isArray(value)) {
       checkOptions(TRANSACTIONAL_OPTIONS, value, check, `${name}.`);
-    else if (typeof value !== 'boolean')
+    } else if (typeof value !== 'boolean') {
       check.problem(`"${name}" must be true, false or { timeoutMs, group }, got ${describeValue(value)}`);
+    }
   },
   { default: false },
 );

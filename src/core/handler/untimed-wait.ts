@@ -23,8 +23,9 @@ type RunSignal = AbortSignal & { [UNTIMED_WAITS]?: () => UntimedWaits };
  */
 export async function waitUntimed<T>(run: { readonly signal: AbortSignal }, wait: PromiseLike<T>): Promise<T> {
   const signal: RunSignal | undefined = (run as Partial<typeof run> | undefined)?.signal;
-  if (signal === undefined || typeof wait === 'function')
+  if (signal === undefined || typeof wait === 'function') {
     throw new ConfigurationError(['waitUntimed takes a delivery or a step, and a promise']);
+  }
   const waits = signal[UNTIMED_WAITS]?.();
   const { promise, resolve, reject } = deferred<T>();
   const abort = (): void => reject(signal.reason);

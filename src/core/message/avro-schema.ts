@@ -94,8 +94,9 @@ export function parseAvro(definition: unknown, namespace = '', named = new Map<s
   const { createItem, onUnwrittenItem } = declared;
   if (type === 'array') return { type, name: type, items: parse(declared.items), createItem, onUnwrittenItem };
   if (type === 'map') return { type, name: type, items: parse(declared.values), createItem, onUnwrittenItem };
-  if (type === 'record' || type === 'error' || type === 'enum' || type === 'fixed')
+  if (type === 'record' || type === 'error' || type === 'enum' || type === 'fixed') {
     return parseNamedType(declared, namespace, named);
+  }
   return resolveReference(type, namespace, named);
 }
 
@@ -126,11 +127,13 @@ function parseNamedType(declared: RawAvroDeclaration, outer: string, named: Map<
     named.set(name, parsed);
     return parsed;
   };
-  if (type === 'enum' && symbols !== undefined)
+  if (type === 'enum' && symbols !== undefined) {
     return keep({ type, name, aliases, symbols: symbols.map(validateName), default: declared.default, isOpen });
+  }
   if (type === 'fixed' && size !== undefined) return keep({ type, name, aliases, size, ...parseAnnotations(declared) });
-  if ((type !== 'record' && type !== 'error') || fields === undefined)
+  if ((type !== 'record' && type !== 'error') || fields === undefined) {
     throw new TypeError(`the Avro type ${name} lacks its "fields", "symbols" or "size"`);
+  }
   const record = keep<AvroRecord>({ type: 'record', name, aliases, isDerived, fields: [] });
   const namespace = name.split('.').slice(0, -1).join('.');
   const parsedFields = fields.map((field) => ({

@@ -31,8 +31,9 @@ export const CONSUMER_OPTIONS = {
   consumerName: option.nonEmptyString(),
   priorityLevel: option.satisfying('a non-negative 32-bit integer', (value) => isIntegerIn(value, 0, 2 ** 31 - 1)),
   subscriptionProperties: option.custom((check, name, value) => {
-    if (check.object(name, value) && Object.values(value).some((each) => typeof each !== 'string'))
+    if (check.object(name, value) && Object.values(value).some((each) => typeof each !== 'string')) {
       check.problem(`the values of "${name}" must be strings`);
+    }
   }),
   readCompacted: option.boolean(),
   replicateSubscriptionState: option.boolean(),
@@ -51,10 +52,12 @@ export function checkConsumerFields(
   check: OptionChecker,
   prefix = '',
 ): void {
-  if (options.readCompacted === true && type !== 'exclusive' && type !== 'failover')
+  if (options.readCompacted === true && type !== 'exclusive' && type !== 'failover') {
     check.problem(`"${prefix}readCompacted" requires the type "exclusive" or "failover"`);
-  if (options.stickyRanges !== undefined && type !== 'key-shared')
+  }
+  if (options.stickyRanges !== undefined && type !== 'key-shared') {
     check.problem(`"${prefix}stickyRanges" requires the type "key-shared"`);
+  }
   checkKnownOptionValues(CONSUMER_OPTIONS, options, check, prefix);
 }
 

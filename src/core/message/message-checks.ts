@@ -51,8 +51,9 @@ function listFieldProblems(message: object): string[] {
   if (properties === undefined) problems.push('"properties" must be an object with string values, got undefined');
   problems.push(...propertyProblems(properties));
   for (const [name, value] of Object.entries({ eventTimeMs, deliverAtMs })) {
-    if (!isValidTimestamp(value))
+    if (!isValidTimestamp(value)) {
       problems.push(`"${name}" must be a number of milliseconds, got ${describeValue(value)}`);
+    }
   }
   return problems;
 }

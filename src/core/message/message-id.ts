@@ -34,8 +34,9 @@ let lastBatch: (EntryPosition & { readonly prefix: string }) | undefined;
 export function formatMessageId(id: MessageId): string {
   const { ledgerId, entryId, partition, batchIndex } = id;
   if (batchIndex < 0) return `${ledgerId}:${entryId}:${partition}`;
-  if (lastBatch === undefined || !sameEntry(lastBatch, id))
+  if (lastBatch === undefined || !sameEntry(lastBatch, id)) {
     lastBatch = { ledgerId, entryId, partition, prefix: `${ledgerId}:${entryId}:${partition}:` };
+  }
   return `${lastBatch.prefix}${batchIndex}`;
 }
 
@@ -62,8 +63,9 @@ export function parseMessageId(text: string, topic = ''): MessageId {
 
 /** @throws PulseworkError MESSAGE_ID_INVALID naming the field that is not a whole number within 2^53-1. */
 export function checkMessageId(id: MessageId): void {
-  if (typeof id !== 'object' || (id as unknown) === null)
+  if (typeof id !== 'object' || (id as unknown) === null) {
     throw new PulseworkError('MESSAGE_ID_INVALID', `message id must be an object, got ${describeValue(id)}`);
+  }
   const { ledgerId, entryId, partition, batchIndex, batchSize, firstChunk } = id;
   // Runs on every acknowledgement, so avoid allocations for a valid id.
   const isWhole = Number.isSafeInteger;

@@ -81,8 +81,9 @@ export const producerOption = option.nested(
   PRODUCER_OPTIONS,
   "{ compression: 'lz4' }",
   (check, options: ProducerOptions) => {
-    if (options.chunking === true && (options.batching ?? false) !== false)
+    if (options.chunking === true && (options.batching ?? false) !== false) {
       check.problem('"producer.chunking" cannot be combined with "producer.batching"; remove one of them');
+    }
   },
 );
 

@@ -36,9 +36,11 @@ export function propertyProblems(properties: unknown): string[] {
 /** A faster check than `propertyProblems`, for use on every message. */
 export function isValidProperties(properties: unknown): properties is MessageProperties {
   if (typeof properties !== 'object' || properties === null || isCollection(properties)) return false;
-  for (const name in properties)
-    if (typeof (properties as Record<string, unknown>)[name] !== 'string' && Object.hasOwn(properties, name))
+  for (const name in properties) {
+    if (typeof (properties as Record<string, unknown>)[name] !== 'string' && Object.hasOwn(properties, name)) {
       return false;
+    }
+  }
   return true;
 }
 

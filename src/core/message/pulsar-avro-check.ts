@@ -6,8 +6,9 @@ import { isPromotable, shortName, type AvroField, type AvroRecord, type AvroType
 export function pulsarResolutionProblems(writer: AvroType, reader: AvroType): string[] {
   const visited = new Set<string>();
   const visit = (from: AvroType, to: AvroType, path: string): string[] => {
-    if (from.type === 'union')
+    if (from.type === 'union') {
       return isEquivalent(from, to, new Set()) ? [] : from.branches.flatMap((branch) => visit(branch, to, path));
+    }
     const problem = mismatchOf(from, to);
     if (problem !== undefined) return [path + problem];
     if (to.type === 'union') return visit(from, matchingBranch(from, to.branches) as AvroType, path);
@@ -62,8 +63,9 @@ function isEquivalent(from: AvroType, to: AvroType, visited: Set<string>): boole
   if ('items' in from && 'items' in to) return isEquivalent(from.items, to.items, visited);
   if ('size' in from && 'size' in to) return from.size === to.size;
   if ('symbols' in from && 'symbols' in to) return pairwise(from.symbols, to.symbols, (a, b) => a === b);
-  if ('branches' in from && 'branches' in to)
+  if ('branches' in from && 'branches' in to) {
     return pairwise(from.branches, to.branches, (a, b) => isEquivalent(a, b, visited));
+  }
   if (from.type !== 'record' || to.type !== 'record' || !addPair(visited, from, to)) return true;
   return pairwise(
     from.fields,

@@ -25,8 +25,9 @@ export function schemaIncompatibilities(latest: SchemaInfo, next: SchemaInfo, ru
     return (['key', 'value'] as const).flatMap((part) => schemaIncompatibilities(before[part], after[part], rule));
   }
   try {
-    if (next.type === 'protobuf-native')
+    if (next.type === 'protobuf-native') {
       return rootMessageOf(latest) === rootMessageOf(next) ? [] : [`the message type is ${rootMessageOf(latest)}`];
+    }
     if (!['avro', 'json', 'protobuf'].includes(next.type)) return [];
     const [before, after] = [parseAvro(JSON.parse(latest.definition)), parseAvro(JSON.parse(next.definition))];
     const direction = isConsumer && strategy !== 'FULL_TRANSITIVE' ? 'BACKWARD' : strategy;

@@ -33,8 +33,9 @@ export function segmentDescriptor(segment: Pick<SegmentTopicName, 'hashStart' | 
 
 /** @throws PulseworkError TOPIC_NAME_INVALID */
 export function parseSegmentTopicName(name: string): SegmentTopicName {
-  if (!isSegmentTopic(name))
+  if (!isSegmentTopic(name)) {
     throw invalidSegmentNameError(`Invalid segment topic name: it must start with ${SEGMENT_DOMAIN}. Got: ${name}`);
+  }
   const [tenant = '', namespace = '', ...local] = name.slice(SEGMENT_DOMAIN.length).split('/');
   const descriptor = local.pop() ?? '';
   const topic = local.join('/');

@@ -132,8 +132,9 @@ export function checkSubscriptionFields(
   });
   if (pattern !== undefined) {
     if (!(pattern instanceof RegExp)) check.problem(`"pattern" must be a RegExp, got ${describeValue(pattern)}`);
-    if (!Array.isArray(topics) || topics.length > 0)
+    if (!Array.isArray(topics) || topics.length > 0) {
       check.problem('"topics" must be an empty array when "pattern" is set');
+    }
   } else if (topics !== undefined && (!Array.isArray(topics) || topics.length === 0)) {
     check.problem(`"topics" must be a non-empty array of topic names, got ${describeValue(topics)}`);
   }

@@ -22,11 +22,12 @@ export function fullTopicName(name: string, namespace: string = DEFAULT_NAMESPAC
   const [domain, path] = splitDomain(name);
   const parts = path.split('/');
   if (parts.some((part) => part.trim() === '')) throw invalidTopicNameError(name, 'no part of it may be empty');
-  if (domain === 'topic' && (parts.length !== 3 || PARTITION_SUFFIX.test(path)))
+  if (domain === 'topic' && (parts.length !== 3 || PARTITION_SUFFIX.test(path))) {
     throw invalidTopicNameError(
       name,
       'name a scalable topic as "topic://tenant/namespace/topic", without a partition or segment',
     );
+  }
   if (parts.length === 3) return `${domain}://${path}`;
   if (parts.length === 1 && !name.includes('://')) return `persistent://${namespace}/${path}`;
   throw invalidTopicNameError(name, 'use "topic", "tenant/namespace/topic" or "persistent://tenant/namespace/topic"');
@@ -132,11 +133,12 @@ function splitDomain(name: string): [domain: string, path: string] {
   const at = name.indexOf('://');
   if (at < 0) return ['persistent', name];
   const domain = name.slice(0, at);
-  if (isSegmentTopic(name))
+  if (isSegmentTopic(name)) {
     throw invalidTopicNameError(
       name,
       'only the embedded broker supports segment topics; on Pulsar 5, use the "topic://" name',
     );
+  }
   if (!DOMAINS.includes(domain)) throw invalidTopicNameError(name, `the domain must be one of ${DOMAINS.join(', ')}`);
   return [domain, name.slice(at + 3)];
 }

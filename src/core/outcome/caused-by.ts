@@ -33,8 +33,9 @@ export function causedBy(
   if (causes.length === 0) check.problem('it needs at least one error code or class');
   for (const cause of causes) {
     const isValid = typeof cause === 'string' ? cause !== '' : isErrorClass(cause);
-    if (!isValid)
+    if (!isValid) {
       check.problem(`each argument must be an error class or a string with a code, got ${describeValue(cause)}`);
+    }
   }
   check.throwIfAny();
   const names = causes.map((cause) => (typeof cause === 'string' ? cause : cause.name));

@@ -8,8 +8,9 @@ export function coversClass(broad: ErrorClass, narrow: ErrorClass): boolean {
   const narrowCauses = listedCausesOf(narrow);
   if (isSubclass(narrow, broad)) return true;
   if (broadCauses === undefined) return false;
-  if (narrowCauses === undefined)
+  if (narrowCauses === undefined) {
     return broadCauses.some((cause) => typeof cause !== 'string' && coversClass(cause, narrow));
+  }
   return narrowCauses.every((cause) =>
     typeof cause === 'string' ? errorWithCode(cause) instanceof broad : coversClass(broad, cause),
   );

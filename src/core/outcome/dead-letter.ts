@@ -108,8 +108,9 @@ export function buildDeadLetterMessage(message: ReceivedMessage, facts: DeadLett
   // oxlint-disable-next-line typescript/no-dynamic-delete -- a set without prototype, used as a map
   for (const name of stale) delete properties[name];
   const originals = Object.keys(properties);
-  if (properties['REAL_TOPIC'] !== facts.originTopic || properties['ORIGIN_MESSAGE_ID'] !== facts.originId)
+  if (properties['REAL_TOPIC'] !== facts.originTopic || properties['ORIGIN_MESSAGE_ID'] !== facts.originId) {
     Object.assign(properties, { [SOURCE_TOPIC_PROPERTY]: facts.originTopic, [SOURCE_ID_PROPERTY]: facts.originId });
+  }
   Object.assign(
     properties,
     buildFailureProperties(

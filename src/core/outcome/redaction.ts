@@ -52,10 +52,11 @@ const globalFlagPatternCache: WeakMap<RegExp, RegExp> = new WeakMap();
 /** A pattern that finds every match: with `g`, and without `y`, which would end the search at the first gap. */
 function withGlobalFlag(pattern: RegExp): RegExp {
   let global = globalFlagPatternCache.get(pattern);
-  if (global === undefined)
+  if (global === undefined) {
     globalFlagPatternCache.set(
       pattern,
       (global = new RegExp(pattern.source, `${pattern.flags.replace(/[gy]/g, '')}g`)),
     );
+  }
   return global;
 }

@@ -47,10 +47,12 @@ export function decodeMarker(entry: JournalEntry): Marker | undefined {
   if (turn !== undefined) return { kind: 'patch', name, turn, declared: entry.declared, format, atMs };
   if (entry.isInput === true) return { kind: 'input', parsed, format, atMs };
   if (entry.rejectedStep !== undefined) return { kind: 'rejected-step', name: entry.rejectedStep, format, atMs };
-  if (entry.rejectedOperation !== undefined)
+  if (entry.rejectedOperation !== undefined) {
     return { kind: 'rejected-operation', operation: entry.rejectedOperation, format, atMs };
-  if (entry.extendedStep !== undefined)
+  }
+  if (entry.extendedStep !== undefined) {
     return { kind: 'extended-timeout', at: entry.extendedStep, dueMs: entry.dueMs ?? atMs, format, atMs };
+  }
   if (entry.receipt !== undefined) return { kind: 'receipt', ...entry.receipt, format, atMs };
   if (entry.askingStep !== undefined) return { kind: 'asks-again', at: entry.askingStep, format, atMs };
   if (entry.streamed !== undefined) return { kind: 'streamed', ...entry.streamed, format, atMs };

@@ -20,16 +20,18 @@ const MAX_NAME_LENGTH = 4_096;
  * @throws ConfigurationError
  */
 export function checkMetadataPath(path: string): void {
-  if (!isValidName(path) || !/^(\/[^/]+)+$/.test(path))
+  if (!isValidName(path) || !/^(\/[^/]+)+$/.test(path)) {
     throw new ConfigurationError([`a metadata path must look like "/folder/name", got ${describeValue(path)}`]);
+  }
 }
 
 /** Validates a range bound, index name or index key. @throws ConfigurationError */
 export function checkMetadataName(what: string, name: string): void {
-  if (!isValidName(name))
+  if (!isValidName(name)) {
     throw new ConfigurationError([
       `${what} must be a string of at most ${MAX_NAME_LENGTH} characters without NUL, got ${describeValue(name)}`,
     ]);
+  }
 }
 
 /** Lone surrogates have no UTF-8 encoding, so distinct names could collide in storage. */
@@ -69,8 +71,9 @@ export function formatSequentialPath(prefix: string, number: number): string {
 /** Validates the arguments of a write. @throws ConfigurationError */
 export function checkMetadataWrite(path: string, value: Uint8Array, indexes: readonly IndexKey[] = []): void {
   checkMetadataPath(path);
-  if (!(value instanceof Uint8Array))
+  if (!(value instanceof Uint8Array)) {
     throw new ConfigurationError([`the value of ${path} must be a Uint8Array, got ${describeValue(value)}`]);
+  }
   for (const { index, key } of indexes) {
     checkMetadataName('an index', index);
     checkMetadataName('a key', key);
@@ -79,12 +82,15 @@ export function checkMetadataWrite(path: string, value: Uint8Array, indexes: rea
 
 /** Validates the bounds and limit of a range. @throws ConfigurationError */
 export function checkMetadataRange({ limit, ...names }: Readonly<Record<string, unknown>>): void {
-  for (const [name, value] of Object.entries(names))
+  for (const [name, value] of Object.entries(names)) {
     if (value !== undefined) checkMetadataName(JSON.stringify(name), value as string);
-  if (names['key'] !== undefined && (names['from'] ?? names['to']) !== undefined)
+  }
+  if (names['key'] !== undefined && (names['from'] ?? names['to']) !== undefined) {
     throw new ConfigurationError(['a range must have either "key" or "from" and "to", not both']);
-  if (limit !== undefined && !(Number.isSafeInteger(limit) && (limit as number) >= 1))
+  }
+  if (limit !== undefined && !(Number.isSafeInteger(limit) && (limit as number) >= 1)) {
     throw new ConfigurationError([`"limit" must be a positive integer, got ${describeValue(limit)}`]);
+  }
 }
 
 /** Removes duplicate pairs of index and key. */

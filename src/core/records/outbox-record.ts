@@ -88,11 +88,12 @@ export function decodeOutboxRow({
 }: Pick<OutboxRecord, 'topic' | 'payload' | 'headers'>): OutboxMessage {
   const recorded = JSON.parse(headers) as OutboxRowHeaders;
   const { version, hasFullName } = recorded;
-  if (version !== HEADERS_VERSION && version !== HEADERS_VERSION_WITH_PRODUCER)
+  if (version !== HEADERS_VERSION && version !== HEADERS_VERSION_WITH_PRODUCER) {
     throw new PulseworkError(
       'STORE_FORMAT_UNKNOWN',
       `an outbox message has unsupported format version ${describeValue(version)}; upgrade Pulsework`,
     );
+  }
   return { message: restoreMessageWithPayload(recorded, payload), hasFullTopicName: hasFullName === true };
 }
 

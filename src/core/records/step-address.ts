@@ -69,8 +69,9 @@ export function parseStepAddress(text: string): StepAddress {
     if (v === 1 && typeof replyTo === 'string' && typeof id === 'string' && isStepDonePayload(address)) {
       fullTopicName(replyTo);
       // An address that a user's test has written may omit these, or use numbers. Turning an object into text can throw.
-      for (const [field, value] of Object.entries({ name, step, idempotencyKey }))
+      for (const [field, value] of Object.entries({ name, step, idempotencyKey })) {
         if (typeof (value ?? '') === 'object') throw new TypeError(`"${field}" must be a string`);
+      }
       return address as unknown as StepAddress;
     }
     throw new TypeError(`expected "v": 1 and all required fields; "v" is ${describeValue(v)}`);

@@ -44,8 +44,9 @@ export function encodeValue(value: unknown, codec: WorkflowCodec): EncodedValue 
 /** Returns a plain value unchanged. @throws PulseworkError STORE_FORMAT_UNKNOWN */
 export function decodeValue(value: unknown, codec: WorkflowCodec | undefined): unknown {
   if (!isEncoded(value)) return value;
-  if (codec === undefined)
+  if (codec === undefined) {
     throw new PulseworkError('STORE_FORMAT_UNKNOWN', 'workflow data is encoded; set the "workflowCodec" option');
+  }
   try {
     return jsonCodec.decode(codec.decode(Buffer.from(value.value, 'base64')));
   } catch (cause) {

@@ -47,10 +47,12 @@ export class AccessControl {
       this.#publicOrigin === undefined
         ? `behind a proxy, ${PUBLIC_URL_ADVICE}`
         : 'open the dashboard with the scheme, host and port of its "publicUrl"';
-    if (!isOwnOrigin || site === 'cross-site' || site === 'same-site')
+    if (!isOwnOrigin || site === 'cross-site' || site === 'same-site') {
       throw new HttpError(403, `the request came from another origin; ${remedy}`);
-    if (this.#tokenHash !== undefined && !timingSafeEqual(hash(String(token)), this.#tokenHash))
+    }
+    if (this.#tokenHash !== undefined && !timingSafeEqual(hash(String(token)), this.#tokenHash)) {
       throw new HttpError(401, 'the token is missing or wrong');
+    }
   }
 }
 

@@ -80,8 +80,9 @@ export class Api {
         ...createParameterReaders(await readBody(request)),
         signal,
         addLogFields: (fields) => {
-          for (const [name, value] of Object.entries(fields))
+          for (const [name, value] of Object.entries(fields)) {
             line[name] = typeof value === 'string' ? previewText(value) : value;
+          }
         },
         createPreview: (_, value, redact, maxLength) => this.#previewCache.previewOf('', value, redact, maxLength),
       });

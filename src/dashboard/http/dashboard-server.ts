@@ -133,11 +133,12 @@ export class DashboardServer {
         path: previewText(url.split('?')[0] ?? ''),
         reason: previewText(toError(error).message),
       };
-      if (method !== 'GET' || headers['x-pulsework-token'])
+      if (method !== 'GET' || headers['x-pulsework-token']) {
         this.#logger.warn(`dashboard ${method === 'GET' ? 'read' : 'change'} rejected`, {
           ...fields,
           ...clientLogFields(request),
         });
+      }
       throw error;
     }
   }

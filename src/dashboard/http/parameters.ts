@@ -8,8 +8,9 @@ const MAX_BODY_BYTES = 1_024 * 1_024;
 
 export async function readBody(request: IncomingMessage): Promise<Params> {
   // A form on another site cannot send this type.
-  if (!/^application\/json\s*(;|$)/i.test(request.headers['content-type'] ?? ''))
+  if (!/^application\/json\s*(;|$)/i.test(request.headers['content-type'] ?? '')) {
     throw new HttpError(415, 'send the body as application/json');
+  }
   const chunks: Buffer[] = [];
   let bytes = 0;
   // Discards the excess, because a browser does not read the response until it has sent the body.

@@ -46,8 +46,9 @@ function readRoutes(context: DashboardContext): Route[] {
     }),
     getRoute('dead-letters/letter', async (request): Promise<LetterResponse> => {
       const opened = await requireDeadLetterService(context).browser.fetchLetter(request.text('id'));
-      if (opened === undefined)
+      if (opened === undefined) {
         throw new HttpError(404, 'the letter was not found; it may have been redriven or purged');
+      }
       const detail = await opened.detail();
       const preview = await request.createPreview('payload', opened.redactedPayload());
       return {
@@ -120,8 +121,9 @@ function requireDeadLetterService(context: DashboardContext): DeadLetterService 
 
 function pageRangeOf(request: RouteRequest): [offset: number, limit: number] {
   const [offset = 0, limit = MAX_PAGE_SIZE] = [request.optionalNumber('offset'), request.optionalNumber('limit')];
-  if ([offset, limit].every((value) => Number.isSafeInteger(value) && value >= 0))
+  if ([offset, limit].every((value) => Number.isSafeInteger(value) && value >= 0)) {
     return [offset, Math.min(limit, MAX_PAGE_SIZE)];
+  }
   throw new HttpError(400, '"offset" and "limit" must be non-negative integers');
 }
 

@@ -53,8 +53,9 @@ export function handlerControlRoutes(
 
 function controlLocalHandler(context: DashboardContext, name: string, command: CommandAction): Partial<CommandResult> {
   const runner = context.runners().find(({ plan }) => plan.name === name);
-  if (runner === undefined)
+  if (runner === undefined) {
     throw new HttpError(404, `No handler "${name}" runs in this process. Set "status" to control all workers.`);
+  }
   if (command.action !== 'pause' && command.action !== 'resume') return { unblocked: unblock(runner, command) };
   runner[command.action]();
   return {};

@@ -20,11 +20,12 @@ export async function listWorkflowRows(operations: WorkflowOperations, search: W
   const { records, ...page } = await operations.search(search, MAX_SCANNED_PER_REQUEST);
   const rows: WorkflowRow[] = [];
   // One journal at a time, because a worker's dashboard shares its connection pool.
-  for (const record of records)
+  for (const record of records) {
     rows.push({
       ...workflowRow(record, operations.redactRuleFor(record.name)),
       ...(await failureOf(operations, record)),
     });
+  }
   return { ...page, rows };
 }
 

@@ -80,8 +80,9 @@ function parseTarget({
 }
 
 function parseTargets({ params: { workflows } }: RouteRequest): WorkflowTarget[] {
-  if (!Array.isArray(workflows) || workflows.length > MAX_WORKFLOWS_PER_REQUEST)
+  if (!Array.isArray(workflows) || workflows.length > MAX_WORKFLOWS_PER_REQUEST) {
     throw new HttpError(400, `"workflows" must be an array of at most ${MAX_WORKFLOWS_PER_REQUEST} workflows`);
+  }
   return workflows.map((each: RouteRequest['params'] | null) => parseTarget(createParameterReaders(each ?? {})));
 }
 

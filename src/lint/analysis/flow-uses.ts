@@ -155,8 +155,9 @@ export class FlowUses {
   #partsOf(type: Node): readonly Node[] {
     if (type.type === 'TSUnionType' || type.type === 'TSIntersectionType') return type.types;
     if (type.type !== 'TSTypeReference') return [];
-    if (/^(Pick|Omit|Readonly)$/.test(this.#file.textOf(type.typeName)))
+    if (/^(Pick|Omit|Readonly)$/.test(this.#file.textOf(type.typeName))) {
       return type.typeArguments?.params.slice(0, 1) ?? [];
+    }
     return (this.#file.bindingOf(type.typeName)?.declarations ?? []).flatMap((name) => {
       const alias = parentOf(name);
       return alias?.type === 'TSTypeAliasDeclaration' ? [alias.typeAnnotation] : [];

@@ -18,10 +18,12 @@ export function useOf(node: Node): PromiseUse {
   if (parent === undefined) return { kind: 'passed' };
   const outer = carrierOf(node, parent);
   if (outer !== undefined) return useOf(outer);
-  if (parent.type === 'AwaitExpression' || (parent.type === 'ForOfStatement' && parent.await))
+  if (parent.type === 'AwaitExpression' || (parent.type === 'ForOfStatement' && parent.await)) {
     return { kind: 'awaited' };
-  if (parent.type === 'ReturnStatement' || parent.type === 'ArrowFunctionExpression')
+  }
+  if (parent.type === 'ReturnStatement' || parent.type === 'ArrowFunctionExpression') {
     return { kind: 'returned', from: ownerOf(node) };
+  }
   if (parent.type === 'VariableDeclarator') return { kind: 'stored', name: parent.id };
   if (parent.type === 'UnaryExpression') return { kind: parent.operator === 'void' ? 'voided' : 'dropped' };
   return { kind: parent.type === 'ExpressionStatement' || isTestOf(node, parent) ? 'dropped' : 'passed' };
@@ -32,8 +34,9 @@ export function isAwaited(file: SourceFile, node: Node, seen = new Set<Node>()):
   if (seen.has(node)) return false;
   seen.add(node);
   const use = useOf(node);
-  if (use.kind === 'stored')
+  if (use.kind === 'stored') {
     return (file.bindingOf(use.name)?.references ?? []).some((name) => isAwaited(file, name, seen));
+  }
   if (use.kind !== 'returned') return use.kind === 'awaited';
   const receiver = callReceiving(use.from);
   const forwards = receiver !== undefined && /^(map|flatMap|then)$/.test(methodCallOf(receiver)?.name ?? '');

@@ -51,9 +51,11 @@ export class SourceFile {
       append(this.#nodesByOwner, ownerOf(node), node);
       this.#indexField(node);
     }
-    for (const node of this.nodes)
-      if (node.type === 'CallExpression')
+    for (const node of this.nodes) {
+      if (node.type === 'CallExpression') {
         for (const callee of this.functionsOf(node.callee, NO_CALLS)) append(this.#callsByFunction, callee, node);
+      }
+    }
   }
 
   textOf(node: Node): string {
@@ -67,9 +69,11 @@ export class SourceFile {
     const visit = (node: Node): void => {
       found.add(node);
       if (!enters(node)) return;
-      for (const key of this.#source.visitorKeys[node.type] ?? [])
-        for (const child of [Reflect.get(node, key) as Node | readonly (Node | null)[] | null | undefined].flat())
+      for (const key of this.#source.visitorKeys[node.type] ?? []) {
+        for (const child of [Reflect.get(node, key) as Node | readonly (Node | null)[] | null | undefined].flat()) {
           if (child !== null && child !== undefined) visit(child);
+        }
+      }
     };
     visit(root);
     return [...found];

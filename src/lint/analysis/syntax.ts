@@ -62,8 +62,9 @@ export function isLoop(node: Node): boolean {
 /** The function, field initialiser or program that evaluates a node. */
 export function ownerOf(node: Node): Node {
   let owner = parentOf(node) ?? node;
-  while (!isFunction(owner) && owner.type !== 'PropertyDefinition' && owner.type !== 'Program')
+  while (!isFunction(owner) && owner.type !== 'PropertyDefinition' && owner.type !== 'Program') {
     owner = parentOf(owner) ?? owner;
+  }
   return owner;
 }
 

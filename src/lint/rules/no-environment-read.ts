@@ -52,8 +52,9 @@ function partsOf(file: SourceFile, node: Node): readonly Node[] {
   if (node.type === 'UnaryExpression') return [node.argument];
   if (node.type === 'ConditionalExpression') return [node.test, node.consequent, node.alternate];
   if (node.type === 'TemplateLiteral') return node.expressions;
-  if (node.type === 'CallExpression')
+  if (node.type === 'CallExpression') {
     return CONVERSIONS.test(file.textOf(node.callee)) ? [node.callee, ...node.arguments] : [];
+  }
   if (node.type !== 'MemberExpression') return [];
   return [node.object, ...file.propertyOf(node.object, keyOf(node) ?? '')];
 }

@@ -8,11 +8,12 @@ export const noFloatingOperation: Rule = {
   description: 'Require flow operations to be awaited, returned or kept',
   check: (node, code) => {
     if (node.type !== 'CallExpression' || code.placesOf(node).some(isStep)) return undefined;
-    if (code.flow.operationOf(node) === undefined && discardsOperations(node, code))
+    if (code.flow.operationOf(node) === undefined && discardsOperations(node, code)) {
       return (
         `\`${methodCallOf(node)?.name}\` does not wait for the operations that its callback starts. ` +
         'Use a `for...of` loop with `await`, or `await flow.all(items.map(...))`.'
       );
+    }
     if (!returnsOperation(node, code) || !isDiscarded(node, code)) return undefined;
     return `The workflow does not wait for \`${code.file.textOf(node.callee)}()\`. Put \`await\` before it, return it, or keep its promise and await that later.`;
   },

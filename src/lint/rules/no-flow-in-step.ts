@@ -14,8 +14,9 @@ export const noFlowInStep: Rule = {
   description: 'Disallow flow operations inside steps',
   check: (node, code) => {
     const operation = code.flow.operationOf(node);
-    if (node.type !== 'CallExpression' || operation === undefined || !code.placesOf(node).some(isStep))
+    if (node.type !== 'CallExpression' || operation === undefined || !code.placesOf(node).some(isStep)) {
       return undefined;
+    }
     const advice =
       ADVICE_BY_OPERATION.get(operation.name) ?? 'Call it from the workflow code, before or after the step.';
     return `\`${code.file.textOf(node.callee)}()\` is called inside a step, which blocks the workflow. ${advice}`;

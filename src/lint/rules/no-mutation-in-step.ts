@@ -75,8 +75,9 @@ function accessAt(root: Node, code: WorkflowCode): Access {
   const keys: (string | undefined)[] = [];
   let target = root;
   for (let access = accessOn(target); access !== undefined; access = accessOn(target)) {
-    if (callOf(access) !== undefined)
+    if (callOf(access) !== undefined) {
       return { root, target, keys, isWrite: mutates(keyOf(access) ?? '', root, keys, code) };
+    }
     keys.push(keyOf(access));
     target = access;
   }

@@ -31,8 +31,9 @@ const ADVICE_BY_PATTERN: readonly (readonly [RegExp, string])[] = [
 export const noNondeterministicCall: Rule = {
   description: 'Disallow the clock, randomness, timers and fetch outside steps',
   check: (node, code) => {
-    if ((node.type !== 'CallExpression' && node.type !== 'NewExpression') || !code.isInWorkflowCode(node))
+    if ((node.type !== 'CallExpression' && node.type !== 'NewExpression') || !code.isInWorkflowCode(node)) {
       return undefined;
+    }
     const advice = adviceFor(externalNameOf(code.file, node.callee));
     if (advice === undefined) return undefined;
     // Only `Date` is a constructor, and it reads the clock only without arguments.

@@ -13,11 +13,13 @@ const LOCAL_METHODS = /^(then|catch|finally|map|flatMap|parseAsync|safeParseAsyn
 export const noServiceCallOutsideStep: Rule = {
   description: 'Disallow awaiting a service outside steps',
   check: (node, code) => {
-    if ((node.type !== 'CallExpression' && node.type !== 'TaggedTemplateExpression') || !code.isInWorkflowCode(node))
+    if ((node.type !== 'CallExpression' && node.type !== 'TaggedTemplateExpression') || !code.isInWorkflowCode(node)) {
       return undefined;
+    }
     const { file } = code;
-    if (node.type === 'CallExpression')
+    if (node.type === 'CallExpression') {
       return awaitsService(node, code) ? messageFor(`${file.textOf(node.callee)}(...)`) : undefined;
+    }
     const isQuery = isAwaited(file, node) && comesFromService(code, node.tag);
     return isQuery ? messageFor(`${file.textOf(node.tag)}\`...\``) : undefined;
   },

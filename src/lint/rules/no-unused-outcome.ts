@@ -28,8 +28,9 @@ function checkOutcome(node: Call, call: string, code: WorkflowCode): string | un
   const use = useOf(consumer);
   const isThrown = parentOf(consumer)?.type === 'ThrowStatement';
   const isResult = use.kind === 'returned' && code.isRunFunction(use.from);
-  if (isResult || ((isThrown || isDropped(node)) && code.isInWorkflowCode(node)))
+  if (isResult || ((isThrown || isDropped(node)) && code.isInWorkflowCode(node))) {
     return `${call} has no effect in workflow code. Return a value, or \`throw flow.failure(reason)\` to fail the workflow.`;
+  }
   if (isThrown) return `A thrown ${call} counts as an ordinary error. Return it.`;
   return isDropped(node) ? `${call} only creates an outcome. Put \`return\` before it.` : undefined;
 }

@@ -127,8 +127,9 @@ export class ChunkJoiner {
   /** Discards `unfinishedEntries`. Call only if the missing chunks were never stored, so that no publish succeeded. */
   discardUnfinished(): void {
     const entries = this.unfinishedEntries();
-    for (const messages of [this.#incompleteMessages, this.#abandonedMessages])
+    for (const messages of [this.#incompleteMessages, this.#abandonedMessages]) {
       for (const [key, { lacksOnlyEnd }] of messages) if (lacksOnlyEnd) messages.delete(key);
+    }
     this.#deps.unreadableEntries.onEntriesAssembled(entries);
     this.#deps.discard(entries);
   }
@@ -136,8 +137,9 @@ export class ChunkJoiner {
   /** Returns the chunk with the key under which its message is tracked. */
   #attribute(entry: EntryPosition, chunk: Chunk): Chunk {
     const [incomplete, abandoned] = [this.#incompleteMessages, this.#abandonedMessages];
-    if (incomplete.has(chunk.key) || abandoned.has(chunk.key) || this.#deps.acks.isResent(chunk.key, entry))
+    if (incomplete.has(chunk.key) || abandoned.has(chunk.key) || this.#deps.acks.isResent(chunk.key, entry)) {
       return chunk;
+    }
     const key = findUnfinishedMessage([...incomplete, ...abandoned], entry, chunk);
     if (key === undefined) return chunk;
     if (chunk.index > 0) return { ...chunk, key };
@@ -159,8 +161,9 @@ export class ChunkJoiner {
   #addToAbandoned(abandoned: AbandonedMessage, entry: EntryPosition, chunk: Chunk): AddChunkResult {
     abandoned.entries = unionOfPositions(abandoned.entries, [entry]);
     if (chunk.index === chunk.count - 1) abandoned.lacksOnlyEnd = false;
-    if (chunk.index < chunk.count - 1 || abandoned.redeliveryRequestCount >= MAX_REDELIVERY_REQUESTS)
+    if (chunk.index < chunk.count - 1 || abandoned.redeliveryRequestCount >= MAX_REDELIVERY_REQUESTS) {
       return { kind: 'buffered' };
+    }
     abandoned.redeliveryRequestCount += 1;
     return { kind: 'redeliver', entries: abandoned.entries };
   }
@@ -241,8 +244,9 @@ export class ChunkJoiner {
     if (this.#discardIfDuplicate(key, message)) return;
     this.#expiryCountByMessageKey.set(key, expiries);
     evictOldest(this.#expiryCountByMessageKey, MAX_INCOMPLETE_MESSAGES);
-    if (expiries === 1)
+    if (expiries === 1) {
       unreadableEntries.warnIncomplete(message.firstReceivedPosition, `${message.progressDescription}, ${reason}`);
+    }
     if (returnToBroker !== undefined) return returnToBroker(message.entries);
     message.lastChunkAtMs = clock.elapsedMs();
     this.#incompleteMessages.set(key, message);

@@ -50,12 +50,14 @@ export function validateChunk(of: ChunkOrigin, entry: ChunkEntryMetadata, maxMes
   const { producerName, publishTimeMs, bytes, uncompressedBytes } = entry;
   const what = `it is chunk ${index} of a message in ${count} chunks`;
   if (uuid === '') return `${what} that has no uuid`;
-  if (index < 0 || index >= count || count > MAX_CHUNKS_PER_MESSAGE)
+  if (index < 0 || index >= count || count > MAX_CHUNKS_PER_MESSAGE) {
     return `${what}; the zero-based index must be below the count, and the count at most ${MAX_CHUNKS_PER_MESSAGE}`;
+  }
   if (totalBytes < bytes) return `${what} and has ${bytes} bytes, more than the declared total of ${totalBytes}`;
   const largest = Math.max(totalBytes, uncompressedBytes);
-  if (largest > maxMessageBytes)
+  if (largest > maxMessageBytes) {
     return `${what} totalling ${largest} bytes, but "maxChunkedMessageBytes" is ${maxMessageBytes}`;
+  }
   const name = JSON.stringify([producerName, uuid]);
   return { name, key: `${name}${publishTimeMs}`, index, count, totalBytes };
 }

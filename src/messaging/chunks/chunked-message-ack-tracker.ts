@@ -86,8 +86,9 @@ export class ChunkedMessageAckTracker {
 
   /** Everything up to `id` is acknowledged. */
   onCumulativeAck(id: EntryPosition): void {
-    for (const message of this.#messageByLastChunk.values())
+    for (const message of this.#messageByLastChunk.values()) {
       if (comparePositions(message.last, id) <= 0) this.onAckConfirmed(message);
+    }
   }
 
   /** Call when messages are returned to the broker. @returns their distinct entries. */

@@ -93,8 +93,9 @@ export class IncompleteMessage {
       this.#bufferedBytes < totalBytes ||
       first === undefined ||
       last === undefined
-    )
+    ) {
       return undefined;
+    }
     const payloads = Array.from(
       { length: count },
       (_, index) => this.#chunksByIndex.get(index)?.payload ?? Buffer.alloc(0),

@@ -89,8 +89,9 @@ export class DueTimeMinHeap {
       if (
         childPosition + 1 < this.#size &&
         this.#dueMsAtPosition(childPosition + 1) < this.#dueMsAtPosition(childPosition)
-      )
+      ) {
         childPosition++;
+      }
       if (this.#dueMsAtPosition(childPosition) >= dueMs) break;
       this.#setSlotAt(this.#slotsInHeapOrder[childPosition] as number, position);
       position = childPosition;

@@ -133,11 +133,12 @@ export class KeyGuards {
     if (nacked === undefined || nacked.unackedBatchIndexes === WHOLE_ENTRY) return;
     const remaining = unacknowledged.filter((index) => hasIndex(nacked.unackedBatchIndexes, index));
     if (remaining.length === 0) this.#removeNackedEntry(nacked);
-    else
+    else {
       nacked.unackedBatchIndexes = remaining.reduce<BatchIndexSet>(
         (scope, index) => withIndex(scope, index),
         remaining[0] ?? WHOLE_ENTRY,
       );
+    }
   }
 
   /** Drops the topic's guards, because the broker resends everything in order. */
@@ -175,8 +176,9 @@ export class KeyGuards {
     const later = guard.nackedEntries.findIndex(({ position }) => isLater(position, nacked.position));
     guard.nackedEntries.splice(later < 0 ? guard.nackedEntries.length : later, 0, nacked);
     // Messages returned before this failure may already be in transit, so their arrival proves nothing.
-    for (const [at] of guard.awaitedRedeliveries.entries())
+    for (const [at] of guard.awaitedRedeliveries.entries()) {
       if (isLater(at, nacked.position)) guard.awaitedRedeliveries.delete(at);
+    }
     this.#nackedEntries.set(nacked.position, nacked);
   }
 
@@ -196,8 +198,9 @@ export class KeyGuards {
     const before = guard.nackedEntries.filter(({ position }) => isLater(entry, position));
     for (const { position } of before) this.#nackedEntries.delete(position);
     guard.nackedEntries.splice(0, before.length);
-    for (const [at] of guard.awaitedRedeliveries.entries())
+    for (const [at] of guard.awaitedRedeliveries.entries()) {
       if (!isLater(at, entry)) guard.awaitedRedeliveries.delete(at);
+    }
     if (guard.nackedEntries.length === 0 && guard.awaitedRedeliveries.size === 0) this.#removeGuard(guard);
   }
 

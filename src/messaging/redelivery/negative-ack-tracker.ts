@@ -251,8 +251,9 @@ export class NegativeAckTracker {
   }
 
   #afterRemoval(): void {
-    if (this.#entries.size === 0 && this.#entries.capacity > MAX_CAPACITY_WHEN_EMPTY)
+    if (this.#entries.size === 0 && this.#entries.capacity > MAX_CAPACITY_WHEN_EMPTY) {
       this.#entries = new NackedEntries();
+    }
     if (this.#entries.nextDueMs === undefined) this.#setTimer();
   }
 }

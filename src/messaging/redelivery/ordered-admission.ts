@@ -147,10 +147,12 @@ export class OrderedAdmission {
    */
   acquire(message: ReceivedMessage): Admission {
     const topicState = this.#stateByTopic.get(message.id.topic);
-    if (topicState === undefined || topicState.connectionGeneration !== message.connection)
+    if (topicState === undefined || topicState.connectionGeneration !== message.connection) {
       return SUPERSEDED_CONNECTION;
-    if (!topicState.brokerKeepsKeyOrder || effectiveOrderingKey(message) === undefined)
+    }
+    if (!topicState.brokerKeepsKeyOrder || effectiveOrderingKey(message) === undefined) {
       return ADMITTED_WITHOUT_GUARANTEE;
+    }
     const copy = this.#copyByMessage.get(message) ?? this.#findTracked(message.id)?.localCopy;
     // The message was returned or acknowledged.
     if (copy === undefined) return KEY_AWAITING_RETRY;
@@ -201,8 +203,9 @@ export class OrderedAdmission {
     const messagesInOrder = this.#trackedInEntry(id).filter(
       ({ localCopy }) => localCopy !== undefined && localCopy.decision === undefined,
     );
-    for (const tracked of messagesInOrder)
+    for (const tracked of messagesInOrder) {
       this.#markReturnedToBroker(tracked, reasonToReturnToBroker(tracked) ?? KEY_AWAITING_RETRY);
+    }
   }
 
   clear(): void {

@@ -49,8 +49,9 @@ export abstract class ExtendedSubscription extends MultiTopicSubscription<Extend
   negativeAcknowledgeOrdered(nacked: readonly MessageId[], returned: readonly MessageId[]): void {
     const nackedByChannel = this.#groupSkippingRemovedTopics(nacked);
     const returnedByChannel = this.#groupSkippingRemovedTopics(returned);
-    for (const channel of new Set([...nackedByChannel.keys(), ...returnedByChannel.keys()]))
+    for (const channel of new Set([...nackedByChannel.keys(), ...returnedByChannel.keys()])) {
       channel.negativeAcknowledgeOrdered(nackedByChannel.get(channel) ?? [], returnedByChannel.get(channel) ?? []);
+    }
   }
 
   /** The entry of a topic or partition up to which everything is acknowledged. */

@@ -273,8 +273,9 @@ export function transactionFromOptions(
   if (options === undefined) return undefined;
   // This runs for every message, so valid options skip the checker.
   const given = (options as InTransaction | null)?.transaction;
-  if (given instanceof OpenTransaction && given.owningBrokerOrClient === place && Object.keys(options).length === 1)
+  if (given instanceof OpenTransaction && given.owningBrokerOrClient === place && Object.keys(options).length === 1) {
     return given;
+  }
   const check = new OptionChecker();
   if (!check.object('options', options, '{ transaction }')) throw new ConfigurationError(check.problems);
   check.unknownOptions(options, ['transaction']);

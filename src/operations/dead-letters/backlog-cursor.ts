@@ -93,8 +93,9 @@ export class BacklogCursor {
       const message = this.#lookahead ?? (await this.#receive());
       this.#lookahead = undefined;
       if (message === undefined) await this.#checkIdle();
-      else if (this.#tryAdvancePosition(message))
+      else if (this.#tryAdvancePosition(message)) {
         return message.id.batchSize > 1 ? this.#readBatch(message) : [message];
+      }
     }
     return undefined;
   }

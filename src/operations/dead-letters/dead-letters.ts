@@ -55,10 +55,11 @@ export class DeadLetters {
       ...new WorkflowHandlers(config.workflows, config.workflowCodec).allHandlers,
     ];
     this.#startPlan = planStart({ ...application, handlers });
-    if (!('listTopics' in transport))
+    if (!('listTopics' in transport)) {
       throw new ConfigurationError([
         `the ${transport.name} transport cannot browse dead letters; use wire() from pulsework/wire`,
       ]);
+    }
     this.#transport = transport as BrowsingTransport;
   }
 
@@ -157,8 +158,9 @@ export class DeadLetters {
       await this.#createSweepDependencies('purge', options),
       async ({ queue, originTopic }) => {
         // Retry letters record their origin too, but are still waiting to run.
-        if (!queue.isKnownDeadLetterTopic && queue.topic.endsWith('-RETRY'))
+        if (!queue.isKnownDeadLetterTopic && queue.topic.endsWith('-RETRY')) {
           return 'the message is waiting in a retry topic';
+        }
         return queue.isKnownDeadLetterTopic || originTopic !== undefined
           ? async () => 'completed'
           : NOT_A_DEAD_LETTER_TEXT;
@@ -170,17 +172,20 @@ export class DeadLetters {
   async *#readDecodedLetters(query: DeadLetterQuery): AsyncGenerator<[StoredLetter, DeadLetter]> {
     checkQuery('list', query);
     const payloads = new LetterPayloadCodec(this.#transport, await loadAutoCodec());
-    for await (const letter of this.#readMatchingLetters(query))
+    for await (const letter of this.#readMatchingLetters(query)) {
       yield [letter, { ...letter.toLetterMetadata(), ...(await payloads.decode(letter)) }];
+    }
   }
 
   async *#readMatchingLetters(query: DeadLetterQuery): AsyncGenerator<StoredLetter> {
     const scan = new Scan(this.#startPlan, this.#transport, query);
     try {
       await scan.open();
-      for (const backlog of scan.backlogs)
-        for (let entry = await scan.next(backlog); entry !== undefined; entry = await scan.next(backlog))
+      for (const backlog of scan.backlogs) {
+        for (let entry = await scan.next(backlog); entry !== undefined; entry = await scan.next(backlog)) {
           for (const { letter } of entry.letters) if (scan.countAndMatch(letter)) yield letter;
+        }
+      }
       scan.signal.throwIfAborted();
     } finally {
       await scan.close();

@@ -40,20 +40,24 @@ export function formatExportLine({ message, queue }: StoredLetter, letter: DeadL
 /** @param text valid JSON. @throws an error that says what is wrong with the letter. */
 export function parseExportLine(text: string): ExportedLetter {
   const line: unknown = JSON.parse(text);
-  if (typeof line !== 'object' || line === null || !('topic' in line && 'bytes' in line))
+  if (typeof line !== 'object' || line === null || !('topic' in line && 'bytes' in line)) {
     throw new TypeError('this is not a dead letter; import a file that "pulsework dead-letters export" wrote');
+  }
   const fields = new LineFieldReader(line);
   const format = fields.optional('format', 'a number', isNumber) ?? FORMAT_VERSION;
-  if (format > FORMAT_VERSION)
+  if (format > FORMAT_VERSION) {
     throw new TypeError(
       `the export has format ${format}, but this release reads format ${FORMAT_VERSION}; upgrade Pulsework`,
     );
-  if (fields.optional('payloadError', 'a string', isString)?.startsWith('the letter cannot be read') === true)
+  }
+  if (fields.optional('payloadError', 'a string', isString)?.startsWith('the letter cannot be read') === true) {
     throw new TypeError('the letter was unreadable when it was exported, so it cannot be restored; remove this line');
+  }
   const message = readEncodedMessage(fields);
   const checksum = fields.optional('checksum', 'a string', isString);
-  if (checksum !== undefined && 'payload' in line && hasEditedPayload(checksum, message.payload, text))
+  if (checksum !== undefined && 'payload' in line && hasEditedPayload(checksum, message.payload, text)) {
     throw new TypeError(EDITED_PAYLOAD_PROBLEM);
+  }
   return {
     id: fields.required('id', 'a string', isString),
     topic: withoutPartition(fullTopicName(fields.required('topic', 'a string', isString))),
@@ -79,10 +83,11 @@ function readEncodedMessage(fields: LineFieldReader): EncodedMessage {
   const key = fields.optional('key', 'a string', isString);
   const isBinary = fields.optional('keyIsBinary', 'true or false', (value) => typeof value === 'boolean') === true;
   const encryptWith = fields.optional('encryptWith', 'an array of key names', isStringArray);
-  if (encryptWith === undefined && properties['pulsework-reason'] === ENCRYPTED_REASON_PLACEHOLDER)
+  if (encryptWith === undefined && properties['pulsework-reason'] === ENCRYPTED_REASON_PLACEHOLDER) {
     throw new TypeError(
       'the letter was encrypted, but the export does not name its keys; add "encryptWith": ["key-name"] to the line, or [] to import it unencrypted',
     );
+  }
   return {
     payload: fields.bytes('bytes') ?? null,
     key: key !== undefined && isBinary ? Buffer.from(key, 'base64') : key,

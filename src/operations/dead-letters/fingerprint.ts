@@ -15,10 +15,12 @@ export function computeGroupFingerprint(properties: MessageProperties): string {
   const reason = properties['pulsework-reason'];
   const errorName = properties['pulsework-error-name'];
   if (reason === undefined) return stored ?? 'unknown';
-  if (errorName !== undefined && stored?.startsWith(`${errorName}: `) === true)
+  if (errorName !== undefined && stored?.startsWith(`${errorName}: `) === true) {
     return `${errorName} - ${normalizeReason(reason)}`;
-  if (stored === undefined || errorName !== undefined || containsFunctionName(stored, reason))
+  }
+  if (stored === undefined || errorName !== undefined || containsFunctionName(stored, reason)) {
     return `${stored ?? 'unknown'} - ${normalizeReason(reason)}`;
+  }
   // Earlier releases derived the fingerprint from the reason before redacting it.
   return normalizeReason(reason.includes('[redacted]') ? reason : stored);
 }

@@ -122,8 +122,9 @@ export class LetterImport {
       const letter = parseExportLine(text);
       const [first, ...others] = await this.#findQueues(letter);
       const stored = first && toStoredLetter(letter, [first, ...others]);
-      if (!first || !stored || (!stored.queue.isKnownDeadLetterTopic && stored.originTopic === undefined))
+      if (!first || !stored || (!stored.queue.isKnownDeadLetterTopic && stored.originTopic === undefined)) {
         throw new TypeError(`${letter.topic} is not a dead letter topic; pass the config of its application`);
+      }
       if (stored.payloadReader?.codec === jsonCodec) checkPayloadUnedited(letter);
       return { letter, queue: stored.queue, queues: [first, ...others] };
     } catch (error) {
@@ -150,8 +151,9 @@ export class LetterImport {
     if (this.#options.dryRun === true && !(await this.#topicDirectory.has(topic))) return contents;
     const backlog = await TopicBacklog.open(queues, await this.#topicDirectory.partitionsOf(topic), this.#cursorDeps);
     this.#backlogs.push(backlog);
-    for (let entry = await backlog.next(); entry !== undefined; entry = await backlog.next())
+    for (let entry = await backlog.next(); entry !== undefined; entry = await backlog.next()) {
       for (const { letter } of entry.letters) contents.add(letter, letter.message.properties[IMPORTED_FROM_PROPERTY]);
+    }
     this.#cursorDeps.signal.throwIfAborted();
     return contents;
   }

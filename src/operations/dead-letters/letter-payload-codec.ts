@@ -68,8 +68,9 @@ export class LetterPayloadCodec {
     const own = declared?.pulsar?.schema;
     const encoders = [(): EncodedPayload => this.encodeEdit(original, value, declared)];
     // The handler's schema may have fields that the letter's lacks.
-    if (own !== undefined && original.schema !== undefined && schemaIdentity(own) !== schemaIdentity(original.schema))
+    if (own !== undefined && original.schema !== undefined && schemaIdentity(own) !== schemaIdentity(original.schema)) {
       encoders.push(() => this.#encodeWholeValue(value, own, declared));
+    }
     let failure: unknown;
     for (const encode of encoders) {
       try {
@@ -127,8 +128,9 @@ export class LetterPayloadCodec {
 
   /** Prefers the schema to the handler's codec, which may drop fields or be the cause of the failure. */
   #codecFor(schema: SchemaInfo | undefined, declared: Codec | undefined): Codec {
-    if (schema === undefined)
+    if (schema === undefined) {
       return declared === undefined || declared === jsonCodec || isAutoCodec(declared) ? losslessJsonCodec : declared;
+    }
     // A `protobuf` schema, unlike `protobuf-native`, does not describe the encoding.
     if (schema.type === 'protobuf' && declared !== undefined && !isAutoCodec(declared)) return declared;
     const auto = this.#autoCodecByDeclared.get(declared) ?? withUnionsOf(declared, this.#autoCodec);

@@ -91,19 +91,20 @@ export class LetterRemovalSweep {
       for (const held of entry.letters) {
         const { letter } = held;
         const work = scan.countAndMatch(letter) ? await this.#prepareTaskOrSkip(held, entry) : undefined;
-        if (options.dryRun !== true)
+        if (options.dryRun !== true) {
           started.push(work === undefined ? { letter, outcome: 'unprocessed' } : await this.#startTask(letter, work));
-        else if (work !== undefined) this.#reasons.add(letter.redactAndTruncate(letter.reason ?? ''));
+        } else if (work !== undefined) this.#reasons.add(letter.redactAndTruncate(letter.reason ?? ''));
       }
       if (options.dryRun === true) continue;
-      if (await this.#shouldEntryStayInPlace(entry, started))
+      if (await this.#shouldEntryStayInPlace(entry, started)) {
         for (const copy of entry.copies) this.#rangesOf(copy).recordRetained(copy.messages[0].id);
-      else {
+      } else {
         for (const copy of entry.copies) this.#rangesOf(copy).recordRemoved();
         for (const { letter } of entry.leftovers) started.push({ letter, outcome: 'unprocessed' });
         void this.#settleEntry(entry, started);
-        while (this.#pendingCount >= MAX_PENDING_LETTERS || this.#pendingBytes >= MAX_PENDING_BYTES)
+        while (this.#pendingCount >= MAX_PENDING_LETTERS || this.#pendingBytes >= MAX_PENDING_BYTES) {
           await this.#awaitNextSettlement();
+        }
       }
     }
   }
@@ -123,8 +124,9 @@ export class LetterRemovalSweep {
     if (typeof work !== 'string') return work;
     // A purge must not reach past the letters that an export with the same limit has saved.
     scan.countAsSkipped(this.#deps.operation === 'purge');
-    if (this.#firstLetterIdByProblem.size < MAX_REPORTED_PROBLEMS && !this.#firstLetterIdByProblem.has(work))
+    if (this.#firstLetterIdByProblem.size < MAX_REPORTED_PROBLEMS && !this.#firstLetterIdByProblem.has(work)) {
       this.#firstLetterIdByProblem.set(work, letter.id);
+    }
     return undefined;
   }
 
@@ -179,8 +181,9 @@ export class LetterRemovalSweep {
     await Promise.all(unprocessed.map(({ letter }) => this.#moveToEndOfTopic(letter)));
     // The letter stays listed until its own subscription acknowledges it, so after a crash a repeat removes every copy.
     const isOwn = ({ cursor }: EntryCopy): number => Number(cursor === letters[0]?.cursor);
-    for (const copy of copies.toSorted((a, b) => isOwn(a) - isOwn(b)))
+    for (const copy of copies.toSorted((a, b) => isOwn(a) - isOwn(b))) {
       await retryOnTransientError(() => copy.cursor.subscription.acknowledge(messageIdsOf(copy)), scan);
+    }
     for (const outcome of outcomes) if (outcome !== 'unprocessed') scan.counts[outcome] += 1;
     scan.reportProgress();
   }

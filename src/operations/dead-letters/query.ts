@@ -84,10 +84,12 @@ function checkRedriveOrPurgeOptions(options: RedriveOptions, check: OptionChecke
   check.boolean('dryRun', options.dryRun);
   check.oneOf('via', options.via, REDRIVE_ROUTES);
   check.positiveInteger('maxDeliveries', options.maxDeliveries);
-  if (!Number.isFinite(rate) || rate <= 0)
+  if (!Number.isFinite(rate) || rate <= 0) {
     check.problem(`"ratePerSecond" must be a positive number, got ${describeValue(rate)}`);
-  if (options.payload !== undefined && options.ids?.length !== 1)
+  }
+  if (options.payload !== undefined && options.ids?.length !== 1) {
     check.problem('"payload" replaces the payload of a single letter; pass exactly one id');
+  }
 }
 
 /** Applies every filter except `ids` and `limit`. */

@@ -78,9 +78,11 @@ export async function findQueues(
   }
   const wanted = plansForHandler(start.plans, query.handler ?? undefined);
   const queues: DeadLetterQueue[] = [];
-  for (const [topic, plans] of [...writers].sort(([a], [b]) => (a < b ? -1 : 1)))
-    if (plans.some((plan) => wanted.includes(plan)) && (await directory.has(topic)))
+  for (const [topic, plans] of [...writers].sort(([a], [b]) => (a < b ? -1 : 1))) {
+    if (plans.some((plan) => wanted.includes(plan)) && (await directory.has(topic))) {
       queues.push(...queuesOfTopic(topic, plans, start.plans, undefined));
+    }
+  }
   return queues;
 }
 
@@ -104,9 +106,11 @@ async function plansByDeadLetterTopic(
   directory: TopicDirectory,
 ): Promise<Map<string, HandlerPlan[]>> {
   const writers = new Map<string, HandlerPlan[]>();
-  for (const plan of start.plans)
-    for (const topic of new Set(await deadLetterTopics(plan, directory)))
+  for (const plan of start.plans) {
+    for (const topic of new Set(await deadLetterTopics(plan, directory))) {
       writers.set(topic, [...(writers.get(topic) ?? []), plan]);
+    }
+  }
   return writers;
 }
 
@@ -128,7 +132,7 @@ function queuesOfTopic(
 ): DeadLetterQueue[] {
   const isRecognized = writers !== undefined || topic.endsWith('-DLQ');
   if (!isRecognized) assertTopicNotConsumed(topic, all, named);
-  if (named !== undefined)
+  if (named !== undefined) {
     return [
       {
         topic,
@@ -138,10 +142,12 @@ function queuesOfTopic(
         ownsLettersOf: () => true,
       },
     ];
-  if (writers === undefined)
+  }
+  if (writers === undefined) {
     throw new ConfigurationError([
       `no configured handler uses ${topic}; set "subscription" to the subscription that retains its letters`,
     ]);
+  }
   return [...new Set(writers.map(deadLetterSubscriptionOf))].sort().map((subscription, index) => ({
     topic,
     subscription,
@@ -155,10 +161,11 @@ function queuesOfTopic(
 function assertTopicNotConsumed(topic: string, plans: readonly HandlerPlan[], named: string | undefined): void {
   for (const { name, spec, retry } of plans) {
     const consumes = subscribesTo(spec, topic) || (retry !== undefined && subscribesTo(retry.spec, topic));
-    if (consumes && (named === undefined || named === spec.subscription))
+    if (consumes && (named === undefined || named === spec.subscription)) {
       throw new ConfigurationError([
         `${topic} is not a dead letter topic: handler "${name}" consumes it; set "handler" instead of "topic" and "subscription"`,
       ]);
+    }
   }
 }
 

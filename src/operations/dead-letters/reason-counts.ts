@@ -19,8 +19,9 @@ export class ReasonCounts {
     if (kind.count === 0 && this.#byNormalizedReason.size >= MAX_NORMALIZED_REASONS) return;
     this.#byNormalizedReason.set(name, kind);
     kind.count += 1;
-    if (kind.variants.size <= MAX_TEXTS_PER_NORMALIZED_REASON)
+    if (kind.variants.size <= MAX_TEXTS_PER_NORMALIZED_REASON) {
       kind.variants.set(reason, (kind.variants.get(reason) ?? 0) + 1);
+    }
   }
 
   result(): ReasonCountList {

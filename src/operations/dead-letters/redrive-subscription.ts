@@ -46,8 +46,9 @@ export class RedriveSubscription implements Subscription {
   ): Promise<LetterOutcome> {
     if (this.#isClosed) return 'unprocessed';
     const { topic } = message.id;
-    if (!this.#topicsReportedConnected.has(topic))
+    if (!this.#topicsReportedConnected.has(topic)) {
       this.#stateListener?.({ topic, connection: CONNECTION_GENERATION, state: 'connected' });
+    }
     this.#topicsReportedConnected.add(topic);
     const letter = { ...origin, attempts: 0, republished: 0, dueMs: 0 };
     const arrived: ArrivedMessage = { ...message, letter, connection: CONNECTION_GENERATION, redeliveryCount: 0 };

@@ -10,14 +10,16 @@ export async function findSourceDestination(
   originTopic: string,
   directory: TopicDirectory,
 ): Promise<{ readonly topic: string } | string> {
-  if (!(await directory.has(originTopic)))
+  if (!(await directory.has(originTopic))) {
     return `${originTopic} does not exist or is not persistent, so the message could be lost; use another route`;
+  }
   if (ownerPlan !== undefined && subscribesTo(ownerPlan.spec, originTopic)) return { topic: originTopic };
   const index = /^\d+:\d+:(\d+)/.exec(originId)?.[1];
   const original = index === undefined ? undefined : partitionName(originTopic, Number(index));
   // An unknown handler may read only some partitions, but it did read the original one.
-  if (ownerPlan === undefined)
+  if (ownerPlan === undefined) {
     return { topic: (await directory.partitionsOf(originTopic)).find((name) => name === original) ?? originTopic };
+  }
   const partitions = ownerPlan.spec.topics.filter((name) => withoutPartition(name) === originTopic);
   const topic = partitions.find((name) => name === original) ?? partitions[0];
   return topic === undefined

@@ -211,8 +211,9 @@ export class StoredLetter {
   /** The original properties and the trace context, with the redrive count raised and no attempt count. */
   redriveProperties(): MessageProperties {
     const properties = copyProperties(undefined);
-    for (const [name, value] of Object.entries(readRetryLetter(this.message).properties))
+    for (const [name, value] of Object.entries(readRetryLetter(this.message).properties)) {
       if (!PROPERTIES_DROPPED_ON_REDRIVE.has(name)) properties[name] = value;
+    }
     properties[REDRIVE_COUNT_PROPERTY] = String(readRedriveCount(properties) + 1);
     properties[FIRST_PUBLISH_TIME_PROPERTY] ??= String(this.message.publishTimeMs);
     return properties;

@@ -76,8 +76,9 @@ export class TopicBacklog {
     }
     // An aborted cursor ends early, so the entry could lack a copy.
     if (oldest === undefined || this.#signal.aborted) return undefined;
-    for (const heads of this.#heads)
+    for (const heads of this.#heads) {
       for (const { cursor } of oldest) if (heads.has(cursor)) heads.set(cursor, undefined);
+    }
     return toBacklogEntry(oldest);
   }
 

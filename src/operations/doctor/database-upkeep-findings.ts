@@ -17,9 +17,10 @@ export function* databaseUpkeepFindings(
       ? createFinding('database', 'error', message, fix)
       : { ...createFinding('database', 'warning', message, fix), isOptional: true };
   }
-  if (vacuumBlocker !== undefined && vacuumBlocker.ageInTransactions >= MIN_NOTED_AGE_IN_TRANSACTIONS)
+  if (vacuumBlocker !== undefined && vacuumBlocker.ageInTransactions >= MIN_NOTED_AGE_IN_TRANSACTIONS) {
     yield createNote(
       'database',
       `store "${name}": ${vacuumBlocker.name} has held back vacuum for ${vacuumBlocker.ageInTransactions} transactions; the relays slow down until it ends or catches up`,
     );
+  }
 }

@@ -82,8 +82,9 @@ export async function diagnose(
   for (const plan of plans) {
     if (droppedTriggers.includes(plan.name) && (await doctor.warnIfTopicRetired(plan))) continue;
     uses.push(...listTopicUses(plan, await doctor.resolveSourceTopics(plan)));
-    if (plan.transactional !== undefined)
+    if (plan.transactional !== undefined) {
       await doctor.checkTransactions(plan.name, plan.spec.topics.some(isScalableTopic));
+    }
   }
   doctor.uses = [...uses, ...listTableUses(tables), ...listWorkflowOutputUses(config), ...listStatusTopicUses(config)];
   for (const use of doctor.uses) {
@@ -131,13 +132,14 @@ class Doctor {
     if (namespace === undefined) return plan.spec.topics;
     try {
       const topics = await sourceTopics(plan, this.#transport);
-      if (topics.length === 0 && (await this.#checkNamespace(`persistent://${namespace}/lookup`)))
+      if (topics.length === 0 && (await this.#checkNamespace(`persistent://${namespace}/lookup`))) {
         this.#addFinding(
           'topics',
           'warning',
           `no topic matches the pattern of "${plan.name}"`,
           'check the pattern and the namespace',
         );
+      }
       return topics;
     } catch (error) {
       this.#addFinding(
@@ -154,8 +156,9 @@ class Doctor {
   async warnIfTopicRetired({ spec }: HandlerPlan): Promise<boolean> {
     const [topic = ''] = spec.topics;
     try {
-      if ((await this.#inspector.topicExists(topic)) !== false || !(await this.#transport.isTopicMissing(topic)))
+      if ((await this.#inspector.topicExists(topic)) !== false || !(await this.#transport.isTopicMissing(topic))) {
         return false;
+      }
     } catch (error) {
       if (!hasCode(error, 'NOT_ALLOWED')) return false;
     }
@@ -173,27 +176,29 @@ class Doctor {
       const policies = await this.#checkTopicOfEitherKind(use, exists);
       if (this.#inspector.hasCredentials) await this.#checkAccess(use, exists === true);
       const schema = codec && schemaFinding(use, codec, await this.#transport.schemaOf(topic), policies ?? {});
-      for (const found of [schema, ...(policies ? await this.#retentionFindings(use, exists, policies) : [])])
+      for (const found of [schema, ...(policies ? await this.#retentionFindings(use, exists, policies) : [])]) {
         if (found !== undefined) this.#add(found);
+      }
     } catch (error) {
       const { message } = toError(error);
       if (hasCode(error, 'NOT_ALLOWED')) this.#reportPermissionDenied(use, 'access');
-      else if (hasCode(error, 'NOT_SUPPORTED'))
+      else if (hasCode(error, 'NOT_SUPPORTED')) {
         this.#addFinding('topics', 'error', message, 'upgrade the brokers, or rename the topic');
-      else if (hasCode(error, 'CONNECTION_LOST'))
+      } else if (hasCode(error, 'CONNECTION_LOST')) {
         this.#addFinding(
           'connection',
           'error',
           message,
           "make the broker's advertised address reachable, or set PULSAR_LISTENER_NAME",
         );
-      else
+      } else {
         this.#addFinding(
           'topics',
           'error',
           message,
           `check that the namespace ${namespaceOf(topic)} exists and its broker is healthy`,
         );
+      }
       this.#skipChecks('topics', 'schemas', 'retention');
     }
   }
@@ -251,8 +256,9 @@ class Doctor {
 
   async #retentionFindings(use: TopicUse, exists: boolean | undefined, policies: TopicPolicies): Promise<Finding[]> {
     const missing = missingRetentionFindings(use, policies, this.uses);
-    if (use.role === 'table')
+    if (use.role === 'table') {
       return [...(await findTableRisks(use.topic, this.#inspector, this.#policies)), ...missing];
+    }
     const deletion =
       exists === true && policies.createsTopics !== true ? inactiveDeletionFinding(use.topic, policies) : undefined;
     const staysDeleted = deletion !== undefined && (await this.#inspector.isAutoCreationOff(use.topic));
@@ -316,13 +322,14 @@ class Doctor {
     if (!exists && role === 'source') await this.#reportMissingSource(topic);
     if (policies.createsSubscriptions !== false || subscription === undefined || role === 'table') return;
     const create = `pulsar-admin topics create-subscription --subscription ${subscription} ${topic}`;
-    if (policies.subscriptions?.includes(subscription) !== true)
+    if (policies.subscriptions?.includes(subscription) !== true) {
       this.#addFinding(
         'topics',
         'error',
         `${topic} has no subscription "${subscription}", and it is not created automatically`,
         create,
       );
+    }
   }
 
   /** In a namespace that is in use, the name may be misspelled, unless the application publishes to it. */
@@ -356,13 +363,15 @@ class Doctor {
         await (await opened).close();
       } catch (error) {
         const { message } = toError(error);
-        if (/not authorized/i.test(message))
+        if (/not authorized/i.test(message)) {
           this.#reportPermissionDenied(use, action === 'produce' ? 'produce to' : 'consume from');
-        else if (isUnanswered(error))
+        } else if (isUnanswered(error)) {
           this.#addFinding('permissions', 'error', message, 'check the broker, and run doctor again');
+        }
         // The broker checks the schema and termination after the permission.
-        else if (!hasCode(error, 'SCHEMA_INCOMPATIBLE') && !hasCode(error, 'TOPIC_TERMINATED'))
+        else if (!hasCode(error, 'SCHEMA_INCOMPATIBLE') && !hasCode(error, 'TOPIC_TERMINATED')) {
           this.#addFinding('permissions', 'skipped', message, `check "pulsar-admin topics permissions ${topic}"`);
+        }
       }
     }
   }
@@ -400,8 +409,9 @@ class Doctor {
   }
 
   #skipChecks(...checks: readonly Finding['check'][]): void {
-    for (const check of checks)
+    for (const check of checks) {
       this.#addFinding(check, 'skipped', 'some topics could not be checked', 'fix the errors and run doctor again');
+    }
   }
 
   #addFinding(...parts: Parameters<typeof createFinding>): void {

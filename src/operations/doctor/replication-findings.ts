@@ -34,12 +34,13 @@ export async function replicationFindings(
     uses.push(...inNamespace);
   }
   findings.push(...effectsFindings(plans, uses), ...signalTriggerFindings(config, uses));
-  for (const use of uses)
+  for (const use of uses) {
     try {
       findings.push(...(await subscriptionFindings(use, policies)), ...(await retentionFindings(use, policies)));
     } catch (error) {
       findings.push(adminFailureFinding('topics', `the replicated subscriptions of ${use.topic}`, error));
     }
+  }
   return plansFailover ? findings : findings.map(toNote);
 }
 
@@ -99,9 +100,9 @@ async function subscriptionFindings(
   // A subscription without a consumer only retains messages.
   if (spec === undefined || stats?.replicated === true) return findings;
   const message = `subscription "${subscription}" on ${topic} is not replicated, so a failover repeats its messages`;
-  if (spec.replicateSubscriptionState !== true)
+  if (spec.replicateSubscriptionState !== true) {
     findings.push(createNote('topics', `${message}; "replicateSubscriptionState" is off for it`));
-  else if (stats !== undefined) findings.push(createFinding('topics', 'warning', message, PROVISION_FIX));
+  } else if (stats !== undefined) findings.push(createFinding('topics', 'warning', message, PROVISION_FIX));
   return findings;
 }
 

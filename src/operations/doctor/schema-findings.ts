@@ -17,8 +17,9 @@ export function schemaFinding(
   const own = codec.pulsar?.schema;
   if (own && registered && schemaIdentity(own) === schemaIdentity(registered)) return undefined;
   const mismatch = registered && findSchemaMismatch(use, codec, registered, policies);
-  if (mismatch !== undefined)
+  if (mismatch !== undefined) {
     return createFinding('schemas', mismatch.status, mismatch.message, schemaMismatchHint(codec, registered));
+  }
   if (own === undefined || role !== 'output' || policies.updatesSchemas !== false) return undefined;
   const message = `the schema for ${topic} is not its latest version, and producers may not register schemas`;
   return createFinding(

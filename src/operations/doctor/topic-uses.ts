@@ -76,10 +76,12 @@ export function listTopicUses(plan: HandlerPlan, sources: readonly string[]): To
       maxUnacknowledgedMs: plan.retry ? inMemoryMs : worstCaseMs,
     });
   }
-  for (const topic of deadLetterTopics(plan, sources))
+  for (const topic of deadLetterTopics(plan, sources)) {
     uses.push({ topic, role: 'dead letter', handler, subscription: plan.deadLetterSubscription });
-  for (const topic of plan.retry?.spec.topics ?? [])
+  }
+  for (const topic of plan.retry?.spec.topics ?? []) {
     uses.push({ topic, role: 'retry', handler, subscription, spec: plan.retry?.spec, maxUnacknowledgedMs: longestMs });
+  }
   for (const [topic, codec] of plan.outputCodecs) uses.push({ topic, role: 'output', handler, codec });
   return uses;
 }

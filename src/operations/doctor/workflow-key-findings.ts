@@ -30,10 +30,11 @@ export async function workflowKeyFindings({ workflows, workflowCodec }: Pulsewor
   try {
     // Opening the store would migrate it.
     const facts = await databaseOf(store)?.inspect();
-    if (facts?.lacksTables === true || facts?.lacksIndexes === true)
+    if (facts?.lacksTables === true || facts?.lacksIndexes === true) {
       return [
         notChecked('skipped', 'the tables are missing or outdated', 'run "pulsework migrate", and then doctor again'),
       ];
+    }
     await store.open();
     const names = new Set(definitions.flatMap((definition) => workflowNameOf(definition) ?? []));
     let found: Finding[];
@@ -77,10 +78,13 @@ async function checkRecords(store: WorkflowStore, codec: WorkflowCodec, names: r
       });
   };
   const { runs } = WorkflowRecords.of(store, { clock: systemClock });
-  for (const filter of names.flatMap(recordFiltersOf))
-    for (const status of WORKFLOW_STATUSES)
-      for await (const page of recordsToCheck(runs, { ...filter, status }))
+  for (const filter of names.flatMap(recordFiltersOf)) {
+    for (const status of WORKFLOW_STATUSES) {
+      for await (const page of recordsToCheck(runs, { ...filter, status })) {
         await Promise.all(page.map(({ name, id }) => check({ name, id })));
+      }
+    }
+  }
   return [...findings.values()];
 }
 

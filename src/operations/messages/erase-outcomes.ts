@@ -13,11 +13,13 @@ export async function eraseOutcomes(
 ): Promise<EraseOutcomesResult> {
   const { idempotent, effects, spec } = inspection.planOf(handler);
   const guard = idempotent ?? effects;
-  if (guard === undefined)
+  if (guard === undefined) {
     throw new ConfigurationError([`"${handler}" has neither "idempotent" nor "effects", so it records no outcomes`]);
+  }
   const { store, scope = defaultIdempotencyScope(spec.subscription, handler) } = guard;
-  if (store.rewriteOutcomes === undefined)
+  if (store.rewriteOutcomes === undefined) {
     throw new ConfigurationError([`store "${store.name}" has no rewriteOutcomes method, so it cannot erase outcomes`]);
+  }
   const matchByKey = new Map(keys.map((key) => [key, recordsOfKey(scope, key)]));
   const matches = [...matchByKey.values()];
   const all = { keys: matches.flatMap((each) => each.keys), prefixes: matches.flatMap((each) => each.prefixes) };
@@ -29,12 +31,15 @@ export async function eraseOutcomes(
     for (const each of matchesOf(storedKey)) matched.add(each);
     return dryRun === true ? undefined : withoutPayloads(outcome);
   });
-  if (store.name === 'memory')
+  if (store.name === 'memory') {
     inspection.note('The store is in memory, so each other process keeps its records until it exits.');
-  for (const [key, match] of matchByKey)
-    if (![...match.keys, ...match.prefixes].some((each) => matched.has(each)))
+  }
+  for (const [key, match] of matchByKey) {
+    if (![...match.keys, ...match.prefixes].some((each) => matched.has(each))) {
       inspection.noteShortfall(
         `${handler} has no record for ${JSON.stringify(key)}. It has expired, or the "key" function returns another text.`,
       );
+    }
+  }
   return { erased, ...inspection.findings };
 }

@@ -67,9 +67,10 @@ export class Inspection {
   /** Leaves out missing topics, which a reader would create. */
   async partitionsOf(source: SubscriptionSpec | string): Promise<string[]> {
     const partitions: string[] = [];
-    for (const topic of typeof source === 'string' ? [source] : await listSubscribedTopics(source, this.directory))
+    for (const topic of typeof source === 'string' ? [source] : await listSubscribedTopics(source, this.directory)) {
       if (isNonPersistentTopic(topic)) this.note(`${topic} retains no messages.`);
       else if (await this.directory.has(topic)) partitions.push(...(await this.directory.partitionsOf(topic)));
+    }
     return partitions;
   }
 

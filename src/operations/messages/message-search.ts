@@ -67,8 +67,9 @@ export class MessageSearch {
   async run(range: TimeRange): Promise<this> {
     const partitions = await this.#sourcePartitions();
     await this.#scanSources(partitions, range);
-    if (this.found.length === 0)
+    if (this.found.length === 0) {
       for (const partition of partitions) await this.#inspection.checkRetention(partition, range.sinceMs);
+    }
     await this.#scanCopies(range.sinceMs);
     if (this.#hasMoreMatches) this.#inspection.note(`Only the newest ${this.#limit} matches are shown.`);
     return this;
@@ -111,10 +112,12 @@ export class MessageSearch {
     const inspection = this.#inspection;
     const { start, directory } = inspection;
     const later = { sinceMs, untilMs: Infinity };
-    for (const plan of start.plans)
+    for (const plan of start.plans) {
       await this.#scan(await inspection.retryPartitionsOf(plan), later, (copy) => this.#addRetry(copy, plan));
-    for (const queue of start.plans.length === 0 ? [] : await findQueues(start, {}, directory))
+    }
+    for (const queue of start.plans.length === 0 ? [] : await findQueues(start, {}, directory)) {
       await this.#scan(await inspection.partitionsOf(queue.topic), later, (copy) => this.#addDeadLetter(copy, queue));
+    }
   }
 
   async #scan(
@@ -122,11 +125,12 @@ export class MessageSearch {
     range: TimeRange,
     visit: (message: ReceivedMessage) => void,
   ): Promise<void> {
-    for (const partition of partitions)
+    for (const partition of partitions) {
       for await (const message of readRange(partition, range, this.#inspection)) {
         visit(message);
         if (++this.scanned % MESSAGES_PER_PROGRESS_REPORT === 0) this.#options.onProgress?.(this.scanned);
       }
+    }
   }
 
   #addRetry(message: ReceivedMessage, { name: handler, spec: { subscription } }: HandlerPlan): void {

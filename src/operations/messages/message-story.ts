@@ -83,8 +83,9 @@ async function fateOf(found: FoundMessage, plan: HandlerPlan, inspection: Inspec
   const copies = [...found.copies.values()].filter(({ fate }) => fate.handler === handler);
   for (const { subscription, id, fate } of copies.toReversed()) {
     const isAcknowledged = await inspection.isAcknowledged(subscription, id);
-    if (isAcknowledged !== true)
+    if (isAcknowledged !== true) {
       return isAcknowledged === false ? fate : { ...fate, detail: `last known: ${fate.detail}` };
+    }
   }
   if (plan.isBroadcast) {
     const detail = 'the broker does not record which workers received a broadcast';
@@ -118,14 +119,16 @@ async function fateInWorker(
     const blocked = blockedKeys.rows.find(({ messageId }) => messageId === originId);
     if (blocked !== undefined) return { handler, state: 'waiting', detail: `it blocks its key: ${blocked.reason}` };
     const retry = waitingRetries.rows.find(({ messageId }) => messageId === originId);
-    if (retry !== undefined)
+    if (retry !== undefined) {
       return {
         handler,
         state: 'retrying',
         detail: `attempt ${retry.failures + 1} is due in ${Math.ceil(retry.dueInMs / 1_000)} s`,
       };
-    if (waitingRetries.total > waitingRetries.rows.length)
+    }
+    if (waitingRetries.total > waitingRetries.rows.length) {
       inspection.note(`The workers list only the first retries of ${handler}, so a waiting message may be retrying.`);
+    }
   }
   return undefined;
 }

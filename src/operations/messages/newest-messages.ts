@@ -16,8 +16,9 @@ export async function rangeOfNewest(
   let [tooEarlyMs, tooLateMs] = [range.sinceMs, untilMs];
   for (let { sinceMs } = range; tooLateMs - tooEarlyMs > 1;) {
     const times: number[] = [];
-    for await (const { publishTimeMs } of readRange(partition, { ...range, sinceMs }, inspection))
+    for await (const { publishTimeMs } of readRange(partition, { ...range, sinceMs }, inspection)) {
       if (times.push(publishTimeMs) > count + MAX_SURPLUS) break;
+    }
     if (times.length < count) tooLateMs = sinceMs;
     else tooEarlyMs = Math.min(...times.slice(-count));
     if (times.length >= count && times.length <= count + MAX_SURPLUS) break;

@@ -25,16 +25,19 @@ export async function readOpenLetters(
   // A retry that fails during the scan is replaced by a letter that the scan may not reach.
   await inspection.readAcknowledgements(await inspection.retryPartitionsOf(plan));
   for await (const [, letter] of waitingLetters(inspection, plan, undefined, range)) add(letter, 'retry');
-  for (const queue of await findQueues(inspection.start, { handler: plan.name }, inspection.directory))
-    for (const partition of await inspection.partitionsOf(queue.topic))
+  for (const queue of await findQueues(inspection.start, { handler: plan.name }, inspection.directory)) {
+    for (const partition of await inspection.partitionsOf(queue.topic)) {
       for await (const message of readRange(partition, range, inspection)) {
         const letter = new StoredLetter(message, queue);
         if (letter.standing !== 'own' || letter.ownerPlan !== plan) continue;
         const isAcknowledged = await inspection.isAcknowledged(queue.subscription, message.id);
         if (isAcknowledged === false) add(letter.origin, 'dead-letter');
         // Skipping these would leave no way to replay a message whose letter is long gone.
-        if (isAcknowledged === undefined)
+        if (isAcknowledged === undefined) {
           inspection.note(`Replayed messages may still have letters on ${queue.topic}, which a redrive runs again.`);
+        }
       }
+    }
+  }
   return ({ originTopic, originId }) => lettersByTopic.get(originTopic)?.get(originId);
 }

@@ -42,14 +42,16 @@ export async function findRelatedWorkflows(
   for (const { name, options } of lookup.definitions) {
     const ids = new Set([keyAsString(key)]);
     if (publisher === name) ids.add(publisherId?.replaceAll('%2F', '/').replaceAll('%25', '%'));
-    for (const trigger of options.triggers ?? [])
-      if (inspection.start.fullName(trigger.topic.name) === found.originTopic)
+    for (const trigger of options.triggers ?? []) {
+      if (inspection.start.fullName(trigger.topic.name) === found.originTopic) {
         ids.add(
           await triggeredIdOf(trigger, found, inspection).catch(() => {
             inspection.note(`A trigger of ${name} could not read message ${found.originId}.`);
             return undefined;
           }),
         );
+      }
+    }
     for (const id of ids) {
       const record = id ? await lookup.get({ name, id }) : undefined;
       if (record !== undefined) related.set(`${name}/${id}`, { name, id: record.id, status: record.status });

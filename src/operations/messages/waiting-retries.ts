@@ -30,13 +30,15 @@ export async function listRetries(inspection: Inspection, options: RetriesOption
   };
   for (const plan of plansOf(inspection, options)) {
     const { name: handler } = plan;
-    for await (const [, { originId, attempts, dueMs }] of waitingLetters(inspection, plan, id))
+    for await (const [, { originId, attempts, dueMs }] of waitingLetters(inspection, plan, id)) {
       add({ handler, id: originId, waitsIn: 'retry-topic', failures: attempts, dueMs });
+    }
     for (const { waitingRetries } of await inspection.reportsOf(plan)) {
       for (const { messageId, failures, dueInMs } of waitingRetries.rows.filter(
         (row) => id === undefined || row.messageId === id,
-      ))
+      )) {
         add({ handler, id: messageId, waitsIn: 'worker', failures, dueMs: inspection.clock.now() + dueInMs });
+      }
       const unlisted = waitingRetries.total - waitingRetries.rows.length;
       if (unlisted > 0) inspection.note('Each worker lists only its earliest retries.');
       if (id === undefined) total += unlisted;
@@ -73,14 +75,16 @@ export async function* waitingLetters(
   range: TimeRange = ALL_TIME,
 ): AsyncGenerator<[ReceivedMessage, RetryLetter]> {
   const { subscription } = plan.spec;
-  for (const partition of await inspection.retryPartitionsOf(plan))
+  for (const partition of await inspection.retryPartitionsOf(plan)) {
     for await (const message of readRange(partition, range, inspection)) {
       const { letter } = readRetryLetter(message);
-      if ((letter.subscription ?? subscription) !== subscription || (id ?? letter.originId) !== letter.originId)
+      if ((letter.subscription ?? subscription) !== subscription || (id ?? letter.originId) !== letter.originId) {
         continue;
+      }
       const isAcknowledged = await inspection.isAcknowledged(subscription, message.id);
       if (!(isAcknowledged ?? letter.dueMs <= inspection.clock.now())) yield [message, letter];
     }
+  }
 }
 
 async function advanceInWorkers(
@@ -98,8 +102,9 @@ async function advanceInWorkers(
     { ...handlerIdentityOf(plan), action: 'retry-now', messageId },
     { spec: plan.spec },
   );
-  for (const { worker, reason } of unconfirmed)
+  for (const { worker, reason } of unconfirmed) {
     inspection.noteShortfall(`Worker ${worker} did not confirm: ${reason}.`);
+  }
   return unblocked;
 }
 

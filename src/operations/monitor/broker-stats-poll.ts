@@ -180,8 +180,9 @@ export async function countDeadLetters(
   countByOwner?: CountByOwner,
 ): Promise<DeadLetterCount[]> {
   const countOf = async (topic: string, subscription: string): Promise<number | undefined> => {
-    if (typeof source !== 'function')
+    if (typeof source !== 'function') {
       return source.find((each) => each.topic === topic && each.subscription === subscription)?.count;
+    }
     const parts = await source(topic);
     return subscriptionsOf(parts, subscription).length === 0 ? undefined : backlogOf(parts, subscription);
   };

@@ -72,9 +72,11 @@ function mergeHealth(all: readonly ReportedHealth[]): ReportedHealth {
 /** Keeps the workers' order, which may go by bytes, so that the largest key of each comes first. */
 function mergeFullBuffers(all: readonly FullBuffer[]): FullBuffer | undefined {
   const totals = new Map<string, number>();
-  for (let rank = 0; rank < MAX_NAMED_KEYS; rank++)
-    for (const { key, waiting } of all.flatMap(({ keys }) => keys[rank] ?? []))
+  for (let rank = 0; rank < MAX_NAMED_KEYS; rank++) {
+    for (const { key, waiting } of all.flatMap(({ keys }) => keys[rank] ?? [])) {
       totals.set(key, (totals.get(key) ?? 0) + waiting);
+    }
+  }
   const keys = [...totals].map(([key, waiting]) => ({ key, waiting }));
   return all[0] && { limit: all[0].limit, keys: keys.slice(0, MAX_NAMED_KEYS) };
 }

@@ -14,13 +14,14 @@ export async function attributeBacklog(
   const handlers = plans.filter(ownsLettersOf).map(({ name }) => name);
   if (plans.length <= 1 || !backlog) return [{ topic, subscription, handlers, count: backlog }];
   const counts = await countByOwner?.(queue);
-  if (counts !== undefined)
+  if (counts !== undefined) {
     return [...counts].map(([owner, count]) => ({
       topic,
       subscription,
       handlers: owner === undefined ? [] : [owner],
       count,
     }));
+  }
   // Until the letters have been read, only the topic has a count.
   return [
     { topic, subscription, handlers, count: undefined },

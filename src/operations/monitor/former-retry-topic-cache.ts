@@ -32,8 +32,13 @@ export class FormerRetryTopicCache {
     const directory = new TopicDirectory(transport);
     const lookUp = async (plan: HandlerPlan): Promise<void> => {
       const former: string[] = [];
-      for (const topic of await retryTopicsOf(plan, options.namespace, { transport, directory, signal: this.#signal }))
+      for (const topic of await retryTopicsOf(plan, options.namespace, {
+        transport,
+        directory,
+        signal: this.#signal,
+      })) {
         if (plan.retry?.spec.topics.includes(topic) !== true && (await directory.has(topic))) former.push(topic);
+      }
       this.#topicsByHandler.set(plan.name, former);
     };
     this.#nextRefreshMs = Infinity;

@@ -51,8 +51,9 @@ function statusWithoutBacklogRisk(facts: StatusInputs): HandlerStatus {
   const { worker, subscription, workerScope: scope, knowsAllWorkers } = facts;
   const reported = statusFromWorkerReports(facts);
   const shared = (subscription && statusFromSubscription(subscription, facts)) ?? detectFallingBehind(facts);
-  if (reported !== undefined && (reported.level === 'error' || shared?.level !== 'error'))
+  if (reported !== undefined && (reported.level === 'error' || shared?.level !== 'error')) {
     return { ...reported, scope };
+  }
   if (shared !== undefined) return { ...shared, scope: 'subscription' };
   if (worker !== undefined) return { level: 'ok', label: 'Running', cause: worker.health.reason, scope };
   if (subscription?.consumers !== undefined) return { level: 'ok', label: 'Connected', scope: 'subscription' };
@@ -121,7 +122,7 @@ function detectStopped({ health }: HandlerMetrics, { lastFailure, blockedKeyReas
     const cause = appendErrorText('The handler is paused because most messages fail.', lastFailure);
     return { level: 'error', label: 'Circuit open', cause };
   }
-  if (blocked > 0)
+  if (blocked > 0) {
     return {
       level: 'error',
       label: 'Blocked',
@@ -130,11 +131,14 @@ function detectStopped({ health }: HandlerMetrics, { lastFailure, blockedKeyReas
         blockedKeyReason ?? lastFailure,
       ),
     };
-  if (state === 'degraded')
+  }
+  if (state === 'degraded') {
     return { level: 'error', label: 'Stalled', cause: fullKey === undefined ? reason : `${reason}: ${fullKey}` };
+  }
   // The other pauses are backpressure. They make the handler degraded if they last.
-  if (pausedBy.includes('operator'))
+  if (pausedBy.includes('operator')) {
     return { level: 'warning', label: 'Paused', cause: 'The handler was paused inside the worker.' };
+  }
   return undefined;
 }
 
@@ -178,8 +182,9 @@ function statusFromSubscription(subscription: SubscriptionFigures, { worker, his
     const cause = 'The subscription does not exist. Start a worker, or check the namespace and PULSAR_ADMIN_URL.';
     return { level: 'error', label: 'Not subscribed', cause };
   }
-  if (consumers?.length !== 0)
+  if (consumers?.length !== 0) {
     return detectNoProgress(history, delayed) ?? detectMissingAcks(history) ?? detectAllMessagesRetried(history);
+  }
   return { level: 'error', label: 'No consumers', cause: 'No worker is connected to the subscription.' };
 }
 

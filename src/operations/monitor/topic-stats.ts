@@ -69,8 +69,9 @@ export function createStatsReader(
     broker?: Partial<EmbeddedBrokerStatsSource>;
     client?: { inspector?: ClusterInspector };
   };
-  if (broker?.stats !== undefined)
+  if (broker?.stats !== undefined) {
     return async (topic) => readEmbeddedBrokerStats(broker as EmbeddedBrokerStatsSource, topic);
+  }
   if (client?.inspector === undefined) return 'unsupported';
   return client.inspector.adminUrl === undefined ? 'no-admin-url' : createAdminApiStatsReader(client.inspector, signal);
 }
@@ -94,8 +95,9 @@ function createAdminApiStatsReader(inspector: ClusterInspector, signal: AbortSig
         });
       });
   return async (topic) => {
-    if ((await limit.run(() => inspector.segmentsOf(topic))) !== undefined)
+    if ((await limit.run(() => inspector.segmentsOf(topic))) !== undefined) {
       return [scalableToPartitionStats((await get(withDomain('topic', topic), 'stats')) as ScalableStats)];
+    }
     if (isScalableTopic(topic)) return [];
     const single = partitioned.has(topic) ? undefined : await get(topic, 'stats');
     if (single !== undefined) return [single as PartitionStats];
@@ -130,10 +132,11 @@ function scalableToPartitionStats({ msgRateIn, subscriptions }: ScalableStats): 
 function readEmbeddedBrokerStats(broker: EmbeddedBrokerStatsSource, topic: string): PartitionStats[] {
   try {
     const { partitions, messagesIn, subscriptions } = broker.stats(topic);
-    if (partitions > 0)
+    if (partitions > 0) {
       return Array.from({ length: partitions }, (_, i) =>
         readEmbeddedBrokerStats(broker, partitionName(topic, i)),
       ).flat();
+    }
     const converted = [...subscriptions].map(([name, each]) => [name, toSubscriptionStats(each, messagesIn)] as const);
     return [{ msgInCounter: messagesIn, subscriptions: Object.fromEntries(converted) }];
   } catch (error) {

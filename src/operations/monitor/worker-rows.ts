@@ -10,12 +10,13 @@ export function groupReportsByHandler(
   workers: readonly KnownWorker[],
 ): (handler: HandlerIdentity) => WorkerHandlerReport[] {
   const reportsByName = new Map<string, WorkerHandlerReport[]>();
-  for (const { report } of workers.filter(({ isMissing }) => !isMissing))
+  for (const { report } of workers.filter(({ isMissing }) => !isMissing)) {
     for (const each of report.handlers) {
       const known = reportsByName.get(each.handler) ?? [];
       known.push({ ...each, worker: report.id });
       reportsByName.set(each.handler, known);
     }
+  }
   return (identity) => reportsByName.get(identity.handler)?.filter((each) => isSameHandler(each, identity)) ?? [];
 }
 

@@ -120,8 +120,9 @@ export class WorkerReportCollector {
 
   #sampleActivity(): void {
     const { clock } = this.#statusChannel;
-    if (this.#watch === undefined || clock.elapsedMs() - this.#lastUsedMs > IDLE_TIMEOUT_MS)
+    if (this.#watch === undefined || clock.elapsedMs() - this.#lastUsedMs > IDLE_TIMEOUT_MS) {
       return this.#stopWatching();
+    }
     const [atMs, reportsOf] = [clock.now(), groupReportsByHandler(this.#listApplicationWorkers(this.#watch))];
     for (const plan of this.#getHandlerPlans()) {
       const figures = mergeReportFigures(reportsOf(handlerIdentityOf(plan)));

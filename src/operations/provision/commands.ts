@@ -30,8 +30,9 @@ export async function provisionCommands(
 ): Promise<readonly string[]> {
   const { topics, permissionsByNamespace, patternHandlerNames } = await neededResources(config, options, transport);
   const lines = ['# A "create" command fails without harm if its topic or subscription exists.'];
-  for (const handler of patternHandlerNames)
+  for (const handler of patternHandlerNames) {
     lines.push(`# ${JSON.stringify(handler)} subscribes by pattern. Only the topics found on a broker are listed.`);
+  }
   for (const needed of topics) {
     const { topic, partitions, subscriptions } = needed;
     if (isScalableTopic(topic)) {
@@ -47,12 +48,13 @@ export async function provisionCommands(
     const create = partitions === undefined ? 'create' : `create-partitioned-topic --partitions ${partitions}`;
     lines.push(`pulsar-admin topics ${create} ${name}`);
     if (topic.startsWith('persistent:')) lines.push(disableTopicDeletionCommand(topic));
-    if (needsCompaction(needed))
+    if (needsCompaction(needed)) {
       lines.push(
         enableCompactionCommand(topic),
         `pulsar-admin topicPolicies get-backlog-quota ${name} | grep -q message_age || ${liftBacklogQuotaCommand(topic, 'message_age')}`,
         '# A backlog quota by size can also endanger this table. Run "pulsework doctor" to check.',
       );
+    }
     for (const [subscription, { targets, startPosition, isReplicated }] of subscriptions) {
       const flags = `--subscription ${shellQuote(subscription)} --messageId ${startPosition}${isReplicated ? ' --replicated' : ''}`;
       for (const target of targets) {

@@ -58,8 +58,9 @@ export class TopicPolicyWriter {
     const threshold = await reader.fetchCompactionThreshold(this.#topic, true);
     // This comes first, because the admin API hides the broker's default quotas once the topic has one of its own.
     const size = (await reader.policiesOf(this.#topic, true)).quotas?.destination_storage;
-    if (size !== undefined && endangersTable('destination_storage', size, threshold))
+    if (size !== undefined && endangersTable('destination_storage', size, threshold)) {
       yield this.#liftQuota('destination_storage', 'size', threshold);
+    }
     // Also without a quota today, because the namespace may get one later.
     yield this.#liftQuota('message_age', 'age', threshold);
   }
@@ -106,8 +107,9 @@ export class TopicPolicyWriter {
 /** @param remedy what an administrator must do instead. */
 function skipIfNotPossible(applying: Promise<PolicyResult>, remedy: string): Promise<PolicyResult> {
   return applying.catch((error: unknown) => {
-    if (isAdminAccessDenied(error))
+    if (isAdminAccessDenied(error)) {
       return { status: 'skipped', detail: `the role may not set topic policies; ask an administrator to ${remedy}` };
+    }
     if (httpStatusOf(error) !== TOPIC_POLICIES_DISABLED_STATUS) throw error;
     return { status: 'skipped', detail: `topic policies are off; ${remedy} on the namespace` };
   });

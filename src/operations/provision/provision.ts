@@ -59,26 +59,31 @@ export async function provision(
   onStep?: (step: ProvisionStep) => void,
 ): Promise<readonly ProvisionStep[]> {
   const { inspector } = transport.client;
-  if (inspector.adminUrl === undefined)
+  if (inspector.adminUrl === undefined) {
     throw new ConfigurationError([
       "provisioning needs the admin API; set PULSAR_ADMIN_URL to the cluster's HTTP address",
     ]);
+  }
   const { topics: named, permissionsByNamespace } = await neededResources(config, options, transport);
   const provisioner = new Provisioner(inspector, onStep);
-  for (const namespace of new Set(named.map(({ topic }) => namespaceOf(topic))))
+  for (const namespace of new Set(named.map(({ topic }) => namespaceOf(topic)))) {
     await provisioner.requireNamespace(namespace);
+  }
   const topics: NeededTopic[] = [];
-  for (const needed of named)
+  for (const needed of named) {
     topics.push({ ...needed, topic: await provisioner.resolveMigratedTopicName(needed.topic) });
-  for (const topic of topics)
+  }
+  for (const topic of topics) {
     await (isScalableTopic(topic.topic)
       ? provisioner.createScalableTopic(topic)
       : provisioner.createClassicTopic(topic));
+  }
   const { role } = options;
   if (role !== undefined) {
     for (const { topic, actions } of topics) await provisioner.grant(role, [...actions], topic, toTopicUrlPath(topic));
-    for (const [name, actions] of permissionsByNamespace)
+    for (const [name, actions] of permissionsByNamespace) {
       await provisioner.grant(role, actions, name, `namespaces/${name}`);
+    }
   }
   return provisioner.steps;
 }
@@ -132,14 +137,16 @@ class Provisioner {
         async () => {
           const known = await find();
           // Registering creates missing cursors at the earliest message.
-          if (known === undefined && startPosition === 'latest' && !isNew)
+          if (known === undefined && startPosition === 'latest' && !isNew) {
             return {
               status: 'skipped',
               detail: `"${name}" starts at the latest message; provision again after its first start`,
             };
+          }
           const target = { topic, subscription: name };
-          if ((await registerPermanently(this.#inspector, target)) !== 'permanent')
+          if ((await registerPermanently(this.#inspector, target)) !== 'permanent') {
             return { status: 'skipped', detail: describeGuard(target) };
+          }
           return { status: known?.type === 'QUEUE' ? 'exists' : 'created' };
         },
         async () => (await find())?.type === 'QUEUE',
@@ -161,8 +168,9 @@ class Provisioner {
     );
     const policies = new TopicPolicyWriter(this.#inspector, topic);
     if (topic.startsWith('persistent:')) await this.#setPolicy(topic, policies.keepWhileInactive());
-    for (const [name, subscription] of subscriptions)
+    for (const [name, subscription] of subscriptions) {
       for (const target of subscription.targets) await this.#createSubscription(target, name, subscription);
+    }
     if (!needsCompaction(needed)) return;
     try {
       for await (const policy of policies.forTable()) await this.#setPolicy(topic, policy);
@@ -285,9 +293,11 @@ async function verify(subject: string, isPresent: () => Promise<boolean>): Promi
 function provisionError(action: string, cause: unknown): TransportError {
   const text = `cannot ${action}: ${toError(cause).message}`;
   const status = httpStatusOf(cause);
-  if (isAdminAccessDenied(cause))
+  if (isAdminAccessDenied(cause)) {
     return new TransportError('NOT_ALLOWED', `${text}; provision as an administrator`, { retriable: false, cause });
-  if (status !== undefined)
+  }
+  if (status !== undefined) {
     return new TransportError('BROKER_ERROR', text, { retriable: status >= 500 || status === 429, cause });
+  }
   return new TransportError('CONNECTION_LOST', `${text}; check PULSAR_ADMIN_URL`, { retriable: true, cause });
 }

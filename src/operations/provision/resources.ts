@@ -91,8 +91,9 @@ export async function neededResources(
   }
 
   const namespaceActions = new Map<string, readonly TopicAction[]>();
-  for (const namespace of plans.flatMap((plan) => patternNamespace(plan) ?? []))
+  for (const namespace of plans.flatMap((plan) => patternNamespace(plan) ?? [])) {
     namespaceActions.set(namespace, ['produce', 'consume']);
+  }
   if (plans.some(({ transactional }) => transactional)) namespaceActions.set(SYSTEM_NAMESPACE, ['consume']);
   const patternHandlers = plans.filter(({ spec }) => spec.pattern !== undefined).map(({ name }) => name);
   return {

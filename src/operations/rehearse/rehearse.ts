@@ -89,10 +89,11 @@ export async function rehearseSupervised(
   const start = planStart({ ...application, handlers: [...application.handlers, ...allHandlers] });
   warnOfMistakenTimes({ since }, { call: 'rehearse' }, start.options);
   const selection = resolveSelection(config);
-  if (!('listTopics' in transport))
+  if (!('listTopics' in transport)) {
     throw new ConfigurationError([
       `the ${transport.name} transport cannot browse messages; use wire() from pulsework/wire`,
     ]);
+  }
   const inspection = new Inspection(start, signal);
   const findings: RehearsalFinding[] = [];
   const live = await readLiveSubscriptions(inspection).catch(
@@ -175,10 +176,11 @@ async function checkTopicChanges(
     'added and removed tables': () => tableChangeFindings(context),
   };
   const reports: PartialReport[] = [];
-  for (const [subject, check] of Object.entries(checks))
+  for (const [subject, check] of Object.entries(checks)) {
     reports.push(
       await optionalCheck(subject, async () => ({ findings: await check(), notChecked: [] }), context.inspection),
     );
+  }
   const { inspection } = context;
   return [
     ...reports,

@@ -52,11 +52,12 @@ export class Handlers {
    */
   constructor({ transport, ...config }: PulseworkConfig & { readonly transport: Transport }) {
     this.#plans = planApplication(config).plans;
-    if (this.#plans.length > 0 && !config.status)
+    if (this.#plans.length > 0 && !config.status) {
       throw new PulseworkError(
         'CONFIGURATION_INVALID',
         'the workers do not report their status; add "status: true" to the config and deploy',
       );
+    }
     const readerTransport = (transport as Transport | undefined) && readerTransportOf(transport);
     if (readerTransport?.reader === undefined) {
       throw new ConfigurationError([

@@ -72,8 +72,9 @@ export async function listConsumers(
 ): Promise<ConsumerList> {
   const { transport } = watch.channel;
   const read = createStatsReader(transport, new AbortController().signal);
-  if (typeof read !== 'function')
+  if (typeof read !== 'function') {
     return { state: 'skipped', reason: "that needs Pulsar's admin API (PULSAR_ADMIN_URL)" };
+  }
   try {
     // Only the config can tell which topics a pattern covers.
     const named = handler.sources?.some((source) => source.startsWith('/')) ? undefined : handler.sources;
@@ -109,7 +110,8 @@ function withoutConsumersOf(
     else if (own !== undefined) unnamed.push(`${own.handler}@${report.host}:${report.processId}-`);
   }
   // A worker of Pulsework 1.0 does not report the name, which is the default or a configured one.
-  for (const prefix of unnamed)
+  for (const prefix of unnamed) {
     if (!removeFirst((name) => name.startsWith(prefix))) removeFirst((name) => !DEFAULT_CONSUMER_NAME.test(name));
+  }
   return left;
 }

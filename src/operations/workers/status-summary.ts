@@ -45,7 +45,8 @@ export function buildStatusSummary(watch: WorkerStatusWatcher, expected: readonl
 /** Prefers the identities with sources, because one without would stand for every deployment. */
 function distinctHandlers(all: readonly HandlerIdentity[]): HandlerIdentity[] {
   const distinct: HandlerIdentity[] = [];
-  for (const each of all.toSorted((a, b) => Number(a.sources === undefined) - Number(b.sources === undefined)))
+  for (const each of all.toSorted((a, b) => Number(a.sources === undefined) - Number(b.sources === undefined))) {
     if (!distinct.some((known) => isSameHandler(known, each))) distinct.push(each);
+  }
   return distinct;
 }

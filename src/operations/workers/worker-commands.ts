@@ -54,16 +54,18 @@ export async function sendCommand(
   request: HandlerIdentity & CommandAction,
   { timeoutMs = CONFIRM_TIMEOUT_MS, spec, onReplaceBacklog }: CommandOptions = {},
 ): Promise<CommandResult> {
-  if (request.action === 'pause' && (request.reason?.length ?? 0) > MAX_PAUSE_REASON_LENGTH)
+  if (request.action === 'pause' && (request.reason?.length ?? 0) > MAX_PAUSE_REASON_LENGTH) {
     throw new ConfigurationError([`the reason of a pause can have at most ${MAX_PAUSE_REASON_LENGTH} characters`]);
+  }
   await waitUntilCaughtUp(watch);
   const { clock } = watch.channel;
   const command: OperatorCommand = { ...request, id: randomUUID(), atMs: clock.now() };
   const hadPauses = watch.pauses.list().length > 0;
   const hasNewBacklog = await publishCommand(watch, command, onReplaceBacklog);
   // The command has succeeded, and the next one trims again.
-  if (!hasNewBacklog && (hadPauses || watch.readCommandCount >= MAX_COMMANDS_BEFORE_TRIM))
+  if (!hasNewBacklog && (hadPauses || watch.readCommandCount >= MAX_COMMANDS_BEFORE_TRIM)) {
     await trimControlTopic(watch).catch(() => undefined);
+  }
   const deadlineMs = clock.elapsedMs() + timeoutMs;
   // The caller's next look at the watch must show the new state, also if no worker runs.
   const isPending = (): boolean =>
@@ -71,8 +73,9 @@ export async function sendCommand(
     workersRunningHandler(watch, command).some(
       (worker) => !worker.isMissing && unblockedKeyCount(worker, command) === undefined,
     );
-  while (isPending() && clock.elapsedMs() < deadlineMs)
+  while (isPending() && clock.elapsedMs() < deadlineMs) {
     await endsWithin(clock, watch.waitForNextMessage(), deadlineMs - clock.elapsedMs());
+  }
   return collectResult(watch, command, spec);
 }
 

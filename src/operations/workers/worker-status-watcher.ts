@@ -103,9 +103,9 @@ export class WorkerStatusWatcher {
       const { reportedMs } = latest;
       const report = (latest.report ??= decodeReport(latest.payload));
       latest.payload = null;
-      if (report?.id !== id || report.state === 'stopped' || nowMs - reportedMs > FORGET_WORKER_AFTER_MS)
+      if (report?.id !== id || report.state === 'stopped' || nowMs - reportedMs > FORGET_WORKER_AFTER_MS) {
         this.#latestReportByWorker.delete(id);
-      else workers.push({ report, reportedMs, isMissing: nowMs - reportedMs > WORKER_MISSING_AFTER_MS });
+      } else workers.push({ report, reportedMs, isMissing: nowMs - reportedMs > WORKER_MISSING_AFTER_MS });
     }
     return workers.sort((a, b) => (a.report.id < b.report.id ? -1 : 1));
   }

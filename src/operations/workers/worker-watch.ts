@@ -50,8 +50,9 @@ export class WorkerWatch {
         : // A role with grants on single topics cannot list the namespace.
           await retryTopicsOf(plan, this.#namespace, this.#lookup).catch(() => plan.retry?.spec.topics);
     let count = 0;
-    for (const topic of topics ?? [])
+    for (const topic of topics ?? []) {
       count += (await this.#lookup.transport.backlogOf?.(topic, subscription).catch(zeroIfNotAllowed)) ?? 0;
+    }
     return count;
   }
 }

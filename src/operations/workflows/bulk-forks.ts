@@ -111,8 +111,9 @@ export async function descendantForksOf(
   memo: ReadMemo,
 ): Promise<WorkflowRecord[]> {
   const family = new Map([[record.id, record]]);
-  for (const member of family.values())
+  for (const member of family.values()) {
     for (const fork of await memo.once('forks', member, () => readForks(client, member))) family.set(fork.id, fork);
+  }
   return [...family.values()].slice(1).toSorted((a, b) => a.createdMs - b.createdMs);
 }
 

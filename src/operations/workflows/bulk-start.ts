@@ -39,8 +39,9 @@ export async function checkStartList(
   for await (const record of readJsonRecords(read())) {
     const start = parseStart(record);
     const earlierLine = lineById.get(start.id);
-    if (earlierLine !== undefined)
+    if (earlierLine !== undefined) {
       throw new InputError(record.line, `the id ${JSON.stringify(start.id)} is also on line ${earlierLine}`);
+    }
     lineById.set(start.id, record.line);
     const problem = await findStartProblem(host, name, { ...options, ...start });
     if (problem !== undefined) throw new InputError(record.line, problem);
@@ -96,8 +97,9 @@ function parseStart({ text, line }: JsonRecord): Pick<StartOptions, 'id' | 'inpu
   if (!isLiteralOrInstance(value)) throw new InputError(line, `it is not an object; ${RECORD_FORM}`);
   const { id, input, ...others } = value;
   const [unknownField] = Object.keys(others);
-  if (unknownField !== undefined)
+  if (unknownField !== undefined) {
     throw new InputError(line, `the field ${JSON.stringify(unknownField)} is unknown; ${RECORD_FORM}`);
+  }
   if (typeof id !== 'string') throw new InputError(line, `"id" must be a string; ${RECORD_FORM}`);
   return { id, input };
 }

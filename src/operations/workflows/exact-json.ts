@@ -17,12 +17,14 @@ function toExactValue(value: unknown, path: readonly (string | number)[]): unkno
     throw new TypeError(`${path.join('.') || 'it'} ${problem}`);
   };
   if (typeof value === 'bigint') return isExactAsNumber(value) ? Number(value) : value;
-  if (value instanceof RawJsonNumber)
+  if (value instanceof RawJsonNumber) {
     return toExactNumber(value.text) ?? reject('would be rounded; write it as a string');
+  }
   if (Array.isArray(value)) return value.map((item, index) => toExactValue(item, [...path, index]));
   if (!isLiteralOrInstance(value)) return value;
-  if (value['$pulsework'] !== 'Date' || typeof value['value'] !== 'string')
+  if (value['$pulsework'] !== 'Date' || typeof value['value'] !== 'string') {
     return mapValues(value, (field, name) => toExactValue(field, [...path, name]));
+  }
   const epochMs = parseIsoTime(value['value']);
   return Number.isNaN(epochMs) ? reject('is not a valid date in ISO 8601 form') : { ...value, value: epochMs };
 }

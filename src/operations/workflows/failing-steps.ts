@@ -9,8 +9,9 @@ export async function describeFailingStep(
   client: WorkflowClient,
   { name, id, status, waits }: WorkflowRecord,
 ): Promise<string | undefined> {
-  if (status !== 'running' || !waits.some(({ command }) => command === 'step' || command === 'compensate'))
+  if (status !== 'running' || !waits.some(({ command }) => command === 'step' || command === 'compensate')) {
     return undefined;
+  }
   const history = await client.history(name, id).catch(ignoreOutOfReach);
   const span =
     history && buildWorkflowSpans(history).find(({ endMs, error }) => endMs === undefined && error !== undefined);

@@ -36,8 +36,9 @@ export async function findForks(
       workflows.filter((each) => each.name === name).map((each) => [each.id, each.createdMs]),
     );
     const inputHashes = new Set<string>();
-    for (const id of createdMsById.keys())
+    for (const id of createdMsById.keys()) {
       inputHashes.add(inputHashOf(await operations.clientFor(name).describeOrOutline(name, id)));
+    }
     let [recordsLeft, historiesLeft] = [maxRecords, createdMsById.size + MAX_EXTRA_HISTORIES];
     for await (const record of recordsSince(operations, name, Math.min(...createdMsById.values()))) {
       const isCandidate = mayBeActiveFork(record, createdMsById.has(record.id)) && inputHashes.has(inputHashOf(record));
@@ -47,8 +48,9 @@ export async function findForks(
       }
       const id = isCandidate ? await originalIdOf(operations, record) : undefined;
       // An older fork belongs to an earlier use of the id.
-      if (id !== undefined && record.createdMs >= (createdMsById.get(id) ?? Infinity))
+      if (id !== undefined && record.createdMs >= (createdMsById.get(id) ?? Infinity)) {
         forks.set(workflowKeyString({ name, id }), { id: record.id, status: record.status });
+      }
     }
   }
   return { forks, isComplete };

@@ -59,8 +59,9 @@ async function readChildren(
   spans: readonly Span[],
 ): Promise<{ readonly children: ChildRun[]; readonly awaited: WorkflowRecord[] }> {
   const latest = new Map<string, WorkflowKey & { readonly isAwaited: boolean }>();
-  for (const { name, childId: id, endMs } of spans)
+  for (const { name, childId: id, endMs } of spans) {
     if (id !== undefined) latest.set(workflowKeyString({ name, id }), { name, id, isAwaited: endMs === undefined });
+  }
   const children: ChildRun[] = [];
   const awaited: WorkflowRecord[] = [];
   let awaitedCount = 0;

@@ -93,12 +93,13 @@ class SpanBuilder {
   }
 
   add(entry: JournalEntry): void {
-    if (['completed', 'failed', 'cancelled', 'ended'].includes(entry.kind))
+    if (['completed', 'failed', 'cancelled', 'ended'].includes(entry.kind)) {
       while (this.#resumedAtMsBySpanIndex.length < this.#spans.length) this.#resumedAtMsBySpanIndex.push(entry.atMs);
+    }
     if (entry.kind === 'command') this.#addCommand(entry);
-    else if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
+    else if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined) {
       this.#addEvent(entry.graceMs === undefined ? 'timed out' : 'grace period over', entry.atMs);
-    else if (entry.kind === 'cancelled' || entry.kind === 'resumed') this.#addEvent(entry.kind, entry.atMs);
+    } else if (entry.kind === 'cancelled' || entry.kind === 'resumed') this.#addEvent(entry.kind, entry.atMs);
     else if (entry.kind !== 'ended') {
       const span = this.#spanByCommandOrUpdateId.get(entry.at);
       if (span !== undefined) applyEntryToSpan(span, entry);

@@ -11,10 +11,11 @@ export interface LossyJsonConversion {
 
 /** Runs for every JSON message. The value must have been encoded already, which rules out cycles. */
 export function findLossyConversions(value: unknown): LossyJsonConversion[] | undefined {
-  if (typeof value === 'number')
+  if (typeof value === 'number') {
     return Number.isFinite(value)
       ? undefined
       : singleLossyConversion(`is ${value}, which JSON stores as null; send null or a string`);
+  }
   if (typeof value !== 'object' || value === null) return undefined;
   const own = findOwnLossyConversion(value);
   if (own !== undefined) return own;
@@ -35,12 +36,14 @@ function findOwnLossyConversion(value: object): LossyJsonConversion[] | undefine
   if (!hasToJson && (value.constructor === Object || Array.isArray(value))) return undefined;
   // Unlike `instanceof`, the tag also identifies objects from another realm, as under Jest.
   const kind = Object.prototype.toString.call(value).slice(8, -1);
-  if (kind === 'Date')
+  if (kind === 'Date') {
     return singleLossyConversion(
       'is a Date, which JSON stores as a string; send a string, or parse it as z.coerce.date() does',
     );
-  if (ArrayBuffer.isView(value))
+  }
+  if (ArrayBuffer.isView(value)) {
     return singleLossyConversion('is binary, which JSON stores as an object; send a base64 string');
+  }
   if (hasToJson) return singleLossyConversion('is stored as the result of its toJSON(); validate that form instead');
   if (kind !== 'Set' && kind !== 'Map') return undefined;
   const fix = kind === 'Set' ? 'an array' : 'a plain object';

@@ -102,8 +102,9 @@ export function stampMessage(
     : audience?.creationHooks?.applyToMessage(topic.name, options.properties, parentProperties);
   const properties = copyProperties(created ?? options.properties);
   const content = isEvent ? stampEvent(snapshot, parentProperties, audience) : snapshot.content;
-  if (isPromise(content))
+  if (isPromise(content)) {
     return content.then((bytes) => toEncodedMessage(bytes, snapshot, properties, clock, provenance));
+  }
   return toEncodedMessage(content, snapshot, properties, clock, provenance);
 }
 
@@ -126,8 +127,9 @@ function stampEvent(
   const { topic, options, content } = snapshot;
   const { creationHooks, workflowCodec } = audience ?? {};
   if (creationHooks === undefined && workflowCodec === undefined) return content;
-  if (isPromise(content))
+  if (isPromise(content)) {
     return content.then((late) => stampEvent({ ...snapshot, content: late }, parentProperties, audience));
+  }
   const given: unknown = content.payload && jsonCodec.decode(content.payload);
   if (!isWorkflowEvent(topic.name, given)) return content;
   const event =
@@ -183,8 +185,9 @@ function toEncodedMessage(
 
 /** Most messages have no options or only a key, which is cheaper to recognise than to run every check. */
 function isEmptyOrOnlyStringKey(options: unknown): boolean {
-  if (typeof options !== 'object' || options === null || Object.getPrototypeOf(options) !== Object.prototype)
+  if (typeof options !== 'object' || options === null || Object.getPrototypeOf(options) !== Object.prototype) {
     return false;
+  }
   for (const name in options) if (name !== 'key' || typeof (options as MessageOptions).key !== 'string') return false;
   return true;
 }
@@ -211,8 +214,9 @@ function optionProblems(options: MessageOptions): readonly string[] {
     }
   }
   check.durationMs('deliverAfterMs', options.deliverAfterMs);
-  if (options.deliverAt !== undefined && options.deliverAfterMs !== undefined)
+  if (options.deliverAt !== undefined && options.deliverAfterMs !== undefined) {
     check.problem('set "deliverAt" or "deliverAfterMs", not both');
+  }
   check.nonEmptyString('correlationId', options.correlationId);
   return [...check.problems, ...propertyProblems(options.properties)];
 }

@@ -59,15 +59,17 @@ function encodeValidated(
   audience: EncodingContext | undefined,
 ): EncodeResult {
   const { topic } = outgoing;
-  if (result.issues !== undefined)
+  if (result.issues !== undefined) {
     throw publishRefusedError(
       topic.name,
       `payload does not match its schema: ${formatValidationIssues(result.issues)}`,
     );
+  }
   const value = topic.encode === 'output' ? result.value : outgoing.payload;
   // Stamping applies the workflow codec.
-  if (audience?.workflowCodec !== undefined && isWorkflowEvent(topic.name, value))
+  if (audience?.workflowCodec !== undefined && isWorkflowEvent(topic.name, value)) {
     return { payload: encodeEventPayload(value, undefined) };
+  }
   const encoded = encode(outgoing, value);
   if (topic.tombstones === true) assertNotMistakenForTombstone(outgoing, encoded);
   const changes = topic.codec.writesPlainJson === true ? findLossyConversions(value) : undefined;
@@ -80,8 +82,9 @@ function encodeValidated(
 }
 
 function assertNotMistakenForTombstone({ topic, options }: OutgoingMessage, { payload, key }: EncodedPayload): void {
-  if (isEmptyProtobufValue({ payload, key: key ?? options.key }, topic.codec.pulsar?.schema))
+  if (isEmptyProtobufValue({ payload, key: key ?? options.key }, topic.codec.pulsar?.schema)) {
     throw publishRefusedError(topic.name, EMPTY_PROTOBUF_PROBLEM);
+  }
 }
 
 function encode({ topic: { name, codec }, options }: OutgoingMessage, value: unknown): EncodedPayload {
@@ -113,8 +116,9 @@ function checkHandlersCanDecode(
     const isIntact = topic.schema !== undefined && !(own instanceof DecodeFailure);
     if (isIntact && !changes.some(({ dropsContent }) => dropsContent)) return encoded;
     const [first] = handlers;
-    if (!isIntact && first instanceof DecodeFailure && handlers.every((read) => read instanceof DecodeFailure))
+    if (!isIntact && first instanceof DecodeFailure && handlers.every((read) => read instanceof DecodeFailure)) {
       throw publishRefusedError(topic.name, `${problem()}. Its handler could not read it: ${first.error.message}`);
+    }
     warnOnce(audience, topic.name, problem);
     return encoded;
   });

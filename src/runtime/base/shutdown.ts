@@ -53,8 +53,9 @@ export class Shutdown {
   /** Gives the remaining time to the parts that are still closing, and logs those that do not finish. */
   async end(): Promise<void> {
     await Promise.race([Promise.all(this.#componentNameByPendingClose.keys()), this.abandoned]);
-    for (const part of this.#componentNameByPendingClose.values())
+    for (const part of this.#componentNameByPendingClose.values()) {
       this.#warnCloseFailed(part, new Error('the shutdown deadline has passed'));
+    }
     this.#ended = true;
     for (const timer of this.#timers) timer.cancel();
   }

@@ -76,10 +76,11 @@ export class StoreClock implements Clock {
     this.#isSkewed = skewMs !== 0;
     const fields = { store: this.#store.name, skewMs };
     if (!this.#isSkewed) this.#logger.info('clock skew between this worker and the store has ended', fields);
-    else
+    else {
       this.#logger.warn(
         "clock skew between this worker and the store; workflows follow the store's time; synchronise both clocks",
         fields,
       );
+    }
   }
 }

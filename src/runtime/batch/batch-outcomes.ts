@@ -18,13 +18,14 @@ export function outcomesOfBatch(result: unknown, deliveries: number, handler: st
     return new Array<Outcome>(deliveries).fill(problem === undefined ? (result as Outcome) : invalid(problem));
   }
   const outcomes: readonly unknown[] = result;
-  if (outcomes.length !== deliveries)
+  if (outcomes.length !== deliveries) {
     logger.error('a batch handler returned a wrong number of outcomes', {
       handler,
       deliveries,
       outcomes: outcomes.length,
       ...(outcomes.length < deliveries && { remedy: TOO_FEW_OUTCOMES_REMEDY }),
     });
+  }
   for (const outcome of outcomes) catchIfPromise(outcome);
   const returned = `it returned ${outcomes.length} outcomes for ${deliveries} deliveries`;
   const rule = 'return a single outcome or one per delivery';

@@ -60,8 +60,9 @@ export class BatchSender {
         if (failed !== undefined) await this.#awaitRetry(failed);
       }
     } catch (error) {
-      for (const { member, record } of this.#take())
+      for (const { member, record } of this.#take()) {
         this.#exits.finish(member, settler.retryAfterInternalError(record, error));
+      }
     }
     return this.#isRejected;
   }
@@ -96,8 +97,9 @@ export class BatchSender {
     if (settler.transactions !== undefined) return this.#commit(settler.transactions);
     const failure = await this.#publishInWindow();
     if (failure !== undefined) return this.#onPublishFailed(failure);
-    for (const { member, record, pendingSettlement } of this.#take())
+    for (const { member, record, pendingSettlement } of this.#take()) {
       this.#exits.finish(member, settler.startAcknowledgement(record, pendingSettlement));
+    }
     return undefined;
   }
 
@@ -128,10 +130,11 @@ export class BatchSender {
   ): Promise<PublishFailure | undefined> {
     const { plan, outgoingPublisher } = this.#services;
     const isUnordered = plan.concurrency > 1 && outputs.every(({ member }) => member.queue === undefined);
-    if (isUnordered && transaction === undefined)
+    if (isUnordered && transaction === undefined) {
       return worstFailure(
         await Promise.all(outputs.map(({ pendingSettlement }) => outgoingPublisher.publish(pendingSettlement))),
       );
+    }
     const byQueue = new Map<string | number, PendingSettlement[]>();
     for (const { member, pendingSettlement } of outputs) {
       const queue = plan.concurrency === 1 ? '' : (member.queue ?? member.index);
@@ -153,8 +156,9 @@ export class BatchSender {
     // One member can cause the rejection of all acknowledgements, and waiting would not help.
     const mayRetry =
       retried.length === group.length && (group.length === 1 || !retried.some(({ error }) => isNonRetriable(error)));
-    if (retried[0] !== undefined && (mayRetry || group.some(isInTransaction)))
+    if (retried[0] !== undefined && (mayRetry || group.some(isInTransaction))) {
       return { call: retried[0].call, failure: { kind: 'transient', error: retried[0].error } };
+    }
     const isCommitted = results.every(({ kind }) => kind === 'committed');
     const resultByOutput = new Map(group.map((output, i) => [output, results[i]]));
     for (const output of this.#take(isCommitted ? group.length : Infinity)) {
@@ -163,8 +167,9 @@ export class BatchSender {
       // A smaller batch may commit before its timeout, or without the message that conflicts.
       if (!isCommitted) record.limitBatchSize(Math.ceil(group.length / 2));
       if (result === undefined || result.kind === 'retrying-settlement') this.#exits.postpone(member);
-      else
+      else {
         this.#exits.finish(member, this.#services.settler.handleTransactionResult(record, pendingSettlement, result));
+      }
     }
     return undefined;
   }
@@ -177,8 +182,9 @@ export class BatchSender {
     if (
       !isTooSlow &&
       this.#outputs.every(({ pendingSettlement }) => outgoingPublisher.isOutage(pendingSettlement, failure))
-    )
+    ) {
       return { call: 'publishing', failure };
+    }
     this.#isRejected = !isTooSlow;
     const outputs = this.#take();
     const [only] = outputs;

@@ -148,8 +148,9 @@ export class BatchSettlement {
       disposition = settler.retryAfterInternalError(member.record, error);
     }
     // Without `ordering`, later messages may overtake a message that has failed.
-    if (plan.ordering === 'none' ? disposition.kind === 'awaiting-redelivery' : disposition.kind !== 'settled')
+    if (plan.ordering === 'none' ? disposition.kind === 'awaiting-redelivery' : disposition.kind !== 'settled') {
       this.#stopQueueAt(member);
+    }
     if (member.recording !== undefined) await member.recording;
     const recorded = member.attempt?.recordAttemptEnd?.(disposition);
     if (recorded !== undefined) await recorded;
@@ -168,7 +169,8 @@ export class BatchSettlement {
   }
 
   #stopQueueAt(member: BatchMember): void {
-    if (member.queue !== undefined && !this.isBehindUnfinished(member))
+    if (member.queue !== undefined && !this.isBehindUnfinished(member)) {
       this.#firstUnfinishedByQueue.set(member.queue, member.index);
+    }
   }
 }

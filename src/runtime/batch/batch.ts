@@ -68,8 +68,9 @@ export class Batch {
     this.#giveWayAlarm.close();
     this.#giveWay();
     // A deferred record must stop renewing its claim and retrying its store.
-    for (const { recording, request } of this.#members)
+    for (const { recording, request } of this.#members) {
       if (recording !== undefined) request?.run.postpone('the worker is stopping');
+    }
     this.#endWait?.();
   }
 
@@ -115,8 +116,9 @@ export class Batch {
     if (member.state !== 'settling') member.state = state;
     if (!wasPreparing) return;
     this.#preparingCount--;
-    if (state !== 'settling' && (!this.#mayCall || this.settlement.isBehindUnfinished(member)))
+    if (state !== 'settling' && (!this.#mayCall || this.settlement.isBehindUnfinished(member))) {
       this.settlement.postpone(member);
+    }
     if (this.#endWait === undefined) return;
     if (this.#preparingCount === 0 || mustRunAlone(member)) this.#endWait();
     else this.#partialCallAlarm.ensureSet(this.#services.limits.maxWaitMs);
@@ -161,21 +163,24 @@ export class Batch {
 
   async #callAndSettle(group: readonly BatchMember[]): Promise<void> {
     // A pause, a disconnect or a failure may have occurred since the members were prepared.
-    for (const member of group)
-      if (member.state === 'ready' ? !this.#mayRun(member) : member.result === 'postponed')
+    for (const member of group) {
+      if (member.state === 'ready' ? !this.#mayRun(member) : member.result === 'postponed') {
         this.settlement.postpone(member);
+      }
+    }
     const ready = group.filter(({ state }) => state === 'ready');
     const uncalled = group.filter(({ state }) => state === 'ended');
     this.#current = group;
     const call = ready.length === 0 ? undefined : this.#caller.call(ready);
     await Promise.all(ready.map(({ running }) => running));
     if (call !== undefined && ready.some(isSplitAfterTimeout)) this.#repeatAfterTimeout(call, ready);
-    if (call !== undefined && call.toRepeat.size > 0)
+    if (call !== undefined && call.toRepeat.size > 0) {
       this.#split(
         group.filter(
           (member) => call.toRepeat.has(member) || (member.queue !== undefined && uncalled.includes(member)),
         ),
       );
+    }
     if (call?.loneFailure !== undefined) this.#deferRestIfLikelyOutage(call.loneFailure);
     if (this.#parts.length === 0) void call?.ended.then(this.#freeSlot);
     await this.settlement.settleCall(group.filter(({ state }) => state === 'ended'));
@@ -193,9 +198,9 @@ export class Batch {
     // No message has failed, so no other line shows the timeout.
     const fields = { handler: plan.name, batchSize: called.length, timeoutMs: plan.timeoutMs };
     logger.warn('a batch timed out; its messages run again in smaller batches', fields);
-    if (call.isAbandoned || gate.isDraining || timedOut.length < called.length)
+    if (call.isAbandoned || gate.isDraining || timedOut.length < called.length) {
       for (const { record } of timedOut) record.limitBatchSize(Math.ceil(called.length / 2));
-    else for (const member of timedOut) call.toRepeat.add(member);
+    } else for (const member of timedOut) call.toRepeat.add(member);
   }
 
   #mayRun(member: BatchMember): boolean {
@@ -219,9 +224,9 @@ export class Batch {
     }
     const cut = splitBackoff.isActive ? 1 : Math.ceil(members.length / 2);
     // The messages that began the backoff came first, and their neighbours may be bad too.
-    if (splitBackoff.isActive && members.every(({ queue }) => queue === undefined))
+    if (splitBackoff.isActive && members.every(({ queue }) => queue === undefined)) {
       this.#parts.unshift(members.slice(-1), members.slice(0, -1));
-    else this.#parts.unshift(members.slice(0, cut), members.slice(cut));
+    } else this.#parts.unshift(members.slice(0, cut), members.slice(cut));
   }
 
   /** Call when a message has failed alone. Defers the other parts if the failures look like an outage. */

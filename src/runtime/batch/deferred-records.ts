@@ -12,10 +12,11 @@ export function awaitOutputBeforeRecording(members: readonly BatchMember[]): (is
   const rejection = deferred<boolean>();
   for (const member of members) {
     const endClaim = member.request?.run.takeDeferredRecord();
-    if (endClaim !== undefined)
+    if (endClaim !== undefined) {
       member.recording = rejection.promise.then((isRejected) =>
         endClaim(!isRejected && members.every(canReplayOutput)),
       );
+    }
   }
   return rejection.resolve;
 }

@@ -32,10 +32,11 @@ export function startPurgingExpiredKeys(
 function schedulePurges(store: KeyStore, { clock, logger }: PurgerDependencies): Alarm {
   let latest = { isRunning: false };
   const purge = async (): Promise<void> => {
-    if (latest.isRunning)
+    if (latest.isRunning) {
       logger.warn('deleting expired idempotency keys has not finished after an hour; trying again', {
         store: store.name,
       });
+    }
     const current = { isRunning: true };
     latest = current;
     alarm.set(PURGE_INTERVAL_MS);

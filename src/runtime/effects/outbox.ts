@@ -150,8 +150,9 @@ export abstract class Outbox<Tx = never> {
 
   #usePlugins(plugins: readonly Plugin[]): void {
     const given: unknown = plugins;
-    if (!Array.isArray(given) || given.some((plugin) => typeof plugin !== 'object' || plugin === null))
+    if (!Array.isArray(given) || given.some((plugin) => typeof plugin !== 'object' || plugin === null)) {
       throw new ConfigurationError([`outbox.open: "plugins" must be an array of plugins, got ${describeValue(given)}`]);
+    }
     this.#openedContext = { logger: consoleLogger(), readersOf: () => [], creationHooks: CreationHooks.of(plugins) };
   }
 

@@ -54,18 +54,22 @@ function attemptCountConsequence(
 ): string {
   if (recordsAttempts) return 'continues from the attempt store';
   const letters = retry === undefined ? '' : 'read from the message if it came from the retry topic; otherwise ';
-  if (transactional !== undefined)
+  if (transactional !== undefined) {
     return `${letters}reset to 1, because a transactional handler ignores the redelivery count`;
-  if (brokerMayKeepOrder)
+  }
+  if (brokerMayKeepOrder) {
     return 'taken from the redelivery count if the broker supports ordered nacks and another consumer is connected, or else reset to 1';
-  if (!supportsIndividualRedelivery(spec.type) || ordering !== 'none')
+  }
+  if (!supportsIndividualRedelivery(spec.type) || ordering !== 'none') {
     return 'reset to 1, because failures were only counted in memory';
+  }
   return `${letters}taken from the redelivery count if another consumer is connected and the message is not batched, or else reset to 1`;
 }
 
 function describeCrashDuringHandler(plan: HandlerPlan, recordsAttempts: boolean): string {
-  if (recordsAttempts && rerunsInBatches(plan))
+  if (recordsAttempts && rerunsInBatches(plan)) {
     return 'messages in their first attempt rerun together once, which uses that attempt; later attempts are retried one at a time, so only the message that causes the crash fails permanently with cause process-died';
+  }
   return recordsAttempts
     ? 'interrupted messages are retried one at a time, so only the message that causes the crash uses up attempts; after its last attempt, that message fails permanently with cause process-died'
     : 'the message is retried without counting the crash, so a message that crashes the worker causes a crash loop';
@@ -83,8 +87,9 @@ function outgoingMessagesConsequence({ publishes, transactional, idempotent, eff
   }
   const stage = 'after an outgoing message was published, before the acknowledgement';
   if (publishes?.size === 0) return { stage, consequence: 'not applicable: the handler publishes nothing' };
-  if (effects !== undefined)
+  if (effects !== undefined) {
     return { stage, consequence: 'the handler does not run again, because its database transaction has committed' };
+  }
   const repeat =
     idempotent === undefined
       ? 'the handler runs again and republishes its outgoing messages'
@@ -106,11 +111,12 @@ function retryTopicConsequences(): readonly CrashConsequence[] {
 }
 
 function finalFailureConsequence({ deadLetter, keyBlocks }: HandlerPlan): CrashConsequence {
-  if (keyBlocks)
+  if (keyBlocks) {
     return {
       stage: 'while its key is blocked',
       consequence: 'the message is redelivered, followed by later messages with its key',
     };
+  }
   switch (deadLetter) {
     case 'publish':
       return {

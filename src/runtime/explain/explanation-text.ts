@@ -171,14 +171,16 @@ function formatDeferralsLine({ retryLetters, longestHoldMs }: ExplanationData): 
 
 function formatDelayedDeliveryLine({ delayedDelivery, type, ordering, keptByBroker }: ExplanationData): string {
   const single = supportsIndividualRedelivery(type);
-  if (keptByBroker === 'none')
+  if (keptByBroker === 'none') {
     return delayedDelivery === 'client'
       ? 'the worker keeps a delayed message in memory until it is due'
       : 'the delivery time is ignored, because brokers do not delay messages on non-persistent topics';
-  if (delayedDelivery === 'client')
+  }
+  if (delayedDelivery === 'client') {
     return single && ordering === 'none'
       ? 'the worker keeps the id of a delayed message and nacks it when it is due'
       : 'the worker keeps a delayed message in memory until it is due';
+  }
   return single
     ? 'the broker keeps a delayed message until it is due'
     : `the delivery time is ignored, because brokers do not delay messages on subscription type ${type}`;
@@ -205,8 +207,9 @@ function formatDeadLetterLines({
   onDeadLetterRefused,
 }: ExplanationData): string[] {
   if (deadLetter === 'skip') return ['the message is acknowledged and dropped without a dead letter'];
-  if (deadLetter === 'block')
+  if (deadLetter === 'block') {
     return ['the message is not dead-lettered and stays unacknowledged until the worker restarts'];
+  }
   const kept =
     deadLetterSubscription === undefined
       ? 'where no initial subscription is created'

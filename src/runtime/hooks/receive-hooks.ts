@@ -44,9 +44,10 @@ export function composeReceiveHooks(
       return andThen(result, (value) => (value === undefined ? payload : toRestoredPayload(plugin, value)));
     };
     let restored: Payload | Promise<Payload> = received.payload;
-    for (const plugin of hooked)
+    for (const plugin of hooked) {
       restored =
         restored instanceof Promise ? restored.then((late: Payload) => call(plugin, late)) : call(plugin, restored);
+    }
     return restored;
   };
 }

@@ -57,8 +57,9 @@ export class CrashIsolationGate {
   }
 
   #mayRun({ isCrashSuspect, group }: QueuedPermit): boolean {
-    for (const other of isCrashSuspect ? this.#runningPermits : this.#runningSuspects)
+    for (const other of isCrashSuspect ? this.#runningPermits : this.#runningSuspects) {
       if (!this.#isRelaxed || group === undefined || (other.group ?? group) === group) return false;
+    }
     return true;
   }
 

@@ -264,8 +264,9 @@ export class HandlerDelivery implements Delivery {
 
   /** Returns the internal state behind a delivery. */
   static recordAndRunOf(delivery: Delivery): { readonly record: DeliveryRecord; readonly run: HandlerRun } {
-    if (!(#record in delivery))
+    if (!(#record in delivery)) {
       throw new Error('this delivery was not created by the runtime; pass the original delivery object');
+    }
     return { record: delivery.#record, run: delivery.#run };
   }
 
@@ -298,7 +299,8 @@ export class HandlerDelivery implements Delivery {
 
   [POSTPONE_IF_STOPPED](): void {
     const run = this.#run;
-    if (run.requestCall === undefined && run.mayStart?.(this.#record) === false)
+    if (run.requestCall === undefined && run.mayStart?.(this.#record) === false) {
       throw run.interruption ?? run.postpone('the subscription is paused or disconnected');
+    }
   }
 }

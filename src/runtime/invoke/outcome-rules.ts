@@ -142,8 +142,9 @@ export class OutcomeRules {
   }
 
   #describeInvalidOutageScope(outcome: Outcome): string | undefined {
-    if (outcome.kind !== 'dependency-down' || outcome.scope === 'subscription' || this.#plan.ordering !== 'none')
+    if (outcome.kind !== 'dependency-down' || outcome.scope === 'subscription' || this.#plan.ordering !== 'none') {
       return undefined;
+    }
     // `idempotent` and `effects` return the result of `outcomeForPublishOutage` like a handler's own.
     if (findOutageCause(outcome.failure.error) !== undefined) return undefined;
     return 'dependencyDown() with "scope: key" requires the handler option "ordering"';

@@ -46,8 +46,9 @@ export class PayloadDecoder {
 
   #decodeReadable(record: DeliveryRecord, run: HandlerRun): unknown {
     const { message } = record;
-    if (this.#restorePayload === undefined)
+    if (this.#restorePayload === undefined) {
       return this.#checkSize(message) ?? decodePayload(message, this.#readerFor(record));
+    }
     return this.#checkSize(message) ?? this.#restoreAndDecode(record, run, this.#restorePayload);
   }
 

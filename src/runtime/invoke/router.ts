@@ -35,8 +35,9 @@ export class Router {
     this.#path = routing.path;
     this.#location = describeTypeLocation(routing);
     this.#skipsUnmatched = skipsUnmatched;
-    for (const { types, ...route } of routing.routes)
+    for (const { types, ...route } of routing.routes) {
       for (const type of types) this.#routeByType.set(type, { type, ...route });
+    }
   }
 
   /** Call before decoding, because a message of an unknown type can have another format. Sets the route of the run. */

@@ -42,13 +42,16 @@ export function checkBroadcast(
   const reject = (what: string, reason: string): void =>
     check.problem(`"${what}" cannot be used with type "broadcast", because ${reason}; remove it`);
   checkTransportHasReaders('type "broadcast"', transport, check);
-  if (source instanceof Object && 'pattern' in source)
+  if (source instanceof Object && 'pattern' in source) {
     check.problem('type "broadcast" cannot subscribe by pattern; list the topics');
-  for (const [name, reason] of Object.entries(REASON_BY_REJECTED_OPTION))
+  }
+  for (const [name, reason] of Object.entries(REASON_BY_REJECTED_OPTION)) {
     if (isSet(options[name as keyof HandlerOptions])) reject(name, reason);
+  }
   for (const [name, value, reason] of REJECTED_VALUES) if (options[name] === value) reject(`${name}: ${value}`, reason);
-  for (const name of REJECTED_CONSUMER_OPTIONS)
+  for (const name of REJECTED_CONSUMER_OPTIONS) {
     if (isSet(options.consumer?.[name])) reject(`consumer.${name}`, 'each worker has a temporary subscription');
+  }
 }
 
 /** The options that the pipeline runs with. For a broadcast, they omit those that `checkBroadcast` rejects. */

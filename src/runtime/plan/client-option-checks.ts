@@ -13,9 +13,11 @@ export function checkClientOptions(
     const before = check.problems.length;
     check.unknownOptions(consumer, CONSUMER_OPTION_NAMES, 'consumer.');
     checkConsumerFields(consumer, type, check, 'consumer.');
-    if (check.problems.length === before)
+    if (check.problems.length === before) {
       for (const problem of describeUnsupportedOptions(transport, consumer)) check.problem(problem);
+    }
   }
-  for (const { name, producer } of Array.isArray(publishes) ? publishes.filter(isTopic) : [])
+  for (const { name, producer } of Array.isArray(publishes) ? publishes.filter(isTopic) : []) {
     for (const problem of describeUnsupportedOptions(transport, producer)) check.problem(`topic "${name}": ${problem}`);
+  }
 }

@@ -36,12 +36,14 @@ export function declaredOptionsOf(
     const subscriptions = subscriptionsOf(record ?? ownRecordOf(metadataOf(each)));
     const isOnlyOne = hasOneSubscription && subscriptions.length === 1;
     for (const subscription of subscriptions) {
-      if (isOnlyOne || isSameSource(subscription.source, source))
+      if (isOnlyOne || isSameSource(subscription.source, source)) {
         declared.push({ place: `@Subscribe of ${name}.${String(method)}`, options: subscription.options });
+      }
     }
     if (record?.defaults !== undefined) declared.push({ place: `@Handler of ${name}`, options: record.defaults });
-    for (const options of record?.replacedDefaults ?? [])
+    for (const options of record?.replacedDefaults ?? []) {
       declared.push({ place: `an earlier @Handler of ${name}`, options });
+    }
   }
   return declared.filter(({ options }) => typeof (options as unknown) === 'object' && (options as unknown) !== null);
 }

@@ -12,11 +12,12 @@ export function warnAboutDestinations(
 ): void {
   const handler = plan.name;
   const letterTopics = deadLetterTopics(plan, plan.spec.topics);
-  for (const topic of [...letterTopics, ...(plan.retry?.spec.topics ?? [])].filter(isNonPersistentTopic))
+  for (const topic of [...letterTopics, ...(plan.retry?.spec.topics ?? [])].filter(isNonPersistentTopic)) {
     logger.warn('dead letter or retry topic is non-persistent and loses messages; use a persistent topic', {
       handler,
       topic,
     });
+  }
 
   const check = async (topic: string, role: string): Promise<void> => {
     if (isNonPersistentTopic(topic) || (await transport.isTopicMissing?.(topic)) !== true) return;

@@ -94,8 +94,9 @@ function checkRequiredFields(
     style === 'method' ? { source: VALID_SOURCES_TEXT } : { source: VALID_SOURCES_TEXT, ...own },
   );
   if (style === 'function') return check.nonEmptyString('subscription', definition.subscription);
-  if (typeof definition.subscription !== 'string' || definition.subscription.trim() === '')
+  if (typeof definition.subscription !== 'string' || definition.subscription.trim() === '') {
     check.problem('the subscription name is missing; set "subscription" in @Handler or @Subscribe');
+  }
 }
 
 function checkSource(
@@ -110,8 +111,9 @@ function checkSource(
   if (isTopic(source) || Array.isArray(source)) {
     const topics: readonly unknown[] = isTopic(source) ? [source] : source;
     if (topics.length === 0) check.problem('the array of source topics is empty; add at least one topic');
-    if (hasPayload)
+    if (hasPayload) {
       check.problem('"payload" and "codec" only apply to a topic name or pattern; set them in topic() instead');
+    }
     for (const [at, topic] of topics.entries()) {
       if (isTopic(topic)) checkTopicName(topic.name, fullName, check);
       else check.problem(`source topics must be created with topic(), item ${at} is ${describeValue(topic)}`);
@@ -120,10 +122,12 @@ function checkSource(
   }
   const { pattern } = (typeof source === 'object' && source !== null ? source : {}) as { pattern?: unknown };
   if (pattern instanceof RegExp) return checkPattern(pattern, definition, context, check);
-  if (pattern !== undefined)
+  if (pattern !== undefined) {
     return check.problem(`its pattern must be a RegExp such as /orders-.+/, got ${describeValue(pattern)}`);
-  if (source instanceof RegExp)
+  }
+  if (source instanceof RegExp) {
     return check.problem(`its source must be ${VALID_SOURCES_TEXT}; write { pattern: ${String(source)} }`);
+  }
   check.problem(`its source must be ${VALID_SOURCES_TEXT}, got ${describeValue(source)}`);
 }
 
@@ -134,16 +138,19 @@ function checkPattern(
   { fullName, namespace, transport }: Omit<HandlerCheckContext, 'style'>,
   check: OptionChecker,
 ): void {
-  if (!transport.capabilities.has('pattern-subscriptions'))
+  if (!transport.capabilities.has('pattern-subscriptions')) {
     check.problem(`the ${transport.name} transport cannot subscribe by pattern; list the topics`);
+  }
   const problem = topicPattern(pattern, subscription, undefined);
-  if (typeof problem === 'string')
+  if (typeof problem === 'string') {
     return check.problem(`its pattern ${problem}, got ${describeValue(String(pattern))}`);
+  }
   const parsed = topicPattern(addNamespaceToPattern(pattern, namespace), subscription, undefined);
   if (typeof parsed === 'string') return; // The invalid namespace is reported elsewhere.
   const { retryTopic, deadLetterTopic } = (options as HandlerOptions | undefined) ?? {};
-  if (retryTopic === true)
+  if (retryTopic === true) {
     check.problem('"retryTopic: true" cannot be used with a pattern; set "retryTopic" to a topic name');
+  }
   for (const [option, name] of Object.entries({ retryTopic, deadLetterTopic })) {
     if (typeof name !== 'string' || !isTopicName(name, fullName) || !parsed.matches(fullName(name))) continue;
     check.problem(
@@ -177,8 +184,9 @@ function checkOptions(options: HandlerOptions, style: HandlerDeclarationStyle, c
     '',
     OPTION_NAMES_BY_STYLE[style],
   );
-  for (const name of ['maxDeliveries', 'backoff'].filter((own) => own in options))
+  for (const name of ['maxDeliveries', 'backoff'].filter((own) => own in options)) {
     check.problem(`${JSON.stringify(name)} belongs to "redelivery"; write redelivery: { ${name} }`);
+  }
   if ('batch' in options) check.problem('"batch" is an option of a method; move it from @Handler to its @Subscribe');
   checkKnownOptionValues(HANDLER_OPTIONS, options, check);
 }
@@ -209,45 +217,53 @@ function checkAckTimeout(options: HandlerOptions, check: OptionChecker): void {
       '"ackTimeoutMs" cannot be used with "ordering" or with exclusive or failover subscriptions; use "timeoutMs"',
     );
   }
-  if (ackTimeoutMs <= timeoutMs)
+  if (ackTimeoutMs <= timeoutMs) {
     check.problem(`"ackTimeoutMs" must be above "timeoutMs", got ${ackTimeoutMs} and ${timeoutMs}`);
+  }
 }
 
 function checkTopicOptions(options: HandlerOptions, fullName: (name: string) => string, check: OptionChecker): void {
   const { onDeadLetterRefused: rule } = options;
   const fallback = typeof rule === 'object' ? (rule as { fallbackTopic?: unknown } | null)?.fallbackTopic : undefined;
-  for (const name of [options.deadLetterTopic, options.retryTopic, fallback])
+  for (const name of [options.deadLetterTopic, options.retryTopic, fallback]) {
     if (typeof name === 'string' && name.trim() !== '') checkTopicName(name, fullName, check);
-  for (const topic of Array.isArray(options.publishes) ? options.publishes.filter(isTopic) : [])
+  }
+  for (const topic of Array.isArray(options.publishes) ? options.publishes.filter(isTopic) : []) {
     checkTopicName(topic.name, fullName, check);
+  }
 }
 
 /** Idempotency would skip a message that has to run again in order, and a quota would be bypassed. */
 function checkMessagesPerKey({ options, batch }: HandlerDefinition, check: OptionChecker): void {
   if (((batch as HandlerDefinition['batch'] | null)?.maxMessagesPerKey ?? 1) <= 1) return;
-  if ((options.ordering ?? 'none') === 'none')
+  if ((options.ordering ?? 'none') === 'none') {
     check.problem('"batch.maxMessagesPerKey" requires "ordering"; without it, a batch takes any messages');
-  for (const name of ['idempotent', 'fairness'] as const)
-    if (options[name] !== undefined)
+  }
+  for (const name of ['idempotent', 'fairness'] as const) {
+    if (options[name] !== undefined) {
       check.problem(`"batch.maxMessagesPerKey" cannot be combined with "${name}"; remove one of them`);
+    }
+  }
 }
 
 function checkDeduplicationOptions({ options, source, batch }: HandlerDefinition, check: OptionChecker): void {
   const { effects, idempotent, transactional = false } = options;
   if (effects instanceof Effects) {
     if (idempotent !== undefined) check.problem('"effects" already detects duplicates; remove "idempotent"');
-    if (transactional !== false)
+    if (transactional !== false) {
       check.problem('"effects" and "transactional" cannot be combined; publish through an outbox, or remove "effects"');
+    }
     if (batch !== undefined) check.problem('"effects" uses one transaction per message; remove "batch"');
   }
   // The `key` function is typed for specific topics and must not receive other payloads.
   for (const [name, guard] of Object.entries({ idempotent, effects })) {
     const topics = guard instanceof Idempotency || guard instanceof Effects ? guard.topics : undefined;
     const others = topicNames(source, () => 'a pattern').filter((topic) => topics?.includes(topic) === false);
-    if (others.length > 0)
+    if (others.length > 0) {
       check.problem(
         `"${name}" was created for ${topics?.join(', ')}, but the handler also consumes ${others.join(', ')}`,
       );
+    }
   }
 }
 
@@ -257,12 +273,14 @@ function checkTransactions(
   check: OptionChecker,
 ): void {
   if (transactional === false) return;
-  if (!capabilities.has('transactions'))
+  if (!capabilities.has('transactions')) {
     check.problem(
       `"transactional" is not supported by the ${name} transport; use embedded() or wire(), or remove the option`,
     );
-  for (const topic of topicNames([source, publishes], (pattern) => pattern.source))
+  }
+  for (const topic of topicNames([source, publishes], (pattern) => pattern.source)) {
     if (isNonPersistent({ topic })) check.problem(`"transactional" requires persistent topics, got ${topic}`);
+  }
 }
 
 /** The names in an unvalidated source or list of topics. */

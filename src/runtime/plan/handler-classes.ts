@@ -100,28 +100,32 @@ export function readHandlerClass(
   readonly handlers: ClassHandlers | undefined;
   readonly problems: readonly string[];
 } {
-  if (typeof handlerClass !== 'function')
+  if (typeof handlerClass !== 'function') {
     return invalidClassResult(
       `"handlers" must contain handler classes or results of defineHandler(), item ${at} is ${describeValue(handlerClass)}${hintForNonClass(handlerClass)}`,
     );
+  }
   const name = handlerClass.name;
   const metadata = (handlerClass as { [HANDLER_CLASS]?: HandlerClassDefinition })[HANDLER_CLASS];
-  if (metadata === undefined || !hasHandlerDecorator(handlerClass))
+  if (metadata === undefined || !hasHandlerDecorator(handlerClass)) {
     return invalidClassResult(`class ${name}: ${describeMissingHandlerDecorator(handlerClass)}`);
+  }
   const invalid = metadata.methods.find(
     ({ options }) => typeof (options as unknown) !== 'object' || (options as unknown) === null,
   );
-  if (invalid !== undefined)
+  if (invalid !== undefined) {
     return invalidClassResult(
       `class ${name}: the options of @Subscribe on ${String(invalid.method)} must be an object`,
     );
+  }
   if (handlerClass.length > 0 && !hasResolver) {
     return invalidClassResult(
       `class ${name}: its constructor takes ${describeArgumentCount(handlerClass.length)}; create the instance with the "resolve" option, e.g. (C) => new C(...) or inversifyResolver(container)`,
     );
   }
-  if (metadata.methods.length === 0)
+  if (metadata.methods.length === 0) {
     return invalidClassResult(`class ${name}: no method has @Subscribe; add it to at least one method`);
+  }
   const options: ClassOptions = { ...metadata.defaults };
   const check = new OptionChecker(`class ${name}`);
   check.nonEmptyString('name', options.name);
@@ -141,12 +145,14 @@ function hintForNonClass(given: unknown): string {
 
 function describeMissingHandlerDecorator(candidate: object): string {
   const hasSubscribe = hasStraySubscribe(candidate);
-  if (hasWorkflowDecorator(candidate))
+  if (hasWorkflowDecorator(candidate)) {
     return hasSubscribe
       ? MISTAKE_WARNINGS.straySubscribe
       : 'it has @Workflow; list it in the "definitions" of workflows, not in "handlers"';
-  if (hasSubscribe)
+  }
+  if (hasSubscribe) {
     return 'its methods have @Subscribe but the class has no @Handler; put @Handler({ subscription }) on the class';
+  }
   return hasStrayWorkflowMethod(candidate)
     ? 'its methods have @Signal, @Query or @Update; put @Workflow on it and list it in the "definitions" of workflows'
     : 'it has no decorators; put @Handler on it and @Subscribe on its methods';
@@ -204,10 +210,12 @@ function createClassHandlers(
     instance = validateInstance(handlerClass, resolved, methods);
   };
   const resolve = async (resolver: Resolver, logger: Logger): Promise<void> => {
-    if (hasStrayWorkflowMethod(handlerClass))
+    if (hasStrayWorkflowMethod(handlerClass)) {
       logger.warn(MISTAKE_WARNINGS.strayWorkflowMethod, { handler: name ?? handlerClass.name });
-    if (await resolver.lacksInheritedInjections(handlerClass))
+    }
+    if (await resolver.lacksInheritedInjections(handlerClass)) {
       logger.warn(MISTAKE_WARNINGS.inheritedInjections, { handler: name ?? handlerClass.name });
+    }
     if (scope === 'singleton' || !(await resolver.isScoped(handlerClass, scope === 'message'))) {
       bind(await resolver.resolve(handlerClass));
       return;

@@ -49,9 +49,9 @@ export const HANDLER_OPTIONS = {
   },
   outage: option.custom(
     (check, name, rules) => {
-      if (Array.isArray(rules))
+      if (Array.isArray(rules)) {
         for (const [at, rule] of rules.entries()) outageRuleOptionSpec.check(check, `${name}[${at}]`, rule);
-      else check.problem(`"${name}" must be an array of { dependency, errors }, got ${describeValue(rules)}`);
+      } else check.problem(`"${name}" must be an array of { dependency, errors }, got ${describeValue(rules)}`);
     },
     { default: [] },
   ),
@@ -102,10 +102,12 @@ function arrayOption(
   isValid: (item: unknown) => boolean,
 ): OptionDefinition<undefined> {
   return option.custom((check, name, value) => {
-    if (!Array.isArray(value))
+    if (!Array.isArray(value)) {
       return check.problem(`"${name}" must be an array of ${items}, got ${describeValue(value)}`);
-    for (const [at, item] of value.entries())
+    }
+    for (const [at, item] of value.entries()) {
       if (!isValid(item)) check.problem(`"${name}" must contain ${validItems}, item ${at} is ${describeValue(item)}`);
+    }
   });
 }
 

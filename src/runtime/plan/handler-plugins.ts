@@ -17,8 +17,9 @@ export function attachPlugins(
   const plans = given.map((plan) => {
     const own = orderHandlerPlugins(plan.plugins ?? [], shared);
     problems.push(...own.problems.map((problem) => `handler ${JSON.stringify(plan.name)}: ${problem}`));
-    for (const plugin of own.ordered)
+    for (const plugin of own.ordered) {
       handlersOf.set(plugin, (handlersOf.get(plugin) ?? new Set<string>()).add(plan.name));
+    }
     return { ...plan, plugins: own.ordered };
   });
   return {
@@ -28,8 +29,9 @@ export function attachPlugins(
 }
 
 function orderHandlerPlugins(given: unknown, shared: readonly Plugin[]): ReturnType<typeof orderPlugins> {
-  if (!Array.isArray(given))
+  if (!Array.isArray(given)) {
     return { ordered: [], problems: [`"plugins" must be an array of plugins, got ${describeValue(given)}`] };
+  }
   const own = (given as readonly Plugin[]).filter((plugin) => !shared.includes(plugin));
   // The runtime's plugins always wrap these, so `after` needs only their names.
   const outer = new Set(shared.map(({ name }) => name));
@@ -53,8 +55,10 @@ function scopeObserverHooksToHandlers(plugin: Plugin, handlers: ReadonlySet<stri
     onDrain: () => plugin.onDrain?.(),
     onClose: (signal) => plugin.onClose?.(signal),
   };
-  for (const hook of ['onSettled', 'onDeadLettered'] as const)
-    if (plugin[hook] !== undefined)
+  for (const hook of ['onSettled', 'onDeadLettered'] as const) {
+    if (plugin[hook] !== undefined) {
       observer[hook] = (report) => (handlers.has(report.handler) ? plugin[hook]?.(report) : undefined);
+    }
+  }
   return observer;
 }

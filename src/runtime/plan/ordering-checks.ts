@@ -22,10 +22,12 @@ export function checkOrdering(
       `"ordering: partition" cannot be guaranteed on a ${type} subscription, which spreads a partition over consumers; use type "failover"`,
     );
   }
-  if (onDeadLetter === 'block-key' && ordering === 'none')
+  if (onDeadLetter === 'block-key' && ordering === 'none') {
     check.problem('"onDeadLetter: block-key" requires "ordering"');
-  if (deadLetter === 'block' && ordering !== 'none')
+  }
+  if (deadLetter === 'block' && ordering !== 'none') {
     check.problem('"deadLetter: block" cannot be used with "ordering"; use "onDeadLetter: block-key"');
+  }
   checkFairnessWithKeyOrdering(options, check);
   checkOrderedNegativeAck(options, transport, check);
 }
@@ -43,10 +45,11 @@ export function warnAboutTransactionalKeyOrder(plan: HandlerPlan, logger: Logger
 /** Rejects a quota that would have no effect. */
 function checkFairnessWithKeyOrdering({ ordering, fairness }: HandlerOptions, check: OptionChecker): void {
   const { by, maxConcurrent } = (fairness as Partial<HandlerOptions['fairness']> | null) ?? {};
-  if (ordering === 'key' && maxConcurrent !== undefined && by === undefined)
+  if (ordering === 'key' && maxConcurrent !== undefined && by === undefined) {
     check.problem(
       '"fairness.maxConcurrent" has no effect because "ordering: key" already runs one message per key; remove it, or set "fairness.by", for example to the tenant',
     );
+  }
 }
 
 function checkOrderedNegativeAck(
@@ -55,10 +58,11 @@ function checkOrderedNegativeAck(
   check: OptionChecker,
 ): void {
   if (mode === 'disabled') return;
-  if (type !== 'key-shared' || ordering !== 'key')
+  if (type !== 'key-shared' || ordering !== 'key') {
     check.problem('"orderedNegativeAck" requires type "key-shared" and "ordering: key"; set both, or remove it');
-  else if (mode === 'required' && !transport.capabilities.has('ordered-negative-ack'))
+  } else if (mode === 'required' && !transport.capabilities.has('ordered-negative-ack')) {
     check.problem(
       `"orderedNegativeAck: required" is not supported by the ${transport.name} transport; use "best-effort"`,
     );
+  }
 }

@@ -20,10 +20,11 @@ export function checkSubscriptionConflicts(plans: readonly HandlerPlan[], check:
     for (const topic of retry?.spec.topics ?? []) {
       const other = retryTopicOwners.get(topic);
       if (other === undefined) retryTopicOwners.set(topic, name);
-      else
+      else {
         check.problem(
           `handlers ${JSON.stringify(other)} and ${JSON.stringify(name)} both use retry letter topic ${topic}; give each its own "retryTopic"`,
         );
+      }
     }
     for (const topic of new Set([...spec.topics, ...(retry?.spec.topics ?? [])])) {
       const key = `${topic} ${spec.subscription}`;
@@ -58,15 +59,18 @@ function describeSharedSubscription(one: string, other: string, subscription: st
 export function checkTopicLoops({ spec, retry, deadLetterTopic }: HandlerPlan, check: OptionChecker): void {
   const retryTopics = retry?.spec.topics ?? [];
   for (const topic of new Set(spec.topics.map(deadLetterTopic))) {
-    if (spec.topics.includes(topic))
+    if (spec.topics.includes(topic)) {
       check.problem(
         `its dead letter topic ${topic} is also a source topic, so failed messages would loop forever; change "deadLetterTopic"`,
       );
-    if (retryTopics.includes(topic))
+    }
+    if (retryTopics.includes(topic)) {
       check.problem(`its dead letter topic ${topic} is also its retry topic; use separate topics`);
+    }
   }
   for (const topic of retryTopics) {
-    if (spec.topics.includes(topic))
+    if (spec.topics.includes(topic)) {
       check.problem(`its retry letter topic ${topic} is also a source topic; change "retryTopic"`);
+    }
   }
 }

@@ -27,8 +27,9 @@ export function orderPlugins(plugins: readonly Plugin[]): {
   const shapes = plugins.flatMap(findPluginShapeProblems);
   if (shapes.length > 0) return { ordered: [], problems: shapes };
   for (const plugin of plugins) {
-    if (byName.has(plugin.name))
+    if (byName.has(plugin.name)) {
       problems.push(`two plugins are named ${JSON.stringify(plugin.name)}; names must be unique`);
+    }
     byName.set(plugin.name, plugin);
   }
   const ordered: Plugin[] = [];
@@ -42,11 +43,11 @@ export function orderPlugins(plugins: readonly Plugin[]): {
     }
     for (const name of plugin.after ?? []) {
       const earlier = byName.get(name);
-      if (earlier === undefined)
+      if (earlier === undefined) {
         problems.push(
           `plugin ${JSON.stringify(plugin.name)} must run after ${JSON.stringify(name)}, which is not in "plugins"`,
         );
-      else visit(earlier, [...path, plugin.name]);
+      } else visit(earlier, [...path, plugin.name]);
     }
     if (!ordered.includes(plugin)) ordered.push(plugin);
   };
@@ -56,8 +57,9 @@ export function orderPlugins(plugins: readonly Plugin[]): {
 
 /** Extra properties are allowed unless they look like a misspelt hook. */
 function findPluginShapeProblems(plugin: unknown, at: number): readonly string[] {
-  if (typeof plugin !== 'object' || plugin === null)
+  if (typeof plugin !== 'object' || plugin === null) {
     return [`"plugins" must contain plugin objects, item ${at} is ${describeValue(plugin)}`];
+  }
   const { name, after, ...rest } = plugin as Partial<Plugin>;
   if (typeof name !== 'string' || name === '') return [`item ${at} of "plugins" needs a "name"`];
   const check = new OptionChecker(`plugin ${JSON.stringify(name)}`);

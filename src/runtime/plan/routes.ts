@@ -75,8 +75,9 @@ export function findRouteProblems(group: readonly [HandlerDefinition, ...Handler
   const [first, ...others] = group;
   if (!isRoute(first)) return [];
   const check = new OptionChecker(`handler ${JSON.stringify(first.name)}`);
-  if (group.some(({ batch }) => batch !== undefined))
+  if (group.some(({ batch }) => batch !== undefined)) {
     check.problem('a batch mixes event types, so "batch" cannot be used with "when" or "whenProperty"; remove one');
+  }
   for (const other of others) {
     check.required(other, { handle: 'a function' });
     check.function('handle', other.handle);
@@ -88,10 +89,11 @@ export function findRouteProblems(group: readonly [HandlerDefinition, ...Handler
     );
   }
   const unlisted = group.filter(({ options }) => options.publishes === undefined);
-  for (const route of unlisted.length < group.length ? unlisted : [])
+  for (const route of unlisted.length < group.length ? unlisted : []) {
     check.problem(
       `${labelOf(route, group)} has no "publishes", but another route has; list its outputs, or set publishes: [] if it has none`,
     );
+  }
   checkMatches(group, check);
   return check.problems;
 }
@@ -124,14 +126,15 @@ function checkMatches(routes: readonly RouteDefinition[], check: OptionChecker):
     for (const other of earlier) {
       const [own, others] = [describeTypeLocation(match), describeTypeLocation(other)];
       const common = match.types.filter((type) => other.types.includes(type));
-      if (match.by !== other.by || !isSameValue(match.path, other.path))
+      if (match.by !== other.by || !isSameValue(match.path, other.path)) {
         check.problem(
           `${other.label} matches ${others} and ${label} matches ${own}, so one message can match both; use the same one in each`,
         );
-      else if (common.length > 0)
+      } else if (common.length > 0) {
         check.problem(
           `${other.label} and ${label} both match ${own} with ${describeEventTypes(common)}; give each type one route`,
         );
+      }
     }
     earlier.push({ ...match, label });
   }
@@ -181,8 +184,9 @@ function isSameValue(a: unknown, b: unknown, depth = 0): boolean {
   if (a instanceof RegExp && b instanceof RegExp) return String(a) === String(b);
   // Two plugins or schemas may be cyclic, and no option nests this deeply.
   if (depth > 4) return false;
-  if (Array.isArray(a) && Array.isArray(b))
+  if (Array.isArray(a) && Array.isArray(b)) {
     return a.length === b.length && a.every((item, at) => isSameValue(item, b[at], depth + 1));
+  }
   if (!isObjectLiteral(a) || !isObjectLiteral(b)) return false;
   return Object.keys({ ...a, ...b }).every((name) => isSameValue(a[name], b[name], depth + 1));
 }

@@ -9,8 +9,9 @@ export function scalableTopicProblems(plan: HandlerPlan): readonly string[] {
   const check = new OptionChecker(`handler ${JSON.stringify(plan.name)}`);
   const { spec } = plan;
   if (spec.topics.some(isScalableTopic)) checkScalableConsumer(spec, check);
-  for (const topic of [...deadLetterTopics(plan, spec.topics)].filter(isScalableTopic))
+  for (const topic of [...deadLetterTopics(plan, spec.topics)].filter(isScalableTopic)) {
     check.problem(`a dead letter topic must be a classic topic, got ${topic}; use a "persistent://" name`);
+  }
   if (plan.transactional !== undefined) checkNoMixedTopicKinds(plan, check);
   return check.problems;
 }

@@ -112,10 +112,11 @@ async function findSourceSchemaProblem(
   if (isCustomCodec(codec)) return undefined;
   const schema = await transport.schemaOf?.(topic);
   if (schema === undefined) return undefined;
-  if (codec === jsonCodec && schema.type === 'string')
+  if (codec === jsonCodec && schema.type === 'string') {
     logger.warn('topic has a string schema; unless its strings are JSON, use stringCodec from pulsework/schemas', {
       topic,
     });
+  }
   const problem = findCodecReadProblem(topic, codec, schema);
   return problem && `${problem}; ${schemaMismatchHint(codec, schema)}`;
 }

@@ -54,8 +54,9 @@ function nodesAt(
   if (node === undefined) return [undefined];
   const { $ref } = node;
   if (node.type === 'null' || ($ref !== undefined && visitedRefs.includes($ref))) return [];
-  if ($ref !== undefined)
+  if ($ref !== undefined) {
     return nodesAt(root.definitions?.[$ref.replace('#/definitions/', '')], path, root, [...visitedRefs, $ref]);
+  }
   const variants = node.oneOf ?? node.anyOf;
   if (variants !== undefined) return variants.flatMap((variant) => nodesAt(variant, path, root, visitedRefs));
   const [name, ...rest] = path;

@@ -11,10 +11,11 @@ export function warnAboutSharedScopes(plans: readonly HandlerPlan[], logger: Log
     const key = `${guard.store.name}\t${guard.scope}`;
     const other = firstHandlerByScope.get(key);
     if (other === undefined) firstHandlerByScope.set(key, name);
-    else
+    else {
       logger.warn(
         'two subscriptions share an idempotency scope, so each skips the keys that the other has handled; unless that is intended, give the newer handler its own "scope"',
         { handlers: [other, name], scope: guard.scope },
       );
+    }
   }
 }

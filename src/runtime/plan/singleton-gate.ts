@@ -32,11 +32,12 @@ export function singletonGate(
       return undefined;
     } catch (thrown) {
       const error = toError(thrown);
-      if (error.message !== loggedFailure)
+      if (error.message !== loggedFailure) {
         logger.error('a singleton could not be created; its messages wait while the worker tries again', {
           handler: className,
           error,
         });
+      }
       loggedFailure = error.message;
       return dependencyDown(dependency, { reason: error });
     }

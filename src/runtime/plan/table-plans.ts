@@ -22,16 +22,19 @@ export function checkTables(
 ): void {
   const declared = declaredTables(tables);
   if (declared.length > 0) checkTransportHasReaders('"tables"', transport, check);
-  for (const { topic } of declared)
+  for (const { topic } of declared) {
     try {
       const name = fullName(topic.name);
-      if (isNonPersistentTopic(name) || isScalableTopic(name))
+      if (isNonPersistentTopic(name) || isScalableTopic(name)) {
         check.problem(`a table needs a topic that can be compacted, got ${name}; use a "persistent://" topic`);
-      if (topic.producer?.chunking === true)
+      }
+      if (topic.producer?.chunking === true) {
         check.problem(`table ${name} cannot use "producer.chunking", because compaction keeps only the last chunk`);
+      }
     } catch (error) {
       check.problem(toError(error).message);
     }
+  }
 }
 
 const REMEDY_BY_READER_FEATURE = {

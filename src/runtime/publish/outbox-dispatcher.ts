@@ -154,8 +154,9 @@ export class OutboxDispatcher {
     this.#updateBacklog(row, -1);
     if (this.#lastFailure?.topic === topic) this.#lastFailure = undefined;
     const hasBacklog = (this.#backlogByTopic.get(topic)?.rowCount ?? 0) >= DELETE_BATCH_SIZE;
-    if (!hasBacklog || this.#publishedRowIds.length >= DELETE_BATCH_SIZE || wasFull !== this.isAtPendingLimit(topic))
+    if (!hasBacklog || this.#publishedRowIds.length >= DELETE_BATCH_SIZE || wasFull !== this.isAtPendingLimit(topic)) {
       this.#deps.wakeRelay();
+    }
   }
 
   #onRejected(lane: OutboxSendQueue, row: ClaimedRow, reason: string): void {

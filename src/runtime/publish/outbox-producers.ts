@@ -117,8 +117,9 @@ export class OutboxProducers {
   #release(slot: Slot): void {
     slot.state = 'idle';
     // The name's next row arrives first, which saves closing and opening a producer.
-    if (this.#waiters.size > 0 || this.#slots.size > this.#maxSlots)
+    if (this.#waiters.size > 0 || this.#slots.size > this.#maxSlots) {
       this.#deps.clock.nextTurn(() => this.#serveWaiters());
+    }
   }
 
   /** Gives the free places to the longest waiters, and closes idle producers for the others. */

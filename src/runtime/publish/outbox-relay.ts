@@ -113,8 +113,9 @@ export class OutboxRelay {
         const lead = await this.#acquireLeadership();
         const loss = lead && (await this.#relayAsLeader(lead, () => (failures = 0)));
         this.#hasJustFoundBroker = false;
-        if (lead === undefined && this.#setRole('standby'))
+        if (lead === undefined && this.#setRole('standby')) {
           this.#deps.logger.info('another process relays the outbox', this.#logFields);
+        }
         this.#storeStall.clear();
         await (loss === undefined ? this.#sleep(POLL_INTERVAL_MS) : this.#waitForBroker(loss));
       } catch (error) {
@@ -312,11 +313,12 @@ export class OutboxRelay {
 
   /** Sleeps until woken, for at most `limitMs`. */
   async #sleep(limitMs: number): Promise<void> {
-    if (!this.#wasWoken && !this.#draining)
+    if (!this.#wasWoken && !this.#draining) {
       await new Promise<void>((end) => {
         this.#endSleep = end;
         this.#sleepLimit.set(limitMs);
       });
+    }
     this.#wasWoken = false;
   }
 

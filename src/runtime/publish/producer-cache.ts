@@ -123,9 +123,9 @@ export class ProducerCache {
     const reserved = new Set(this.#exclusiveKeyByTopic.values());
     for (const [key, cached] of this.#producersByKey) {
       if (reserved.has(key) || cached.keepsTopicAlive === true) continue;
-      if (cached.publisher !== undefined && !cached.wasUsedSinceSweep)
+      if (cached.publisher !== undefined && !cached.wasUsedSinceSweep) {
         void this.#closeUnlessTopicNeedsIt(key, cached, cached.publisher);
-      else this.#idleSweep?.ensureSet(IDLE_SWEEP_INTERVAL_MS);
+      } else this.#idleSweep?.ensureSet(IDLE_SWEEP_INTERVAL_MS);
       cached.wasUsedSinceSweep = false;
     }
   }
@@ -144,8 +144,9 @@ export class ProducerCache {
     } catch {
       // The next sweep asks again.
     }
-    if (cached.keepsTopicAlive !== true && this.#producersByKey.has(key))
+    if (cached.keepsTopicAlive !== true && this.#producersByKey.has(key)) {
       this.#idleSweep?.ensureSet(IDLE_SWEEP_INTERVAL_MS);
+    }
   }
 
   #evict(key: string, publisher: Publisher): void {
@@ -241,8 +242,9 @@ export class ProducerCache {
   #buildCacheKey({ topic, producerOptions = {}, schema, initialSubscription }: ProducerRoute): string {
     let key = initialSubscription === undefined ? topic : `${topic} ${initialSubscription}`;
     // Most routes set no option or one, so reading every known option would be slower.
-    for (const [name, value] of Object.entries(producerOptions).sort(([a], [b]) => (a < b ? -1 : 1)))
+    for (const [name, value] of Object.entries(producerOptions).sort(([a], [b]) => (a < b ? -1 : 1))) {
       if (value !== undefined) key += ` ${name}=${JSON.stringify(value)}`;
+    }
     if (schema === undefined) return key;
     const identity = schemaIdentity(schema);
     if (!this.#schemaIdByIdentity.has(identity)) this.#schemaIdByIdentity.set(identity, this.#schemaIdByIdentity.size);

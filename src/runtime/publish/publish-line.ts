@@ -116,13 +116,14 @@ export class PublishLine {
 
   #postponeFrom(first: number): void {
     this.#firstPostponedPlace = Math.min(this.#firstPostponedPlace, first);
-    for (const { waiterByPlace } of this.#gateByPlugin.values())
+    for (const { waiterByPlace } of this.#gateByPlugin.values()) {
       for (const [place, { reject }] of waiterByPlace) {
         if (place < first) continue;
         waiterByPlace.delete(place);
         this.#waiterCount--;
         reject(postponedError());
       }
+    }
     if (this.#waiterCount === 0) this.#giveWayAlarm.cancel();
   }
 

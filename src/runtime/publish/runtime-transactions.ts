@@ -180,11 +180,12 @@ class TransactionScope {
   }
 
   #requireOpen(): void {
-    if (!this.#acceptsPublishes)
+    if (!this.#acceptsPublishes) {
       throw new PulseworkError(
         'ILLEGAL_STATE',
         'the transaction has ended; call publish() before the transaction callback returns',
       );
+    }
     this.#abortController.signal.throwIfAborted();
   }
 
@@ -226,8 +227,9 @@ class TransactionScope {
       const error = await runner.end('commit', transaction);
       if (error === undefined) return;
       // The error of a first commit already tells the caller what happened.
-      if (classifyCommitFailure(error, repeats > 0) !== 'unconfirmed')
+      if (classifyCommitFailure(error, repeats > 0) !== 'unconfirmed') {
         throw repeats === 0 ? error : commitOutcomeUnknownError(error);
+      }
       if (calls.closed || clock.elapsedMs() >= deadlineMs) throw commitOutcomeUnknownError(error);
       await sleep(clock, COMMIT_BACKOFF(repeats, random));
     }

@@ -34,8 +34,9 @@ export function createTopicPublisher<In>(
     readonly where?: InTransaction | undefined;
   },
 ): TopicPublisher<In> {
-  if (!isTopic(topic))
+  if (!isTopic(topic)) {
     throw new ConfigurationError([`publisher() requires a topic created with topic(), got ${describeValue(topic)}`]);
+  }
   const problems = parts.publishers.unsupported(topic.producer);
   if (problems.length > 0) throw new ConfigurationError(problems.map((problem) => `topic "${topic.name}": ${problem}`));
   const name = parts.fullName(topic.name);

@@ -33,10 +33,11 @@ export class TransactionRunner {
   begin(timeoutMs: number, scalable: boolean, observe: ObserveTransactionCall = unobserved): Promise<Transaction> {
     const transport = this.#transport;
     const begin = (): Promise<Transaction> => {
-      if (transport.newTransaction === undefined || !transport.capabilities.has('transactions'))
+      if (transport.newTransaction === undefined || !transport.capabilities.has('transactions')) {
         throw new TransportError('NOT_SUPPORTED', `the ${transport.name} transport does not support transactions`, {
           retriable: false,
         });
+      }
       return transport.newTransaction({ timeoutMs, ...(scalable && { scalable }) });
     };
     return observe('begin', () =>

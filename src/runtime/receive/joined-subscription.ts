@@ -124,8 +124,9 @@ export class JoinedSubscription implements Subscription {
     this.#options = options;
     this.#source = innerSubscription(source, []);
     this.#parts = [this.#source];
-    if (source.negativeAcknowledgeOrdered)
+    if (source.negativeAcknowledgeOrdered) {
       this.negativeAcknowledgeOrdered = source.negativeAcknowledgeOrdered.bind(source);
+    }
     if (source.confirmConnections) this.confirmConnections = source.confirmConnections.bind(source);
     if (retrySubscription !== undefined) this.addRetrySubscription(retrySubscription, retryTopics);
   }
@@ -165,8 +166,9 @@ export class JoinedSubscription implements Subscription {
     if (first === undefined || controls().length < parts.length) return undefined;
     const controlOf = (topic: string) => this.#subscriptionOf({ topic }).subscription.prefetchControl;
     const dropBuffered = (matches: (id: MessageId) => boolean): void => {
-      for (const part of parts)
+      for (const part of parts) {
         if (part.bufferedMessage !== undefined && matches(part.bufferedMessage.id)) part.bufferedMessage = undefined;
+      }
     };
     return {
       returnKeepsCountsAndOrder: first.returnKeepsCountsAndOrder,
@@ -181,8 +183,9 @@ export class JoinedSubscription implements Subscription {
       overRequestedTopics: () => controls().flatMap((control) => control.overRequestedTopics?.() ?? []),
       returnEntriesToBroker: (ids) => {
         dropBuffered((buffered) => ids.some((id) => id.topic === buffered.topic && sameEntry(id, buffered)));
-        for (const control of controls())
+        for (const control of controls()) {
           control.returnEntriesToBroker(ids.filter(({ topic }) => controlOf(topic) === control));
+        }
       },
       ...(first.replaceConsumer !== undefined && {
         replaceConsumer: async (topic, isAllowed) =>

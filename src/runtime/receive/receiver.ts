@@ -220,8 +220,9 @@ export class Receiver {
       !canBeNackedIndividually(id) ||
       plan.ordering !== 'none' ||
       letter !== undefined
-    )
+    ) {
       return record;
+    }
     registry.nackWithoutCountingAttempt(record, record.dueMs);
     return undefined;
   }

@@ -57,8 +57,9 @@ export class RetryIndex {
   async refresh(): Promise<readonly RetryIndexRecord[]> {
     // The next call tries again, and the handler's own consumer reports an outage.
     await this.#readIfChanged().catch(() => undefined);
-    if (this.#ownRecord !== undefined && this.#mayPublish && !this.#isOwnRecordStored && !this.#signal.aborted)
+    if (this.#ownRecord !== undefined && this.#mayPublish && !this.#isOwnRecordStored && !this.#signal.aborted) {
       await this.#publish(this.#ownRecord).catch((error: unknown) => this.#onPublishFailed(toError(error)));
+    }
     return [...this.#records.values()];
   }
 
@@ -105,8 +106,9 @@ export class RetryIndex {
 
   async #publish(text: string): Promise<void> {
     const { transport } = this.#options;
-    if ((await transport.isTopicMissing?.(this.#topic)) === true)
+    if ((await transport.isTopicMissing?.(this.#topic)) === true) {
       throw new TransportError('TOPIC_NOT_FOUND', `${this.#topic} does not exist`, { retriable: false });
+    }
     const publisher = await transport.publisher(this.#topic, { initialSubscription: this.#plan.spec.subscription });
     try {
       await publisher.publish({ payload: new TextEncoder().encode(text), properties: {} }, publisher.nextSequenceId());

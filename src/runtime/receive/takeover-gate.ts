@@ -127,12 +127,14 @@ export class TakeoverGate implements Pick<Subscription, 'receive'> {
       logger.warn(OVERDUE_WARNING, { handler, topic: id.topic });
       return 'open';
     }
-    if (id.batchIndex <= 0 || registry.hasEntryStartedProcessing(id))
+    if (id.batchIndex <= 0 || registry.hasEntryStartedProcessing(id)) {
       return takeover.hold === undefined ? 'open' : 'resubscribe';
+    }
     // The broker does not say whether the start of a producer batch is committed or withheld. A new consumer would have
     // to wait again, so this one starts after a rewind that follows the abort.
-    if (firstDroppedId !== undefined && compareMessageIds(id, firstDroppedId) < 0)
+    if (firstDroppedId !== undefined && compareMessageIds(id, firstDroppedId) < 0) {
       takeover.deadlineMs = clock.elapsedMs();
+    }
     return isOverdue ? 'open' : 'drop';
   }
 
@@ -149,8 +151,9 @@ export class TakeoverGate implements Pick<Subscription, 'receive'> {
   #drop(message: ReceivedMessage, takeover: Takeover): void {
     const { subscription, logger, handler } = this.#options;
     const { topic } = message.id;
-    if (takeover.firstDroppedId === undefined)
+    if (takeover.firstDroppedId === undefined) {
       logger.info('the partition waits, because a transaction of its previous worker may be open', { handler, topic });
+    }
     takeover.firstDroppedId ??= message.id;
     takeover.lastDropped = message;
     takeover.hold = subscription.prefetchControl?.holdTopic?.(topic);

@@ -91,8 +91,9 @@ export class BlockedKeys {
 
   /** @throws ConfigurationError for an invalid key. */
   #queueKeyOf(key: MessageKey): string | undefined {
-    if (typeof key !== 'string' && !((key as unknown) instanceof Uint8Array))
+    if (typeof key !== 'string' && !((key as unknown) instanceof Uint8Array)) {
       throw new ConfigurationError([`"key" must be a string or a Uint8Array, got ${describeValue(key)}`]);
+    }
     return this.#keyQueues?.isOrderedByPartition === true && typeof key === 'string'
       ? key
       : effectiveOrderingKey({ key });

@@ -70,8 +70,9 @@ export class DelayedDeliveries {
       this.#onDue(record);
     };
     this.#timerByRecord.set(record, delayMs === Infinity ? undefined : this.#clock.setTimer(delayMs, due));
-    if (dueMs === record.message.deliverAtMs || dueMs === record.message.letter?.dueMs)
+    if (dueMs === record.message.deliverAtMs || dueMs === record.message.letter?.dueMs) {
       this.#recordsAwaitingDeliverAt.add(record);
+    }
     const outputBytes = record.pending?.outputBytes ?? 0;
     if (outputBytes > 0) this.#outputBytesByRecord.set(record, outputBytes);
     this.#totalPayloadBytes += record.payloadBytes + outputBytes;
@@ -127,7 +128,8 @@ export class DelayedDeliveries {
     const after = before + change;
     if (after === 0) this.#waitingCountByBatch.delete(id);
     else this.#waitingCountByBatch.set(id, after);
-    if (before === 0 || after === 0)
+    if (before === 0 || after === 0) {
       this.#unackedBatchMessageCount += change * Math.min(id.batchSize, MAX_ASSUMED_PRODUCER_BATCH_SIZE);
+    }
   }
 }

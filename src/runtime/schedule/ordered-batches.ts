@@ -49,8 +49,9 @@ export class OrderedBatches {
   shouldFlushBatchNow(record: DeliveryRecord): boolean {
     const keyQueues = this.#keyQueues;
     if (keyQueues.countQueuedBehind(record) > 0) return true;
-    if (!keyQueues.isOrderedByPartition || keyQueues.activeKeyCount < this.#connections.connectedPartitions.length)
+    if (!keyQueues.isOrderedByPartition || keyQueues.activeKeyCount < this.#connections.connectedPartitions.length) {
       return false;
+    }
     return this.#maxMessagesPerKey === 1 || [...this.#groupByKey.values()].every((group) => !this.#canAddMember(group));
   }
 

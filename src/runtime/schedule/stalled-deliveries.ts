@@ -81,9 +81,9 @@ export class StalledDeliveries {
     const rejected = awaitsOutput ? this.#rejectedTopicOf(cause) : undefined;
     if (rejected !== undefined) rejected.latestError = cause.error;
     this.#setRejectedTopic(record, rejected);
-    if (rejected === undefined ? awaitsOutput : this.#rejectedTopicsNeededByAll.has(rejected))
+    if (rejected === undefined ? awaitsOutput : this.#rejectedTopicsNeededByAll.has(rejected)) {
       this.#recordsCountedTowardsPause.add(record);
-    else this.#recordsCountedTowardsPause.delete(record);
+    } else this.#recordsCountedTowardsPause.delete(record);
     this.#scheduleTrialDelivery();
   }
 
@@ -112,8 +112,9 @@ export class StalledDeliveries {
   /** A publish to a topic over its quota fails only at the send timeout. A new result must not hold its slot that long. */
   knownFailureOf({ publishes, failures }: PendingSettlement): PublishFailure | undefined {
     if (this.#rejectedTopicByName.size === 0 || failures > 0) return undefined;
-    for (const { name: topic, latestError: error } of this.#rejectedTopicsOf(publishes))
+    for (const { name: topic, latestError: error } of this.#rejectedTopicsOf(publishes)) {
       if (error !== undefined && !isPermanentError(error)) return { kind: 'transient', error, topic };
+    }
     return undefined;
   }
 

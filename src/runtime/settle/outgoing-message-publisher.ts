@@ -96,8 +96,9 @@ export class OutgoingMessagePublisher {
 
   /** Whether the missing topic is a reply address that came from the incoming message, not from this worker's code. */
   #hasUnknownReplyAddress({ settlement }: PendingSettlement, { error, topic: missing }: PublishFailure): boolean {
-    if (settlement.kind !== 'acknowledge' || !(error instanceof PulseworkError) || error.code !== 'TOPIC_NOT_FOUND')
+    if (settlement.kind !== 'acknowledge' || !(error instanceof PulseworkError) || error.code !== 'TOPIC_NOT_FOUND') {
       return false;
+    }
     return settlement.messages.some(
       ({ topic, replyTo }) =>
         replyTo !== undefined && fullTopicName(replyTo) === missing && this.#toFullTopicName(topic.name) !== missing,

@@ -148,9 +148,11 @@ export class TransactionalSettlement {
     });
     const open = acknowledged[0]?.ack;
     if (open !== undefined) return this.#commitOrAbort(open.transaction, open.abortCause, acknowledged);
-    if (this.#options.transactional.group)
-      for (const { pendingSettlement: pending } of members)
+    if (this.#options.transactional.group) {
+      for (const { pendingSettlement: pending } of members) {
         pending.publishes = pending.publishes?.map(withProducerBatching);
+      }
+    }
     const transaction = await this.#begin(members);
     if (isError(transaction)) {
       resolveAllMembers(members, {
@@ -170,26 +172,28 @@ export class TransactionalSettlement {
     const { plan, logger, clock } = this.#options;
     if (this.#oldInputCount === BACKLOG_INPUT_COUNT) return;
     this.#oldInputCount = clock.now() - message.publishTimeMs < BACKLOG_AGE_MS ? 0 : this.#oldInputCount + 1;
-    if (this.#oldInputCount === BACKLOG_INPUT_COUNT)
+    if (this.#oldInputCount === BACKLOG_INPUT_COUNT) {
       logger.info(
         'the handler has a backlog and commits one transaction per message; use "batch", or "transactional: { group: true }" with "concurrency" above 1',
         { handler: plan.name },
       );
+    }
   }
 
   async #runGroupTransaction(first: TransactionMember, takeMembers: () => readonly TransactionMember[]): Promise<void> {
     const transaction = await this.#begin([first]);
     const members = takeMembers();
     try {
-      if (isError(transaction))
+      if (isError(transaction)) {
         resolveAllMembers(members, {
           kind: 'retrying-settlement',
           call: TRANSACTION_CALL_DESCRIPTIONS.begin,
           error: transaction,
         });
-      else if (members.length === 0) await this.#abortBeforeAnyAck(transaction, members);
-      else if (await this.#publish(transaction, members))
+      } else if (members.length === 0) await this.#abortBeforeAnyAck(transaction, members);
+      else if (await this.#publish(transaction, members)) {
         await this.#acknowledgeThenCommitOrAbort(transaction, members);
+      }
     } catch (error) {
       for (const { reject } of members) reject(error);
     }
@@ -204,8 +208,9 @@ export class TransactionalSettlement {
   async #publish(transaction: Transaction, members: readonly TransactionMember[]): Promise<boolean> {
     const { outgoingPublisher, transactional, clock } = this.#options;
     const unconfirmed = new Map<TransactionMember, Promise<PublishFailure | undefined>>();
-    for (const member of members)
+    for (const member of members) {
       unconfirmed.set(member, outgoingPublisher.publishIn(transaction, member.pendingSettlement));
+    }
     const published = Promise.all(
       Array.from(unconfirmed, async ([member, publishing]) => {
         if ((await publishing) === undefined) unconfirmed.delete(member);
@@ -241,8 +246,9 @@ export class TransactionalSettlement {
     const callsByTopic = await Promise.all([...byTopic.values()].map((part) => this.#acknowledge(transaction, part)));
     const ackCalls = callsByTopic.flatMap(splitByResult);
     const abortCause = ackCalls.find(({ failure }) => failure !== undefined)?.failure;
-    for (const call of ackCalls)
+    for (const call of ackCalls) {
       if (call.failure !== undefined) this.#groups?.splitGroupForRetry(call.members, SUBGROUPS_AFTER_ACK_FAILURE);
+    }
 
     const acknowledged = ackCalls
       .filter((call) => !canRetryWithoutRedelivery(call))
@@ -253,14 +259,15 @@ export class TransactionalSettlement {
     for (const call of ackCalls) {
       if (!canRetryWithoutRedelivery(call)) continue;
       // Another member may have caused a rejection, and waiting would not help.
-      if (this.#groups !== undefined && members.length > 1 && isNonRetriable(call.failure))
+      if (this.#groups !== undefined && members.length > 1 && isNonRetriable(call.failure)) {
         for (const member of call.members) this.#groups.add(member);
-      else
+      } else {
         resolveAllMembers(call.members, {
           kind: 'retrying-settlement',
           call: ACK_CALL_DESCRIPTION,
           error: call.failure,
         });
+      }
     }
   }
 
@@ -287,10 +294,11 @@ export class TransactionalSettlement {
   #checkStillOwnsPartition(messages: readonly ArrivedMessage[]): void {
     const { plan, connections } = this.#options;
     if (plan.ordering !== 'partition' || this.#isScalable) return;
-    if (!messages.every((message) => connections.isConnected(message)))
+    if (!messages.every((message) => connections.isConnected(message))) {
       throw new TransportError('CONNECTION_LOST', 'the partition may have moved to another worker', {
         retriable: true,
       });
+    }
   }
 
   /** Commits, or aborts if an acknowledgement failed. The transaction stays in `pending` until it has ended. */
@@ -304,8 +312,9 @@ export class TransactionalSettlement {
     const call = abortCause === undefined ? 'commit' : 'abort';
     const error = await this.#options.runner.end(call, transaction, this.#observeFor(members));
     // A smaller group may commit before its timeout.
-    if (abortCause === undefined && error !== undefined && members.length > 1)
+    if (abortCause === undefined && error !== undefined && members.length > 1) {
       this.#groups?.splitGroupForRetry(members, SUBGROUPS_AFTER_PUBLISH_FAILURE);
+    }
     for (const { member, ack } of acknowledged) {
       const end =
         abortCause === undefined
@@ -334,8 +343,9 @@ export class TransactionalSettlement {
     error: Error | undefined,
   ): TransactionResult {
     // No commit was requested, so an ended transaction must have been aborted.
-    if (error !== undefined && !isNonRetriable(error))
+    if (error !== undefined && !isNonRetriable(error)) {
       return { kind: 'retrying-settlement', call: TRANSACTION_CALL_DESCRIPTIONS.abort, error };
+    }
     return this.#ensureRedelivery(record, ack, { isAborted: true, call: ACK_CALL_DESCRIPTION, error: cause });
   }
 

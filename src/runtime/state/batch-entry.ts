@@ -65,8 +65,9 @@ export class BatchEntry {
     this.#isRerunningAckedMessages = true;
     this.#indexesAckedBeforeDisconnect = undefined;
     for (const index of this.acknowledgedIndexes) if (index >= first) this.acknowledgedIndexes.delete(index);
-    for (const [index, record] of this.recordByBatchIndex)
+    for (const [index, record] of this.recordByBatchIndex) {
       if (index > first && isOutdated(record)) this.recordByBatchIndex.delete(index);
+    }
   }
 
   /** @returns false if `rerunFromBatchIndex` has already removed the record. */

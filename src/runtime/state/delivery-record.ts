@@ -192,8 +192,9 @@ export class DeliveryRecord {
    * worker knows. The delay of an outage probe may be lost.
    */
   needsRetryLetter(nowMs: number): boolean {
-    if (this.#state !== 'delayed' || this.#pendingSettlement !== undefined || this.#retryDueMs === Infinity)
+    if (this.#state !== 'delayed' || this.#pendingSettlement !== undefined || this.#retryDueMs === Infinity) {
       return false;
+    }
     const { id, letter, deliverAtMs = 0 } = this.#message;
     return (
       id.batchSize > 1 ||
@@ -251,8 +252,9 @@ export class DeliveryRecord {
     if (this.#pendingSettlement?.transaction !== undefined) return;
     // A payload may be a view of a socket buffer or a producer batch, which `maxHeldBytes` does not count.
     const { payload } = this.#message;
-    if (payload && payload.buffer.byteLength > 2 * payload.length)
+    if (payload && payload.buffer.byteLength > 2 * payload.length) {
       this.#message = { ...this.#message, payload: Buffer.from(new Uint8Array(payload).buffer) };
+    }
   }
 
   requeue(): void {
@@ -377,7 +379,8 @@ let lastPartitionToTopic = { partition: '', topic: '' };
 
 /** Consecutive messages usually come from the same partition, so the last result is cached. */
 function withoutPartitionCached(partition: string): string {
-  if (partition !== lastPartitionToTopic.partition)
+  if (partition !== lastPartitionToTopic.partition) {
     lastPartitionToTopic = { partition, topic: withoutPartition(partition) };
+  }
   return lastPartitionToTopic.topic;
 }

@@ -119,16 +119,18 @@ export class DeliveryRegistry {
   /** Start of the oldest run in progress, in epoch milliseconds. */
   get oldestRunStartMs(): number | undefined {
     let oldestMs = Infinity;
-    for (const record of this.#records())
+    for (const record of this.#records()) {
       if (record.state === 'running') oldestMs = Math.min(oldestMs, record.startedMs);
+    }
     return oldestMs === Infinity ? undefined : oldestMs;
   }
 
   /** Start of the newest run in progress, in epoch milliseconds. */
   get newestRunStartMs(): number | undefined {
     let newestMs = -Infinity;
-    for (const record of this.#records())
+    for (const record of this.#records()) {
       if (record.state === 'running') newestMs = Math.max(newestMs, record.startedMs);
+    }
     return newestMs === -Infinity ? undefined : newestMs;
   }
 
@@ -138,10 +140,12 @@ export class DeliveryRegistry {
    */
   get oldestFailureAtMs(): number | undefined {
     let oldestMs = this.retryTopicFailures.oldestAtMs(this.#clock.now());
-    for (const { history, pending } of this.#records())
+    for (const { history, pending } of this.#records()) {
       oldestMs = Math.min(oldestMs, history.firstFailureMs ?? pending?.startedMs ?? Infinity);
-    for (const { id } of this.#delayedNacks())
+    }
+    for (const { id } of this.#delayedNacks()) {
       oldestMs = Math.min(oldestMs, this.failureHistories.get(id).firstFailureMs ?? Infinity);
+    }
     return oldestMs === Infinity ? undefined : oldestMs;
   }
 
@@ -175,10 +179,12 @@ export class DeliveryRegistry {
 
   /** In-memory retries and delayed nacks, in no particular order. */
   *waitingRetries(): Generator<WaitingRetry> {
-    for (const { state, message, dueMs, history } of this.#records())
+    for (const { state, message, dueMs, history } of this.#records()) {
       if (state === 'delayed' && dueMs < Infinity) yield { id: message.id, dueMs, failureCount: history.failures };
-    for (const { id, dueMs } of this.#delayedNacks())
+    }
+    for (const { id, dueMs } of this.#delayedNacks()) {
       yield { id, dueMs, failureCount: this.failureHistories.get(id).failures };
+    }
   }
 
   /** @returns the number of delayed nacks that were brought forward */
@@ -220,8 +226,9 @@ export class DeliveryRegistry {
   /** Whether returning the entry to the broker would repeat work or lose a retry delay. */
   hasEntryStartedProcessing(id: MessageId): boolean {
     const known = this.#unsettledEntries.get(id);
-    if (!(known instanceof BatchEntry))
+    if (!(known instanceof BatchEntry)) {
       return known === undefined ? this.#nackTracker.isPending(id) : !known.isUnstarted;
+    }
     if (known.acknowledgedIndexes.size > 0 || known.nackDueMsByBatchIndex.size > 0) return true;
     for (const record of known.recordByBatchIndex.values()) if (!record.isUnstarted) return true;
     return false;
@@ -246,8 +253,9 @@ export class DeliveryRegistry {
   /** Whether the message has a live record or a delayed nack. */
   isUnsettled(id: MessageId): boolean {
     const known = this.#unsettledEntries.get(id);
-    if (known instanceof BatchEntry)
+    if (known instanceof BatchEntry) {
       return known.recordByBatchIndex.has(id.batchIndex) || known.nackDueMsByBatchIndex.has(id.batchIndex);
+    }
     return known !== undefined || this.#nackTracker.isPending(id);
   }
 
@@ -289,8 +297,9 @@ export class DeliveryRegistry {
     }
     // A lost connection needs no nack. The broker redelivers the message, and the delay then resumes.
     if (needsNack) this.#nackTracker.add(id, dueMs);
-    else if (!(known instanceof BatchEntry))
+    else if (!(known instanceof BatchEntry)) {
       this.#suspendedDeliveries.add(id, { retryDueMs: dueMs, retryState: undefined });
+    }
     if (known instanceof BatchEntry) this.#handleBatchIfIdle(known);
   }
 
@@ -377,18 +386,19 @@ export class DeliveryRegistry {
   }
 
   *#records(): Generator<DeliveryRecord> {
-    for (const known of this.#unsettledEntries.values())
+    for (const known of this.#unsettledEntries.values()) {
       if (known instanceof BatchEntry) yield* known.recordByBatchIndex.values();
       else yield known;
+    }
   }
 
   /** Excludes nacks that were already sent, because another worker may own those messages. */
   *#delayedNacks(): Generator<Pick<WaitingRetry, 'id' | 'dueMs'>> {
     for (const nack of this.#nackTracker.pending()) {
       const known = this.#unsettledEntries.get(nack.id);
-      if (known instanceof BatchEntry)
+      if (known instanceof BatchEntry) {
         for (const [batchIndex, dueMs] of known.nackDueMsByBatchIndex) yield { id: { ...known.id, batchIndex }, dueMs };
-      else yield nack;
+      } else yield nack;
     }
   }
 
@@ -475,9 +485,9 @@ export class DeliveryRegistry {
   /** Copies that arrive from now on may result from the request. */
   #markRedeliveryRequested(id: MessageId): void {
     const known = this.#unsettledEntries.get(id);
-    if (known instanceof BatchEntry)
+    if (known instanceof BatchEntry) {
       for (const record of known.recordByBatchIndex.values()) record.redeliveryRequested();
-    else if (known !== undefined) known.redeliveryRequested();
+    } else if (known !== undefined) known.redeliveryRequested();
   }
 
   #handleBatchIfIdle(batch: BatchEntry): void {

@@ -56,8 +56,9 @@ export class FailureHistories {
   }
 
   #evictOlderHistories(): void {
-    for (const [key, old] of this.#olderHistories.entries())
+    for (const [key, old] of this.#olderHistories.entries()) {
       if (!this.#recentHistories.has(key) && this.#isMessageUnsettled(old.id)) this.#recentHistories.set(key, old);
+    }
     this.#olderHistories = this.#recentHistories;
     this.#recentHistories = new EntryMap<StoredHistory>();
   }

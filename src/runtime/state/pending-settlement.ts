@@ -49,8 +49,9 @@ export class PendingSettlement {
   /** The payload bytes of the handler's outgoing messages. A letter shares the payload of its input. */
   get outputBytes(): number {
     let bytes = 0;
-    if (this.publishes !== undefined)
+    if (this.publishes !== undefined) {
       for (const { kind, message } of this.publishes) if (kind === 'message') bytes += message.payload?.length ?? 0;
+    }
     return bytes;
   }
 

@@ -16,9 +16,10 @@ export class RetryTopicFailures {
   /** The earliest first failure among the retries that are not due yet, or Infinity. */
   oldestAtMs(nowMs: number): number {
     let oldestMs = Infinity;
-    for (const [dueSecond, firstFailureMs] of this.#firstFailureMsByDueSecond)
+    for (const [dueSecond, firstFailureMs] of this.#firstFailureMsByDueSecond) {
       if (dueSecond * 1_000 <= nowMs) this.#firstFailureMsByDueSecond.delete(dueSecond);
       else oldestMs = Math.min(oldestMs, firstFailureMs);
+    }
     return oldestMs;
   }
 }

@@ -84,8 +84,9 @@ export class CommandListener {
 
   /** Call it before new runners start. */
   applyPauses(): void {
-    for (const runner of this.#runners())
+    for (const runner of this.#runners()) {
       runner.setAllWorkersPause(this.#pauses.findPause(handlerIdentityOf(runner.plan)) !== undefined);
+    }
   }
 
   /** Warns if a stall of the control topic lasts. @returns the function that ends the stall. */

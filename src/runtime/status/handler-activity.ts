@@ -92,9 +92,11 @@ export class HandlerActivity implements RunListener {
 
   onSettled(record: DeliveryRecord, outcome: Outcome, counted: CountedOutcome): void {
     if (outcome.kind === 'success') {
-      for (const message of outcome.messages)
-        if (message.replyTo === undefined && this.#outputTopics.size < MAX_TRACKED_OUTPUT_TOPICS)
+      for (const message of outcome.messages) {
+        if (message.replyTo === undefined && this.#outputTopics.size < MAX_TRACKED_OUTPUT_TOPICS) {
           this.#outputTopics.set(message.topic.name, message instanceof PreEncodedMessage);
+        }
+      }
     } else if (outcome.kind !== 'skip' && outcome.kind !== 'defer') {
       const { id, key } = record.message;
       // Only the error can tell which part of the reason is a thrown value that was cut.

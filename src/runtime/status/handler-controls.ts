@@ -50,8 +50,9 @@ export function listBlockedKeys(runner: ObservedRunner, limit: number): Truncate
 
 /** @returns the number of blocked keys or waiting retries that the command has released. */
 export function unblock(runner: ObservedRunner, command: CommandAction): number {
-  if (command.action === 'release' || command.action === 'skip')
+  if (command.action === 'release' || command.action === 'skip') {
     return unblockKeys(runner, command.action, command.keys);
+  }
   if (command.action !== 'retry-now') return 0;
   return runner.retryNow((id) => command.messageId === undefined || command.messageId === formatMessageId(id));
 }

@@ -49,9 +49,11 @@ export class RecentFailures {
   }
 
   #expireTexts(nowMs: number): void {
-    for (const failure of [...this.#failures, this.#lastPermanent])
-      if (failure?.reason && nowMs - failure.atMs >= ERROR_TEXT_LIFETIME_MS && !this.#waitsForRetry(failure.id))
+    for (const failure of [...this.#failures, this.#lastPermanent]) {
+      if (failure?.reason && nowMs - failure.atMs >= ERROR_TEXT_LIFETIME_MS && !this.#waitsForRetry(failure.id)) {
         failure.reason = '';
+      }
+    }
   }
 
   #waitsForRetry(id: MessageId): boolean {

@@ -141,8 +141,9 @@ export class StatusReporter {
       this.#isPublishFailing = false;
     } catch (thrown) {
       const error = withProvisioningHint(toError(thrown)).message;
-      if (!this.#isPublishFailing && this.#state !== 'stopped')
+      if (!this.#isPublishFailing && this.#state !== 'stopped') {
         logger.warn('cannot publish the status report; messages are still handled', { topic, error });
+      }
       this.#isPublishFailing = true;
       void this.#publisher?.close().catch(() => undefined);
       this.#publisher = undefined;

@@ -106,8 +106,9 @@ export class TopicFollower {
 
 /** Adds the remedy for a topic that is missing or forbidden. */
 export function withProvisioningHint(error: Error): Error {
-  if (!(error instanceof PulseworkError) || (error.code !== 'TOPIC_NOT_FOUND' && error.code !== 'NOT_ALLOWED'))
+  if (!(error instanceof PulseworkError) || (error.code !== 'TOPIC_NOT_FOUND' && error.code !== 'NOT_ALLOWED')) {
     return error;
+  }
   const remedy = 'run "pulsework provision" to create the topics of "status" and grant access to them';
   return new PulseworkError(error.code, `${error.message}; ${remedy}`, { cause: error });
 }

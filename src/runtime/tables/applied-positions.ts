@@ -19,8 +19,9 @@ export class AppliedPositions {
     const last = this.#lastByTopic.get(id.topic);
     if (last === undefined) this.#lastByTopic.set(id.topic, { id, endByLedger: new Map() });
     else if (compareMessageIds(id, last.id) > 0) {
-      if (id.ledgerId !== last.id.ledgerId && this.#tracksSkips)
+      if (id.ledgerId !== last.id.ledgerId && this.#tracksSkips) {
         last.endByLedger.set(last.id.ledgerId, last.id.entryId);
+      }
       last.id = id;
     }
     for (const listener of this.#listeners) listener();

@@ -51,9 +51,10 @@ export class TableContents implements TableValues {
   }
 
   *[Symbol.iterator](): Iterator<[string, unknown]> {
-    for (const [key, { value }] of this.#entries)
+    for (const [key, { value }] of this.#entries) {
       if (value instanceof DecodeFailure) this.#onKeyOmitted?.(key);
       else if (value !== undefined) yield [key, value];
+    }
   }
 
   *invalidValues(): Iterable<readonly [key: string, failure: DecodeFailure]> {

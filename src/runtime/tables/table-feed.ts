@@ -57,8 +57,9 @@ export class TableFeed {
       while (!(await endsWithin(clock, done.promise, IDLE_CHECK_INTERVAL_MS))) {
         if (count !== this.#appliedCount) [count, idleSinceMs] = [this.#appliedCount, clock.elapsedMs()];
         else if (await this.#hasAppliedAll()) break;
-        else if (clock.elapsedMs() - idleSinceMs >= idleTimeoutMs)
+        else if (clock.elapsedMs() - idleSinceMs >= idleTimeoutMs) {
           throw new PulseworkError('CALL_TIMED_OUT', `no message was read for ${idleTimeoutMs} ms`);
+        }
       }
     } finally {
       this.#endChecks.delete(check);
@@ -84,8 +85,9 @@ export class TableFeed {
     for (;;) {
       const message = reader.takePrefetched?.() ?? (await this.#waitForMessage());
       if (this.#isClosed || signal.aborted) return;
-      if (message === undefined)
+      if (message === undefined) {
         throw new TransportError('ALREADY_CLOSED', 'the reader was closed', { retriable: false });
+      }
       const applying = apply(message);
       if (applying !== undefined) {
         this.#isApplying = true;

@@ -37,10 +37,11 @@ export class TableLog {
     const { size: keys, invalidKeyCount: invalidKeys, bytes } = contents;
     const durationMs = Math.round(this.#clock.elapsedMs() - startedMs);
     this.#logger.info('table loaded', { topic, keys, invalidKeys, bytes, durationMs });
-    if (keys + invalidKeys === 0 && (replaced?.size ?? 0) > 0)
+    if (keys + invalidKeys === 0 && (replaced?.size ?? 0) > 0) {
       this.#logger.warn('table is empty after a reload; unless its keys were deleted, run "pulsework doctor"', {
         topic,
       });
+    }
     let logged = 0;
     for (const [key, failure] of contents.invalidValues()) {
       if (++logged > MAX_INVALID_KEYS_PER_LOAD) break;

@@ -46,11 +46,12 @@ export function parseAttempts(text: string, path: string): Map<string, StoredAtt
 function checkHeader(line: string, path: string): void {
   const [format, version] = line.split(' ');
   if (format !== FILE_FORMAT_NAME) throw unknownFormatError(path, 'the file is not an attempt store');
-  if (version !== String(FILE_FORMAT_VERSION))
+  if (version !== String(FILE_FORMAT_VERSION)) {
     throw unknownFormatError(
       path,
       `it has format version ${version ?? 'unknown'}, but this Pulsework release supports version ${FILE_FORMAT_VERSION}`,
     );
+  }
 }
 
 function parseLine(line: string): [key: string, stored: StoredAttempt | undefined] | undefined {

@@ -74,10 +74,11 @@ function describeLockHolder(
 ): string | undefined {
   const match = /^(.*)-(\d+)$/.exec(lock.slice(`${path}.lock-`.length));
   const [host, processId] = [match?.[1] ?? 'unknown', Number(match?.[2] ?? 0)];
-  if (host === processes.host)
+  if (host === processes.host) {
     return processes.isAlive(processId)
       ? `process ${processId} has the store open; close the store in that process first`
       : undefined;
+  }
   if (takeOverFromOtherHosts) return undefined;
   return `process ${processId} on host ${host} holds the lock on the store; if that process is no longer running, delete ${lock} or set takeOverFromOtherHosts`;
 }

@@ -30,8 +30,9 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
   async begin(key: string, { waitMs }: EffectTimes): Promise<EffectAnswer<Tx>> {
     const untilMs = this.#clock.now() + waitMs;
     for (let open = this.#transactionEndByKey.get(key); open !== undefined; open = this.#transactionEndByKey.get(key)) {
-      if (!(await endsWithin(this.#clock, open, untilMs - this.#clock.now())))
+      if (!(await endsWithin(this.#clock, open, untilMs - this.#clock.now()))) {
         return { kind: 'busy', remainingMs: waitMs };
+      }
     }
     const outcome = this.#recordedOutcomes.get(key);
     return outcome === undefined ? this.#startTransaction(key) : { kind: 'recorded', outcome };
@@ -43,8 +44,9 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
 
   async rewriteOutcomes(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void> {
     const matchesOf = createRecordMatcher(match);
-    for (const [key, outcome] of this.#recordedOutcomes)
+    for (const [key, outcome] of this.#recordedOutcomes) {
       if (matchesOf(key).length > 0) this.#recordedOutcomes.set(key, rewrite(outcome, key) ?? outcome);
+    }
   }
 
   #startTransaction(key: string): EffectAnswer<Tx> {

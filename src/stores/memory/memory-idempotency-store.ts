@@ -89,8 +89,9 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
     if (recorded !== undefined && recorded.expiresMs > nowMs) return { kind: 'recorded', outcome: recorded.outcome };
     this.#deleteOutcome(key);
     const claim = this.#claims.get(key);
-    if (claim !== undefined && claim.leaseExpiresAtMs > nowMs)
+    if (claim !== undefined && claim.leaseExpiresAtMs > nowMs) {
       return { kind: 'busy', remainingMs: claim.leaseExpiresAtMs - nowMs };
+    }
     if (claim === undefined) this.#ensureCapacity(nowMs);
     this.#claims.set(key, { owner, leaseExpiresAtMs: nowMs + leaseMs });
     return { kind: 'claimed' };
@@ -106,8 +107,9 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
     if (this.#recordedOutcomes.get(key)?.owner === owner) return true;
     if (this.#claims.get(key)?.owner !== owner) return false;
     const bytes = estimateEntryBytes(key, outcome);
-    if (bytes > this.#maxBytes)
+    if (bytes > this.#maxBytes) {
       throw storeFullError(`an outcome of ${bytes} bytes is larger than "maxBytes", ${this.#maxBytes}`);
+    }
     this.#claims.delete(key);
     this.#recordedOutcomes.set(key, { owner, outcome, expiresMs: times.nowMs + times.ttlMs, bytes });
     this.#totalOutcomeBytes += bytes;
@@ -142,8 +144,9 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
     if (this.size >= this.#maxEntries && this.#recordedOutcomes.size > 0) this.#evictOldest();
     if (this.size < this.#maxEntries) return;
     for (const [key, { leaseExpiresAtMs }] of this.#claims) if (leaseExpiresAtMs <= nowMs) this.#claims.delete(key);
-    if (this.size >= this.#maxEntries)
+    if (this.size >= this.#maxEntries) {
       throw storeFullError(`running handlers hold all ${this.#maxEntries} keys ("maxEntries")`);
+    }
   }
 
   /** Stops at the first unexpired entry. Later entries with shorter TTLs may remain, which only costs memory. */

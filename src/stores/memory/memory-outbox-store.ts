@@ -28,8 +28,9 @@ export class MemoryOutboxTransaction {
 
   /** @throws PulseworkError ILLEGAL_STATE once it was committed or rolled back. */
   append(row: StoredOutboxRow): void {
-    if (this.#hasEnded)
+    if (this.#hasEnded) {
       throw new PulseworkError('ILLEGAL_STATE', 'the transaction has ended; call begin() to start a new one');
+    }
     this.#rows.push(row);
   }
 
@@ -143,9 +144,11 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
     const row = this.#rows.find((each) => each.id === id);
     if (row === undefined) return;
     const { number = Infinity } = row;
-    for (const other of this.#rows)
-      if (other.number !== undefined && other.number > number && hasSameTopicAndKey(row, other))
+    for (const other of this.#rows) {
+      if (other.number !== undefined && other.number > number && hasSameTopicAndKey(row, other)) {
         other.number = undefined;
+      }
+    }
     row.number = undefined;
     row.refusal = refusal;
   }

@@ -111,8 +111,9 @@ class MemoryWorkflowStore implements WorkflowStore {
     const text = workflowKeyToString(key);
     if (this.#workflows.has(text)) return false;
     const stored = newWorkflow(key, cloneData(workflow), nowMs);
-    for (const event of this.#takeBufferedSignals(key, ({ untilMs }) => untilMs > nowMs))
+    for (const event of this.#takeBufferedSignals(key, ({ untilMs }) => untilMs > nowMs)) {
       if (!stored.seenEventIds.has(event.eventId)) this.#addToInbox(stored, event);
+    }
     this.#workflows.set(text, stored);
     this.#setWakeTime(stored, nowMs);
     return true;
@@ -126,8 +127,9 @@ class MemoryWorkflowStore implements WorkflowStore {
     this.#requireOpen();
     const stored = this.#workflows.get(workflowKeyToString(key));
     const arrived = { ...cloneData(event), seq: ++this.#lastInboxSeq, atMs: nowMs };
-    if (stored === undefined)
+    if (stored === undefined) {
       return event.kind === 'signal' ? this.#bufferSignal(key, arrived, nowMs + keepMs) : 'unknown';
+    }
     if (stored.seenEventIds.has(event.eventId)) return 'known';
     if (hasEnded(stored.state.status)) return 'ended';
     this.#addToInbox(stored, arrived);
@@ -178,12 +180,15 @@ class MemoryWorkflowStore implements WorkflowStore {
     const stored = this.#workflows.get(workflowKeyToString(key));
     if (stored === undefined || stored.leaseEpoch !== write.epoch) throw workflowLeaseLostError(key);
     // Writes within an epoch are sequential, so a match can only be a retry of the last write.
-    if (stored.writeVersion === write.expectedVersion + 1 && stored.lastWrite?.leaseEpoch === write.epoch)
+    if (stored.writeVersion === write.expectedVersion + 1 && stored.lastWrite?.leaseEpoch === write.epoch) {
       return stored.lastWrite.answer;
-    if (stored.writeVersion !== write.expectedVersion || hasEnded(stored.state.status))
+    }
+    if (stored.writeVersion !== write.expectedVersion || hasEnded(stored.state.status)) {
       throw workflowLeaseLostError(key);
-    if (isRejectedByNewEvent(write, () => newestInboxSeq(stored)))
+    }
+    if (isRejectedByNewEvent(write, () => newestInboxSeq(stored))) {
       return { writeVersion: stored.writeVersion, released: false };
+    }
     const copy = cloneData(write);
     applyWorkflowWrite(stored, copy);
     this.#outgoing.add(key, copy.outgoing);
@@ -194,8 +199,9 @@ class MemoryWorkflowStore implements WorkflowStore {
     };
     stored.lastWrite = { leaseEpoch: write.epoch, answer };
     if (hasEnded(stored.state.status)) this.#notifyChangeListeners(key, { ended: true, inboxSeq: 0 });
-    else if (write.streamBatches !== undefined)
+    else if (write.streamBatches !== undefined) {
       this.#notifyChangeListeners(key, { ended: false, inboxSeq: 0, writeVersion: answer.writeVersion });
+    }
     return answer;
   }
 
@@ -204,8 +210,9 @@ class MemoryWorkflowStore implements WorkflowStore {
     const found: DueWorkflow[] = [];
     for (const { wakeMs, storedWorkflow } of this.#wakeTimeIndex.iterateFrom(() => true)) {
       if (found.length === limit || wakeMs > beforeMs) break;
-      if (names.includes(storedWorkflow.key.name) && matchesVersionFilter(storedWorkflow.state, versions))
+      if (names.includes(storedWorkflow.key.name) && matchesVersionFilter(storedWorkflow.state, versions)) {
         found.push({ ...storedWorkflow.key, wakeMs });
+      }
     }
     return found;
   }
@@ -295,8 +302,9 @@ class MemoryWorkflowStore implements WorkflowStore {
     clearInbox(stored);
     for (const id of keptIds) stored.seenEventIds.add(id);
     for (const id of forgetsEventIds) stored.seenEventIds.delete(id);
-    for (const event of inbox)
+    for (const event of inbox) {
       this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq, atMs: record.runStartedMs });
+    }
     this.#deliverEarlySignals(stored, workflow);
     stored.writeVersion += 1;
     stored.lastWrite = undefined;
@@ -307,20 +315,24 @@ class MemoryWorkflowStore implements WorkflowStore {
 
   /** Gives a restored workflow the signals that were sent to its id before it existed. */
   #deliverEarlySignals(stored: StoredWorkflow, { record, isStart = false }: RestoredWorkflow): void {
-    for (const event of this.#takeBufferedSignals(record, ({ untilMs }) => untilMs > record.createdMs))
-      if ((isStart || appliesToFork(event)) && !stored.seenEventIds.has(event.eventId))
+    for (const event of this.#takeBufferedSignals(record, ({ untilMs }) => untilMs > record.createdMs)) {
+      if ((isStart || appliesToFork(event)) && !stored.seenEventIds.has(event.eventId)) {
         this.#addToInbox(stored, { ...event, seq: ++this.#lastInboxSeq });
+      }
+    }
   }
 
   #takeExpiredSignals(nowMs: number, limit: number): readonly ExpiredSignal[] {
     const expired: ExpiredSignal[] = [];
-    for (const { key } of this.#bufferedSignals.values())
+    for (const { key } of this.#bufferedSignals.values()) {
       for (const { eventId, name } of this.#takeBufferedSignals(
         key,
         ({ untilMs }) => untilMs <= nowMs,
         limit - expired.length,
-      ))
+      )) {
         expired.push({ key, eventId, name });
+      }
+    }
     return expired;
   }
 
@@ -366,8 +378,9 @@ class MemoryWorkflowStore implements WorkflowStore {
   #bufferSignal(key: WorkflowKey, event: InboxEvent, untilMs: number): 'added' | 'known' {
     const text = workflowKeyToString(key);
     const stored = this.#bufferedSignals.get(text) ?? { key: { name: key.name, id: key.id }, events: [] };
-    if (stored.events.some((other) => other.event.eventId === event.eventId && other.untilMs > event.atMs))
+    if (stored.events.some((other) => other.event.eventId === event.eventId && other.untilMs > event.atMs)) {
       return 'known';
+    }
     stored.events.push({ event, untilMs });
     this.#bufferedSignals.set(text, stored);
     return 'added';

@@ -12,8 +12,9 @@ export class OutgoingQueue {
   readonly #messagesById = new Map<string, QueuedMessage>();
 
   add(key: WorkflowKey, rows: readonly OutgoingRow[]): void {
-    for (const row of rows)
+    for (const row of rows) {
       this.#messagesById.set(row.messageId, { key, ...row, leaseOwner: undefined, leaseUntilMs: -Infinity });
+    }
   }
 
   leaseMessages({ owner, nowMs, leaseMs, limit, exceptWorkflows = [] }: OutgoingRequest): readonly TakenOutgoing[] {

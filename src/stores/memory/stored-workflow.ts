@@ -139,8 +139,9 @@ export function matchesFilter(record: WorkflowRecord, filter: WorkflowFilter): b
   if (name !== undefined && record.name !== name) return false;
   if (status !== undefined && record.status !== status) return false;
   if (record.createdMs < createdFromMs || record.createdMs >= createdBeforeMs) return false;
-  if (after !== undefined && !(filter.order === 'newest' ? sortsAfter(after, record) : sortsAfter(record, after)))
+  if (after !== undefined && !(filter.order === 'newest' ? sortsAfter(after, record) : sortsAfter(record, after))) {
     return false;
+  }
   return Object.entries(attributes).every(([key, value]) => record.attributes[key] === value);
 }
 

@@ -42,8 +42,9 @@ export class SimulatedDatabase {
   connect<S extends { readonly name: string }>(store: S, processClock: CrashableClock): S {
     const connection = this.#guard(store, processClock);
     // The leader of any other outbox must poll to keep its lease.
-    if (store.name === 'memory' || Object.is(store, this.#workflowStore))
+    if (store.name === 'memory' || Object.is(store, this.#workflowStore)) {
       pollTimersByStore.set(connection, { setTimer: (ms, poll) => this.polls.setTimer(processClock, ms, poll) });
+    }
     return connection;
   }
 
@@ -55,11 +56,12 @@ export class SimulatedDatabase {
 
   /** Releases the locks of one process, or of all. */
   disconnect(processClock?: CrashableClock): void {
-    for (const [release, owner] of this.#processByRelease)
+    for (const [release, owner] of this.#processByRelease) {
       if (processClock === undefined || owner === processClock) {
         this.#processByRelease.delete(release);
         void release();
       }
+    }
     this.polls.keepPolling(RECOVERY_MS);
   }
 
@@ -74,8 +76,9 @@ export class SimulatedDatabase {
       if (release !== undefined && ['end', 'rollback'].includes(method)) this.#processByRelease.delete(release);
       if (isLost || LOCAL_METHODS.has(method)) this.polls.keepPolling();
       // The test keeps a store open, because a crashed process would never close it.
-      if (method === 'close' || (method === 'open' && !isLost && target === this.#workflowStore))
+      if (method === 'close' || (method === 'open' && !isLost && target === this.#workflowStore)) {
         return Promise.resolve();
+      }
       if (LOCAL_METHODS.has(method)) return call();
       if (isLost) return Promise.reject(new PulseworkError('STORE_FAILED', 'simulated database outage'));
       return this.#observe(method, call, args).then((result) => {

@@ -42,8 +42,9 @@ export class FleetWorker {
   /** The workflow API. The clock runs while a call is awaited. @throws PulseworkError ILLEGAL_STATE */
   get workflows(): Workflows {
     const { workflows, workerProcess } = this.#running;
-    if (workflows !== undefined)
+    if (workflows !== undefined) {
       return this.#world.driver.drive(workflows, (work) => workerProcess.unlessCrashed(work));
+    }
     throw new PulseworkError('ILLEGAL_STATE', `the config of ${this.name} has no "workflows"`);
   }
 
@@ -82,8 +83,9 @@ export class FleetWorker {
 
   get #running(): RunningApplication & { readonly workerProcess: SimulatedProcess } {
     const workerProcess = this.#process;
-    if (workerProcess?.hasExited === false && this.#application !== undefined)
+    if (workerProcess?.hasExited === false && this.#application !== undefined) {
       return { ...this.#application, workerProcess };
+    }
     throw new PulseworkError('ILLEGAL_STATE', `${this.name} is not running; call its restart() first`);
   }
 }

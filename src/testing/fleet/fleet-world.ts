@@ -82,8 +82,9 @@ export class FleetWorld implements TestKitDependencies {
   /** Returns a transport that uses the clock of the process, and cannot connect during an outage. */
   connectToBroker(clock: CrashableClock): EmbeddedTransport {
     const connectUnlessDown = (method: string, call: () => unknown): unknown => {
-      if (this.#endBrokerOutage !== undefined && (method === 'subscribe' || method === 'producer'))
+      if (this.#endBrokerOutage !== undefined && (method === 'subscribe' || method === 'producer')) {
         throw new TransportError('CONNECTION_LOST', 'simulated broker outage', { retriable: true, sent: false });
+      }
       return call();
     };
     const transport = embedded({ broker: interceptMethods(this.broker, connectUnlessDown, { clock }) });

@@ -35,12 +35,13 @@ export class DeterminismCheck {
     const config = stepResults === undefined ? given : this.#withStepResults(given, stepResults);
     const { workflows, logger } = config;
     if (workflows === undefined || logger === undefined) return config;
-    if (isStrict)
+    if (isStrict) {
       return {
         ...config,
         workflows: { ...TEST_GUARD, ...workflows, ...STRICT_WORKFLOWS },
         logger: this.#recordFailures(logger),
       };
+    }
     if (workflows.determinismGuard !== undefined) return config;
     return { ...config, workflows: { ...workflows, determinismGuard: 'warn' }, logger: this.#divertWarnings(logger) };
   }

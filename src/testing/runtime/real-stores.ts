@@ -20,17 +20,22 @@ export function replaceOrRejectRealStores(
   const declared = declaredStoreOptions(given);
   if (declared === undefined) return {};
   const { outbox, attemptStore, handlers } = given;
-  if (outbox === declared.outbox && isNonMemoryStore(outbox?.store))
+  if (outbox === declared.outbox && isNonMemoryStore(outbox?.store)) {
     check.problem(
       `"outbox" uses the store "${outbox?.store.name}", whose messages the test would publish to its own broker and delete; ${USE_MEMORY_STORE_HINT}`,
     );
-  if (handlers?.some((handler) => declared.handlers?.includes(handler)) === true)
-    for (const plan of plans)
-      for (const option of ['effects', 'idempotent'] as const)
-        if (isNonMemoryStore(plan[option]?.store))
+  }
+  if (handlers?.some((handler) => declared.handlers?.includes(handler)) === true) {
+    for (const plan of plans) {
+      for (const option of ['effects', 'idempotent'] as const) {
+        if (isNonMemoryStore(plan[option]?.store)) {
           check.problem(
             `"${option}" of handler "${plan.name}" uses the store "${plan[option]?.store.name}", which the test would write to; ${USE_MEMORY_STORE_HINT}`,
           );
+        }
+      }
+    }
+  }
   return attemptStore === declared.attemptStore && isNonMemoryStore(attemptStore)
     ? { attemptStore: memoryAttemptStore() }
     : {};

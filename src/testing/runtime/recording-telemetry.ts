@@ -102,8 +102,9 @@ export class RecordingTelemetry implements Telemetry {
     const of = run instanceof RecordingRunObserver ? run.recordedRun : undefined;
     (of?.published ?? this.published).push(published);
     const end = (how: RecordedPublish['end']): void => {
-      if (published.end !== 'sending')
+      if (published.end !== 'sending') {
         this.problems.push(`the runtime reported the result of one publish to ${topic} twice`);
+      }
       published.end = how;
     };
     const runId = of === undefined ? 'outside' : `${formatMessageId(of.start.id)}#${of.start.attempt}`;
@@ -123,8 +124,9 @@ export class RecordingTelemetry implements Telemetry {
   }
 
   #checkRuntimeActive(what: string): void {
-    if (this.#activeRuntimeCount === 0)
+    if (this.#activeRuntimeCount === 0) {
       this.problems.push(`${what} was reported to telemetry while no runtime was running`);
+    }
   }
 }
 
@@ -164,8 +166,9 @@ class RecordingRunObserver implements RunObserver {
   startTransaction(call: TransactionCall): CallObserver {
     const ends: string[] = [];
     const end = (how: string): void => {
-      if (ends.push(how) > 1)
+      if (ends.push(how) > 1) {
         this.#contractViolations.push(`the runtime reported the result of one transaction's "${call}" call twice`);
+      }
       this.recordedRun.transactionCalls.push(how);
     };
     return { done: () => end(call), failed: () => end(`${call} failed`) };
@@ -177,10 +180,11 @@ class RecordingRunObserver implements RunObserver {
   }
 
   settlementFailed(call: string): void {
-    if (this.recordedRun.end !== 'running')
+    if (this.recordedRun.end !== 'running') {
       this.#contractViolations.push(
         `the runtime reported a failed "${call}" call for a delivery that was already ${this.recordedRun.end}`,
       );
+    }
     this.recordedRun.failedCalls.push(call);
   }
 
@@ -190,10 +194,11 @@ class RecordingRunObserver implements RunObserver {
 
   #recordEnd(how: 'settled' | 'dropped'): void {
     const { start, end } = this.recordedRun;
-    if (end !== 'running')
+    if (end !== 'running') {
       this.#contractViolations.push(
         `the runtime reported the end of attempt ${start.attempt} of message ${formatMessageId(start.id)} twice: first as ${end}, then as ${how}`,
       );
+    }
     this.recordedRun.end = how;
   }
 }

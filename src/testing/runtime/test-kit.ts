@@ -102,8 +102,9 @@ export abstract class TestKit {
 
   #fullTopicName(topic: string | Topic<never>): string {
     // The config's `topics` function must not rename a topic twice.
-    if (typeof topic === 'string' && topic.includes('://') && this.broker.topics().includes(topic))
+    if (typeof topic === 'string' && topic.includes('://') && this.broker.topics().includes(topic)) {
       return withoutPartition(topic);
+    }
     return withoutPartition(this.#deps.fullTopicName(isTopic(topic) ? topic.name : topic));
   }
 }

@@ -71,14 +71,16 @@ export function planTestRuntime(
   const known = CONFIG_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));
   const accepted = [...known, 'partitions', 'workflowStore', 'realStores', 'strict', 'stepResults'];
   check.unknownOptions(options, [...accepted, ...RESERVED_OPTIONS], '', accepted);
-  for (const name of RESERVED_OPTIONS)
+  for (const name of RESERVED_OPTIONS) {
     if (options[name] !== undefined) check.problem(`"${name}" is set by ${kitName}; remove it`);
+  }
   const own = Object.fromEntries(known.map((name) => [name, options[name]]));
   const plugins = appendPlugin(own['plugins'], plugin);
   const { transport, ...defaults } = kit;
   const config = { ...defaults, ...withoutUndefined(own), plugins } as PulseworkConfig;
-  if (config.workflows === undefined && config.outbox === undefined)
+  if (config.workflows === undefined && config.outbox === undefined) {
     check.required(config, { handlers: 'an array of handlers' });
+  }
   const plan = tryPlanStart(config, transport, check);
   check.boolean('realStores', options['realStores']);
   check.boolean('strict', options['strict']);
@@ -115,9 +117,11 @@ function testWorkflowDefaults(): object {
 /** @throws ConfigurationError unless the argument is a handler array or an options object. */
 function toOptionsObject(given: unknown, check: OptionChecker): Readonly<Record<string, unknown>> {
   if (Array.isArray(given)) return { handlers: given };
-  if (typeof given !== 'object' || given === null)
+  if (typeof given !== 'object' || given === null) {
     check.problem(`expected an array of handlers or an options object with "handlers", got ${describeValue(given)}`);
-  else if ('handle' in given) check.problem('expected an array of handlers, got a single handler; wrap it in an array');
+  } else if ('handle' in given) {
+    check.problem('expected an array of handlers, got a single handler; wrap it in an array');
+  }
   check.throwIfAny();
   return given as Readonly<Record<string, unknown>>;
 }
@@ -163,8 +167,9 @@ function resolvePartitionCounts(
     else if (
       !plan.plans.some((handler) => usesTopic(handler, full)) &&
       !plan.tables.some(({ topic }) => topic === full)
-    )
+    ) {
       check.problem(describeUnusedTopic(name, full, plan.plans));
+    }
     partitions.set(full, count as number);
   }
   return partitions;

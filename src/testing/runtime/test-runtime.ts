@@ -99,8 +99,9 @@ export class TestRuntime extends TestKit implements AsyncDisposable {
     this.#deps = deps;
     if (deps.workflows === undefined) return;
     settleDuringQueriesAndUpdates(deps.workflows, this);
-    if (!deps.usesRealStores)
+    if (!deps.usesRealStores) {
       advanceForStalledCalls(deps.workflows, this, deps.determinism, () => runtime.state !== 'running');
+    }
   }
 
   /** The workflow API. Await `settled` or `advanceBy` before a result. @throws PulseworkError ILLEGAL_STATE */

@@ -72,12 +72,13 @@ export class TestTopicReader {
     const messages = this.#recordingStore.messagesOf(topic);
     const declared =
       this.#workflowOutputs.includes(topic) || this.#handlerPlans.some(({ publishes }) => publishes?.has(topic));
-    if (messages === undefined && !declared && this.#handlersOf(topic).length === 0)
+    if (messages === undefined && !declared && this.#handlersOf(topic).length === 0) {
       throw this.#unknownTopicError(
         'published',
         topic,
         'nothing was published to it and no handler subscribes or publishes to it',
       );
+    }
     return (messages ?? []).map(({ payload, key, schema, properties }) => ({
       payload: decodePayloadOrText({ payload, key, schema }, codec ?? this.codecOf(topic)),
       key,

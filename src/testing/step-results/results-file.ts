@@ -16,8 +16,9 @@ export type Results = Record<string, Record<string, unknown>>;
 export function readResults(file: string): Results {
   try {
     const results: unknown = existsSync(file) ? JSON.parse(readTextFile(file)) : {};
-    if (isRecord(results) && !Array.isArray(results) && Object.values(results).every(isRecord))
+    if (isRecord(results) && !Array.isArray(results) && Object.values(results).every(isRecord)) {
       return results as Results;
+    }
     throw new Error('expected an object of runs');
   } catch (error) {
     throw new ConfigurationError([
@@ -43,13 +44,14 @@ export function addResults(file: string, added: Results): void {
 
 /** Blocks, because a test may have replaced the timers. */
 function acquire(lock: string): void {
-  for (let attempt = 0; attempt < LOCK_ATTEMPTS; attempt++)
+  for (let attempt = 0; attempt < LOCK_ATTEMPTS; attempt++) {
     try {
       return mkdirSync(lock);
     } catch (error) {
       if ((error as { readonly code?: string }).code !== 'EEXIST') throw error;
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LOCK_PAUSE_MS);
     }
+  }
 }
 
 function sorted<T>(record: Readonly<Record<string, T>>): Record<string, T> {

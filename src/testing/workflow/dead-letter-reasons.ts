@@ -11,8 +11,9 @@ export async function deadLetterReasons(
 ): Promise<readonly string[]> {
   const eventLetterTopic = broker.fullName(`${eventTopicName(workflow)}-${EVENT_SUBSCRIPTION}-DLQ`);
   const letters: ReceivedMessage[] = [];
-  for (const topic of new Set([eventLetterTopic, ...triggerLetterTopics]))
+  for (const topic of new Set([eventLetterTopic, ...triggerLetterTopics])) {
     if (broker.hasTopic(topic)) letters.push(...(await read(topic)));
+  }
   return letters
     .sort((a, b) => a.publishTimeMs - b.publishTimeMs)
     .map(({ properties }) => properties['pulsework-reason'] ?? '');

@@ -78,8 +78,9 @@ export class IdleWakeWatch {
   async #readStateOf(record: WorkflowRecord): Promise<readonly unknown[] | undefined> {
     const { store, workflows, flowUses } = this.#world;
     const key = describeKey(record);
-    if (await waitsOnlyForInput(store, workflows, record))
+    if (await waitsOnlyForInput(store, workflows, record)) {
       return [key, record.run, (await store.read(record))?.journal.length];
+    }
     const hasTimeout = workflows.some(
       (workflow) => workflow.name === record.name && workflowTimeoutMs({ workflow, record }) !== undefined,
     );

@@ -68,8 +68,9 @@ export async function hasPromisingPoll(store: WorkflowStore): Promise<boolean> {
     for (const { at, awaits, name } of journal.filter(isCommandEntry)) {
       const { kind, atMs = Infinity } = latest.get(at) ?? {};
       const isWaiting = record.waits.some((wait) => wait.name === name);
-      if (awaits === 'result' && (kind === 'command' || kind === 'attempt') && isWaiting && atMs <= lastEndMs)
+      if (awaits === 'result' && (kind === 'command' || kind === 'attempt') && isWaiting && atMs <= lastEndMs) {
         return true;
+      }
     }
   }
   return false;

@@ -63,14 +63,16 @@ export async function replayHistory(
     if (!execution.isOver && !hasEnded(record.status)) immediateResultEntry(execution, execution.nowMs);
     if (execution.problem !== undefined) throw execution.problem;
     const missing = await findMissingRelease(workflow, { record, journal }, deps);
-    if (missing !== undefined)
+    if (missing !== undefined) {
       throw new WorkflowError(
         'WORKFLOW_DIVERGED',
         `the history has ${missing}, which the definition does not list in "patches"`,
       );
+    }
     await checkResultMatchesJournal(execution, journal);
-    for (const patch of execution.patches.ignored)
+    for (const patch of execution.patches.ignored) {
       deps.logger.warn(IGNORED_PATCH_WARNING, { workflow: record.name, id: record.id, patch });
+    }
   } finally {
     await bound.close();
   }
@@ -87,8 +89,9 @@ async function checkResultMatchesJournal(execution: Execution, journal: readonly
   if (ended === undefined) return;
   const was = describeWorkflowEnd(ended.status, ended.value);
   const now = ending === undefined ? 'none' : describeWorkflowEnd(ending.kind, end.plain);
-  if (was !== now)
+  if (was !== now) {
     throw new WorkflowError('WORKFLOW_DIVERGED', `the history ended with ${was}, but the replay ended with ${now}`);
+  }
 }
 
 function describeWorkflowEnd(kind: string, value: unknown): string {
@@ -103,8 +106,9 @@ function describeVersionMismatch(recorded: number, given: number): string {
 function validateHistory(history: unknown): WorkflowHistory {
   const { format, v } = (history ?? {}) as { readonly format?: unknown; readonly v?: unknown };
   if (format === 'pulsework-workflow-history' && v === 1) return history as WorkflowHistory;
-  if (typeof history === 'string')
+  if (typeof history === 'string') {
     throw new ConfigurationError(['replayHistory() expects a history object, got a string; pass JSON.parse(text)']);
+  }
   const what = format === 'pulsework-workflow-history' ? `version ${describeValue(v)}` : describeValue(history);
   throw new PulseworkError('STORE_FORMAT_UNKNOWN', `replayHistory() expects history format version 1, got ${what}`);
 }

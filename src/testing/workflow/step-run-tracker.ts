@@ -23,18 +23,20 @@ export class StepRunTracker {
 
   recordRun(run: StepRunRecord): void {
     this.runs.push(run);
-    if (this.#completedStepKeys.has(run.idempotencyKey))
+    if (this.#completedStepKeys.has(run.idempotencyKey)) {
       this.invariantViolations.push(
         `${run.step} of ${run.workflow} ${run.id} ran again after its result had been recorded`,
       );
+    }
   }
 
   /** Wraps `store` to track successful writes, even if the caller loses the response. */
   wrapStore(store: WorkflowStore): WorkflowStore {
     return new Proxy(store, {
       get: (target, name) => {
-        if (name === 'write')
+        if (name === 'write') {
           return (key: WorkflowKey, write: WorkflowWrite) => this.#writeAndTrackCompletedSteps(target, key, write);
+        }
         const value: unknown = Reflect.get(target, name);
         return typeof value === 'function' ? (value as () => unknown).bind(target) : value;
       },
@@ -51,8 +53,9 @@ export class StepRunTracker {
     const answer = await store.write(key, write);
     if (answer.writeVersion === write.expectedVersion) return answer;
     this.journalEntryCount += write.entries.length;
-    if (record !== undefined)
+    if (record !== undefined) {
       for (const { at } of ends) this.#completedStepKeys.add(idempotencyKeyOf({ record, idSeed: record.seed }, at));
+    }
     return answer;
   }
 }

@@ -148,8 +148,9 @@ export async function testWorkflow(
   const check = new OptionChecker('testWorkflow');
   checkOptions(TEST_WORKFLOW_OPTIONS, options, check);
   for (const [name, work] of Object.entries(options.steps ?? {})) check.function(`steps.${name}`, work);
-  if (options.strict === true && (options.determinismGuard ?? 'block') !== 'block')
+  if (options.strict === true && (options.determinismGuard ?? 'block') !== 'block') {
     check.problem('"strict" blocks non-deterministic calls, so "determinismGuard" cannot be changed');
+  }
   check.throwIfAny();
   const test = new WorkflowTest();
   await test.startWorker(list, options);
@@ -418,7 +419,7 @@ export class WorkflowTest implements AsyncDisposable {
     const { steps = {}, logger = consoleLogger({ level: 'warn' }) } = this.#options;
     const replacedNothing = Object.keys(steps).filter((step) => !this.steps.includes(step));
     const ranAsTheyAre = [...new Set(this.steps)].filter((step) => !Object.hasOwn(steps, step));
-    if (replacedNothing.length > 0 && ranAsTheyAre.length > 0)
+    if (replacedNothing.length > 0 && ranAsTheyAre.length > 0) {
       logger.warn(
         'testWorkflow: some stubs in "steps" matched no step while other steps ran unstubbed; check the names',
         {
@@ -426,6 +427,7 @@ export class WorkflowTest implements AsyncDisposable {
           ranAsTheyAre: ranAsTheyAre.join(', '),
         },
       );
+    }
   }
 
   async #shutDownWorker(): Promise<DrainReport | undefined> {
@@ -521,8 +523,9 @@ export class WorkflowTest implements AsyncDisposable {
   }
 
   get #runningWorker(): { readonly runtime: Runtime; readonly workflows: Workflows } {
-    if (this.#simulatedWorker === undefined)
+    if (this.#simulatedWorker === undefined) {
       throw new PulseworkError('ILLEGAL_STATE', 'the simulated worker has stopped; call restart() first');
+    }
     return this.#simulatedWorker;
   }
 

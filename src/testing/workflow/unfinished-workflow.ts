@@ -48,8 +48,9 @@ export function describeUnfinishedWorkflow(
   ranLocally: (step: string) => boolean,
 ): string {
   const warned = warning === undefined ? '' : `; the last warning was: ${warning}`;
-  if (record === undefined)
+  if (record === undefined) {
     return `there is no workflow ${describeKey(key)}: it was not started, or its start was rejected${warned}`;
+  }
   const { status, error, waits } = record;
   const state = `the workflow is ${status} and cannot finish`;
   if (error !== undefined) return `${state}: ${error.message}`;

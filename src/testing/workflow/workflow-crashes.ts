@@ -96,8 +96,9 @@ export async function* workflowCrashes<S extends CrashScenario<ExtendedStep>>(
   options: CrashOptions = {},
 ): AsyncGenerator<{ readonly scenario: S; readonly run: CrashedRun }, void> {
   const check = new OptionChecker('workflowCrashes');
-  if (typeof (newScenario as unknown) !== 'function')
+  if (typeof (newScenario as unknown) !== 'function') {
     check.problem(`expected a function that returns the scenario, got ${describeValue(newScenario)}`);
+  }
   checkOptionsArgument(CRASH_OPTIONS, options, check);
   check.throwIfAny();
   const first = newScenario();
@@ -105,19 +106,23 @@ export async function* workflowCrashes<S extends CrashScenario<ExtendedStep>>(
   const { run, calls } = await runScenarioWithFault(first, undefined);
   yield { scenario: first, run };
   const all = Array.from({ length: calls }, (_, i) => i + 1);
-  for (const at of options.calls?.(calls) ?? all)
+  for (const at of options.calls?.(calls) ?? all) {
     for (const fault of options.faults ?? FAULTS) {
       const scenario = newScenario();
       yield { scenario, run: (await runScenarioWithFault(scenario, { at, fault })).run };
     }
+  }
 }
 
 function checkScenario(scenario: CrashScenario<ExtendedStep>): void {
   const check = new OptionChecker('workflowCrashes');
-  if (check.object('scenario', scenario, '{ definitions: [order], events: [...] }'))
-    for (const name of ['definitions', 'events'])
-      if (!Array.isArray(scenario[name]))
+  if (check.object('scenario', scenario, '{ definitions: [order], events: [...] }')) {
+    for (const name of ['definitions', 'events']) {
+      if (!Array.isArray(scenario[name])) {
         check.problem(`"${name}" of the scenario must be an array, got ${describeValue(scenario[name])}`);
+      }
+    }
+  }
   check.throwIfAny();
 }
 
@@ -189,9 +194,11 @@ async function findLostEvents(
   store: WorkflowStore,
 ): Promise<string[]> {
   const lost: string[] = [];
-  for (const name of new Set(events.map(({ workflow }) => workflowNameOf(workflow) ?? '')))
-    for (const reason of await deadLetterReasons(world.broker, name, (topic) => world.read(topic)))
+  for (const name of new Set(events.map(({ workflow }) => workflowNameOf(workflow) ?? ''))) {
+    for (const reason of await deadLetterReasons(world.broker, name, (topic) => world.read(topic))) {
       if (!reason.includes('has ended')) lost.push(`an event for ${name} was rejected: ${reason}`);
+    }
+  }
   for (const event of events) {
     const key = { name: workflowNameOf(event.workflow) ?? '', id: event.id };
     if ('start' in event && (await store.get(key)) === undefined) lost.push(`${key.name} ${key.id} was never started`);

@@ -141,8 +141,9 @@ export class EmbeddedPublisher implements Publisher {
     if (options !== undefined) return this.#publishInTransaction(options, message, sequenceId);
     if (this.#closed) return Promise.reject(this.#closedError());
     const [only] = this.#producers;
-    if (only !== undefined && this.#producers.length === 1 && only.isAttached && this.#waiting.size === 0)
+    if (only !== undefined && this.#producers.length === 1 && only.isAttached && this.#waiting.size === 0) {
       return this.#send(only, message, sequenceId);
+    }
     return this.#routeAndPublish(message, sequenceId);
   }
 
@@ -202,8 +203,9 @@ export class EmbeddedPublisher implements Publisher {
     const key = transaction && transactionKey(transaction.id);
     if (this.#waiting.size === 0) {
       const producer = this.#getOrReconnectProducer(index);
-      if (producer.isAttached && (key === undefined || producer.hasJoined(key)))
+      if (producer.isAttached && (key === undefined || producer.hasJoined(key))) {
         return this.#send(producer, copy, sequenceId, key);
+      }
     }
     return new Promise((resolve, reject) => {
       this.#waiting.push({ partition: index, message: copy, sequenceId, transaction, resolve, reject });
@@ -234,8 +236,9 @@ export class EmbeddedPublisher implements Publisher {
     sequenceId: number,
     transaction?: string,
   ): Promise<MessageId> {
-    if (this.#batcher !== undefined && transaction === undefined)
+    if (this.#batcher !== undefined && transaction === undefined) {
       return this.#batcher.add(producer, message, sequenceId);
+    }
     this.#batcher?.flush();
     const { maxChunkBytes, broker } = this.#deps;
     const maxEntryBytes = broker.options.maxMessageBytes;

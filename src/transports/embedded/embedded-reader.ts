@@ -96,8 +96,9 @@ export class EmbeddedReader implements TopicReader {
     const { broker, forget } = this.#deps;
     forget(this);
     await this.#subscription.close();
-    if (broker.isOpen)
+    if (broker.isOpen) {
       for (const topic of this.#subscription.topics()) deleteSubscription(broker, topic, this.#subscriptionName);
+    }
   }
 
   #hasReadEntry(topic: string, entry: Omit<EntryPosition, 'partition'>): boolean {
@@ -124,7 +125,9 @@ function deleteSubscription(broker: EmbeddedBroker, topic: string, name: string)
     : broker.partitionCount(topic) > 0
       ? broker.partitionsOf(topic)
       : [];
-  for (const partition of partitions)
-    if (broker.hasTopic(partition) && broker.stats(partition).subscriptions.has(name))
+  for (const partition of partitions) {
+    if (broker.hasTopic(partition) && broker.stats(partition).subscriptions.has(name)) {
       broker.deleteSubscription(partition, name);
+    }
+  }
 }

@@ -14,8 +14,9 @@ export function createCoordinatorClient(transactions: BrokerTransactions): Coord
       try {
         await transactions.end(id, 'abort');
       } catch (error) {
-        if (!hasTransactionEndedCode(error) || (error instanceof ConflictingEndError && error.state === 'COMMITTED'))
+        if (!hasTransactionEndedCode(error) || (error instanceof ConflictingEndError && error.state === 'COMMITTED')) {
           throw error;
+        }
       }
     },
   };

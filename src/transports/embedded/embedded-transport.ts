@@ -198,10 +198,11 @@ export class EmbeddedTransport implements Transport {
     this.#checkOpen('newTransaction');
     if (!this.broker.isOpen) await this.#openBroker('newTransaction');
     const { transactions } = this.broker;
-    if (transactions === undefined)
+    if (transactions === undefined) {
       throw transactionsUnavailableError(
         'transactions are disabled on this embedded broker; set its "transactions" option',
       );
+    }
     const forget = (ended: OpenTransaction): void => void this.#transactions.delete(ended);
     const { clock } = this;
     // Set the deadline first, so that the transaction times out on the client before it does on the broker.
@@ -228,8 +229,9 @@ export class EmbeddedTransport implements Transport {
     this.#checkOpen('subscribe');
     if (!this.broker.isOpen) await this.#openBroker('subscribe');
     const source = createTopicSource(this.broker, spec);
-    if (spec.schema !== undefined)
+    if (spec.schema !== undefined) {
       for (const topic of spec.topics) this.broker.schemas.admit(this.broker.fullName(topic), spec.schema);
+    }
     const forget = (): void => void this.#openResources.delete(subscription);
     const subscription = new EmbeddedSubscription({
       broker: this.broker,
@@ -259,8 +261,9 @@ export class EmbeddedTransport implements Transport {
       schema: options.schema,
     });
     // As on Pulsar, non-persistent topics get no initial subscription.
-    if (initialSubscription !== undefined && !isNonPersistentName(full))
+    if (initialSubscription !== undefined && !isNonPersistentName(full)) {
       this.broker.createSubscription(full, initialSubscription);
+    }
     this.#openResources.add(publisher);
     await publisher.open();
     await this.#awaitStoreWriteOrClose(publisher);
@@ -339,8 +342,9 @@ export class EmbeddedTransport implements Transport {
     this.#closed = true;
     this.#reporter.close();
     // Do this first, so that abandoned transactions do not block other consumers.
-    if (this.#transactions.size > 0)
+    if (this.#transactions.size > 0) {
       await Promise.all([...this.#transactions].map((transaction) => transaction.close()));
+    }
     await Promise.all([...this.#openResources].map((opened) => opened.close()));
     this.#releaseKeepAlive?.();
     this.#releaseKeepAlive = undefined;
@@ -381,13 +385,15 @@ function createTopicSource(broker: EmbeddedBroker, spec: SubscriptionSpec): Topi
   if (!check.object('spec', given)) throw new ConfigurationError(check.problems);
   check.unknownOptions(spec, SUBSCRIPTION_FIELDS);
   checkSubscriptionFields(spec, check);
-  if (spec.orderedNegativeAck === 'required' && spec.type !== 'key-shared')
+  if (spec.orderedNegativeAck === 'required' && spec.type !== 'key-shared') {
     check.problem('"orderedNegativeAck" can be "required" only on a "key-shared" subscription');
+  }
   check.throwIfAny();
-  if (spec.orderedNegativeAck === 'required' && !broker.options.keySharedNegativeAckOrdering)
+  if (spec.orderedNegativeAck === 'required' && !broker.options.keySharedNegativeAckOrdering) {
     throw notSupported(
       `${describeTopics(spec)}: "orderedNegativeAck" is "required", but the broker does not support it`,
     );
+  }
   const { pattern, topics, subscription } = spec;
   if (pattern === undefined) return new NamedTopicSource(broker, topics);
   const parsed = topicPattern(pattern, subscription, undefined);

@@ -89,8 +89,9 @@ export class TopicLink implements ConsumerSink {
   onConnected(handle: ConsumerHandle, seekTarget?: MessageId): void {
     this.#consumerHandle = handle;
     if (!handle.batchIndexAck && !isNonPersistentTopic(this.topic)) this.#batchAckTracker = new BatchAckTracker();
-    if (seekTarget !== undefined)
+    if (seekTarget !== undefined) {
       this.#batchAckTracker?.acknowledgeThrough({ ...seekTarget, batchIndex: seekTarget.batchIndex - 1 });
+    }
   }
 
   /** Whether the broker may send more now. */
@@ -207,8 +208,9 @@ export class TopicLink implements ConsumerSink {
     const messages: ReceivedMessage[] = [];
     const left = this.#batchAckTracker?.unackedIndexesOf(delivered);
     for (let index = 0; index < entry.messageCount; index++) {
-      if (unacked?.has(index) !== false && left?.has(index) !== false)
+      if (unacked?.has(index) !== false && left?.has(index) !== false) {
         messages.push(this.#toReceivedMessage(delivered, index));
+      }
     }
     this.#availablePermits -= unacked?.count ?? entry.messageCount;
     this.#queuedMessageCount += messages.length;

@@ -72,8 +72,9 @@ export class NamedTopicSource implements TopicSource {
    * idle program can therefore exit, and virtual time has no recurring timer.
    */
   #schedulePoll(): void {
-    if (this.#nextPoll.isSet || ![...this.#partitionCountByTopic.keys()].some((name) => this.#hasNewPartitions(name)))
+    if (this.#nextPoll.isSet || ![...this.#partitionCountByTopic.keys()].some((name) => this.#hasNewPartitions(name))) {
       return;
+    }
     const { clock } = this.#broker;
     const passedMs = (clock.now() - this.#createdAtMs) % PARTITION_POLL_INTERVAL_MS;
     this.#nextPoll.set(PARTITION_POLL_INTERVAL_MS - passedMs);

@@ -94,8 +94,9 @@ export class ClientLog {
     if (/topicsOfNamespace/i.test(line)) return;
     if (SEND_TIMEOUT_OF_NO_MESSAGE.test(line)) return;
     const name = LOG_LEVELS[level] ?? 'info';
-    if (level >= this.#minLevel && this.#logger.isEnabled?.(name) !== false)
+    if (level >= this.#minLevel && this.#logger.isEnabled?.(name) !== false) {
       this.#logger[name](`pulsar-client: ${line}`, { at });
+    }
     if (name !== 'warn' && name !== 'error') return;
     this.#lastWarningOrError = { line, atMs: this.#clock.elapsedMs() };
     for (const { linePrefix, onLine } of this.#lineListeners) if (line.startsWith(linePrefix)) onLine(line);

@@ -154,9 +154,9 @@ export class ConsumerLink implements TopicChannel {
     const connected = this.#consumer.isConnected;
     const hasReconnected = connected && !this.#connected && this.#receivedDuringSeek === undefined;
     // Without the client's log, a rejected reconnect looks like a successful one.
-    if (hasReconnected && !this.#addonConnection.clientLog.isLogHandlerInstalled)
+    if (hasReconnected && !this.#addonConnection.clientLog.isLogHandlerInstalled) {
       this.#consumer.replaceConsumer(this.#consumer.disconnectReason);
-    else this.#setConnected(connected);
+    } else this.#setConnected(connected);
   }
 
   /** Called periodically. */
@@ -368,8 +368,9 @@ export class ConsumerLink implements TopicChannel {
   #nack(entry: string, id: OfficialMessageId): void {
     if (this.#closed) return;
     // The client would request only the last chunk and then wait for the others forever. A new consumer gets all of them.
-    if (this.#redeliversIndividually && toMessageId(id, () => this.topic).firstChunk !== undefined)
+    if (this.#redeliversIndividually && toMessageId(id, () => this.topic).firstChunk !== undefined) {
       return this.#consumer.replaceConsumer(connectionLostError(`the consumer of "${this.topic}"`));
+    }
     this.#consumer.consumer.negativeAcknowledgeId(id);
     if (this.#redeliversIndividually) this.#unsettledIds.markNacked(entry);
     else this.#unsettledIds.markAllNacked();
@@ -378,8 +379,9 @@ export class ConsumerLink implements TopicChannel {
   #onConnectionLost(): void {
     this.#unsettledIds.onConnectionLost();
     const { consumer } = this.#consumer;
-    if (this.#preservesOrder && this.#disconnectState?.consumer !== consumer)
+    if (this.#preservesOrder && this.#disconnectState?.consumer !== consumer) {
       this.#disconnectState = { consumer, oldestDroppedMessageId: undefined };
+    }
     if (this.#receivedDuringSeek !== undefined) this.#receivedDuringSeek = [];
     this.#resetForFullRedelivery();
   }

@@ -21,11 +21,12 @@ export function createClient(
 ): OfficialClient {
   try {
     // The first client is never freed, and a client with a token supplier must be. An unused one takes that place.
-    if (hasTokenSupplier(options))
+    if (hasTokenSupplier(options)) {
       keepFirstClientAlive(
         module,
         () => new module.Client(toClientConfig(module, { ...options, authentication: undefined }, guard)),
       );
+    }
     return new module.Client(toClientConfig(module, options, guard));
   } catch (error) {
     throw toTransportError('creating the client', error);

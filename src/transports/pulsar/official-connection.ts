@@ -100,8 +100,9 @@ export class OfficialConnection {
   async backlogOf(topic: string, subscription: string): Promise<number> {
     if (!topic.startsWith('persistent://')) return 0;
     // Shutdown cannot cancel the call, so it is not made during an outage.
-    if (![...this.#openConsumersAndProducers].some((handle) => 'isConnected' in handle && handle.isConnected()))
+    if (![...this.#openConsumersAndProducers].some((handle) => 'isConnected' in handle && handle.isConnected())) {
       throw connectionLostError('the pulsar transport');
+    }
     const counting = countReceivableMessages(this.#requireClient(), topic, subscription);
     this.delayCloseUntil(counting);
     try {

@@ -25,7 +25,8 @@ export function isSupportedSchemaType({ type }: SchemaInfo): boolean {
 export function toSchemaConfig(schema: SchemaInfo | undefined): { schema?: OfficialSchema } {
   if (schema === undefined) return {};
   const schemaType = SCHEMA_TYPE_NAMES.get(schema.type);
-  if (schemaType !== undefined)
+  if (schemaType !== undefined) {
     return { schema: { schemaType, schema: schema.definition, properties: { ...schema.properties } } };
+  }
   throw notSupportedError(`pulsar-client does not support ${schema.type} schemas; use wire() from pulsework/wire`);
 }

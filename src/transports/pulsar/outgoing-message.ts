@@ -43,10 +43,12 @@ export function toOfficialMessage(
   };
   if (message.key !== undefined) official.partitionKey = toPartitionKey(topic, message.key);
   if (message.orderingKey !== undefined) official.orderingKey = decodeOrderingKey(topic, message.orderingKey);
-  if (message.eventTimeMs !== undefined)
+  if (message.eventTimeMs !== undefined) {
     official.eventTimestamp = validateTimestamp(topic, 'event time', message.eventTimeMs);
-  if (message.deliverAtMs !== undefined)
+  }
+  if (message.deliverAtMs !== undefined) {
     official.deliverAt = validateTimestamp(topic, 'delivery time', Math.ceil(message.deliverAtMs));
+  }
   checkMessageSize(topic, official, limit);
   return official;
 }
@@ -73,10 +75,11 @@ function toOfficialProperties(topic: string, { properties, deliverAtMs }: Encode
 }
 
 function toPartitionKey(topic: string, key: MessageKey): string {
-  if (typeof key !== 'string')
+  if (typeof key !== 'string') {
     throw notSupportedError(
       `message for topic "${topic}" has a binary key, which "pulsar-client" does not support; use a string key or pulsework/wire`,
     );
+  }
   if (key.includes(NUL)) throw containsNulError(topic, 'its key');
   return key;
 }
@@ -114,8 +117,9 @@ function checkMessageSize(topic: string, message: OfficialOutgoingMessage, limit
   const properties = Object.entries(message.properties);
   for (const [name, value] of properties) metadata += utf8Length(name) + utf8Length(value);
   const bytes = message.data.length + metadata;
-  if (bytes > limit)
+  if (bytes > limit) {
     throw tooLargeError(`message for topic "${topic}" has ${bytes} bytes, but "maxMessageBytes" is ${limit}`);
+  }
   metadata += properties.length * PROPERTY_OVERHEAD_BYTES;
   if (metadata <= MAX_METADATA_BYTES) return;
   const text = `message for topic "${topic}" has ${metadata} bytes of keys and properties, but "pulsar-client" supports at most ${MAX_METADATA_BYTES}`;

@@ -198,8 +198,9 @@ function checkClientOrServiceUrl(options: PulsarOptions, check: OptionChecker): 
   }
   if (client !== undefined) {
     const wrong = CLIENT_CREATION_OPTIONS.filter((name) => options[name] !== undefined);
-    for (const name of wrong)
+    for (const name of wrong) {
       check.problem(`"${name}" cannot be combined with "client"; configure it on your own client`);
+    }
   } else if (typeof serviceUrl !== 'string' || !/^pulsar(\+ssl)?:\/\/[^/?#@\s\0]+\/?$/.test(serviceUrl)) {
     const rule = 'must look like "pulsar://host:6650" or "pulsar+ssl://host:6651"';
     check.problem(`"serviceUrl" ${rule}, got ${describeValue(serviceUrl)}`);

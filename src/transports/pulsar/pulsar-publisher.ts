@@ -169,8 +169,9 @@ export class PulsarPublisher implements Publisher {
     try {
       await this.#openPartitionProducers(await this.#addonConnection.partitionsOf(this.topic));
     } catch (error) {
-      if (this.#closing === undefined)
+      if (this.#closing === undefined) {
         reporter.logger.warn('checking for new partitions failed', { topic: this.topic, error: toError(error) });
+      }
     }
     this.#nextPartitionCheckMs = options.clock.elapsedMs() + PARTITION_CHECK_INTERVAL_MS;
   }

@@ -117,8 +117,9 @@ export class PulsarTransport implements Transport {
     check.throwIfAny();
     const official = await this.#connect();
     const partitions = await official.partitionsOf(full);
-    if (initialSubscription !== undefined)
+    if (initialSubscription !== undefined) {
       await Promise.all(partitions.map((name) => createSubscription(official, name, initialSubscription)));
+    }
     const forget = (closed: PulsarPublisher): void => void this.#openResources.delete(closed);
     return this.#trackOpenResource(
       await PulsarPublisher.open(official, { topic: full, partitionTopics: partitions, onClosed: forget, request }),
@@ -218,8 +219,9 @@ function checkSubscriptionSpec(spec: { readonly [K in keyof SubscriptionSpec]: u
   const check = new OptionChecker('subscribe');
   if (check.object('spec', spec)) {
     check.unknownOptions(spec, SUBSCRIPTION_FIELDS);
-    if (spec.pattern !== undefined)
+    if (spec.pattern !== undefined) {
       check.problem('"pattern" is not supported by pulsework/pulsar; list the topics or use pulsework/wire');
+    }
     checkSubscriptionFields(spec, check);
     for (const problem of describeUnsupportedOptions(spec)) check.problem(problem);
     checkNameHasNoNul('subscription', spec.subscription, check);
@@ -231,18 +233,21 @@ function checkSubscriptionSpec(spec: { readonly [K in keyof SubscriptionSpec]: u
 /** The addon truncates strings at the first NUL. */
 function checkNameHasNoNul(name: string, value: unknown, check: OptionChecker): void {
   check.nonEmptyString(name, value);
-  if (typeof value === 'string' && value.includes('\0'))
+  if (typeof value === 'string' && value.includes('\0')) {
     check.problem(`${JSON.stringify(name)} must not contain a NUL character`);
+  }
 }
 
 function validateTopic(topic: string): string {
   const full = fullTopicName(topic);
-  if (isScalableTopic(full))
+  if (isScalableTopic(full)) {
     throw notSupportedError(
       `${full} is a scalable topic, which pulsar-client does not support; use wire() from "pulsework/wire"`,
     );
-  if (full.includes('\0'))
+  }
+  if (full.includes('\0')) {
     throw notSupportedError(`topic name ${JSON.stringify(full)} must not contain a NUL character`);
+  }
   return full;
 }
 

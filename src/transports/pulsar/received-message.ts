@@ -42,8 +42,9 @@ function readProperties(message: OfficialMessage): ParsedProperties {
 }
 
 function copyAddonProperties(given: unknown): Record<string, string> {
-  if (typeof given !== 'object' || given === null)
+  if (typeof given !== 'object' || given === null) {
     throw new TypeError(`getProperties() returned ${describeValue(given)}`);
+  }
   const copy = Object.create(null) as Record<string, string>;
   let end = 0;
   // Iterate by key, because a property named 4294967294 makes the array that long.

@@ -130,8 +130,9 @@ export class ReconnectingConsumer {
   #onLogLine(line: string): void {
     const { topic, subscription } = this.#config;
     const answer = parseRejectedReconnect(line);
-    if (answer !== undefined)
+    if (answer !== undefined) {
       this.replaceConsumer(toTransportError(`subscribing to "${topic}" as "${subscription}"`, answer));
+    }
     const entry = parseDiscardedEntry(line);
     if (entry === undefined) return;
     const text =

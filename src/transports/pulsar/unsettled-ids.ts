@@ -38,19 +38,21 @@ export class UnsettledIds {
   /** Unacknowledged messages as a stock broker counts them: a batch counts in full until all of it is acknowledged. */
   countUnacknowledged(): number {
     let count = 0;
-    for (const { arrivedOnCurrentConnection, idsByBatchIndex, unsettledBatchIndexes } of this.#entriesByKey.values())
+    for (const { arrivedOnCurrentConnection, idsByBatchIndex, unsettledBatchIndexes } of this.#entriesByKey.values()) {
       if (arrivedOnCurrentConnection && unsettledBatchIndexes.size > 0) count += idsByBatchIndex.size;
+    }
     return count;
   }
 
   markReceived(id: MessageId, official: OfficialMessageId): void {
     const key = UnsettledIds.entryKey(id);
     let entry = this.#entriesByKey.get(key);
-    if (entry === undefined)
+    if (entry === undefined) {
       this.#entriesByKey.set(
         key,
         (entry = { arrivedOnCurrentConnection: true, idsByBatchIndex: new Map(), unsettledBatchIndexes: new Set() }),
       );
+    }
     entry.arrivedOnCurrentConnection = true;
     entry.idsByBatchIndex.set(id.batchIndex, official);
     entry.unsettledBatchIndexes.add(id.batchIndex);
@@ -103,8 +105,9 @@ export class UnsettledIds {
       const [ledgerId = 0, entryId = 0] = key.split(':').map(Number);
       const distance = ledgerId - id.ledgerId || entryId - id.entryId;
       if (distance > 0) continue;
-      for (const index of [...entry.unsettledBatchIndexes])
+      for (const index of [...entry.unsettledBatchIndexes]) {
         if (distance < 0 || id.batchIndex < 0 || index <= id.batchIndex) entry.unsettledBatchIndexes.delete(index);
+      }
       this.#cleanUpIfFullySettled(key, entry);
     }
   }

@@ -282,8 +282,9 @@ export class WireClient {
   async #openSubscription(resolved: ResolvedSubscriptionOptions): Promise<WireSubscription> {
     const { spec, pattern } = resolved;
     // A lookup does not create the topic.
-    for (const topic of pattern === undefined ? spec.topics : [`${pattern.namespace}/lookup`])
+    for (const topic of pattern === undefined ? spec.topics : [`${pattern.namespace}/lookup`]) {
       this.#resolveTopic(topic);
+    }
     await this.#connect();
     // A pattern may match no topic yet.
     if (pattern !== undefined) await this.#fetchMaxMessageSize(fullTopicName(`${pattern.namespace}/lookup`));

@@ -63,8 +63,9 @@ function readTlsOptions(variable: EnvReader, check: OptionChecker): TlsOptions |
     passphrase: variable('PULSAR_TLS_KEY_PASSPHRASE'),
     verifyHostName: verify === undefined ? undefined : verify === 'true',
   });
-  if ((tls.certFile === undefined) !== (tls.keyFile === undefined))
+  if ((tls.certFile === undefined) !== (tls.keyFile === undefined)) {
     check.problem('PULSAR_TLS_CERT_FILE and PULSAR_TLS_KEY_FILE must be set together');
+  }
   return Object.keys(tls).length === 0 ? undefined : tls;
 }
 

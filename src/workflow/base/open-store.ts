@@ -51,7 +51,8 @@ export async function openStore(
 async function requireStreamSupport(store: WorkflowStore, workflows: readonly DeclaredWorkflow[]): Promise<void> {
   const name = workflows.find(({ options }) => Object.keys(options.streams ?? {}).length > 0)?.name;
   if (name === undefined) return;
-  if (store.readStream === undefined)
+  if (store.readStream === undefined) {
     throw unsupportedByStoreError(store.name, `the "streams" option of "${name}"`, 'readStream');
+  }
   await store.readStream({ name, id: 'startup check' }, { fromSeq: 0, limit: 1 });
 }

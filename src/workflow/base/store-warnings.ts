@@ -10,14 +10,16 @@ export function warnOfUnsuitableStore(
   otherNames: readonly string[],
   logger: Logger,
 ): void {
-  if (transport.isVolatile === true && store.name !== 'memory')
+  if (transport.isVolatile === true && store.name !== 'memory') {
     logger.warn(
       'the workflow store is durable, but the broker is in memory: a restart loses published messages and remote step requests; use embedded({ store: sqliteStore({ dir }) })',
       { store: store.name },
     );
-  if (otherNames.length > 0 && store.name === 'memory' && transport.name !== 'embedded')
+  }
+  if (otherNames.length > 0 && store.name === 'memory' && transport.name !== 'embedded') {
     logger.warn(
       'other processes cannot run the workflows that "only" leaves out, because the store is in memory; use postgresWorkflowStore() or sqliteWorkflowStore()',
       { workflows: otherNames },
     );
+  }
 }

@@ -69,8 +69,9 @@ export interface WorkflowsOptions {
 const WORKFLOWS_OPTION_RULES = {
   runtime: option.custom(
     (check, name, runtime) => {
-      if ((internalsOf(runtime as Runtime) as unknown) === undefined)
+      if ((internalsOf(runtime as Runtime) as unknown) === undefined) {
         check.problem(`"${name}" must be created by Runtime.start() from the same copy of pulsework`);
+      }
     },
     { required: 'a running Runtime' },
   ),
@@ -153,12 +154,13 @@ export function resolveWorkflowsOptions(
   const unbound = readDefinitions(options.definitions, options.resolve !== undefined, check);
   check.throwIfAny();
   const reusable = unbound.find((workflow) => permitsIdReuse(workflow.options.idReuse));
-  if (reusable !== undefined && options.store.capabilities?.keepsEventIds !== true)
+  if (reusable !== undefined && options.store.capabilities?.keepsEventIds !== true) {
     throw unsupportedByStoreError(
       options.store.name,
       `the "idReuse" option of "${reusable.name}"`,
       'capabilities.keepsEventIds',
     );
+  }
   const others = options[OTHER_WORKFLOWS] ?? [];
   return {
     ...withDefaults(WORKFLOWS_OPTION_RULES, options as WorkflowsOptions),

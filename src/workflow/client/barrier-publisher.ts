@@ -66,8 +66,9 @@ export class BarrierPublisher {
 
   #sendWakeUp(key: WorkflowKey, traceContext: MessageProperties | undefined): Promise<void> {
     // The key of a query names no stored record, so the channel could not check that it was taken.
-    if (this.#wakeUpChannel === undefined || queryOfWakeUp(key) !== undefined)
+    if (this.#wakeUpChannel === undefined || queryOfWakeUp(key) !== undefined) {
       return this.publishWakeUp(key, traceContext);
+    }
     return this.#wakeUpChannel.send(key, this.#context.options.clock.now(), async (isLate) => {
       // Later, the active context is that of another call.
       if (!this.#isClosed) await this.publishWakeUp(key, isLate ? (traceContext ?? {}) : traceContext);
@@ -101,11 +102,12 @@ export class BarrierPublisher {
     if (failure?.kind === 'user-code') failure = await publishers.publishPlain(publish, undefined);
     this.#pendingCount -= 1;
     if (failure === undefined) this.#stalls.clear(topic);
-    else
+    else {
       this.#stalls.failed(
         topic,
         new Error(`workflow timeouts are delayed until ${topic} accepts messages: ${failure.error.message}`),
       );
+    }
     return failure === undefined;
   }
 

@@ -62,17 +62,20 @@ class ProgressReader {
     const firstRun = (record.runOffset ?? 0) + 1;
     if (this.#runNumber === 0) missed.push({ ...about, run: firstRun, atMs: createdMs, kind: 'started', version });
     if (run !== this.#runNumber) {
-      if (run > firstRun && readRunOrigin(journal) === undefined)
+      if (run > firstRun && readRunOrigin(journal) === undefined) {
         missed.push({ ...about, run: run - 1, atMs: runStartedMs, kind: 'continued' });
+      }
       this.#runNumber = run;
       this.#seenEntryCount = 0;
       this.#progress = new JournalProgressMapper();
     }
-    for (const progress of this.#progress.toProgressEvents(record, journal.slice(this.#seenEntryCount)))
+    for (const progress of this.#progress.toProgressEvents(record, journal.slice(this.#seenEntryCount))) {
       missed.push(progress);
+    }
     const isBlocked = status === 'blocked' && error !== undefined;
-    if (isBlocked && !this.#wasBlocked)
+    if (isBlocked && !this.#wasBlocked) {
       missed.push({ ...about, atMs: journal.at(-1)?.atMs ?? runStartedMs, kind: 'blocked', error });
+    }
     this.#wasBlocked = isBlocked;
     this.#seenEntryCount = journal.length;
     return missed;

@@ -12,8 +12,9 @@ export async function sendOperatorCommand(host: ClientHost, key: WorkflowKey, co
   if (
     hasEnded(record.status) ||
     (await host.records.quiet.inboxes.appendOperatorCommand(key, command, host.newSeed())) === 'ended'
-  )
+  ) {
     throw wrongStateError(key, 'has already ended');
+  }
   host.dispatch(key, false);
 }
 
@@ -21,9 +22,13 @@ export async function sendOperatorCommand(host: ClientHost, key: WorkflowKey, co
 export async function resumeType(host: ClientHost, name: string): Promise<void> {
   const { typePauses, runs, inboxes } = host.records.quiet;
   await typePauses.remove(name);
-  for (const status of ['running', 'stuck'] as const)
+  for (const status of ['running', 'stuck'] as const) {
     for await (const page of runs.pagesWithoutValues({ name, status }))
-      // A parked workflow has an error, which may be encrypted.
-      for (const { id } of page.filter(({ error }) => error !== undefined))
+    // A parked workflow has an error, which may be encrypted.
+    {
+      for (const { id } of page.filter(({ error }) => error !== undefined)) {
         await inboxes.makeDue({ name, id }, host.newSeed());
+      }
+    }
+  }
 }

@@ -14,10 +14,11 @@ export async function purgeWorkflows(host: ClientHost, workflow: string, id: str
   check.required({ name: workflow }, { name: 'a workflow name' });
   check.nonEmptyString('name', workflow);
   check.nonEmptyString('id', id);
-  if (id === undefined && host.names.includes(workflow))
+  if (id === undefined && host.names.includes(workflow)) {
     check.problem(
       `the workflow ${JSON.stringify(workflow)} is still registered; remove its definition first, or pass an id`,
     );
+  }
   check.throwIfAny();
   const records = host.records.quiet;
   if (id !== undefined) {
@@ -25,10 +26,13 @@ export async function purgeWorkflows(host: ClientHost, workflow: string, id: str
     return Number(await records.runs.remove({ name: workflow, id }));
   }
   let count = 0;
-  for (const filter of recordFiltersOf(workflow))
-    for await (const page of records.runs.outlinePages(filter))
-      for (const record of page)
+  for (const filter of recordFiltersOf(workflow)) {
+    for await (const page of records.runs.outlinePages(filter)) {
+      for (const record of page) {
         if ((await records.runs.remove({ name: record.name, id: record.id })) && record.name === workflow) count += 1;
+      }
+    }
+  }
   return count;
 }
 
@@ -38,6 +42,7 @@ async function announceEnd(records: WorkflowRecords, key: WorkflowKey, atMs: num
   if (record === undefined) return;
   const command = { kind: 'ending', id: key.id, ticket: permitRunIdOf(record), atMs } as const;
   const events = await records.permits.read(key).catch(ignoreDamagedOrUnreadable);
-  for (const { limiter } of heldPermits(events ?? []))
+  for (const { limiter } of heldPermits(events ?? [])) {
     await sendToLimiter(records, limiterKey(key.name, limiter), command);
+  }
 }

@@ -28,8 +28,9 @@ export async function runQueryOnWorker(host: ClientHost, call: QueryCall): Promi
     return new PulseworkError('CALL_TIMED_OUT', message, { cause });
   };
   const ended = await awaitEnd(host, requestKey, { timeoutMs }).catch((cause: unknown) => {
-    if (cause instanceof PulseworkError && cause.code !== 'CALL_TIMED_OUT' && cause.code !== 'WORKFLOW_NOT_FOUND')
+    if (cause instanceof PulseworkError && cause.code !== 'CALL_TIMED_OUT' && cause.code !== 'WORKFLOW_NOT_FOUND') {
       throw cause;
+    }
     // The error of `awaitEnd` names the internal request. Its own cause is the store's error, if any.
     throw timedOutError(cause instanceof PulseworkError ? cause.cause : cause);
   });

@@ -73,8 +73,9 @@ export async function retryWorkflow(host: ClientHost, key: WorkflowKey, options:
   await awaitChildren(host, source);
   const next = await buildNextRunOptions(host, source, 'retry', { ...options, id: key.id });
   // If a concurrent retry was faster, the workflow exists and is already running again.
-  if (!(await storeRerunWorkflow(host, source, buildRetriedWorkflow(source, next), { ...options, kind: 'retry' })))
+  if (!(await storeRerunWorkflow(host, source, buildRetriedWorkflow(source, next), { ...options, kind: 'retry' }))) {
     await readWorkflow(host, key);
+  }
 }
 
 export async function forkWorkflow(host: ClientHost, key: WorkflowKey, options: ForkOptions): Promise<void> {
@@ -92,10 +93,12 @@ export async function forkWorkflow(host: ClientHost, key: WorkflowKey, options: 
   const target = { name: key.name, id: options.id };
   const { runs, forkLinks } = host.records.quiet;
   if ((await runs.getOutline(target)) === undefined) await forkLinks.add(source.record, record);
-  if (await storeRerunWorkflow(host, source, { ...fork, record }, { ...options, kind: 'fork' }))
+  if (await storeRerunWorkflow(host, source, { ...fork, record }, { ...options, kind: 'fork' })) {
     return warnOfLeftChildren(host, source, options.id);
-  if (readRunOrigin((await readWorkflow(host, target)).journal)?.id !== key.id)
+  }
+  if (readRunOrigin((await readWorkflow(host, target)).journal)?.id !== key.id) {
     throw wrongStateError(target, 'already exists; choose another id for the fork');
+  }
 }
 
 /** Includes an unfinished original, which may have yet to read its termination. */
@@ -103,7 +106,7 @@ async function warnOfLeftChildren(host: ClientHost, source: WorkflowSnapshot, id
   const { name, id: original, status } = source.record;
   if (hasEnded(status) && status !== 'terminated') return;
   const children = await describeLeftChildren(source, (key) => host.records.quiet.runs.getOrOutline(key));
-  if (children.length > 0)
+  if (children.length > 0) {
     host.logger.warn('workflow fork repeats the work of children that its original has not undone', {
       workflow: name,
       id,
@@ -111,6 +114,7 @@ async function warnOfLeftChildren(host: ClientHost, source: WorkflowSnapshot, id
       children: children.slice(0, MAX_LOGGED_REPEATS),
       count: children.length,
     });
+  }
 }
 
 /** @throws WorkflowError WORKFLOW_NOT_FOUND */
@@ -132,8 +136,9 @@ async function buildNextRunOptions(
     const declared = host.versions(key.name).find((workflow) => workflow.options.version === version);
     if (declared === undefined) throw invalidValueError(key, `version ${version} is not registered`);
     const input = await validateStoredValue(declared.options.input, record.input);
-    if ('problem' in input)
+    if ('problem' in input) {
       throw invalidValueError(key, `its input does not match version ${version}: ${input.problem}`);
+    }
   }
   const context = host.telemetry.contextOf({}, { workflow: key.name, id, kind });
   return {

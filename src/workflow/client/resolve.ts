@@ -82,8 +82,9 @@ function findOutcome(
 ): ResolveOutcome | undefined {
   const answers = storedAnswersIn(snapshot).filter((answer) => answer.name === name);
   const own = answers.find(({ id }) => id === eventId);
-  if (own?.error?.code === 'WORKFLOW_VALUE_INVALID')
+  if (own?.error?.code === 'WORKFLOW_VALUE_INVALID') {
     throw invalidValueError(key, `${own.error.message}; the callback stays open`);
+  }
   if (own !== undefined && own.rejected !== true) return 'accepted';
   if (answers.some(({ rejected }) => rejected !== true)) return 'repeated';
   return own !== undefined || hasEnded(snapshot.record.status) || !hasToken(snapshot, name) ? 'gone' : undefined;

@@ -96,8 +96,9 @@ export class RunTracker {
 
   async #find(hints?: ReadHints): Promise<WorkflowRecord | undefined> {
     await this.#sender.storePublishedEvents(this.#key);
-    if (this.#pendingCallId !== undefined && (await this.#host.records.receipts.has(this.#pendingCallId)))
+    if (this.#pendingCallId !== undefined && (await this.#host.records.receipts.has(this.#pendingCallId))) {
       this.#pendingCallId = undefined;
+    }
     const record = await findAddressedRun(this.#key, this.#address, this.#host, hints);
     if (record === undefined) return undefined;
     this.#address = { ...this.#address, startId: startIdOf(record) };

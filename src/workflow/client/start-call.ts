@@ -68,14 +68,16 @@ export function validateStart(
   checkOptionsArgument(table, options, check, '{ id, input }');
   check.throwIfAny();
   check.nonEmptyString('eventId', options.eventId);
-  if (options.attributes !== undefined && !isStringMap(options.attributes))
+  if (options.attributes !== undefined && !isStringMap(options.attributes)) {
     check.problem('"attributes" must be an object with string values');
+  }
   check.throwIfAny();
   const key = validateWorkflowKey(host, workflow, options.id);
-  if (options.ifRunning === 'replace' && !mayReuseId(host, key))
+  if (options.ifRunning === 'replace' && !mayReuseId(host, key)) {
     check.problem(
       `"ifRunning" begins a new run under the same id, so set "idReuse" in the definition and contract of "${key.name}"`,
     );
+  }
   check.throwIfAny();
   const { startAt, timeoutMs } = options;
   warnOfMistakenTimes({ startAt, timeoutMs }, { workflow: key.name, id: key.id, call: 'start' }, host);

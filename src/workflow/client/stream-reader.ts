@@ -171,8 +171,9 @@ class StreamReader {
   #onReadFailed(error: unknown): void {
     if (error instanceof PulseworkError && error.code === 'NOT_SUPPORTED') throw error;
     rethrowIfPermanent(error);
-    if (!this.#isFailing && !this.#host.endNotifier.isClosed)
+    if (!this.#isFailing && !this.#host.endNotifier.isClosed) {
       this.#host.logger.warn('stream() cannot read the workflow store; retrying', { ...this.#logFields, error });
+    }
     this.#isFailing = true;
   }
 

@@ -68,8 +68,9 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
     });
     const markerLines = describeMarker(entry, record, commands);
     if (markerLines !== undefined) return markerLines.map(line);
-    if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined)
+    if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined) {
       return [line(['timed out', describeTimeout(entry.timeoutMs, entry.graceMs)])];
+    }
     const entryAwaits = 'at' in entry ? awaits.get(entry.at) : undefined;
     if (entryAwaits === 'token') return [];
     const flag = waitFlagsOf(entryAwaits);
@@ -83,8 +84,9 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
         if (awaited === 'result' && event.kind === 'asked') return line([formatSubject(event), 'waiting']);
         if (awaited === 'result' && event.kind === 'attempt-started') return [];
       }
-      if (event.kind === 'attempt-started' && event.command === 'child')
+      if (event.kind === 'attempt-started' && event.command === 'child') {
         return line([formatSubject(event), 'start sent again']);
+      }
       if (!('command' in event) || !reusedCommands.has(event.at)) return event;
       return event.kind === 'asked' ? [] : line([formatSubject(event), 'kept from the earlier run']);
     });
@@ -104,10 +106,12 @@ function describeMarker(
   if (marker.kind === 'rejected-step') return [[`step ${JSON.stringify(marker.name)}`, 'rejected by the cancellation']];
   if (marker.kind === 'rejected-operation') return [[marker.operation, 'rejected by the cancellation']];
   if (marker.kind === 'streamed') return [describeStreamWriter(marker, commands)];
-  if (marker.kind === 'asks-again')
+  if (marker.kind === 'asks-again') {
     return [[`step ${JSON.stringify(commands[marker.at]?.name)}`, 'goes on, because its handler has begun']];
-  if (marker.kind === 'extended-timeout')
+  }
+  if (marker.kind === 'extended-timeout') {
     return [['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`]];
+  }
   return undefined;
 }
 
@@ -131,8 +135,9 @@ function describeTimeout(timeoutMs: number, graceMs: number | undefined): string
 
 function describeMessage(note: Extract<JournalNote, { kind: 'signal' | 'update' }>): readonly [string, string] {
   const item = note.kind === 'signal' ? note.freedItem : undefined;
-  if (item !== undefined)
+  if (item !== undefined) {
     return [`map ${JSON.stringify(item.map)}`, `the item at index ${item.index} waits without a slot`];
+  }
   return [
     `${note.kind} ${JSON.stringify(note.name)}`,
     note.keptMs === undefined ? 'received' : 'kept from the earlier run',

@@ -73,8 +73,9 @@ export async function describeLeftChildren(
   for (const { key } of uncompletedChildren(journal)) {
     // The client may lack the type of a child that another service runs.
     const child = await read(key).catch(() => undefined);
-    if (child?.status !== 'failed' && child?.status !== 'cancelled')
+    if (child?.status !== 'failed' && child?.status !== 'cancelled') {
       left.push(`${describeKey(key)} is ${child?.status ?? 'in an unknown state'}`);
+    }
   }
   return left;
 }

@@ -27,8 +27,9 @@ export class UnmatchedTerminations {
     const text = workflowKeyString(key);
     const callIds = this.#callIdsByWorkflow.get(text);
     if (callIds === undefined) return;
-    if ((await deps.records.runs.getOutline(key)) === undefined)
+    if ((await deps.records.runs.getOutline(key)) === undefined) {
       for (const callId of callIds) await deps.records.receipts.add(callId);
+    }
     this.#callIdsByWorkflow.delete(text);
   }
 }

@@ -120,11 +120,12 @@ async function readTargetRun(host: ClientHost, call: TimedCall, address: RunAddr
   return pollWorkflow(host, call, remedy, (snapshot) => {
     if (isTarget(snapshot)) return snapshot;
     // A worker begins the run too, so a failure here only delays it.
-    if (hasEnded(snapshot.record.status))
+    if (hasEnded(snapshot.record.status)) {
       restartIfSignalsUnread(snapshot, policyOf(snapshot), undefined, host).then(
         () => host.dispatch(key, false),
         () => undefined,
       );
+    }
     return undefined;
   });
 }
@@ -195,8 +196,9 @@ export async function pollWorkflow<T>(
     const pauseMs = Math.min(Math.max(MIN_POLL_INTERVAL_MS, waitedMs / 5), host.scanIntervalMs, timeoutMs - waitedMs);
     const change = watchForNextChange(host, key, undefined, Math.max(0, pauseMs));
     try {
-      if (change.shouldStop())
+      if (change.shouldStop()) {
         throw new PulseworkError('ALREADY_CLOSED', `the runtime closed during ${what}; ${remedy}`);
+      }
       const [read] = await Promise.allSettled([readPart?.() ?? host.records.quiet.runs.read(key)]);
       if (read.status === 'fulfilled') {
         if (read.value === undefined) throw workflowNotFoundError(key);
@@ -204,10 +206,11 @@ export async function pollWorkflow<T>(
         if (found !== undefined) return found;
       }
       const cause: unknown = read.status === 'rejected' ? read.reason : undefined;
-      if (waitedMs >= timeoutMs)
+      if (waitedMs >= timeoutMs) {
         throw new PulseworkError('CALL_TIMED_OUT', `${what} had no answer within ${timeoutMs} ms; ${remedy}`, {
           cause,
         });
+      }
       await change.whenChanged;
     } finally {
       change.cancel();

@@ -95,8 +95,9 @@ export function rethrowIfPermanent(error: unknown): unknown {
   if (
     error instanceof PulseworkError &&
     ['STORE_FORMAT_UNKNOWN', 'WORKFLOW_NOT_FOUND', 'WORKFLOW_VALUE_INVALID'].includes(error.code)
-  )
+  ) {
     throw error;
+  }
   return error;
 }
 

@@ -79,10 +79,11 @@ function createMethodDecorator(
       context === undefined
         ? typeof target === 'object' && typeof descriptor?.value === 'function'
         : context.kind === 'method' && !context.static && !context.private;
-    if (!isMethod || typeof name !== 'string' || name === 'run')
+    if (!isMethod || typeof name !== 'string' || name === 'run') {
       throw new ConfigurationError([
         `${DECORATOR_NAME_BY_KIND[declared.kind]} on "${String(name)}" must be on a public instance method other than run`,
       ]);
+    }
     const holder = context === undefined ? (target as object).constructor : (context.metadata as object);
     const others = readMethodsMetadata(holder).filter((known) => known.kind !== declared.kind || known.name !== name);
     Object.defineProperty(holder, WORKFLOW_METHODS_KEY, {
@@ -129,12 +130,13 @@ export function checkMethods(
     const method = `${DECORATOR_NAME_BY_KIND[kind]} method ${JSON.stringify(name)}`;
     const declared = options[kind] ?? {};
     check.function(`${name}.validate`, validate);
-    if (!Object.hasOwn(declared, name))
+    if (!Object.hasOwn(declared, name)) {
       check.problem(
         `${method} is not in the contract; its "${kind}" are: ${Object.keys(declared).join(', ') || 'none'}`,
       );
-    else if (!matchesDeclaredSchemas(normalizeQuerySchemas(schemas), normalizeQuerySchemas(declared[name])))
+    } else if (!matchesDeclaredSchemas(normalizeQuerySchemas(schemas), normalizeQuerySchemas(declared[name]))) {
       check.problem(`${method} has other schemas than "${kind}.${name}"; pass the same schemas to both`);
+    }
   }
 }
 
@@ -153,7 +155,8 @@ export function registerMethods(flow: FullFlow, instance: object, methods: reado
     const handle = (input: unknown): unknown => method(input, flow);
     if (kind === 'queries') flow.query(name, method);
     else if (kind === 'signals') flow.onSignal(name, handle);
-    else
+    else {
       flow.onUpdate(name, handle, { validate: validate && ((input) => validate(input as never, instance as never)) });
+    }
   }
 }

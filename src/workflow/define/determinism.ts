@@ -30,8 +30,9 @@ export function createDeterminismGuardFactory(
   logger: Pick<Logger, 'warn'>,
 ): ((workflow: string) => RunWithDeterminismGuard) | undefined {
   if (kind === 'off') return undefined;
-  if (kind === 'block')
+  if (kind === 'block') {
     return () => (refuse, run) => guard.runWithDetection((use) => refuse(describeNondeterministicCall(use)), run);
+  }
   const told = new Set<string>();
   return (workflow) => (_refuse, run) =>
     guard.runWithDetection((use) => {
@@ -56,8 +57,9 @@ export function guardConstruction<T>(
   ...[kind, guard, logger]: Parameters<typeof createDeterminismGuardFactory>
 ): () => Promise<T> {
   const ownClasses = new Set<string | undefined>();
-  for (let type: unknown = workflowClass; typeof type === 'function'; type = Object.getPrototypeOf(type))
+  for (let type: unknown = workflowClass; typeof type === 'function'; type = Object.getPrototypeOf(type)) {
     ownClasses.add(type.name);
+  }
   const runWithDetection: NondeterminismDetector['runWithDetection'] = (report, run) =>
     guard.runWithDetection((use) => {
       if (ownClasses.has(use.constructedClass)) report(use);

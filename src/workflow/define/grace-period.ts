@@ -6,6 +6,7 @@ export function checkGracePeriod(
   check: OptionChecker,
 ): void {
   check.durationMs('graceMs', graceMs);
-  if (graceMs !== undefined && timeoutMs === undefined)
+  if (graceMs !== undefined && timeoutMs === undefined) {
     check.problem('"graceMs" needs "timeoutMs", because the grace period begins at the timeout');
+  }
 }

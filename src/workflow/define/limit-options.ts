@@ -49,6 +49,7 @@ function checkLimit(limit: Record<string, unknown>, prefix: string, extraOption:
 
 function checkLimitValue(name: string, value: unknown, check: OptionChecker): void {
   check.positiveInteger(name, value);
-  if (typeof value === 'number' && value > MAX_CONCURRENCY_OR_RATE_LIMIT)
+  if (typeof value === 'number' && value > MAX_CONCURRENCY_OR_RATE_LIMIT) {
     check.problem(`"${name}" must be at most ${MAX_CONCURRENCY_OR_RATE_LIMIT}, got ${value}`);
+  }
 }

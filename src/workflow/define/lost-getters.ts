@@ -40,7 +40,7 @@ export function watchCopy(original: object, copy: object): void {
 /** The read still returns `undefined`. The object keeps its prototype, which deep comparisons and `instanceof` check. */
 function watch(object: object, names: readonly string[], onRead: OnRead): void {
   watchByObject.set(object, { names, onRead });
-  for (const name of names.filter((each) => !(each in object)))
+  for (const name of names.filter((each) => !(each in object))) {
     Reflect.defineProperty(object, name, {
       configurable: true,
       get(): unknown {
@@ -54,6 +54,7 @@ function watch(object: object, names: readonly string[], onRead: OnRead): void {
         Reflect.set(object, name, value);
       },
     });
+  }
 }
 
 function visitObjects(value: unknown, visit: (object: object) => void): void {

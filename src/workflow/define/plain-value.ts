@@ -25,8 +25,9 @@ export function toStoredValue(value: unknown, what: string): unknown {
     return value === undefined ? undefined : encode(value, [], new Set());
   } catch (error) {
     const rule = `${what} must consist of JSON data, Date, Map, Set, bigint and Uint8Array values`;
-    if (error instanceof UnstorableValueError)
+    if (error instanceof UnstorableValueError) {
       throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${rule}: ${error.message}`);
+    }
     // A getter threw, or deep nesting overflowed the stack.
     const message = `${rule}: it cannot be read: ${toError(error).message}`;
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', message, { cause: error });
@@ -54,8 +55,9 @@ export function fromStoredValue(stored: unknown): unknown {
 /** Applies `change` if `stored` is the stored form of bytes. Returns any other value itself. */
 export function mapStoredBytes(stored: unknown, change: (bytes: Buffer) => Buffer): unknown {
   const { [TYPE_TAG_KEY]: type, value } = (stored ?? {}) as Readonly<Record<string, unknown>>;
-  if (typeof value !== 'string' || (type !== 'Buffer' && type !== 'Uint8Array' && type !== 'ArrayBuffer'))
+  if (typeof value !== 'string' || (type !== 'Buffer' && type !== 'Uint8Array' && type !== 'ArrayBuffer')) {
     return stored;
+  }
   return taggedValue(type, change(Buffer.from(value, 'base64')).toString('base64'));
 }
 
@@ -118,8 +120,9 @@ function encode(value: unknown, path: Path, above: Set<object>): unknown {
   if (value === undefined) return taggedValue('undefined', null);
   if (typeof value === 'bigint') return taggedValue('bigint', String(value));
   if (typeof value === 'number' && !Number.isFinite(value)) throw new UnstorableValueError(path, String(value));
-  if (typeof value === 'symbol' || typeof value === 'function')
+  if (typeof value === 'symbol' || typeof value === 'function') {
     throw new UnstorableValueError(path, `a ${typeof value}`);
+  }
   // JSON has no negative zero.
   if (typeof value !== 'object' || value === null) return value === 0 ? 0 : value;
   if (above.has(value)) throw new UnstorableValueError(path, 'a circular reference');
@@ -140,10 +143,12 @@ function encodeObject(value: object, path: Path, above: Set<object>): unknown {
   // Unlike `instanceof`, this recognises values from other realms.
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
   if (type === 'Map' || type === 'Set') return taggedValue(type, Array.from(value as Iterable<unknown>, encodePart));
-  if (type === 'Date' && !Number.isNaN((value as Date).getTime()))
+  if (type === 'Date' && !Number.isNaN((value as Date).getTime())) {
     return taggedValue(type, (value as Date).toISOString());
-  if (type === 'Uint8Array' || type === 'ArrayBuffer')
+  }
+  if (type === 'Uint8Array' || type === 'ArrayBuffer') {
     return taggedValue(Buffer.isBuffer(value) ? 'Buffer' : type, Buffer.from(value as Uint8Array).toString('base64'));
+  }
   if (type !== 'Object' || hasUnserializableState(value)) throw new UnstorableValueError(path, describeValue(value));
   const fields: Record<string, unknown> = {};
   for (const name of Object.keys(value)) {
@@ -176,7 +181,7 @@ function mapFields(value: object, map: (part: unknown) => unknown): Record<strin
 
 /** Assignment is much faster than `Object.fromEntries`, but is wrong for inherited names such as `__proto__`. */
 function setField(fields: Record<string, unknown>, name: string, value: unknown): void {
-  if (name in fields)
+  if (name in fields) {
     Object.defineProperty(fields, name, { value, enumerable: true, writable: true, configurable: true });
-  else fields[name] = value;
+  } else fields[name] = value;
 }

@@ -32,12 +32,14 @@ export function toJournalError(error: Error, redact?: Redact, causes = MAX_CAUSE
 export function fromJournalError({ name, message, code, stack, fields, cause }: JournalError): Error {
   const error = new Error(message, cause ? { cause: fromJournalError(cause) } : {});
   const define = (field: string, value: unknown, enumerable: boolean): void => {
-    if (value !== undefined)
+    if (value !== undefined) {
       Object.defineProperty(error, field, { value, enumerable, configurable: true, writable: true });
+    }
   };
   for (const [field, value] of Object.entries(fields ?? {})) define(field, fromStoredValue(value), true);
-  for (const [field, value] of Object.entries({ name, stack: stack ?? `${name}: ${message}`, code }))
+  for (const [field, value] of Object.entries({ name, stack: stack ?? `${name}: ${message}`, code })) {
     define(field, value, false);
+  }
   return error;
 }
 

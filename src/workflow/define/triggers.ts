@@ -127,20 +127,27 @@ export function resolveOn<S extends Topic<never> | string>(
 /** Checks the `triggers` option of a workflow against its declared `signals`. */
 export function checkTriggers(triggers: unknown, signals: unknown, check: OptionChecker): void {
   if (triggers === undefined) return;
-  if (!Array.isArray(triggers) || !triggers.every(isTrigger))
+  if (!Array.isArray(triggers) || !triggers.every(isTrigger)) {
     return check.problem('"triggers" must be an array of results of startOn(), signalOn() and resolveOn()');
+  }
   for (const trigger of triggers) {
     const about = `the trigger on topic ${JSON.stringify(trigger.topic.name)}`;
-    if (trigger.kind === 'signal' && signals !== undefined && !Object.hasOwn(Object(signals) as object, trigger.signal))
+    if (
+      trigger.kind === 'signal' &&
+      signals !== undefined &&
+      !Object.hasOwn(Object(signals) as object, trigger.signal)
+    ) {
       check.problem(`${about} sends the signal ${JSON.stringify(trigger.signal)}; declare it in "signals"`);
+    }
     if (trigger.kind === 'signal') checkSignalName(trigger.signal, check);
     const first = triggers.find((other) => sharesSubscription(trigger, other)) ?? trigger;
-    if (callbackOf(first) !== callbackOf(trigger))
+    if (callbackOf(first) !== callbackOf(trigger)) {
       check.problem(`${about} shares a subscription with another trigger; give each callback its own "subscription"`);
-    else if (first.topic.schema !== trigger.topic.schema || first.initialPosition !== trigger.initialPosition)
+    } else if (first.topic.schema !== trigger.topic.schema || first.initialPosition !== trigger.initialPosition) {
       check.problem(
         `${about} shares a subscription with another trigger; give both the same topic() and "initialPosition", or set "subscription"`,
       );
+    }
   }
 }
 
@@ -169,8 +176,9 @@ function topicOf(source: Topic<never> | string): Topic<never> {
 
 function checkSource(caller: string, source: unknown): OptionChecker {
   const check = new OptionChecker(caller);
-  if (typeof source !== 'string' && !isTopic(source))
+  if (typeof source !== 'string' && !isTopic(source)) {
     check.problem(`the first argument must be a topic() or its name, got ${describeValue(source)}`);
+  }
   return check;
 }
 

@@ -75,8 +75,9 @@ export function readDefinitions(
   }
   const read = given.flatMap((each: unknown, at) => readDefinition(each, at, hasResolver, check) ?? []);
   const places = read.map(({ name, options }) => `${JSON.stringify(name)} version ${options.version}`);
-  for (const place of new Set(places.filter((each, i) => places.indexOf(each) !== i)))
+  for (const place of new Set(places.filter((each, i) => places.indexOf(each) !== i))) {
     check.problem(`duplicate definition of workflow ${place}; remove one or change its version`);
+  }
   return read;
 }
 
@@ -101,10 +102,11 @@ function readDefinition(
     check.problem(`class ${given.name}: ${remedy}`);
     return undefined;
   }
-  if (given.length > 0 && !hasResolver)
+  if (given.length > 0 && !hasResolver) {
     check.problem(
       `class ${given.name}: its constructor takes arguments; create the instance with the "resolve" option, e.g. inversifyResolver(container)`,
     );
+  }
   const prototype = given.prototype as { readonly run?: unknown } | undefined;
   if (typeof prototype?.run !== 'function') check.problem(`class ${given.name}: it needs a method run(flow, input)`);
   return validateWorkflow({ ...record, run: undefined, workflowClass: given as unknown as WorkflowClass }, check);
@@ -132,8 +134,9 @@ function declarationOf(given: unknown): DeclaredWorkflow | undefined {
 
 function checkDeclaration({ name, options }: DeclaredWorkflow): OptionChecker {
   const own = new OptionChecker(`workflow ${JSON.stringify(name)}`);
-  if (!isWorkflowName(name))
+  if (!isWorkflowName(name)) {
     own.problem(`its name may contain only letters, digits, ".", "_" and "-", got ${describeValue(name)}`);
+  }
   if (own.object('options', options, '{ version, input }')) {
     checkOptions(WORKFLOW_OPTION_RULES, options, own);
     checkGracePeriod(options, own);
@@ -164,8 +167,9 @@ function checkPatches(patches: unknown, check: OptionChecker): void {
     return [];
   };
   const current = namesIn('current');
-  for (const name of namesIn('retired'))
+  for (const name of namesIn('retired')) {
     if (current.includes(name)) check.problem(`patch ${JSON.stringify(name)} cannot be both current and retired`);
+  }
 }
 
 function checkUpdates(updates: unknown, check: OptionChecker): void {
@@ -188,10 +192,11 @@ function checkQueries(queries: unknown, check: OptionChecker): void {
     if (typeof schemas === 'object' && schemas !== null) {
       check.unknownOptions(schemas, ['input', 'result'], `${place}.`);
       checkSchemas(place, schemas, check);
-    } else
+    } else {
       check.problem(
         `"${place}" must be ${STANDARD_SCHEMA_DESCRIPTION} or { input, result }, got ${describeValue(schemas)}`,
       );
+    }
   }
 }
 
@@ -201,8 +206,9 @@ function checkSchemas(name: string, schemas: unknown, check: OptionChecker): voi
 }
 
 export function checkSchema(name: string, schema: unknown, check: OptionChecker): void {
-  if (schema !== undefined && !isSchema(schema))
+  if (schema !== undefined && !isSchema(schema)) {
     check.problem(`${JSON.stringify(name)} must be ${STANDARD_SCHEMA_DESCRIPTION}, got ${describeValue(schema)}`);
+  }
 }
 
 /** Workflows bound to their resolver. */
@@ -232,14 +238,16 @@ export async function instantiateWorkflows(
     const resolve = (): Promise<WorkflowInstance> => resolveWorkflowInstance(workflowClass, (c) => resolver.resolve(c));
     // Report a class that cannot be resolved at startup.
     const isShared = (await resolve()) === (await resolve());
-    if (isShared && methods.length > 0)
+    if (isShared && methods.length > 0) {
       throw new ConfigurationError([
         `workflow ${JSON.stringify(name)}: "resolve" returned the same instance twice, so all workflows would share its fields; create a new instance for each call`,
       ]);
+    }
     if (isShared) warnings.push({ message: MISTAKE_WARNINGS.sharedInstance, workflow: name });
     if (hasStraySubscribe(workflowClass)) warnings.push({ message: MISTAKE_WARNINGS.straySubscribe, workflow: name });
-    if (await resolver.lacksInheritedInjections(workflowClass))
+    if (await resolver.lacksInheritedInjections(workflowClass)) {
       warnings.push({ message: MISTAKE_WARNINGS.inheritedInjections, workflow: name });
+    }
     const services = disposableServicesOf(workflowClass, resolver);
     if (services.length > 0) warnings.push({ message: MISTAKE_WARNINGS.undisposedServices, workflow: name, services });
     workflows.push({ name, options, method: async () => resolveRunMethod(await resolve(), methods) });
@@ -290,10 +298,11 @@ async function resolveWorkflowInstance(
     if (error instanceof ConfigurationError) throw error;
     throw new PulseworkError('START_FAILED', `workflow class ${name} could not be resolved`, { cause: error });
   }
-  if (typeof (instance as unknown) !== 'object' || typeof instance.run !== 'function')
+  if (typeof (instance as unknown) !== 'object' || typeof instance.run !== 'function') {
     throw new PulseworkError(
       'START_FAILED',
       `workflow class ${name}: "resolve" must return an instance with a run() method`,
     );
+  }
   return instance as WorkflowInstance;
 }

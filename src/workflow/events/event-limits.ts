@@ -33,8 +33,9 @@ export function describeLimitViolation(event: EventMessage): string | undefined 
   const problem = describeIdLimitViolation(event.id, maxIdBytes) ?? describeAttributesLimitViolation(start?.attributes);
   if (problem !== undefined) return problem;
   if (jsonBytesAtMost(event, MAX_NESTING_DEPTH, MAX_EVENT_BYTES) <= MAX_EVENT_BYTES) return undefined;
-  if (exceedsDepth(event, MAX_NESTING_DEPTH))
+  if (exceedsDepth(event, MAX_NESTING_DEPTH)) {
     return `the event is nested more than ${MAX_NESTING_DEPTH} levels deep; flatten the value`;
+  }
   const bytes = jsonBytesOf(event);
   if (bytes <= MAX_EVENT_BYTES) return undefined;
   return `the event has ${bytes} bytes, and the limit is ${MAX_EVENT_BYTES}; store the value elsewhere and send a reference`;

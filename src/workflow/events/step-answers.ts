@@ -116,13 +116,15 @@ const STEP_FAILURE_OPTIONS = {
 
 function checkStepFailureArguments(reason: unknown, options: StepFailureOptions): void {
   const check = new OptionChecker('stepFailure');
-  if (typeof reason !== 'string' && !isError(reason))
+  if (typeof reason !== 'string' && !isError(reason)) {
     check.problem(`"reason" must be a string or an Error, got ${describeValue(reason)}`);
+  }
   checkOptionsArgument(STEP_FAILURE_OPTIONS, options, check);
   check.throwIfAny();
   const { retry: again } = options;
-  if (again !== undefined && typeof again !== 'boolean' && typeof (again as unknown) !== 'number')
+  if (again !== undefined && typeof again !== 'boolean' && typeof (again as unknown) !== 'number') {
     check.problem(`"retry" must be true, false or milliseconds, got ${describeValue(again)}`);
+  }
   check.throwIfAny();
 }
 

@@ -45,8 +45,9 @@ export function toStoredChunk({ streams = {} }: WorkflowOptions, stream: string,
     result.then(undefined, () => undefined);
     throw invalidChunkError(`${what} cannot be checked: its schema is asynchronous or threw; use a synchronous schema`);
   }
-  if (result.issues !== undefined)
+  if (result.issues !== undefined) {
     throw invalidChunkError(`${what} does not match the schema: ${formatValidationIssues(result.issues)}`);
+  }
   const value = toStoredValue(result.value, what);
   if (jsonBytesOf(value) <= MAX_CHUNK_BYTES) return value;
   throw invalidChunkError(`${what} is larger than 256 KiB; split it, or write a reference to the data`);

@@ -19,8 +19,9 @@ export async function storePublishedEvent(
   const isUnmatched = kind === 'terminate' && (await deps.records.runs.getOutline({ name, id })) === undefined;
   if (typeof callId === 'string' && (await deps.records.receipts.has(callId))) return STORED_RESULT;
   const result: IntakeResult = isUnmatched ? { kind: 'unknown' } : await storeEvent(name, event, context, deps);
-  if (result.kind === 'unknown')
+  if (result.kind === 'unknown') {
     deps.logger.info('workflow event ignored', { workflow: name, id, event: kind, answer: 'unknown' });
+  }
   // The copy on the topic must still become a dead letter, which a redrive can deliver.
   const isRejected = result.kind === 'invalid' || (kind === 'start' && hasComeAfterEnd(result));
   if (typeof callId === 'string' && !isRejected) await deps.records.receipts.add(callId);

@@ -43,8 +43,9 @@ export function createKeyLogController(
       kept.add(waiter);
     }
     const expired = untakenEvents(log.filter((entry) => entry.kind === 'taken' || !kept.has(entry)));
-    for (const source of new Set(expired.map((event) => event.source)))
+    for (const source of new Set(expired.map((event) => event.source))) {
       deps.logger.warn(EXPIRED_ANSWER_WARNING, { workflow: name, source });
+    }
     return { state, keptCommands: [...kept], nextRunAt: kept.size > 0 ? nextRunAt : undefined };
   };
 }

@@ -63,7 +63,7 @@ export async function keyedEventOf(
 ): Promise<KeyedEvent | undefined> {
   const keyIds = new Set<string>();
   const results = await readByVersion(subscription, message, encoded, async ({ workflow, triggers }, own) => {
-    for (const trigger of triggers)
+    for (const trigger of triggers) {
       try {
         const key = trigger.key(own);
         if (key === undefined) continue;
@@ -72,6 +72,7 @@ export async function keyedEventOf(
       } catch (error) {
         if (trigger === subscription.first) throw error;
       }
+    }
     return triggers[0] && { version: workflow.options.version, trigger: triggers[0], own };
   });
   if (keyIds.size === 0) return undefined;
@@ -79,8 +80,9 @@ export async function keyedEventOf(
   const olderValues: (KeyEventValue & { version: number })[] = [];
   for (const { version, trigger, own } of results.flatMap((each) => each ?? [])) {
     const answer = own === message ? newest : await answerOf(trigger, own).catch(() => newest);
-    if (answer !== newest && JSON.stringify(answer) !== JSON.stringify(newest))
+    if (answer !== newest && JSON.stringify(answer) !== JSON.stringify(newest)) {
       olderValues.push({ ...answer, version });
+    }
   }
   const eventId = shortHash(messageIdentityOf(message) + replaySuffix(message));
   const source = `${message.topic} ${message.originId}`;
@@ -108,13 +110,15 @@ export async function storeKeyedEvent(
 ): Promise<Error | undefined> {
   for (const keyId of keyIds) {
     const added = await deps.records.callbackKeys.addEvent(name, keyId, { ...event, ...(audience && { audience }) });
-    if (added === 'full')
+    if (added === 'full') {
       return new Error(
         `${MAX_BUFFERED_EVENTS} events with this key are already waiting for a callback; return undefined from "key" for events that no workflow needs`,
       );
+    }
     for (const id of added.notifiedIds) deps.wake({ name, id }, false);
-    if (added.missedId !== undefined)
+    if (added.missedId !== undefined) {
       deps.logger.warn(LATE_ANSWER_WARNING, { workflow: name, id: added.missedId, source: event.source });
+    }
   }
   return undefined;
 }

@@ -126,8 +126,9 @@ export class DirectEventWriter {
     for (const message of messages) {
       const start = this.#parseGroupableStart(message);
       // Of two starts with one id, the first must win.
-      if (start === undefined || group.some(({ name, event }) => name !== start.name || event.id === start.event.id))
+      if (start === undefined || group.some(({ name, event }) => name !== start.name || event.id === start.event.id)) {
         break;
+      }
       if (group.push(start) === MAX_SHARED_STARTS) break;
     }
     if (group.length < 2) return { size: group.length, sentCount: 0 };

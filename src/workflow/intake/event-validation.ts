@@ -39,8 +39,9 @@ async function validateInput(event: StartEvent, versions: readonly DeclaredWorkf
   }
   const version = event.version ?? event.oldestVersion ?? 0;
   // The run waits for a worker with that version, which validates the input.
-  if (problem === undefined || version > (versions[0]?.options.version ?? 0))
+  if (problem === undefined || version > (versions[0]?.options.version ?? 0)) {
     return { event: { ...event, version, acceptedInput: undefined } };
+  }
   return { problem: `its input does not match the schema: ${problem}` };
 }
 
@@ -94,8 +95,9 @@ export function takesSignal({ options: { signals } }: DeclaredWorkflow, name: st
 }
 
 async function acceptSignal({ name = '', payload }: WorkflowEvent, workflow: DeclaredWorkflow): Promise<AcceptResult> {
-  if (!takesSignal(workflow, name))
+  if (!takesSignal(workflow, name)) {
     return { problem: `its definition does not declare the signal ${JSON.stringify(name)}` };
+  }
   const checked = await acceptValue(workflow.options.signals?.[name], payload, workflow.options.version);
   return 'problem' in checked
     ? { problem: `signal ${JSON.stringify(name)} does not match its schema: ${checked.problem}` }

@@ -46,14 +46,16 @@ export class ForwardingBacklogs {
     this.#backlogsByVersion.set(version, backlog);
     if (backlog.isFull === true) return { isFull: true, unreadKeys: [] };
     await readNewCopies(controller, backlog, deps);
-    if (Math.max(backlog.oldestMs, lastPassMs) > deps.clock.now() - OVERDUE_THRESHOLD_MS)
+    if (Math.max(backlog.oldestMs, lastPassMs) > deps.clock.now() - OVERDUE_THRESHOLD_MS) {
       return { isFull: false, unreadKeys: backlog.unreadKeys };
+    }
     backlog.isFull = backlog.copies >= MAX_COPIES || backlog.bytes >= MAX_BYTES;
-    if (backlog.isFull)
+    if (backlog.isFull) {
       deps.logger.warn(
         'no more trigger messages are kept for a version without a worker; those that may be meant for it are dead-lettered, so redrive them once that version is deployed, and pause the workflow type until then if a wait for them can time out',
         { record: name, version, count: backlog.copies },
       );
+    }
     return { isFull: backlog.isFull, unreadKeys: [] };
   }
 }
@@ -66,6 +68,7 @@ async function readNewCopies({ name, id }: WorkflowKey, backlog: Backlog, deps: 
   backlog.oldestMs = Math.min(backlog.oldestMs, added[0]?.atMs ?? Infinity);
   backlog.copies += added.length;
   backlog.bytes += added.reduce((sum, { bytes }) => sum + bytes, 0);
-  for (const { key, isUnread } of added.map(({ command }) => command))
+  for (const { key, isUnread } of added.map(({ command }) => command)) {
     if (isUnread === true) backlog.unreadKeys.add(key);
+  }
 }

@@ -21,6 +21,7 @@ export async function warnIfChildIsLate(
   if (run === undefined || run.record.status === 'terminated' || !isAnswerFor(run.record, end)) return;
   const { name = '', child: id, awaits } = run.journal.filter(isCommandEntry)[end.at] ?? {};
   if (id === undefined || awaits !== undefined) return;
-  if (!run.journal.some((entry) => entry.kind === 'completed' && entry.at === end.at))
+  if (!run.journal.some((entry) => entry.kind === 'completed' && entry.at === end.at)) {
     logger.warn(LATE_CHILD_WARNING, { workflow: parent.name, id: parent.id, child: describeKey({ name, id }) });
+  }
 }

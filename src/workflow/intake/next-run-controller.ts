@@ -40,9 +40,9 @@ async function completeReplacement(
   const latest = findUnfinishedReplacement(commands);
   if (latest === undefined) return;
   const result = await storeEvent(key.name, latest.event, latest.context, deps);
-  if (result.kind === 'invalid')
+  if (result.kind === 'invalid') {
     deps.logger.error('workflow could not be replaced', { workflow: key.name, id: key.id, error: result.error });
-  else deps.dispatch(key, false);
+  } else deps.dispatch(key, false);
 }
 
 /** Begins the next run if the stopped one has ended. */

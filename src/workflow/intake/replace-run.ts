@@ -89,8 +89,9 @@ async function beginRun(
   const previous = await deps.records.runs.read(start.key);
   if (previous?.record.seed !== record.seed) return undefined;
   const policy = idReuseOf(previous, deps.versions(record.name));
-  if (!allowsReuse(policy, record.status))
+  if (!allowsReuse(policy, record.status)) {
     return { kind: 'stored', ignoreReason: start.event.signal ? 'ended' : 'exists', startId: startIdOf(record) };
+  }
   return (await startNextRun(previous, policy, start.workflow, inbox, deps)) ? STORED_RESULT : undefined;
 }
 

@@ -64,8 +64,9 @@ export async function storeStart(
       error: unsupportedByStoreError(deps.records.storeName, feature, 'capabilities.keepsStartOptions'),
     };
   }
-  if (event.pulseworkReplay !== undefined || options?.ifRunning === 'replace')
+  if (event.pulseworkReplay !== undefined || options?.ifRunning === 'replace') {
     return createOrJoin({ key, event, context, mayReuseId: true }, deps);
+  }
   const versions = deps.versions(key.name);
   const mayReuseId = versions.length === 0 ? permitsIdReuse(event.idReuse) : anyVersionPermitsIdReuse(versions);
   const result = await createOrJoin({ key, event, context, mayReuseId }, deps);
@@ -182,8 +183,9 @@ async function toStartRequest(
   deps: IntakeDependencies,
 ): Promise<WorkflowEvent> {
   const { parent, parentSeed, input, attributes = {} } = event;
-  if (parent !== undefined)
+  if (parent !== undefined) {
     return createSeenIdEvent(startRequestId(messageIdOf({ record: parent, idSeed: parentSeed }, parent.at)));
+  }
   const signal = signalOfStartEvent(event);
   const seed = await seedFromCause(key, event, deps);
   const options = optionsOfStartEvent(event) ?? {};
@@ -254,8 +256,9 @@ async function storeStartRequest(
     return replaceRun(start, requestId, () => startWithIdReuse(withoutSignal, request, deps), deps);
   }
   const result = await startWithIdReuse(start, request, deps);
-  if (result !== STORED_RESULT && hasStartOptions(workflow) && (await awaitsNextRun(key, requestId, deps)))
+  if (result !== STORED_RESULT && hasStartOptions(workflow) && (await awaitsNextRun(key, requestId, deps))) {
     await deps.records.waitingStarts.watch(key, requestId);
+  }
   return result;
 }
 
@@ -270,10 +273,12 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Inta
   while ((answer = await deps.records.inboxes.append(key, request, times)) === 'ended') {
     if (previous !== undefined && hasEnded(previous.record.status)) {
       const policy = reusePolicyFor(start, previous, versions);
-      if (event.hasHandle === true && event.signal === undefined && !allowsReuse(policy, previous.record.status))
+      if (event.hasHandle === true && event.signal === undefined && !allowsReuse(policy, previous.record.status)) {
         return { kind: 'stored', ignoreReason: 'exists', startId: startIdOf(previous.record) };
-      if (isChildBeforeRetry(previous.record, event) || !allowsReuse(policy, previous.record.status))
+      }
+      if (isChildBeforeRetry(previous.record, event) || !allowsReuse(policy, previous.record.status)) {
         return startWithoutIdReuse(start, deps);
+      }
       if (await startNextRun(previous, policy, workflow, [request], deps)) return STORED_RESULT;
     }
     previous = await deps.records.runs.read(key);
@@ -289,8 +294,9 @@ async function joinExistingRun(
   deps: IntakeDependencies,
 ): Promise<IntakeResult> {
   const { key, event } = start;
-  if (answer === 'known' && event.parent === undefined)
+  if (answer === 'known' && event.parent === undefined) {
     return { kind: 'stored', ignoreReason: 'exists', isRepeat: true };
+  }
   if (event.hasHandle !== true || answer !== 'added') return handleExistingWorkflow(start, deps);
   // The start has joined a run. One that is older than the request must be that run.
   const record = await deps.records.runs.get(key);

@@ -27,12 +27,13 @@ export async function storeTriggerEvents(
       const reason = deadLetterReason(name, event, result);
       if (reason !== undefined) return reason;
       // Beside a signal, a start is expected to find its workflow.
-      if (result.kind === 'stored' && result.ignoreReason === 'exists' && events.every(isPlainStart))
+      if (result.kind === 'stored' && result.ignoreReason === 'exists' && events.every(isPlainStart)) {
         deps.logger.info('workflow not started: its id exists; use a new id, delete the workflow or set "idReuse"', {
           workflow: name,
           id: event.id,
           topic: message.topic,
         });
+      }
       stored.add(event.id);
       results.push([event, result]);
     }
@@ -50,9 +51,9 @@ function reportIfSuppressed(message: Delivery, results: readonly [EventMessage, 
   const signalled = stored.flatMap(({ event }) => (isPlainStart(event) ? [] : event.id));
   const hasNoEffect = ({ event, ignoreReason, isRepeat }: (typeof stored)[number]): boolean =>
     isRepeat === true || (isPlainStart(event) && ignoreReason !== undefined);
-  if (stored.some(({ event, ignoreReason }) => ignoreReason === 'unfinished' && !signalled.includes(event.id)))
+  if (stored.some(({ event, ignoreReason }) => ignoreReason === 'unfinished' && !signalled.includes(event.id))) {
     reportSuppressed(message, 'unfinished-run');
-  else if (stored.length > 0 && stored.every(hasNoEffect)) reportSuppressed(message);
+  } else if (stored.length > 0 && stored.every(hasNoEffect)) reportSuppressed(message);
 }
 
 /** @throws the errors of plugins */
@@ -93,8 +94,9 @@ export function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessa
     return { v: 1, id, kind: 'signal', name: trigger.signal, eventId: eventId + replaySuffix(message), payload };
   }
   const attributes = trigger.attributes?.(message) ?? {};
-  if (!isStringMap(attributes))
+  if (!isStringMap(attributes)) {
     throw new TypeError('the "attributes" function of a trigger must return an object with string values');
+  }
   const input = toStoredValue((trigger.input ?? payloadOf)(message), 'the workflow input');
   return {
     v: 1,
@@ -126,8 +128,9 @@ function causeOf(message: Delivery): string | undefined {
 }
 
 export function requireString(name: string, value: unknown): void {
-  if (typeof value !== 'string' || value === '')
+  if (typeof value !== 'string' || value === '') {
     throw new TypeError(
       `the "${name}" function of a trigger must return a non-empty string, got ${describeValue(value)}`,
     );
+  }
 }

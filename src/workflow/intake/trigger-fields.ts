@@ -88,8 +88,9 @@ export async function guardAddedFields(
   if (lost !== undefined) return deferOrWarn(workflow, lost, message, deps);
   const isKept =
     starts.length === 0 ? isForwarded : starts.every(({ input }) => hasLaterField(workflow, input, traits));
-  for (const field of isKept ? [] : stripped)
+  for (const field of isKept ? [] : stripped) {
     warnOnce({ workflow, record: events[0] }, deps.logger, STRIPPED_FIELD_WARNING, field);
+  }
   return undefined;
 }
 

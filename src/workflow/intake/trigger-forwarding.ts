@@ -168,8 +168,9 @@ export async function planForwarding(
     plan.newest = Math.max(plan.newest ?? 0, version);
     if (!readsAlike(subscription, state)) plan.targets.push(version);
     const ownHashes = idFunctionsOf(subscription);
-    if (!state.idFunctions[subscription.name]?.every((hash) => ownHashes.includes(hash)))
+    if (!state.idFunctions[subscription.name]?.every((hash) => ownHashes.includes(hash))) {
       plan.withOtherIds.add(version);
+    }
     if (wakeMs === state.idleUntilMs) return;
     const { isFull, unreadKeys } = await backlogs.statusOf(record, deps);
     if (isFull) plan.full.add(version);
@@ -177,15 +178,17 @@ export async function planForwarding(
   };
   const records = await controllers.list(name, MAX_LISTED_VERSIONS);
   // Older workers must know a version's triggers before this worker starts a run with it.
-  for (const workflow of versions.filter(isRunnable).filter(hasTriggerRecord))
+  for (const workflow of versions.filter(isRunnable).filter(hasTriggerRecord)) {
     if (!records.some(({ version }) => version === workflow.options.version)) await registerTriggers(workflow, deps);
+  }
   for (const record of records) {
     const { version, state, wakeMs } = record;
 
     const { fingerprints, idFunctions = {}, idleUntilMs } = state;
     if (fingerprints?.[subscription.name] === undefined) continue;
-    if (versions.every(({ options }) => options.version < version))
+    if (versions.every(({ options }) => options.version < version)) {
       await addNewerVersion(record, { ...state, fingerprints, idFunctions });
+    }
     if (wakeMs === idleUntilMs || findVersion(versions.filter(isRunnable), version) === undefined) continue;
     const key = triggerRecordKey(name, version);
     const copies = await controllers.commands(key);
@@ -225,8 +228,9 @@ export async function oldestForwardedMs(
   let oldestMs: number | undefined;
   for (const { options } of deps.versions(name).filter(hasTriggerRecord)) {
     const key = triggerRecordKey(name, options.version);
-    for (const { publishedMs } of await triggerControllersOf(deps.records.quiet).commands(key))
+    for (const { publishedMs } of await triggerControllersOf(deps.records.quiet).commands(key)) {
       oldestMs = Math.min(oldestMs ?? Infinity, publishedMs);
+    }
   }
   return oldestMs;
 }
@@ -239,15 +243,17 @@ export function createTriggerController(
   const workflow = findVersion(deps.versions(name), Number(key.id));
   return async (_state, copies) => {
     // Only a custom store that ignores the version filter grants this lease.
-    if (workflow === undefined)
+    if (workflow === undefined) {
       throw new Error(`version ${key.id} of workflow "${name}" is not registered on this worker`);
+    }
     const keptCommands: MessageCopy[] = [];
     for (const copy of copies) {
       const error = await applyCopy(workflow, copy, deps);
       if (error !== undefined && !(await deadLetterCopy(copy, error, deps))) keptCommands.push(copy);
     }
-    if (keptCommands.length > 0)
+    if (keptCommands.length > 0) {
       return { state: stateOf(workflow), keptCommands, nextRunAt: deps.clock.now() + DEAD_LETTER_RETRY_MS };
+    }
     const idleUntilMs = deps.clock.now() + TRIGGER_IDLE_PASS_MS;
     return { state: { ...stateOf(workflow), idleUntilMs }, nextRunAt: idleUntilMs };
   };
@@ -257,8 +263,9 @@ export function createTriggerController(
 export async function deadLetterUnreadCopies(key: WorkflowKey, deps: DeadLetterDependencies): Promise<boolean> {
   const copies = await triggerControllersOf(deps.records.quiet).commands(key).catch(ignoreUnreadableData);
   const error = new Error(`an older version cannot read the message, and version ${key.id} has no worker`);
-  for (const copy of copies ?? [])
+  for (const copy of copies ?? []) {
     if (copy.isUnread === true && !(await deadLetterCopy(copy, error, deps))) return false;
+  }
   return copies !== undefined;
 }
 

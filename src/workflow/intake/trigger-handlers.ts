@@ -170,19 +170,23 @@ async function storeAndForward(
 ): Promise<Outcome> {
   try {
     const { targets, full, withOtherIds, waitingKeys } = await readPlan();
-    if (message.key !== undefined && waitingKeys.has(message.key))
+    if (message.key !== undefined && waitingKeys.has(message.key)) {
       return defer(FORWARDED_KEY_RETRY_MS, 'an older worker has forwarded an earlier message with this key');
+    }
     const stored = await store(targets);
     if (stored !== undefined && 'kind' in stored) return stored;
-    for (const version of targets.filter((each) => !full.has(each)))
+    for (const version of targets.filter((each) => !full.has(each))) {
       await forwardMessage(triggerRecordKey(name, version), message, encodedOf(message), stored?.events ?? [], deps);
-    for (const missed of targets.filter((each) => full.has(each)))
-      if (withOtherIds.has(missed) || !(await areOwnRuns(name, ids, deps)))
+    }
+    for (const missed of targets.filter((each) => full.has(each))) {
+      if (withOtherIds.has(missed) || !(await areOwnRuns(name, ids, deps))) {
         return poison(
           new Error(
             `the message may be meant for version ${missed} of workflow "${name}", which has no worker; deploy that version, then redrive the message`,
           ),
         );
+      }
+    }
     if (stored !== undefined || targets.length > 0) return success();
     return skip(`no trigger returned a ${ids === undefined ? 'key' : 'workflow id'}`);
   } catch (error) {
@@ -200,8 +204,9 @@ async function forwardUnread(
 ): Promise<Outcome> {
   try {
     const { newest, full } = await readPlan();
-    if (newest === undefined)
+    if (newest === undefined) {
       return (await deferToOtherRelease(name, message, publishedMsOf(message), deps)) ?? rejection;
+    }
     if (full.has(newest)) return rejection;
     await forwardMessage(triggerRecordKey(name, newest), message, encodedOf(message), undefined, deps);
     const fields = { workflow: name, version: newest, topic: message.topic, messageId: message.originId };

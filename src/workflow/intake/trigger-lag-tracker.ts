@@ -75,12 +75,14 @@ export class TriggerLagTracker {
     const retrying = { reason: 'retrying a message', publishedMs, ids } as const;
     if (kind === 'dependency-down') this.#setLag(key, { reason: 'store outage', publishedMs }, RETRYING_MESSAGE_TTL_MS);
     else if (kind === 'defer') this.#setLag(key, { reason: 'forwarding', publishedMs }, DEFERRED_MESSAGE_TTL_MS);
-    else if (kind === 'retry' && attempt < Math.min(limit, maxDeliveries))
+    else if (kind === 'retry' && attempt < Math.min(limit, maxDeliveries)) {
       this.#setLag(key, retrying, backoff(attempt - 1, () => 1) + RETRYING_MESSAGE_TTL_MS);
+    }
     // The messages that waited behind this one follow now.
     else if (attempt > 1) this.#setLag(key, retrying, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
-    else if (this.#lags.delete(key) || this.#deps.clock.now() - publishedMs >= LATE_MESSAGE_THRESHOLD_MS)
+    else if (this.#lags.delete(key) || this.#deps.clock.now() - publishedMs >= LATE_MESSAGE_THRESHOLD_MS) {
       this.#setLag(id.topic, { reason: 'catching up', publishedMs }, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
+    }
   }
 
   /** Returns the lags of all workers. @throws store errors */
@@ -91,8 +93,9 @@ export class TriggerLagTracker {
     const lags = [...others, ...this.#ownLags()];
     // Read last, because a worker ends its lag once it has forwarded the message.
     const publishedMs = await oldestForwardedMs(this.#workflow, this.#deps);
-    if (publishedMs !== undefined)
+    if (publishedMs !== undefined) {
       lags.push({ reason: 'forwarding', publishedMs, sinceMs: Math.max(sinceMs, publishedMs), expiresAtMs: Infinity });
+    }
     return lags;
   }
 

@@ -33,8 +33,9 @@ export async function withoutRepeatedTransform(
       : (['payload', trigger.payload, options.signals?.[trigger.signal]] as const);
   if (schema === undefined || trigger.topic.schema === undefined) return event;
   if (map !== undefined || schema !== trigger.topic.schema) {
-    for (const path of await findFieldsTransformedTwice(schema, valueAt(event, [field]), payload))
+    for (const path of await findFieldsTransformedTwice(schema, valueAt(event, [field]), payload)) {
       warnOnce({ workflow, record: event }, logger, SECOND_TRANSFORM_WARNING, path);
+    }
     return event;
   }
   if (!(await isChangedBySecondParse(schema, payload.output))) return event;

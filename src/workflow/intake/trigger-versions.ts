@@ -42,11 +42,12 @@ export interface VersionEvents extends VersionTriggers {
 /** @param versions newest first */
 export function triggerSubscriptionsOf(versions: readonly DeclaredWorkflow[]): readonly TriggerSubscription[] {
   const firstByName = new Map<string, WorkflowTrigger>();
-  for (const [i, workflow] of versions.entries())
+  for (const [i, workflow] of versions.entries()) {
     for (const trigger of triggersById(workflow)) {
       const name = handlerNameOf(workflow, trigger);
       if (!firstByName.has(name) && (i === 0 || trigger.kind === 'signal')) firstByName.set(name, trigger);
     }
+  }
   return [...firstByName].map(([name, first]) => ({
     name,
     first,

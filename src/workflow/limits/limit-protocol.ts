@@ -210,15 +210,17 @@ export async function sendInOrder<T>(
   // The first command may have to create the limiter.
   const oneByOne = capabilities?.ordersCommands === true ? 1 : Infinity;
   for (const command of commands.slice(0, oneByOne)) await send(command);
-  for (let from = oneByOne; from < commands.length; from += MAX_COMMANDS_PER_PASS)
+  for (let from = oneByOne; from < commands.length; from += MAX_COMMANDS_PER_PASS) {
     await Promise.all(commands.slice(from, from + MAX_COMMANDS_PER_PASS).map(send));
+  }
 }
 
 async function computeLimitKey(workflow: RunnableWorkflow, record: WorkflowRecord): Promise<string | Error> {
   const { options } = workflow;
   const input = await readAcceptedInput(workflow, record);
-  if ('problem' in input)
+  if ('problem' in input) {
     return replayDivergedError(`the recorded workflow input does not match the schema: ${input.problem}`);
+  }
   try {
     const key: unknown = options.limits?.perKey?.key(input.value);
     if (typeof key === 'string' && key.length <= MAX_KEY_LENGTH) return key;

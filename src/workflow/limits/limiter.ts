@@ -114,8 +114,9 @@ class LimiterPass {
     await forEachInBatches(state.usedPages.splice(0), (id) => this.#pages.discard(id));
     await this.#reclaimPermits();
     // Without an audit, a leaked permit would also keep an unused limiter from being deleted.
-    if (mustAudit || ((this.#hasWaiters || commands.length === 0) && this.#nowMs >= this.#nextAuditMs))
+    if (mustAudit || ((this.#hasWaiters || commands.length === 0) && this.#nowMs >= this.#nextAuditMs)) {
       await this.#audit();
+    }
     if (this.#hasWaiters && this.#nowMs >= this.#nextStrandedCheckMs) await this.#lendStrandedPermits();
     for (const queue of state.queues) await this.#grantPermits(queue);
     await this.#shrinkState(granted.length);
@@ -165,13 +166,15 @@ class LimiterPass {
     const keys = new Set(requests.map(({ key }) => key));
     const hasChanged = concurrency !== this.#limit.concurrency;
     this.#parked = restoreKeys(this.#state, this.#parked, ({ key }) => hasChanged || keys.has(key));
-    if ((concurrency ?? this.#limit.concurrency) !== undefined || requests.some(({ isRunning }) => isRunning))
+    if ((concurrency ?? this.#limit.concurrency) !== undefined || requests.some(({ isRunning }) => isRunning)) {
       this.#state.countedMs = this.#nowMs;
+    }
     for (const command of commands) {
       const permit = this.#findPermit(command.id);
       // The pass that revoked the permit may not have been stored.
-      if (permit !== undefined && command.kind === 'request' && command.round !== undefined)
+      if (permit !== undefined && command.kind === 'request' && command.round !== undefined) {
         await this.#reclaimIfStale(permit);
+      }
       applyCommand(this.#state, command);
     }
   }
@@ -206,8 +209,9 @@ class LimiterPass {
   /** Moves the permit into the state, wherever it is kept. */
   #findPermit(id: string): Permit | undefined {
     this.#pagedHolders.restore(id);
-    if (this.#parked.some((request) => request.id === id))
+    if (this.#parked.some((request) => request.id === id)) {
       this.#parked = restoreKeys(this.#state, this.#parked, (request) => request.id === id);
+    }
     return findActivePermit(this.#state, id);
   }
 
@@ -362,8 +366,9 @@ class LimiterPass {
     if (
       this.#permitsWithStatus('granted').length + usedPages.length > 0 ||
       queues.some((queue) => this.#freePermitCount(queue) > 0)
-    )
+    ) {
       return 'now';
+    }
     const times = [
       ...ending.map(({ atMs }) => nextPollAtMs(atMs, this.#nowMs)),
       ...queues.flatMap(({ key }) => listRateLimitUsage(this.#state, key, this.#limit)).map(({ untilMs }) => untilMs),
@@ -383,6 +388,7 @@ class LimiterPass {
 }
 
 async function forEachInBatches<T>(items: readonly T[], run: (item: T) => Promise<void>): Promise<void> {
-  for (let i = 0; i < items.length; i += PERMIT_BATCH_SIZE)
+  for (let i = 0; i < items.length; i += PERMIT_BATCH_SIZE) {
     await Promise.all(items.slice(i, i + PERMIT_BATCH_SIZE).map(run));
+  }
 }

@@ -75,16 +75,18 @@ export class PagedHolders {
     // pass follows at once, the state therefore keeps as many holders as this pass has granted and delivered.
     const grantedCount = state.permits.filter(({ status }) => status === 'granted').length;
     const mayWait = grantedCount > 0 && state.permits.filter(isSettledPermit).length <= grantedCount + deliveredCount;
-    for (const page of this.#contents.keys())
+    for (const page of this.#contents.keys()) {
       if (page.count * 4 <= pageSizeOf(page.id)) state.permits.push(...this.#discard(page));
+    }
     if (mayWait) return;
     for (const key of new Set(state.permits.map((permit) => permit.key))) {
       const isMoved = (permit: Permit): boolean => permit.key === key && isSettledPermit(permit);
       const holders = state.permits.filter(isMoved);
       // Release 1.1.0 would admit the head of the queue first.
       if (holders.length < MIN_HOLDERS_PER_PAGE || queueOf(state, key).head.length > 0) continue;
-      for (const page of [...this.#contents.keys()].toReversed())
+      for (const page of [...this.#contents.keys()].toReversed()) {
         if (page.key === key && page.count < 2 * holders.length) holders.push(...this.#discard(page));
+      }
       state.permits = state.permits.filter((permit) => !isMoved(permit));
       (state.holderPages ??= []).push({
         id: await this.#pages.create(holders),

@@ -30,8 +30,9 @@ export function restoreKeys(
   const keys = new Set([...state.permits, ...state.queues, ...parked.filter(isNeeded)].map(({ key }) => key));
   for (const { id, ticket, key, parked: role } of parked.filter((request) => keys.has(request.key))) {
     const { tail } = queueOf(state, key);
-    if (role === 'holder' && findActivePermit(state, id) === undefined)
+    if (role === 'holder' && findActivePermit(state, id) === undefined) {
       state.permits.push(settledPermit({ id, ticket }, key));
+    }
     if (role === 'waiter' && !tail.some((each) => each.id === id && each.ticket === ticket)) tail.push({ id, ticket });
   }
   return parked.filter(({ key }) => !keys.has(key));

@@ -46,8 +46,9 @@ export function createStartOrderController(
     const hasKeyFunction = deps.newest(workflow)?.options.limits?.perKey !== undefined;
     for (const scope of scopes) {
       const fromMs = uncountedFromMs(before, scope);
-      if (fromMs !== undefined && (scope === 'type' || hasKeyFunction))
+      if (fromMs !== undefined && (scope === 'type' || hasKeyFunction)) {
         await countEarlierWorkflows(workflow, scope, fromMs, deps);
+      }
     }
     const untilMs = requests.reduce((latest, { startedMs }) => Math.max(latest, startedMs + 1), state.queuedBeforeMs);
     const period = { createdFromMs: state.queuedBeforeMs, createdBeforeMs: untilMs };
@@ -163,16 +164,18 @@ async function countEarlierWorkflows(
       return isRequest(request) ? select(record, request) : [];
     };
     const filter = { name, status, createdFromMs, createdBeforeMs: deps.clock.now() + 1 };
-    for await (const page of deps.records.runs.pages(filter))
+    for await (const page of deps.records.runs.pages(filter)) {
       await forwardRequests(name, (await Promise.all(page.map(requestsOf))).flat().toSorted(compareByStartOrder), deps);
+    }
   };
-  for (const status of ['running', 'blocked', 'stuck'] as const)
+  for (const status of ['running', 'blocked', 'stuck'] as const) {
     await forwardEach(status, async (record, request) => {
       const isPast = ({ limiter }: PermitGrant): boolean =>
         [request.limiter, WORKFLOW_TYPE_LIMITER_ID].includes(limiter);
       return hasBegun(record) || (await permitsOf(record)).some(isPast) ? [{ ...request, isRunning: true }] : [];
     });
-  if (scope === 'perKey')
+  }
+  if (scope === 'perKey') {
     await forwardEach('running', async (record, request) => {
       const limiter = record.waits[0]?.limiter;
       if (limiter === undefined) return [];
@@ -181,6 +184,7 @@ async function countEarlierWorkflows(
       const isNewToKey = limiter === WORKFLOW_TYPE_LIMITER_ID || roundOf(events) !== undefined;
       return isNewToKey && heldPermits(events).length === 0 ? [request] : [];
     });
+  }
 }
 
 /**
@@ -197,7 +201,7 @@ async function findMissingPermitRequests(
   const missing = { running: [] as PermitRequest[], waiting: [] as PermitRequest[] };
   if (period.createdFromMs === period.createdBeforeMs) return missing;
   const known = new Set(received.map(({ id }) => id));
-  for await (const page of deps.records.runs.pages({ name, status: 'running', ...period }))
+  for await (const page of deps.records.runs.pages({ name, status: 'running', ...period })) {
     for (const record of page.filter(({ id }) => !known.has(id))) {
       const definitions = definitionsOf(record, deps);
       // The first pass has just counted all running workflows.
@@ -211,5 +215,6 @@ async function findMissingPermitRequests(
       const request = isNew && canAsk ? await nextPermitRequest(definitions, record, []) : undefined;
       if (isRequest(request)) missing.waiting.push(request);
     }
+  }
   return missing;
 }

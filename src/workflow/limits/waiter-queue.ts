@@ -18,8 +18,9 @@ export async function takeWaiters(
   pages: LimiterPages,
 ): Promise<PermitWaiter[]> {
   const waiters: PermitWaiter[] = [];
-  while (waiters.length < count && !isEmpty(queue))
+  while (waiters.length < count && !isEmpty(queue)) {
     waiters.push(...(await takeFromFirstPart(queue, count - waiters.length, usedPages, pages)));
+  }
   return waiters;
 }
 

@@ -131,8 +131,9 @@ export class Controllers<State, Command> {
   /** Yields all controllers, oldest first. @param workflow may be omitted for schedules */
   async *outlinePages(workflow: string | undefined): AsyncGenerator<readonly ControllerOutline[]> {
     const name = workflow === undefined ? undefined : recordNameOf(this.#kind, workflow);
-    for await (const page of new Runs(this.#calls).outlinePages({ name, attributes: ATTRIBUTES[this.#kind] }))
+    for await (const page of new Runs(this.#calls).outlinePages({ name, attributes: ATTRIBUTES[this.#kind] })) {
       yield page.map(outlineOf);
+    }
   }
 
   /** Deletes a controller whose last pass has ended it. */

@@ -33,8 +33,9 @@ interface Message {
  */
 export function storedEventId(event: WorkflowEvent): string {
   const { kind, name = '', eventId } = event;
-  if (kind === 'signal')
+  if (kind === 'signal') {
     return (updateNameOf(event) ?? name).includes('/') ? `/${JSON.stringify([name, eventId])}` : releasedEventId(event);
+  }
   const isUnique = kind === 'child-ended' || eventId.startsWith('workflow/') || eventId.startsWith(`/${kind}/`);
   return isUnique || (kind === 'cancel' && !eventId.includes('/')) ? eventId : `/${kind}/${eventId}`;
 }
@@ -134,11 +135,12 @@ function messagesInNote(note: JournalNote | undefined): readonly Message[] {
   if (note?.kind === 'answers') return note.answers.flatMap(({ id, name }) => toMessage(id, signalNameForUpdate(name)));
   if (note?.kind === 'unread') return note.signals;
   if (note?.kind !== 'origin') return [];
-  if (note.turns !== undefined)
+  if (note.turns !== undefined) {
     return note.turns.flatMap(({ message, result, name }) => [
       ...messagesInNote(message),
       ...messagesInResult(result, name),
     ]);
+  }
   return note.results.flatMap((result) => {
     if (!('place' in result)) return messagesInNote(result);
     return messagesInResult(result.entry, result.name);

@@ -39,8 +39,9 @@ export class PlainDataWarning {
   checkTopicEvent(name: string, event: EventMessage, publishTimeMs: number): void {
     const values =
       event.kind === 'start' ? [event.input, event.signal?.payload] : ['payload' in event ? event.payload : undefined];
-    if (values.some(isPlainData) && barrierSentMs(event) === undefined)
+    if (values.some(isPlainData) && barrierSentMs(event) === undefined) {
       this.#warn({ name, id: event.id }, publishTimeMs, event.kind, 'topic');
+    }
   }
 
   #warn({ name, id }: WorkflowKey, writtenMs: number, event: string, foundIn: 'store' | 'topic'): void {

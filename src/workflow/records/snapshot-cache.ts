@@ -176,12 +176,13 @@ function eventsBefore(
   if (inboxRanges.length === 0 || cached.items.length === 0) return [];
   const itemBySeq = new Map(cached.items.map((item) => [item.seq, item]));
   const unconsumed: Item[] = [];
-  for (const [first, last] of inboxRanges)
+  for (const [first, last] of inboxRanges) {
     for (let seq = first; seq <= last; seq++) {
       const item = itemBySeq.get(seq);
       if (item === undefined) return undefined;
       unconsumed.push(item);
     }
+  }
   return unconsumed.pop()?.json === JSON.stringify(read.inbox[0]) ? unconsumed : undefined;
 }
 

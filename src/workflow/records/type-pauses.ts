@@ -32,8 +32,9 @@ export class TypePauses {
   /** Returns when each paused type was paused. */
   async list(): Promise<ReadonlyMap<string, number>> {
     const sinceMsByName = new Map<string, number>();
-    for await (const page of new Runs(this.#calls).outlinePages({ name: RECORD_KINDS.typePause.prefix }))
+    for await (const page of new Runs(this.#calls).outlinePages({ name: RECORD_KINDS.typePause.prefix })) {
       for (const { id, createdMs } of page) sinceMsByName.set(id, createdMs);
+    }
     return sinceMsByName;
   }
 }

@@ -139,9 +139,9 @@ export function withNotedStarts<T extends WorkflowSnapshot>(snapshot: T): T {
     const { atMs } = entry;
     const { seq = (events.at(-1)?.seq ?? 0) + SEQ_STEP } = signal;
     const start = fromStoredStart(signal);
-    if (signal.name === ENGINE_SIGNAL_NAMES.nextStart)
+    if (signal.name === ENGINE_SIGNAL_NAMES.nextStart) {
       events.push({ ...createSignalWithStartEvent(signal), seq, atMs });
-    else if (start === undefined && events.length > 0) events.push({ ...signal, seq, atMs });
+    } else if (start === undefined && events.length > 0) events.push({ ...signal, seq, atMs });
     else signals.push(start === undefined ? signal : { ...signal, start });
   }
   return {

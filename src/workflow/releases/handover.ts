@@ -79,8 +79,9 @@ export async function findMissingForReplay(
 /** Tells the other workers about the patches that the code has asked for, unless its definition declares them. */
 export function announcePatches({ workflow, record, patches }: Execution, deps: HandoverDependencies): void {
   if (workflow.options.patches !== undefined) return;
-  for (const name of patches.answers.keys())
+  for (const name of patches.answers.keys()) {
     deps.presenceOf?.(record.name)?.announce({ kind: 'patch', version: record.version, name });
+  }
 }
 
 /** The change that releases a run as it is, apart from a wait that says what it needs. */

@@ -47,8 +47,9 @@ function checkCallback(
   checkSchema('payload', payload, check);
   check.nonEmptyString('key', key);
   check.durationMs('timeoutMs', timeoutMs);
-  if (key !== undefined && !triggers.some((each) => asCallbackTrigger(each)?.callback === name))
+  if (key !== undefined && !triggers.some((each) => asCallbackTrigger(each)?.callback === name)) {
     check.problem('nothing can answer its "key"; add resolveOn() with this callback name to the "triggers" option');
+  }
   check.throwIfAny();
   return { payload, key, timeoutMs };
 }

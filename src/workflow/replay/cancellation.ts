@@ -62,8 +62,9 @@ export class Cancellation {
   onCommandSettling(command: Command, error?: Error): void {
     const isCancelledStep = command instanceof StepCommand && command.isCancelled;
     if (command.owesCancellation) this.isPendingDelivery = !isCancellation(error);
-    else if (isCancelledStep && isCancellation(error) && this.#format.has('cancellationPersists'))
+    else if (isCancelledStep && isCancellation(error) && this.#format.has('cancellationPersists')) {
       this.isPendingDelivery = false;
+    }
   }
 
   /** Call in the turn in which a scope rejects or a cleanup scope returns. Its work may have outlived the request. */
@@ -109,7 +110,8 @@ export class Cancellation {
   /** In older formats, the method is assumed to wait for a running step if the rejections caused no new command. */
   onCommandsRejected(commands: number, open: readonly Command[]): void {
     if (this.#format.has('cancelsEveryBranch') || !this.#format.has('cancellationPersists')) return;
-    if (commands === this.#commandCountAtRequest && open.some(({ kind }) => kind === 'step'))
+    if (commands === this.#commandCountAtRequest && open.some(({ kind }) => kind === 'step')) {
       this.isPendingDelivery = true;
+    }
   }
 }

@@ -47,8 +47,9 @@ export async function adaptToChangedCode(
   const run = { workflow: execution.workflow, record: execution.record, journal, deps, nowMs };
   const plain = { execution, amendments: [] };
   if (run.journal.length === 0 || !plain.execution.has('recordsDecisions')) return plain;
-  for (const field of plain.execution.values.changedConstants)
+  for (const field of plain.execution.values.changedConstants) {
     warnOnce(run, deps.logger, CHANGED_CONSTANT_WARNING, field);
+  }
   const patched = (await findForgottenPatches(run, plain)) ?? plain;
   return hasEnded(run.record.status) ? patched : fillAddedFields(run, patched);
 }
@@ -89,8 +90,9 @@ async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<Replaye
   const { workflow, record, journal } = run;
   const entry = findInputEntry(journal);
   const recorded = entry?.parsed ?? { value: record.input };
-  if (recorded.isUnrecorded || !isContainer(recorded.value) || !(entry ?? journal.some(isCommandEntry)))
+  if (recorded.isUnrecorded || !isContainer(recorded.value) || !(entry ?? journal.some(isCommandEntry))) {
     return replayed;
+  }
   const current = await parseOnce(workflow.options.input, record.input);
   if ('problem' in current) return replayed;
   const output = current.parsed ?? { value: record.input };

@@ -80,10 +80,12 @@ function checkChildArguments(
   const check = new OptionChecker(`child ${JSON.stringify(name)}`);
   if (!isWorkflowName(name)) check.problem(NAME_REQUIREMENT_TEXT);
   checkOptionsArgument(awaits === undefined ? CHILD_OPTIONS : COMMON_CHILD_OPTIONS, options, check);
-  if (name === parent.name && options.id === parent.id)
+  if (name === parent.name && options.id === parent.id) {
     check.problem(`"id" must differ from the id of the parent workflow, which would otherwise wait for itself`);
-  if (options.attributes !== undefined && !isStringMap(options.attributes))
+  }
+  if (options.attributes !== undefined && !isStringMap(options.attributes)) {
     check.problem('"attributes" must be an object with string values');
+  }
   if (options.compensate !== undefined) checkCompensation(options.compensate, check);
   check.throwIfAny();
 }
@@ -120,8 +122,9 @@ export function buildAwaitResultCommand(
 }
 
 export function buildSignalEvent(name: unknown, payload: unknown): SendEventSpec['event'] {
-  if (typeof name !== 'string' || name === '')
+  if (typeof name !== 'string' || name === '') {
     throw new TypeError(`the name of a signal must be a non-empty string, got ${describeValue(name)}`);
+  }
   return { kind: 'signal', name, payload: toStoredValue(payload, `signal ${JSON.stringify(name)}`) };
 }
 

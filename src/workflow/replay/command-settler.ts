@@ -112,8 +112,9 @@ export class CommandSettler {
       if (action === 'cancel') continue;
       command.state = 'withdrawn';
       this.#abortStep(command);
-      if (isStep(command) && command.late !== undefined)
+      if (isStep(command) && command.late !== undefined) {
         this.compensations.add(command, fromStoredValue(command.late.value));
+      }
     }
   }
 

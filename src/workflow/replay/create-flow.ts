@@ -120,8 +120,9 @@ export function createFlow(execution: FlowExecution): Flow {
       });
     },
     all: (promises: readonly unknown[]) => {
-      if (!Array.isArray(promises))
+      if (!Array.isArray(promises)) {
         return blockWorkflow(execution, `flow.all() expects an array, got ${describeValue(promises)}`);
+      }
       return linkToParts(execution, Array.from<unknown>(promises), Promise.all(promises));
     },
     map: (...args: MapArguments): Promise<unknown> => {
@@ -189,18 +190,20 @@ function continueAsNew(execution: FlowExecution, input: unknown): Promise<never>
 
 function registerQuery(execution: FlowExecution, name: string, answer: () => unknown): void {
   if (isNonEmptyString(name) && typeof answer === 'function') counted(execution).queryHandlers.set(name, answer);
-  else
+  else {
     execution.block(
       `flow.query() expects a name and a function, got ${describeValue(name)} and ${describeValue(answer)}`,
     );
+  }
 }
 
 function runOrBlockOnMisuse(execution: FlowExecution, method: string, call: () => void): void {
   execution.countCall();
   try {
     if (execution.isInWorkflowCode) call();
-    else
+    else {
       execution.blockOnMisuse(`flow.${method}() was called inside a step or a query; call it in the workflow method`);
+    }
   } catch (error) {
     execution.block(`invalid flow call: ${toError(error).message}`);
   }
@@ -222,8 +225,9 @@ function registerUpdate(
   check.required({ handler: handle }, { handler: 'a function' });
   check.function('handler', handle);
   check.function('validate', options.validate);
-  if (!Object.hasOwn(execution.workflow.options.updates ?? {}, name))
+  if (!Object.hasOwn(execution.workflow.options.updates ?? {}, name)) {
     check.problem('declare it in the "updates" option of the workflow');
+  }
   check.throwIfAny();
   execution.updates.handlers.set(name, { handle, validate: options.validate });
 }
@@ -240,8 +244,9 @@ function registerSignal(execution: FlowExecution, name: string, handler: (payloa
 
 function waitForSignalAndUpdateHandlers(execution: FlowExecution): Promise<unknown> {
   const wait = issueCommand(execution, 'handlers finished', () => {
-    if (currentAsyncContext(execution.promises)?.isInSignalOrUpdateHandler === true)
+    if (currentAsyncContext(execution.promises)?.isInSignalOrUpdateHandler === true) {
       throw new TypeError('handlersFinished() was called in a signal or update handler, which would wait for itself');
+    }
     const condition = (): boolean => execution.signalHandlers.isIdle && execution.updates.isIdle;
     return { command: 'signal', schema: undefined, timeoutMs: undefined, condition, drainsInbox: true };
   });
@@ -258,8 +263,9 @@ function setAttributes(execution: FlowExecution, changes: Readonly<Record<string
 
 function validateSearchAttributes<T>(changes: T): T {
   const isObject = typeof changes === 'object' && changes !== null && !Array.isArray(changes);
-  if (isObject && Object.values(changes).every((value) => value === undefined || typeof value === 'string'))
+  if (isObject && Object.values(changes).every((value) => value === undefined || typeof value === 'string')) {
     return changes;
+  }
   throw new TypeError('setAttributes() takes an object whose values are strings, or undefined to remove one');
 }
 
@@ -333,10 +339,11 @@ function buildSignalWaitCommand(
 
 function checkDeclaredSignal(execution: FlowExecution, name: string, check: OptionChecker): void {
   const { signals } = execution.workflow.options;
-  if (signals !== undefined && !Object.hasOwn(signals, name))
+  if (signals !== undefined && !Object.hasOwn(signals, name)) {
     check.problem(
       `the workflow definition does not declare this signal; declared signals: ${Object.keys(signals).join(', ') || 'none'}`,
     );
+  }
 }
 
 function createScope(
@@ -413,11 +420,12 @@ function createRace(
   entries: Readonly<Record<string, PromiseLike<unknown>>>,
 ): Promise<unknown> {
   const isObject = typeof entries === 'object' && (entries as unknown) !== null && !Array.isArray(entries);
-  if (!isObject || !Object.values(entries).every(isThenable))
+  if (!isObject || !Object.values(entries).every(isThenable)) {
     return blockWorkflow(
       execution,
       `flow.race() expects an object of promises returned by flow, got ${describeValue(entries)}`,
     );
+  }
   if (Object.keys(entries).length === 0) execution.block('flow.race() needs at least one entry');
   return race(execution, entries);
 }

@@ -114,8 +114,9 @@ export class EntryApplier {
       return this.#applyMarker(marker);
     }
     this.#entryCount += 1;
-    if (entry.kind === 'completed' && entry.value !== undefined)
+    if (entry.kind === 'completed' && entry.value !== undefined) {
       this.#estimatedPayloadBytes += JSON.stringify(entry.value).length;
+    }
     if (entry.kind !== 'command') this.nowMs = Math.max(this.nowMs, this.#timeOf(entry));
     if (entry.kind === 'cancelled') return this.#code.runWithCancellation(() => this.#code.cancel(entry));
     if (entry.kind === 'resumed') for (const step of this.#host.open.filter(isStep)) step.onResumed();
@@ -191,8 +192,9 @@ export class EntryApplier {
     const onError = (error: unknown): void =>
       this.#cancellation.isRequested && isCancellation(error) ? undefined : this.#code.onThrown(error);
     const onResult = (result: unknown): void => {
-      if (isObservable(result))
+      if (isObservable(result)) {
         this.#host.log.createLogger().warn(MISTAKE_WARNINGS.observableOfSignalHandler, { signal: name });
+      }
     };
     await this.#code.runHandler(() => this.#host.signalHandlers.run(name, payload.value, onResult, onError));
   }
@@ -249,8 +251,9 @@ export class EntryApplier {
   #completeCommand(command: Command, entry: Extract<JournalEntry, { kind: 'completed' }>): Promise<void> | undefined {
     if (isStep(command)) command.onCompleted();
     if (command.awaits === 'callback') this.#host.updates.recorded(updateAnswersIn(entry));
-    if (entry.parsed === undefined && command.resultSchema === undefined)
+    if (entry.parsed === undefined && command.resultSchema === undefined) {
       return this.#deliverResult(command, entry, readStoredValue(entry.value));
+    }
     return this.#host.values.read(entry).then((checked) => this.#deliverResult(command, entry, checked));
   }
 
@@ -269,8 +272,9 @@ export class EntryApplier {
       return undefined;
     }
     const { value } = checked;
-    if (entry.lostGetters !== undefined)
+    if (entry.lostGetters !== undefined) {
       watchLostGetters(value, entry.lostGetters, (field) => this.#warnOfLostGetter(command, field));
+    }
     if (entry.shared !== true) this.#host.settler.compensations.add(command, value);
     this.#cancellation.onCommandSettling(command);
     return this.#code.runUntilWaiting(() => command.resolve(value));

@@ -31,8 +31,9 @@ async function deliverKeptTurns(run: TrialRun, turn: KeptTurn): Promise<number> 
     const issued = run.commands.length;
     const thrown = await run.apply(entry);
     const isOwnTurn = run.keptTurns?.turn?.key === turn.key;
-    if (!isOwnTurn && run.commands.length === issued && thrown.some(({ place }) => place === turn.place))
+    if (!isOwnTurn && run.commands.length === issued && thrown.some(({ place }) => place === turn.place)) {
       issuedAtRethrow = issued;
+    }
   }
   return issuedAtRethrow;
 }

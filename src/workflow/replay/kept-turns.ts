@@ -157,8 +157,9 @@ export class KeptTurns implements EarlierRun {
       );
       return undefined;
     }
-    if (next === undefined && this.#newCommands.splice(0).some((command) => this.#blockIfRepeated(command)))
+    if (next === undefined && this.#newCommands.splice(0).some((command) => this.#blockIfRepeated(command))) {
       return undefined;
+    }
     if (next?.turn !== first && !this.#hasLeftPath) return createNoteEntry({ kind: 'new-path' }, atMs);
     return next && entryFor(next, atMs);
   }
@@ -278,8 +279,9 @@ export class KeptTurns implements EarlierRun {
   /** @param replaced the kept turn of the entry's command */
   #beginNewTurn(entry: JournalEntry, replaced: KeptTurn | undefined, place: number | undefined): void {
     this.#certainTurnsLeft = 0;
-    if (place !== undefined && entry.kind !== 'attempt-failed')
+    if (place !== undefined && entry.kind !== 'attempt-failed') {
       this.#hasRetried ||= replaced === undefined || replaced.isTentative === true;
+    }
     if (entry.kind === 'failed') {
       this.#hasNewFailure = true;
       this.#hasStrayed ||= replaced?.isAfterFailure === true && isRerun(replaced);
@@ -322,8 +324,9 @@ export class KeptTurns implements EarlierRun {
     for (const { place, commands, isAfterFailure } of this.#undelivered.values()) {
       if (place === undefined || isAfterFailure === true) continue;
       const isDropped = (this.#commandByPlace.get(place)?.state ?? 'open') !== 'open';
-      if (isDropped || (bypassed.has(place) && !this.#commandByPlace.has(place)))
+      if (isDropped || (bypassed.has(place) && !this.#commandByPlace.has(place))) {
         for (const command of commands) bypassed.set(command.place, command);
+      }
     }
     return [...bypassed.values()].filter(({ place }) => !this.#commandByPlace.has(place));
   }

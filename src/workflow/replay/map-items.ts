@@ -21,12 +21,14 @@ export function withMapFacts(run: MapRun, entry: JournalEntry): JournalEntry {
   const command = 'at' in entry ? run.commands[entry.at] : undefined;
   if (!isStep(command) || command.step.mapRole === undefined) return entry;
   const role = command.step.mapRole;
-  if ('keptMs' in entry)
+  if ('keptMs' in entry) {
     return entry.kind === 'completed' && role.kind === 'item' ? withItemOfFork(run, role.item, entry) : entry;
-  if (entry.kind === 'completed')
+  }
+  if (entry.kind === 'completed') {
     return role.kind === 'item' && isScalar(role.item)
       ? { ...entry, inputHash: hashOf(role.item) }
       : { ...entry, itemCount: role.itemCount };
+  }
   if (role.kind === 'start' || (entry.kind !== 'failed' && entry.kind !== 'stuck')) return entry;
   const item = describeItem(role.item, role.index, command.context.redact);
   // The error of a held run is shown as it is, whereas the code receives a failure as the cause of another error.
@@ -54,10 +56,12 @@ export function findListChange(command: Command, entry: EntryOfKind<'completed'>
   // A retry may have a new list, as long as the items whose results it keeps are the same.
   if (role === undefined || (role.kind === 'start' && entry.keptMs !== undefined)) return undefined;
   const { itemCount = 0, inputHash } = entry;
-  if (role.itemCount < itemCount)
+  if (role.itemCount < itemCount) {
     return `the history has ${itemCount} items for map ${JSON.stringify(role.name)}, but the code has ${role.itemCount}; ${REMEDY}`;
-  if (role.kind === 'start' || inputHash === undefined || !isScalar(role.item) || hashOf(role.item) === inputHash)
+  }
+  if (role.kind === 'start' || inputHash === undefined || !isScalar(role.item) || hashOf(role.item) === inputHash) {
     return undefined;
+  }
   return `the history has a result for another item at index ${role.index} of map ${JSON.stringify(command.name)}; ${REMEDY}`;
 }
 

@@ -29,11 +29,12 @@ export function attemptEntry(
   end: AttemptEnd,
   environment: TimeAndRandom,
 ): JournalEntry | undefined {
-  if (end.kind === 'misused-flow')
+  if (end.kind === 'misused-flow') {
     rememberUnstorableResult(execution.workflow, execution.record, {
       commandIndex: command.at,
       problem: toError(execution.misuse).message,
     });
+  }
   try {
     const entry = buildAttemptEndEntry(command, end, environment);
     if (entry?.kind !== 'attempt-failed' || command.stopReason === undefined || !command.isCancelled) return entry;

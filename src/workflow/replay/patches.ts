@@ -48,9 +48,11 @@ export function recordedPatches(journal: readonly JournalEntry[]): readonly Pick
   const byName = new Map(
     kept.map((name) => [name, origin?.declaredPatches?.find((each) => each.name === name)?.declared]),
   );
-  for (const entry of journal.map(decodeEntry))
-    if (entry.kind === 'patch' || (entry.kind === 'command' && entry.command === 'patched'))
+  for (const entry of journal.map(decodeEntry)) {
+    if (entry.kind === 'patch' || (entry.kind === 'command' && entry.command === 'patched')) {
       byName.set(entry.name, entry.declared);
+    }
+  }
   return [...byName].map(([name, declared]) => ({ name, declared }));
 }
 
@@ -86,8 +88,9 @@ export class RecordedPatches implements Patches {
     for (const { name, turn } of entriesOfKind(journal, 'patch')) this.#turnByRecordedName.set(name, turn);
     this.#unlisted = unlistedPatches(host.workflow, journal).map(({ name }) => name);
     // Workers that still have the condition must take the same path.
-    for (const name of new Set(host.workflow.options.patches?.retired))
+    for (const name of new Set(host.workflow.options.patches?.retired)) {
       if (!this.#turnByRecordedName.has(name)) this.#unrecorded.push({ name, turn: 0, declared: 'retired' });
+    }
   }
 
   get answers(): ReadonlyMap<string, boolean> {
@@ -110,8 +113,9 @@ export class RecordedPatches implements Patches {
       return true;
     }
     const { patches } = this.#host.workflow.options;
-    if (name !== LARGE_HISTORY_PATCH && patches !== undefined && patches.current?.includes(name) !== true)
+    if (name !== LARGE_HISTORY_PATCH && patches !== undefined && patches.current?.includes(name) !== true) {
       this.#host.block(`flow.patched(${JSON.stringify(name)}) is not declared; add the name to "patches.current"`);
+    }
     const answer = recordedTurn === undefined ? this.#decide(name, turn) : recordedTurn <= turn;
     this.#answers.set(name, answer);
     if (answer) this.appliedCount += 1;

@@ -45,11 +45,12 @@ export function race(host: RaceHost, entries: Readonly<Record<string, PromiseLik
   };
   const create = (): Promise<unknown> =>
     new Promise((resolve, reject) => {
-      for (const [winner, promise] of Object.entries(entries))
+      for (const [winner, promise] of Object.entries(entries)) {
         promise.then(
           (value) => decide(() => resolve({ winner, value })),
           (error: unknown) => decide(() => reject(toError(error))),
         );
+      }
     });
   return linkToParts(host, undecided, host.promises.race(undecided, create));
 }

@@ -74,8 +74,9 @@ export class ReceivedValues {
 
   /** Call with the result of `parse` if the schema of a trigger's topic has already transformed the value. */
   warnOfSecondTransform(stored: unknown, checked: ParseResult): void {
-    for (const { path } of 'parsed' in checked ? findTransformedFields(stored, checked.parsed.value) : [])
+    for (const { path } of 'parsed' in checked ? findTransformedFields(stored, checked.parsed.value) : []) {
       warnOnce(this.#host, this.#logger(), SECOND_TRANSFORM_WARNING, path);
+    }
   }
 
   /** Parses the value of an entry that a retry has kept, unless it has been. A problem blocks the workflow. */
@@ -137,13 +138,15 @@ export class ReceivedValues {
   }
 
   #warnOfStrippedFields(schema: StandardSchemaV1 | undefined, stored: unknown, parsed: ParsedValue | undefined): void {
-    for (const field of parsed?.value === undefined ? [] : findStrippedFields(schema, stored, parsed.value))
+    for (const field of parsed?.value === undefined ? [] : findStrippedFields(schema, stored, parsed.value)) {
       warnOnce(this.#host, this.#logger(), STRIPPED_FIELD_WARNING, field);
+    }
   }
 
   #warnOfSecrets(schema: StandardSchemaV1 | undefined, stored: unknown, parsed: ParsedValue | undefined): void {
-    for (const field of parsed === undefined ? [] : findRecordedSecrets(parsed, stored, schema))
+    for (const field of parsed === undefined ? [] : findRecordedSecrets(parsed, stored, schema)) {
       warnOnce(this.#host, this.#logger(), RECORDED_SECRET_WARNING, field);
+    }
   }
 
   #schemaOf(source: ValueEntry): StandardSchemaV1 | undefined {

@@ -15,8 +15,9 @@ export class Rejections {
 
   add(command: Command): void {
     const names = command.kind === 'step' ? this.#steps : this.#others;
-    if (names.length < MAX_REPORTED_REJECTIONS && !command.isDeadline)
+    if (names.length < MAX_REPORTED_REJECTIONS && !command.isDeadline) {
       names.push(command.kind === 'step' ? command.name : describeOperation(command));
+    }
   }
 
   newMarkers(atMs: number): readonly CommandEntry[] {

@@ -94,13 +94,15 @@ export class RunLifecycle {
     const host = this.#host;
     // After `continueAsNew`, the rest of the turn may still use its waits.
     if (kind !== 'continued') this.#release();
-    if (kind === 'continued' || host.has('closesAtEndOfTurn') || host.scopes.wasUsed)
+    if (kind === 'continued' || host.has('closesAtEndOfTurn') || host.scopes.wasUsed) {
       await host.promises.leaf(
         () => new Promise<void>((resolve) => (this.#onAllCommandsSettled = resolve)),
         (promise) => promise,
       );
-    while (host.open.some(({ isAbandoned }) => !isAbandoned))
+    }
+    while (host.open.some(({ isAbandoned }) => !isAbandoned)) {
       await Promise.allSettled(host.open.map(({ promise }) => promise));
+    }
   };
 
   #release(): void {
@@ -117,10 +119,11 @@ export class RunLifecycle {
       ({ message, isAfterFailure }) =>
         message?.kind === 'update' && !isAfterFailure && updates.answers.get(message.id)?.error === undefined,
     );
-    if (lost !== undefined)
+    if (lost !== undefined) {
       this.#host.block(
         `the earlier run confirmed ${describeTurn(lost)}, but this run would end without it; terminate the workflow, and retry it with "from" to drop the update`,
       );
+    }
     return lost !== undefined;
   }
 }

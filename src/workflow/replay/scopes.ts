@@ -192,8 +192,9 @@ export class CancellationScopes {
       this.cancel(scope, error);
       const end = (): void => this.#endGracePeriod(scope, error);
       if (graceLeftMs === 0) end();
-      else if (graceLeftMs !== undefined)
+      else if (graceLeftMs !== undefined) {
         this.#setTimer(scope, 'grace period', { until: graceLeftMs, expire: end, endsGracePeriod: true });
+      }
     };
     const deadline = this.#setTimer(scope, 'deadline', { until: timeoutMs, expire, graceMs });
   }
@@ -261,9 +262,11 @@ export class CancellationScopes {
       nested.undelivered = undefined;
       if (!nested.isBounded) cancelScopeTimeout(nested);
     }
-    for (const command of this.#host.open())
-      if (scope.reaches(command.scope) && command.kind !== 'compensate' && !command.isDeadline)
+    for (const command of this.#host.open()) {
+      if (scope.reaches(command.scope) && command.kind !== 'compensate' && !command.isDeadline) {
         this.#host.stop(command, reason);
+      }
+    }
   }
 
   /** Code that handles the timeout of a nested scope must not take an outer deadline for it. */

@@ -36,8 +36,9 @@ const EFFECTS_OPTION = { effects: option.methods(['open', 'begin'], 'e.g. postgr
 
 /** @throws ConfigurationError listing every problem */
 export function createStepSpec(name: string, work: StepArgument, options?: StepOptionsArgument): StepSpec {
-  if (options === undefined && typeof work === 'function')
+  if (options === undefined && typeof work === 'function') {
     return { run: work, policy: DEFAULT_POLICY, timeoutMs: undefined, compensate: undefined };
+  }
   return createCheckedStepSpec(name, work, options);
 }
 
@@ -53,15 +54,17 @@ function createCheckedStepSpec(name: string, work: StepArgument, options: StepOp
     'onExhausted',
     'effects',
   ]);
-  if (typeof work !== 'function' && options.heartbeatTimeoutMs !== undefined)
+  if (typeof work !== 'function' && options.heartbeatTimeoutMs !== undefined) {
     check.problem('a remote step cannot send heartbeats; use "timeoutMs" instead of "heartbeatTimeoutMs"');
+  }
   check.oneOf('onCancel', options.onCancel, ['stop', 'rerun', 'finish']);
   check.oneOf('onExhausted', options.onExhausted, ['fail', 'hold']);
   checkPolicy(options, check);
   const { compensate, effects } = options;
   if (effects !== undefined) checkOptions(EFFECTS_OPTION, { effects }, check);
-  if (effects !== undefined && typeof work !== 'function')
+  if (effects !== undefined && typeof work !== 'function') {
     check.problem('a remote step has no transaction on this worker; give its handler the "effects" option instead');
+  }
   if (compensate !== undefined) checkCompensation(compensate, check);
   check.throwIfAny();
   const input = typeof work === 'function' ? undefined : deepCopyData(work.input);
@@ -80,16 +83,18 @@ function createCheckedStepSpec(name: string, work: StepArgument, options: StepOp
 }
 
 function checkRemoteStep(work: unknown, check: OptionChecker): void {
-  if (typeof work !== 'object' || work === null)
+  if (typeof work !== 'object' || work === null) {
     return check.problem(
       `the second argument must be a function, or { topic, input } for a remote step, got ${describeValue(work)}`,
     );
+  }
   const given = work as Readonly<Record<string, unknown>>;
   check.unknownOptions(given, ['topic', 'input', 'result', 'message']);
   checkTopic(given['topic'], '', check);
   const { result } = given;
-  if (result !== undefined && (result === null || !('~standard' in Object(result))))
+  if (result !== undefined && (result === null || !('~standard' in Object(result)))) {
     check.problem(`"result" must be a Standard Schema (zod, valibot, arktype, ...), got ${describeValue(result)}`);
+  }
 }
 
 export function checkCompensation(compensate: CompensationArgument, check: OptionChecker): void {

@@ -37,8 +37,9 @@ export class StreamWrites {
     );
     if (this.#lastStoredTurn >= 0) return;
     // A retry withdraws all earlier chunks and then writes the kept ones again, which preserves their order.
-    for (const { id, stream, run, step } of origin?.chunks ?? [])
+    for (const { id, stream, run, step } of origin?.chunks ?? []) {
       if (id === record.id) this.unstored.push({ stream, source: sourceOf(run, step), isReset: true });
+    }
   }
 
   /** Implements `flow.write`. @throws WorkflowError WORKFLOW_VALUE_INVALID */

@@ -124,10 +124,11 @@ export class Updates {
       }
       return;
     }
-    if (this.answers.get(id)?.error !== undefined)
+    if (this.answers.get(id)?.error !== undefined) {
       this.#block(
         `update ${JSON.stringify(name)} failed in the earlier run, but now succeeds; terminate the workflow, and retry it with "from" set to an earlier step`,
       );
+    }
   }
 
   #runValidator(id: string, handler: UpdateHandler, input: unknown): unknown {
@@ -152,10 +153,11 @@ export class Updates {
     for (const answer of answers) {
       const { id, name, error } = answer;
       const result = this.#unansweredUpdates.get(id)?.result;
-      if (result !== undefined && (result.error === undefined) !== (error === undefined))
+      if (result !== undefined && (result.error === undefined) !== (error === undefined)) {
         this.#block(
           `the history says that update ${JSON.stringify(name)} ${error === undefined ? 'succeeded' : 'failed'}, but its handler now ${result.error === undefined ? 'succeeds' : `fails: ${result.error.message}`}`,
         );
+      }
       this.#unansweredUpdates.delete(id);
       if (!this.answers.has(id)) this.answers.set(id, answer);
     }

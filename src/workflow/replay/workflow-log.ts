@@ -56,8 +56,9 @@ export class WorkflowLog {
   flush(): void {
     if (this.#logger === undefined || this.#lines.length === 0) return;
     const { name: workflow, id } = this.#host.record;
-    for (const { level, message, fields } of this.#lines.splice(0))
+    for (const { level, message, fields } of this.#lines.splice(0)) {
       this.#logger[level](message, { workflow, id, ...fields });
+    }
   }
 
   #add(level: LogLineLevel, message: string, fields: LogFields | undefined): void {

@@ -117,7 +117,8 @@ export class JournalProgressMapper {
       this.#detailsByCommandIndex.set(at, { at, kind, name, issuedMs, startedMs: undefined, dueMs, attempts: 0 });
     }
     const known = this.#detailsFor(entry);
-    if (entry.kind === 'attempt' && known !== undefined && known.kind !== 'child')
+    if (entry.kind === 'attempt' && known !== undefined && known.kind !== 'child') {
       this.#detailsByCommandIndex.set(entry.at, { ...known, startedMs: entry.atMs, attempts: entry.attempt });
+    }
   }
 }

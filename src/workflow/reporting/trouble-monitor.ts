@@ -106,12 +106,14 @@ export class TroubleMonitor {
   async checkQueues(names: readonly string[], order: WorkflowFilter['order'], records: WorkflowRecords): Promise<void> {
     if (this.#clock.elapsedMs() < this.#nextQueueCheckMs) return;
     this.#nextQueueCheckMs = this.#clock.elapsedMs() + QUEUE_CHECK_INTERVAL_MS;
-    for (const name of names)
-      if (await this.#hasLongQueue(name, order, records))
+    for (const name of names) {
+      if (await this.#hasLongQueue(name, order, records)) {
         this.#report(
           { name, problem: 'queue' },
           `"${name}" workflows have waited for their limit for over ${QUEUED_FOR_MINUTES} minutes`,
         );
+      }
+    }
   }
 
   /** Running workflows of other keys may hide a queue, so a search that is cut short continues in the next check. */
@@ -126,8 +128,11 @@ export class TroubleMonitor {
         after,
         limit: QUEUE_PAGE_SIZE,
       });
-      if (running.some(({ waits, runStartedMs }) => waits[0]?.limiter !== undefined && runStartedMs < createdBeforeMs))
+      if (
+        running.some(({ waits, runStartedMs }) => waits[0]?.limiter !== undefined && runStartedMs < createdBeforeMs)
+      ) {
         return true;
+      }
       const last = running[QUEUE_PAGE_SIZE - 1];
       this.#queueSearchEndByName.set(name, last && { name, id: last.id, createdMs: last.createdMs });
       // A search that began in the middle has yet to see the first pages.

@@ -84,8 +84,9 @@ function effectsAfter(
 ): EarlierEffects | undefined {
   if (history.lastEntry.kind === 'completed') return undefined;
   const own = transactionsOf(history, record);
-  if (history === step)
+  if (history === step) {
     return own.length === 0 ? earlier : { ...earlier, transactions: [...own, ...(earlier?.transactions ?? [])] };
+  }
   // A compensation without a transaction may have undone the step as soon as it began.
   if (step.lastEntry.kind !== 'completed' || (own.length === 0 && history.lastAttempt !== undefined)) return undefined;
   return { transactions: own, result: { value: step.lastEntry.value } };

@@ -53,8 +53,9 @@ function pointOfError({ record, journal }: Run): FailurePoint {
   const wasCompensating =
     !journal.some(({ kind }) => kind === 'cancelled') &&
     commands.some(({ command, isScoped }) => command === 'compensate' && isScoped !== true);
-  if ((record.status !== 'failed' && !wasCompensating) || last === undefined)
+  if ((record.status !== 'failed' && !wasCompensating) || last === undefined) {
     return { index: Infinity, startIndex: Infinity, causes: [] };
+  }
   const startIndex = journal.findIndex((entry) => entry === commands[last.at]);
   return { index: journal.indexOf(last), startIndex, causes: [...causes, last.at] };
 }

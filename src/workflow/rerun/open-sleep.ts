@@ -12,8 +12,9 @@ export function findOpenSleep(
   const histories = readCommandHistories(cancelled < 0 ? journal : journal.slice(0, cancelled));
   const inherited = readRunOrigin(journal)?.sleep;
   // A retry that was stopped again before it had reached the sleep.
-  if (inherited && histories.every(({ command: { place } }) => place !== undefined && place !== inherited.place))
+  if (inherited && histories.every(({ command: { place } }) => place !== undefined && place !== inherited.place)) {
     return inherited;
+  }
   const last = histories.findLast(({ lastEntry: { kind } }) => kind !== 'completed' && kind !== 'failed')?.command;
   if (last?.command !== 'sleep' || last.dueMs === undefined) return undefined;
   const startMs = last.dueMs === inherited?.dueMs ? inherited.startMs : last.atMs;

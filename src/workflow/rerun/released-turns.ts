@@ -57,8 +57,9 @@ export function undeliveredTurnsOfReleasedOrigin(journal: readonly JournalEntry[
   if (origin === undefined) return [];
   const { results, published, children, running = [], patches } = origin;
   const known = new Map<number, EarlierCommand>();
-  for (const each of [...results, ...published, ...running])
+  for (const each of [...results, ...published, ...running]) {
     if ('place' in each) known.set(each.place, { place: each.place, command: each.command, name: each.name });
+  }
   for (const { id, ...command } of children) known.set(command.place, { ...command, child: id });
   const publishes = new Set(published.map(({ place }) => place));
   const keptMs = origin.startedMs ?? 0;

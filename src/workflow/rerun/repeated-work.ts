@@ -144,7 +144,8 @@ export function findHandledChildren(parent: Run): ReadonlySet<string> {
   const places = new Set(failures.map(({ place }) => place));
   const handled = new Set<string>();
   // The latest start of a child decides.
-  for (const { name, child: id, place } of turns.flatMap(({ commands }) => commands))
+  for (const { name, child: id, place } of turns.flatMap(({ commands }) => commands)) {
     if (id !== undefined) handled[places.has(place) ? 'add' : 'delete'](workflowKeyString({ name, id }));
+  }
   return handled;
 }

@@ -223,8 +223,9 @@ function selectInherited(inherited: readonly KeptTurn[], received: readonly RunT
   for (const turn of inherited.filter((each) => !receivedKeys.has(each.key) || isRerun(each))) {
     if (turn.message !== undefined || (turn.place !== undefined && selection.isReachable(turn))) selection.keep(turn);
     // No command can receive this result any more, but the next run must know that the work is done.
-    else if (hasEffect(turn) && (turn.isAfterFailure !== true || hasStrayed))
+    else if (hasEffect(turn) && (turn.isAfterFailure !== true || hasStrayed)) {
       selection.kept.set(turn.key, { ...turn, isAfterFailure: undefined, commands: [] });
+    }
   }
 }
 
@@ -272,8 +273,9 @@ function firstAnswersOf({ record, journal }: Run): Answers {
   for (const [index, entry] of journal.entries()) {
     const note = noteOf(entry);
     if (note?.kind === 'update') updates.push(note);
-    for (const answer of note?.kind === 'answers' ? note.answers : [])
+    for (const answer of note?.kind === 'answers' ? note.answers : []) {
       if (!answers.has(answer.id)) answers.set(answer.id, { answer, index });
+    }
   }
   for (const { id, name } of hasEnded(record.status) ? updates : []) {
     const answer = { id, name, atMs: record.endedMs ?? 0, error: UNFINISHED_UPDATE_ERROR };

@@ -48,10 +48,12 @@ export function advanceClaim(given: ScheduleState, isLive: boolean, nowMs: numbe
   if (isLive) return state;
   const unclaimedMs = nowMs - unclaimedSinceMs;
   // Workers that have just started, or have lost the store, announce themselves within a period.
-  if (state.deferredSet !== undefined && unclaimedMs > CLAIM_PERIOD_MS)
+  if (state.deferredSet !== undefined && unclaimedMs > CLAIM_PERIOD_MS) {
     return applyCommand(state, { kind: 'set', options: state.deferredSet.options, overridesConfig: true, atMs: nowMs });
-  if (given.isRemoved === true && !state.paused && unclaimedMs >= REMOVED_SCHEDULE_LIFETIME_MS)
+  }
+  if (given.isRemoved === true && !state.paused && unclaimedMs >= REMOVED_SCHEDULE_LIFETIME_MS) {
     return applyCommand(state, { kind: 'delete', atMs: nowMs });
+  }
   return { ...state, unclaimedSinceMs, ...(unclaimedMs >= CLAIM_GRACE_MS && { isRemoved: true }) };
 }
 

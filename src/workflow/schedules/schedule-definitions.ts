@@ -34,9 +34,9 @@ export async function readScheduleDefinitions(
     check.required(definition, { id: 'a string' }, `${path}.`);
     check.nonEmptyString(`${path}.id`, id);
     if (newest === undefined) check.problem(`"${path}.workflow" must be one of the workflows in "definitions"`);
-    else if (schedules.some((other) => other.key.name === key.name && other.key.id === id))
+    else if (schedules.some((other) => other.key.name === key.name && other.key.id === id)) {
       check.problem(`"${path}" repeats the schedule ${JSON.stringify(id)} of workflow "${newest.name}"`);
-    else
+    } else {
       try {
         // A worker must also start after the last time that an expression matches.
         const options = await toStoredScheduleOptions({ name: newest.name, id }, given, () => newest, 0);
@@ -44,6 +44,7 @@ export async function readScheduleDefinitions(
       } catch (error) {
         check.problems.push(...(error instanceof ConfigurationError ? error.problems : [toError(error).message]));
       }
+    }
   }
   check.throwIfAny();
   return schedules;

@@ -47,12 +47,14 @@ export async function toStoredScheduleOptions(
   const given = await validateValue(schema, copy.input);
   // Each tick validates the stored form, in which a class instance is a plain object.
   const checked = 'problem' in given ? given : await validateStoredValue(schema, toStoredValue(copy.input, what));
-  if ('problem' in checked)
+  if ('problem' in checked) {
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} does not match the schema: ${checked.problem}`);
+  }
   const { overlap = 'allow', catchUp = 'latest' } = copy;
   const stored = { ...copy, overlap, catchUp, input: toStoredValue(copy.input, what) };
-  if (JSON.stringify(stored).length > MAX_OPTIONS_JSON_LENGTH)
+  if (JSON.stringify(stored).length > MAX_OPTIONS_JSON_LENGTH) {
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; pass a reference to the data`);
+  }
   return { ...stored, version };
 }
 
@@ -71,21 +73,24 @@ function checkScheduleOptions(id: string, options: ScheduleOptions, nowMs: numbe
 
   if (Number.isFinite(everyMs) && !Number.isInteger(everyMs)) check.problem('"everyMs" must be an integer');
 
-  if (attributes !== undefined && !isStringMap(attributes))
+  if (attributes !== undefined && !isStringMap(attributes)) {
     check.problem('"attributes" must be an object with string values');
+  }
   const tooLarge = isStringMap(attributes) ? describeAttributesLimitViolation(attributes) : undefined;
   if (tooLarge !== undefined) check.problem(tooLarge);
   const isZoneValid = timeZone === undefined || isTimeZone(timeZone);
-  if (!isZoneValid)
+  if (!isZoneValid) {
     check.problem(`"timeZone" must be an IANA time zone such as "Europe/Berlin", got ${describeValue(timeZone)}`);
+  }
   if (typeof cron === 'string') checkCron({ cron, timeZone: isZoneValid ? timeZone : undefined }, nowMs, check);
   check.throwIfAny();
 }
 
 function checkCron(timing: ScheduleTiming, nowMs: number, check: OptionChecker): void {
   try {
-    if (createNextTickFunction(timing)(nowMs) === undefined)
+    if (createNextTickFunction(timing)(nowMs) === undefined) {
       check.problem(`"cron" matches no future time: ${JSON.stringify(timing.cron)}`);
+    }
   } catch (error) {
     check.problem(`"cron" is invalid: ${toError(error).message}`);
   }

@@ -105,15 +105,18 @@ export function applyCommand(state: ScheduleState, command: ScheduleCommand): Sc
 function applySet(state: ScheduleState, command: Extract<ScheduleCommand, { kind: 'set' }>): ScheduleState {
   const { options, paused } = state;
   const isFromConfig = command.options.config !== undefined;
-  if (options?.config !== undefined && !isFromConfig && command.overridesConfig !== true)
+  if (options?.config !== undefined && !isFromConfig && command.overridesConfig !== true) {
     return { ...state, deferredSet: { options: command.options, atMs: command.atMs } };
+  }
   const { isRemoved: _isRemoved, deferredSet, unclaimedSinceMs, ...rest } = state;
   const changed = { ...rest, options: command.options, ...(isFromConfig && { deferredSet, unclaimedSinceMs }) };
   // Services set their schedules at each start. That must not forget the ticks that they missed.
-  if (paused || (['cron', 'timeZone', 'everyMs'] as const).every((name) => options?.[name] === command.options[name]))
+  if (paused || (['cron', 'timeZone', 'everyMs'] as const).every((name) => options?.[name] === command.options[name])) {
     return changed;
-  if (options === undefined || (state.nextMs ?? Infinity) > command.atMs)
+  }
+  if (options === undefined || (state.nextMs ?? Infinity) > command.atMs) {
     return { ...changed, earlier: undefined, nextMs: createNextTickFunction(command.options)(command.atMs) };
+  }
   const { cron, timeZone, everyMs } = options;
   return {
     ...changed,
@@ -152,8 +155,9 @@ export function withScheduledStarts(state: ScheduleState, ids: readonly string[]
 /** Applies the catch-up policy to the ticks up to `missedUntilMs`. @returns the first tick that remains */
 export function firstTickAfterCatchUp(state: ScheduleState, missedUntilMs: number, nowMs: number): number | undefined {
   const { options, nextMs } = state;
-  if (options === undefined || nextMs === undefined || nextMs > missedUntilMs || options.catchUp === 'all')
+  if (options === undefined || nextMs === undefined || nextMs > missedUntilMs || options.catchUp === 'all') {
     return nextMs;
+  }
   const next = nextTickAcrossTimingChanges(state, options);
   return options.catchUp === 'none' ? next(missedUntilMs) : findLastTickUpTo(next, nextMs, nowMs);
 }
@@ -163,8 +167,9 @@ export function queueDueTicks(state: ScheduleState, nowMs: number): ScheduleStat
   if (state.options === undefined || nextMs === undefined || nextMs > nowMs) return state;
   const next = nextTickAcrossTimingChanges(state, state.options);
   const queued = [...state.queued];
-  for (; nextMs !== undefined && nextMs <= nowMs && queued.length < MAX_QUEUED_TICKS; nextMs = next(nextMs))
+  for (; nextMs !== undefined && nextMs <= nowMs && queued.length < MAX_QUEUED_TICKS; nextMs = next(nextMs)) {
     queued.push(nextMs);
+  }
   return { ...state, queued, nextMs };
 }
 

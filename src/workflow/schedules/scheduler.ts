@@ -68,8 +68,9 @@ class Scheduler {
     );
     if (commanded.options !== undefined) await ensureSeedSecret(this.#workflowName, this.#deps);
     const claimed = await this.#checkConfigClaim(commanded, nowMs);
-    if (await this.#awaitsNewerWorker(claimed, nowMs))
+    if (await this.#awaitsNewerWorker(claimed, nowMs)) {
       return { state: claimed, nextRunAt: nowMs + NEWER_WORKER_POLL_MS };
+    }
     const { unclaimedSinceMs = nowMs } = stored;
     // A tick that has only waited for the next release to take over was not missed.
     const handledMs = nowMs - unclaimedSinceMs < CLAIM_GRACE_MS ? unclaimedSinceMs : nowMs;
@@ -87,8 +88,9 @@ class Scheduler {
     if (config === undefined) return state;
     const isLive = await this.#deps.records.scheduleConfigs.isLive(announcedConfigOf(config), nowMs);
     const next = advanceClaim(state, isLive, nowMs);
-    if (next.isRemoved === true && state.isRemoved !== true)
+    if (next.isRemoved === true && state.isRemoved !== true) {
       this.#deps.logger.warn('schedule stopped: no running worker has it in its config', this.#logFields);
+    }
     return next;
   }
 
@@ -98,8 +100,9 @@ class Scheduler {
    */
   async #awaitsNewerWorker(state: ScheduleState, nowMs: number): Promise<boolean> {
     const { options: { config, version = 1 } = {}, nextMs = Infinity, unclaimedSinceMs } = state;
-    if (config === undefined || unclaimedSinceMs !== undefined || nextMs > nowMs || version <= this.#newestVersion)
+    if (config === undefined || unclaimedSinceMs !== undefined || nextMs > nowMs || version <= this.#newestVersion) {
       return false;
+    }
     const atMs = Math.max(nowMs, firstCheckOfAnnouncementsSince(nextMs));
     return !(await this.#deps.records.scheduleConfigs.isLive(announcedConfigOf(config), atMs));
   }
@@ -120,12 +123,13 @@ class Scheduler {
   #applyCommand(state: ScheduleState, command: ScheduleCommand): ScheduleState {
     const { kind, atMs } = command;
     const fromMs = state.queued[0] ?? state.nextMs ?? Infinity;
-    if ((kind === 'pause' || kind === 'delete') && fromMs < atMs)
+    if ((kind === 'pause' || kind === 'delete') && fromMs < atMs) {
       this.#deps.logger.warn('schedule dropped due ticks: it was paused or deleted before they started', {
         ...this.#logFields,
         fromMs,
         beforeMs: atMs,
       });
+    }
     return applyCommand(state, command);
   }
 
@@ -145,11 +149,12 @@ class Scheduler {
         input,
         attributes: { ...attributes, [SCHEDULE_ID_SEARCH_ATTRIBUTE]: this.#scheduleId },
       });
-      if (error !== undefined)
+      if (error !== undefined) {
         this.#deps.logger.error('schedule could not start its workflow; correct it with schedules.set()', {
           ...this.#logFields,
           error,
         });
+      }
     }
     return {
       ...state,
@@ -178,11 +183,12 @@ class Scheduler {
     if (state.queued.length === 0 || state.starting.length > 0) return state;
     const overlap = state.options?.overlap ?? 'allow';
     const busy = overlap === 'allow' ? [] : await this.#listUnfinishedWorkflows(state.lastId);
-    if (overlap === 'replace')
+    if (overlap === 'replace') {
       for (const record of busy) {
         const eventId = `replace-${record.retries ?? 0}-${record.runOffset ?? 0}`;
         await this.#send({ v: 1, kind: 'cancel', id: record.id, eventId, startId: startIdOf(record) });
       }
+    }
     const { start, keep } = applyOverlapPolicy(state, busy.length > 0);
     const ticks = state.queued.length - start.length - keep.length;
     if (ticks > 0) {

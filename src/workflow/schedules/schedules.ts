@@ -76,11 +76,12 @@ export class Schedules {
     warnOfMisleadingTiming(stored, this.#deps.logger, { workflow: schedule.name, schedule: id });
     const isInConfig = await this.#isInLiveConfig(key);
     await this.#sendCommand(key, { kind: 'set', options: stored, ...(!isInConfig && { overridesConfig: true }) });
-    if (isInConfig)
+    if (isInConfig) {
       this.#deps.logger.warn('schedules.set() has no effect while running workers have the schedule in their config', {
         workflow: schedule.name,
         schedule: id,
       });
+    }
   }
 
   /** Stops future ticks and drops queued ones. Running workflows continue. @throws WorkflowError WORKFLOW_NOT_FOUND */
@@ -144,8 +145,9 @@ export class Schedules {
         error: read.message,
       };
     };
-    for await (const page of schedulesOf(this.#deps.records).outlinePages(name))
+    for await (const page of schedulesOf(this.#deps.records).outlinePages(name)) {
       found.push(...(await Promise.all(page.map((record) => describe({ name: record.name, id: record.id })))));
+    }
     return found.filter((schedule) => schedule !== undefined);
   }
 
@@ -171,11 +173,12 @@ export class Schedules {
   }
 
   async #sendCommandIfExists(key: WorkflowKey, action: ScheduleAction): Promise<void> {
-    if ((await this.#read(key)) === undefined)
+    if ((await this.#read(key)) === undefined) {
       throw new WorkflowError(
         'WORKFLOW_NOT_FOUND',
         `${describeSchedule({ ...key, name: workflowOfRecord(key) })} was not found`,
       );
+    }
     await this.#sendCommand(key, action);
   }
 

@@ -13,8 +13,9 @@ export function warnOfMisleadingTiming(
 ): void {
   const fields = cron.trim().split(/\s+/);
   // AWS requires "?" in one of its two day fields. Here they are the hour and the month, where no other dialect has it.
-  if (fields.length === 6 && (fields[2] === '?' || fields[4] === '?'))
+  if (fields.length === 6 && (fields[2] === '?' || fields[4] === '?')) {
     logger.warn(MISTAKE_WARNINGS.cronWithYear, { ...about, cron });
+  }
   if (!ZONE_ABBREVIATION_PATTERN.test(timeZone)) return;
   const readAs = new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone;
   logger.warn(MISTAKE_WARNINGS.abbreviatedTimeZone, { ...about, timeZone, readAs });

@@ -89,8 +89,9 @@ export class StepEffectStores {
       const answer = await calls.acquire('beginning the transaction of a step', begin, rollBackIfStarted, name);
       const rule = 'a workflow step waits for another transaction to end';
       if (answer.kind !== 'busy') stalls.clear(name);
-      else if (answer.remainingMs > 0)
+      else if (answer.remainingMs > 0) {
         stalls.failed(name, new PulseworkError('STORE_LOCKED', `store "${given.name}": ${rule}`));
+      }
       return answer;
     } catch (error) {
       // It may be the opening that failed or hangs.
@@ -143,8 +144,9 @@ export class StepEffectStores {
 
   async #openAndPurge(store: Store): Promise<Store> {
     await store.open();
-    if (!this.#options.calls.closed && !this.#stopPurgingByName.has(store.name))
+    if (!this.#options.calls.closed && !this.#stopPurgingByName.has(store.name)) {
       this.#stopPurgingByName.set(store.name, startPurgingExpiredKeys([store], this.#options));
+    }
     return store;
   }
 

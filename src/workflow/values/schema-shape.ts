@@ -55,11 +55,12 @@ function readFields(schema: StandardSchemaV1): SchemaFields {
 function collectFields(alternatives: readonly unknown[], depth: number): SchemaFields {
   const shapesByName = new Map<string, readonly ShapeNode[]>();
   let hasOptionalField = false;
-  for (const { properties, required = [], entries = {} } of depth < MAX_DEPTH ? alternatives.flatMap(unwrap) : [])
+  for (const { properties, required = [], entries = {} } of depth < MAX_DEPTH ? alternatives.flatMap(unwrap) : []) {
     for (const [name, shape] of Object.entries(properties ?? entries)) {
       shapesByName.set(name, [...(shapesByName.get(name) ?? []), shape]);
       hasOptionalField ||= properties === undefined ? shape['wrapped'] !== undefined : !required.includes(name);
     }
+  }
   const parts = [...shapesByName].map(([name, shapes]) => ({ name, ...collectFields(shapes, depth + 1) }));
   return {
     fields: Object.fromEntries(parts.map(({ name, fields }) => [name, fields])),

@@ -5,8 +5,9 @@ import { fieldsOfSchema, type FieldTree } from './schema-shape.js';
 
 /** Returns a copy of `parsed` that also has the fields of `original` that it lacks, at any depth. */
 export function withStrippedFields(parsed: unknown, original: unknown): unknown {
-  if (Array.isArray(parsed) && Array.isArray(original) && parsed.length === original.length)
+  if (Array.isArray(parsed) && Array.isArray(original) && parsed.length === original.length) {
     return parsed.map((item, at) => withStrippedFields(item, original[at]));
+  }
   if (!isObjectLiteral(parsed) || !isObjectLiteral(original)) return parsed;
   const fields = Object.entries(parsed).map(([name, value]) => [name, withStrippedFields(value, original[name])]);
   return { ...original, ...Object.fromEntries(fields) };
@@ -22,10 +23,11 @@ export function findStrippedFields(
 }
 
 function strippedPaths(original: unknown, parsed: unknown, declared: FieldTree): readonly string[] {
-  if (Array.isArray(original))
+  if (Array.isArray(original)) {
     return original.flatMap((item, at) =>
       strippedPaths(item, Array.isArray(parsed) ? parsed[at] : undefined, declared),
     );
+  }
   if (!hasFields(original) || (!hasFields(parsed) && Object.keys(declared).length === 0)) return [];
   const kept = hasFields(parsed) ? parsed : {};
   return Object.entries(original).flatMap(([name, part]) =>

@@ -13,9 +13,10 @@ export function findTransformedFields(
   after: unknown,
   names: readonly string[] = [],
 ): readonly TransformedField[] {
-  if (isContainer(before) && isContainer(after))
+  if (isContainer(before) && isContainer(after)) {
     return Object.entries(before).flatMap(([name, part]) =>
       findTransformedFields(part, after[name], Array.isArray(before) ? names : [...names, name]),
     );
+  }
   return before === after || after === undefined ? [] : [{ path: names.join('.'), before, after }];
 }

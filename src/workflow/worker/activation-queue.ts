@@ -68,9 +68,10 @@ export class ActivationQueue {
     queue.activeCount += 1;
     this.#activeCount += 1;
     const release = (tookMs: number | undefined): void => {
-      if (tookMs !== undefined)
+      if (tookMs !== undefined) {
         queue.averageDurationMs =
           DURATION_EWMA_WEIGHT * tookMs + (1 - DURATION_EWMA_WEIGHT) * (queue.averageDurationMs ?? tookMs);
+      }
       queue.activeCount -= 1;
       this.#activeCount -= 1;
     };

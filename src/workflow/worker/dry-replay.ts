@@ -55,8 +55,9 @@ export async function applyEventsToNextRun(
   deps: DryRunDependencies,
 ): Promise<Execution | undefined> {
   const { continuation, problem, unusedTurns } = execution;
-  if (continuation === undefined || problem !== undefined || !(inbox.has('signal') || inbox.has('update')))
+  if (continuation === undefined || problem !== undefined || !(inbox.has('signal') || inbox.has('update'))) {
     return undefined;
+  }
   // The next run would first receive the signals that a retry has kept, and those are not in the inbox yet.
   if (unusedTurns.some(({ message }) => message?.kind === 'signal')) return undefined;
   const change = await buildContinuation(execution, continuation.input, deps);

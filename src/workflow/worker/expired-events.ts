@@ -23,15 +23,17 @@ export async function reportExpiredEvents(pass: RetentionPass, logger: Logger): 
 
 function report({ key, eventId, name }: ExpiredSignal, logger: Logger): void {
   if (key !== undefined && isInternalRecord(key)) {
-    if (recordKindOf(key) === 'callbackKey')
+    if (recordKindOf(key) === 'callbackKey') {
       logger.warn(EXPIRED_ANSWER_WARNING, { workflow: workflowOfRecord(key), source: name });
+    }
     return;
   }
   const isCancel = decodeEvent({ kind: 'signal', eventId, name }).kind === 'cancel';
   const event = isCancel ? { event: 'cancel' } : { event: 'signal', name };
-  if (isCancel || describeReservedSignalName(name) === undefined)
+  if (isCancel || describeReservedSignalName(name) === undefined) {
     logger.warn(
       'workflow event expired unread: its workflow did not start within 24 hours; send it again if it is still needed',
       { workflow: key?.name, id: key?.id, ...event, eventId },
     );
+  }
 }

@@ -87,8 +87,9 @@ async function replayForQuery(
   if (execution.problem !== undefined) throw execution.problem;
   await applyPendingEvents(execution, inbox, deps);
   let answering = execution;
-  for (let run: Execution | undefined = execution; (run = await applyEventsToNextRun(run, inbox, deps));)
+  for (let run: Execution | undefined = execution; (run = await applyEventsToNextRun(run, inbox, deps));) {
     if (run.queryHandlers.has(name)) answering = run;
+  }
   return answering;
 }
 

@@ -94,8 +94,9 @@ export class Round {
 
   async #isEmpty(): Promise<boolean> {
     const { broker, retryTopic } = this.#options;
-    for (const name of retryTopic ? [this.#topic, `${this.#topic}-s-RETRY`] : [this.#topic])
+    for (const name of retryTopic ? [this.#topic, `${this.#topic}-s-RETRY`] : [this.#topic]) {
       if ((await broker.admin.stats(name)).subscriptions['s']?.msgBacklog !== 0) return false;
+    }
     return true;
   }
 

@@ -29,10 +29,12 @@ export function excessiveGrowth({ name, blocksTraffic, few, many }: OldWorkCosts
   const problems = (['memoryBytes', 'diskBytes'] as const)
     .filter((kind) => !(many[kind] - few[kind] <= allowed + SLACK_BYTES[kind]))
     .map((kind) => `${kind} grew from ${few[kind]} to ${many[kind]}`);
-  if (blocksTraffic && many.memoryBytes < (many.messages * PAYLOAD_BYTES) / 2)
+  if (blocksTraffic && many.memoryBytes < (many.messages * PAYLOAD_BYTES) / 2) {
     problems.push('the memory of the waiting messages was not measured');
-  if (!(few.steps > 0 && stepsPerMessage(many) <= stepsPerMessage(few) * STEP_TOLERANCE))
+  }
+  if (!(few.steps > 0 && stepsPerMessage(many) <= stepsPerMessage(few) * STEP_TOLERANCE)) {
     problems.push(`steps per message grew from ${stepsPerMessage(few)} to ${stepsPerMessage(many)}`);
+  }
   return problems.map((problem) => `with ${name} open and ${many.messages} messages, ${problem}`);
 }
 

@@ -21,8 +21,9 @@ const SOURCE = fileURLToPath(new URL('worker.ts', import.meta.url));
  */
 export async function buildWorker(packageFolder?: string): Promise<readonly string[]> {
   // Source maps would make the many errors during an outage expensive.
-  if (packageFolder === undefined)
+  if (packageFolder === undefined) {
     return (await bundledProgram(SOURCE)).filter((arg) => arg !== '--enable-source-maps');
+  }
   const outfile = join(ROOT, 'node_modules', '.cache', 'pulsework-programs', `cluster-worker-${process.pid}.mjs`);
   await build({
     entryPoints: [SOURCE],

@@ -24,13 +24,14 @@ export const consumersCampaign: Campaign = {
     const violations: string[] = [];
     try {
       await lab.prepare();
-      for (const node of nodes)
+      for (const node of nodes) {
         for (const setup of SETUPS) {
           const problem = await lab
             .run(setup, node)
             .then((output) => (setup.output.test(output) ? undefined : `printed ${output}`), String);
           if (problem !== undefined) violations.push(`${setup.title} on Node ${versionOf(node)}: ${problem}`);
         }
+      }
       const project = await lab.install('runtimes');
       for (const [name, check] of Object.entries(RUNTIME_CHECKS)) {
         const problem = await runCheck(check, project);

@@ -49,8 +49,9 @@ async function checkBun(project: string, serviceUrl: string): Promise<void> {
 }
 
 async function checkNext(project: string, serviceUrl: string): Promise<void> {
-  for (const { name, text } of documentSamples())
+  for (const { name, text } of documentSamples()) {
     if (GUIDE_SAMPLES.includes(name)) writeFileSync(join(project, basename(name)), text.replaceAll(".js'", "'"));
+  }
   // The build knows neither the broker nor the database.
   await run(project, process.execPath, NEXT, 'build');
   const postgres = await PostgresServer.start();

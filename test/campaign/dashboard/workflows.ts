@@ -30,8 +30,9 @@ export async function fillWorkflows(folder: string, count: number): Promise<void
   };
   await store.open();
   await store.restore!(longHistory(storedRecord('import', -1), STEPS));
-  for (let first = 0; first < count; first += BATCH)
+  for (let first = 0; first < count; first += BATCH) {
     await Promise.all(Array.from({ length: Math.min(BATCH, count - first) }, (_, n) => add(first + n)));
+  }
   await store.close();
   // `restore` makes each workflow due, which an ended one never is.
   database.exec('UPDATE pulsework_workflow SET wake_ms = NULL, ended_ms = created_ms');
@@ -49,8 +50,9 @@ export async function browseWorkflows(page: Page): Promise<{ readonly firstPageM
   const firstPageMs = performance.now() - startedMs;
   const next = page.getByRole('button', { name: 'Next page' });
   if (await next.isEnabled()) await Promise.all([page.waitForResponse(/afterMs=/), next.click()]);
-  for (const query of ['status=failed', 'attribute.region=r-0', 'attribute.customer=c-0', 'id=w-0', 'name=import'])
+  for (const query of ['status=failed', 'attribute.region=r-0', 'attribute.customer=c-0', 'id=w-0', 'name=import']) {
     await search(`?${query}`);
+  }
   await page.getByRole('link', { name: 'w--1' }).click();
   await page.getByRole('listbox').press('End');
   await page.getByText(`result ${STEPS - 1}`).waitFor();

@@ -115,8 +115,9 @@ async function checkWorkflows({ newStore, newRuntime, crash }: World, random: ()
   for (const [id, steps] of stepsById) {
     const history = await whenReachable(() => client.handle(chain, id).history());
     const attempts = history.journal.filter(({ kind }) => kind === 'attempt');
-    if (new Set(steps).size < STEPS || steps.some((step, at) => step < (steps[at - 1] ?? 0)))
+    if (new Set(steps).size < STEPS || steps.some((step, at) => step < (steps[at - 1] ?? 0))) {
       problems.push(`${id} ran its steps as ${steps.join()}`);
+    }
     if (attempts.length < steps.length) problems.push(`${id} ran an attempt that its history lacks`);
   }
   return problems;

@@ -78,8 +78,9 @@ async function makeCalls(shop: Shop, random: () => number, stopped: AbortSignal)
     const round = [shop.pay(`payment-${n}`), shop.startOrder(`order-${n}`)];
     // Orders end at half the rate at which they start, so that some from before the cut are left to end in the gap.
     const id = `order-${ended}`;
-    if (n % 2 === 1 && shop.confirmed.start.has(id))
+    if (n % 2 === 1 && shop.confirmed.start.has(id)) {
       round.push(shop.endOrder(id, ended++ % 3 === 0 ? 'cancellation' : 'signal'));
+    }
     calls.push(Promise.allSettled(round));
     await sleep(200 + 400 * random());
   }

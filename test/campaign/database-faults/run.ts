@@ -70,8 +70,9 @@ export async function runFaults(settings: RunSettings, totals: Totals): Promise<
     if (stalled.length > 0) return [`60 s after ${subject}: ${stalled.join(', ')}`];
     totals.recoveries.push({ kind: fault.kind, tookMs: trueTime() - startedMs });
     note(`progress after ${Math.round(trueTime() - startedMs)} ms`);
-    if (fault.kind === 'skew' && !victim.hasLogged('clock skew'))
+    if (fault.kind === 'skew' && !victim.hasLogged('clock skew')) {
       return [`${victim.name} did not report its clock skew`];
+    }
     if (restore === undefined) return [];
     await sleep(Math.max(0, startedMs + fault.durationMs - trueTime()));
     restore();
@@ -107,8 +108,9 @@ export async function runFaults(settings: RunSettings, totals: Totals): Promise<
     for (const fault of faults) if (violations.length === 0) violations = await survive(fault);
     await shop.stopOrdering();
     const endedMs = trueTime();
-    if (violations.length === 0)
+    if (violations.length === 0) {
       violations = await waitUntilNone(async () => shop.missing(await charges(), endedMs), SETTLE_LIMIT_MS);
+    }
     if (violations.length === 0) {
       const codes = await Promise.all(workers.map((worker) => worker.stop('SIGTERM')));
       violations = codes.flatMap((code, index) => (code === 0 ? [] : `worker-${index} shut down with ${String(code)}`));

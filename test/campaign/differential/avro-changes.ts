@@ -142,8 +142,9 @@ export class AvroChanges {
 function defaultOf(type: Avro): unknown {
   if (Array.isArray(type)) return defaultOf(type[0]!);
   if (typeof type === 'string') return PRIMITIVE_DEFAULTS[type] ?? null;
-  if (type.type === 'record')
+  if (type.type === 'record') {
     return Object.fromEntries(type.fields.map((field) => [field.name, defaultOf(field.type)]));
+  }
   if (type.type === 'enum') return type.symbols[0];
   if (type.type === 'fixed') return 'x'.repeat(type.size);
   return type.type === 'array' ? [] : {};

@@ -61,10 +61,12 @@ export async function schemaDifferences(
       const actual = await perform(transport, topic, step);
       const registered = await transport.schemaOf(topic);
       const context = [`step ${at}: ${JSON.stringify(step)}`, `the latest schema before: ${JSON.stringify(before)}`];
-      if (actual !== (outcome === 'warned' ? REJECTED : outcome))
+      if (actual !== (outcome === 'warned' ? REJECTED : outcome)) {
         return [`a schema is ${outcome} on the embedded broker and ${actual} on Pulsar`, ...context];
-      if (registered?.definition !== latest?.definition)
+      }
+      if (registered?.definition !== latest?.definition) {
         return [`the latest schema is ${latest?.definition}, but ${registered?.definition} on Pulsar`, ...context];
+      }
       before = latest;
     }
     return [];
@@ -102,8 +104,9 @@ async function perform(
       if (!stays) await subscription.close();
     } else {
       const publisher = await transport.publisher(topic, { schema });
-      if (action === 'publish')
+      if (action === 'publish') {
         await publisher.publish({ payload: new Uint8Array(1), properties: {} }, publisher.nextSequenceId());
+      }
       if (!stays) await publisher.close();
     }
     return 'accepted';

@@ -69,12 +69,14 @@ export class Operator {
         cwd: ROOT,
         env,
       });
-      for (const input of [worker.stdout, worker.stderr])
+      for (const input of [worker.stdout, worker.stderr]) {
         createInterface({ input }).on('line', (line) => {
           if (line.includes('"runtime started"')) started += 1;
-          if (!line.includes('"level":"info"'))
+          if (!line.includes('"level":"info"')) {
             this.#lastLineByMessage.set(/"(?:msg|message)":"(.*?)"/.exec(line)?.[1] ?? 'other', line);
+          }
         });
+      }
       return worker;
     });
     await until(`the start of the workers in ${cluster.name}`, () => started === WORKERS);

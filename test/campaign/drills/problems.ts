@@ -23,11 +23,14 @@ export async function letterProblems(cluster: Cluster, namespace: string, expect
 
 export async function backlogProblems(cluster: Cluster, namespace: string): Promise<string[]> {
   const problems: string[] = [];
-  for (const topic of await listTopics(cluster, namespace))
+  for (const topic of await listTopics(cluster, namespace)) {
     for (const [name, { msgBacklog, consumers }] of Object.entries(
       (await cluster.broker.admin.stats(topic)).subscriptions,
-    ))
-      if (msgBacklog > 0 && consumers.some(({ consumerName }) => consumerName.includes('@')))
+    )) {
+      if (msgBacklog > 0 && consumers.some(({ consumerName }) => consumerName.includes('@'))) {
         problems.push(`"${name}" on ${topic} has a backlog of ${msgBacklog}`);
+      }
+    }
+  }
   return problems;
 }

@@ -117,8 +117,9 @@ async function unackedOf(transport: ReturnType<typeof embedded>, name: string): 
     { topic: KILLED_TOPIC, subscription: name, type: 'exclusive', initialPosition: 'earliest', consumerName: 'c' },
     {
       deliver: ({ entry, unacked }) => {
-        for (const [index, { payload }] of entry.messages.entries())
+        for (const [index, { payload }] of entry.messages.entries()) {
           if (unacked === undefined || unacked.has(index)) texts.push(new TextDecoder().decode(payload ?? undefined));
+        }
       },
       activeChanged: () => undefined,
       disconnected: () => undefined,

@@ -34,10 +34,11 @@ export function findChange(
   types = branchesOf(JSON.parse(tolerance.definition)),
   path = '',
 ): string | undefined {
-  if (!isContainer(given) || !isContainer(arrived) || Array.isArray(given) !== Array.isArray(arrived))
+  if (!isContainer(given) || !isContainer(arrived) || Array.isArray(given) !== Array.isArray(arrived)) {
     return isSameScalar(given, arrived, tolerance, types)
       ? undefined
       : `${path} ${show(given)} became ${show(arrived)}`;
+  }
   for (const key of new Set([...Object.keys(given), ...Object.keys(arrived)])) {
     if (isDroppedOrFilled(key, given, arrived, tolerance, types)) continue;
     const change = findChange(given[key], arrived[key], tolerance, typesOfPart(types, key, given), `${path}.${key}`);
@@ -137,8 +138,9 @@ function epochMsOf(value: unknown): number {
   if (value instanceof Date) return value.getTime();
   const number = toDouble(value);
   // Jackson writes a time as seconds with a fraction. Beyond the year 9999, such a number can only be milliseconds.
-  if (value instanceof Digits || !Number.isNaN(number))
+  if (value instanceof Digits || !Number.isNaN(number)) {
     return Math.floor(number * ((value instanceof Digits || !Number.isInteger(number)) && number < 3e11 ? 1_000 : 1));
+  }
   const [, day, time = 'T00:00:00', zone = 'Z'] = /^(\d{4}-\d\d-\d\d)([T ][\d:.]+)?(.+)?$/.exec(String(value)) ?? [];
   const exists = day !== undefined && JSON.stringify(new Date(day)).includes(day);
   return exists ? Date.parse(`${day}T${time.slice(1)}${zone}`) : NaN;
@@ -168,8 +170,9 @@ export function toJavaScript(value: unknown): unknown {
 /** The value as a producer in another language would write it. */
 export function toJsonText(value: unknown): string {
   const marked = mapScalars(value, (scalar) => {
-    if (scalar instanceof Digits || typeof scalar === 'bigint')
+    if (scalar instanceof Digits || typeof scalar === 'bigint') {
       return `<${scalar instanceof Digits ? scalar.text : scalar}>`;
+    }
     if (scalar instanceof Date && Number.isNaN(scalar.getTime())) return 'Invalid Date';
     if (typeof scalar === 'number' && !Number.isFinite(scalar)) return String(scalar);
     return scalar instanceof Uint8Array ? Buffer.from(scalar).toString('base64') : scalar;

@@ -44,8 +44,9 @@ export async function takeLetterTrip(codec: Codec, original: unknown, edit: unkn
 
     const violations: string[] = [];
     const editedLine = line.replace('"payload":{', `"payload":{"added":1${line.includes('"payload":{}') ? '' : ','}`);
-    if ((await importLine(editedLine)).failure === undefined)
+    if ((await importLine(editedLine)).failure === undefined) {
       violations.push('an import ignored an edit of the export');
+    }
     const { failure } = await importLine(line);
     if (failure !== undefined) violations.push(`the export was not imported: ${failure.error.message}`);
     await letters.redrive();
@@ -57,8 +58,9 @@ export async function takeLetterTrip(codec: Codec, original: unknown, edit: unkn
       () => received[2],
       (error: unknown) => (error instanceof ConfigurationError ? error : Promise.reject(error as Error)),
     );
-    if (edited instanceof Error && (await letters.get(id)) === undefined)
+    if (edited instanceof Error && (await letters.get(id)) === undefined) {
       violations.push('a rejected edit removed the letter');
+    }
     return { restored, edited, violations };
   } finally {
     await worker.close();

@@ -137,8 +137,9 @@ export class ShapeGenerator {
         const spoiled = spoils ? this.pick(fields) : undefined;
         return Object.fromEntries(
           fields.flatMap((each) => {
-            if (each === spoiled || !each.isOptional || this.#random() < 0.5)
+            if (each === spoiled || !each.isOptional || this.#random() < 0.5) {
               return [[each.field, each.shape.value(each === spoiled)]];
+            }
             return this.#random() < 0.5 ? [[each.field, null]] : [];
           }),
         );

@@ -93,8 +93,9 @@ function* findViolations(shape: Shape, charged: readonly number[], deadLetterCou
   const distinct = [...new Set(charged)];
   if (distinct.length < ORDER_COUNT) yield `${distinct.length} of ${ORDER_COUNT} orders were charged`;
   if (!shape.handler.startsWith('ordered')) return;
-  for (const [index, id] of distinct.entries())
+  for (const [index, id] of distinct.entries()) {
     if (distinct.indexOf(id - KEY_COUNT) > index) yield `order ${id} overtook order ${id - KEY_COUNT}`;
+  }
 }
 
 const totals = { orders: 0, failedCalls: 0 };
@@ -117,8 +118,9 @@ export const failingDependencyCampaign: Campaign = {
       }
       await fleet.advanceBy(minutes(25 + Math.round(30 * random())));
       bank.fault = undefined;
-      for (let waited = 0; waited < 60 && new Set(bank.charged).size < ORDER_COUNT; waited++)
+      for (let waited = 0; waited < 60 && new Set(bank.charged).size < ORDER_COUNT; waited++) {
         await fleet.advanceBy(minutes(1));
+      }
       totals.orders += ORDER_COUNT;
       totals.failedCalls += bank.failedCalls;
       const violations = findViolations(shape, bank.charged, fleet.deadLetters(orders).length);

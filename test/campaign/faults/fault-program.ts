@@ -120,9 +120,11 @@ class Book {
 
   async handle({ payload: { n }, attempt }: Delivery<Job>): Promise<Outcome> {
     const { random, ordered, longestMs } = this.#facts;
-    if (ordered)
-      for (let earlier = n % KEYS; earlier < n; earlier += KEYS)
+    if (ordered) {
+      for (let earlier = n % KEYS; earlier < n; earlier += KEYS) {
         if (!this.#done.has(earlier)) this.violations.push(`${n} started before ${earlier} of its key was done`);
+      }
+    }
     const luck = random();
     if (random() < 0.5) await this.#wait(Math.floor(random() * longestMs));
     const fails = luck < 0.3;

@@ -12,8 +12,9 @@ export const faultsCampaign: Campaign = {
   async run(seed) {
     const shape = FAULT_SHAPES[seed % FAULT_SHAPES.length] ?? { type: 'shared' };
     const { counts, violations } = await runFaultProgram(seed, shape);
-    for (const [name, count] of Object.entries(counts) as [FaultName, number][])
+    for (const [name, count] of Object.entries(counts) as [FaultName, number][]) {
       totals.set(name, (totals.get(name) ?? 0) + count);
+    }
     return violations.map((violation) => `${shape.type}, ordering ${shape.ordering ?? 'none'}: ${violation}`);
   },
   summary: () => [...totals].map(([name, count]) => `${count} ${name}`).join(', '),

@@ -52,8 +52,9 @@ export class ServiceWorld {
   async live(settings: ServiceSettings): Promise<ServiceLife> {
     const service = await ServiceProcess.start(settings, { heapMb: HEAP_MB });
     this.#living = service;
-    while (!service.hasEnded && (await this.place.backlog()) > 0)
+    while (!service.hasEnded && (await this.place.backlog()) > 0) {
       await Promise.race([service.ended, sleep(LOOK_AGAIN_MS)]);
+    }
     // The backlog can be empty before the process listens for SIGTERM.
     await service.untilTold('ready');
     const life = await service.terminate();

@@ -177,8 +177,9 @@ class Operator {
   }
 
   #expect(subject: string, found: unknown, expected: unknown): void {
-    if (!isDeepStrictEqual(found, expected))
+    if (!isDeepStrictEqual(found, expected)) {
       throw new Violation(`${subject}: ${JSON.stringify(found)} instead of ${JSON.stringify(expected)}`);
+    }
   }
 
   #pick<T>(items: readonly T[]): T {

@@ -37,8 +37,9 @@ export async function violationsOf({ setting, steps }: Program): Promise<string[
   world.endLongJobs();
   await advanceUntil(world, () => leftovers(world).length === 0);
   violations.push(...leftovers(world));
-  for (const { id, end, mayFail } of world.jobs)
+  for (const { id, end, mayFail } of world.jobs) {
     if (end === 'dead-letter' && !mayFail) violations.push(`job ${id} was dead-lettered although it never failed`);
+  }
   for (const handler of world.overtakers) violations.push(`handler ${handler} overtook its own waiting output`);
 
   world.drainAll();
@@ -50,8 +51,9 @@ function* silentStalls(world: LivenessWorld): Generator<string> {
   for (const [handler, lastProgressMs] of world.lastProgressMs.entries()) {
     const isWaiting = world.jobs.some((job) => job.handler === handler && job.end === undefined);
     const isWorking = world.clock.now() - lastProgressMs < LONG_WAIT_MS || slowRunCount(world, handler) > 0;
-    if (isWaiting && !isWorking && healthOf(world, handler).every(({ state }) => state === 'running'))
+    if (isWaiting && !isWorking && healthOf(world, handler).every(({ state }) => state === 'running')) {
       yield `handler ${handler} makes no progress, but its health is "running"`;
+    }
   }
 }
 
@@ -59,8 +61,9 @@ function* silentStalls(world: LivenessWorld): Generator<string> {
 async function idleSlots(world: LivenessWorld, { handlers }: Program['setting']): Promise<string[]> {
   if (world.slowRuns.size === 0) return [];
   const fresh: Job[] = [];
-  for (const handler of handlers.keys())
+  for (const handler of handlers.keys()) {
     for (let i = 0; i < FRESH_JOBS; i++) fresh.push(await world.publish(handler, `fresh-${i}`));
+  }
   const mayWait = (handler: number): boolean => {
     const { concurrency, ordering, maxHeld, maxHeldBytes } = handlers[handler]!.options;
     // Messages that queue behind a long job may fill a small limit.
@@ -79,8 +82,9 @@ function leftovers(world: LivenessWorld): string[] {
   return [...world.lastProgressMs.keys()].flatMap((handler) => {
     const unfinished = world.jobs.filter((job) => job.handler === handler && job.end === undefined).length;
     const backlog = world.broker.stats(`jobs-${handler}`).subscriptions.get('s')?.backlog;
-    if (unfinished > 0 || backlog !== 0)
+    if (unfinished > 0 || backlog !== 0) {
       return `handler ${handler} has ${unfinished} unfinished jobs and a backlog of ${backlog}: ${summaryOf(world, handler)}`;
+    }
     const isHealthy = healthOf(world, handler).every(({ state }) => state === 'running');
     return isHealthy ? [] : `handler ${handler} has finished, but is not healthy: ${summaryOf(world, handler)}`;
   });

@@ -162,8 +162,9 @@ export class LivenessWorld {
           publish: async (...args) => {
             this.#throwIfUnavailable(name);
             const receipt = await publisher.publish(...args);
-            if (name.endsWith(OUTPUT.name))
+            if (name.endsWith(OUTPUT.name)) {
               this.#workerByWaitingOutput.delete(this.jobs[Number(args[0].properties['job'])]!);
+            }
             return receipt;
           },
         };
@@ -173,10 +174,12 @@ export class LivenessWorld {
 
   #throwIfUnavailable(name: string): void {
     const isOutput = name.endsWith(OUTPUT.name);
-    if (this.#conditions.has(isOutput ? 'output-down' : 'letters-down'))
+    if (this.#conditions.has(isOutput ? 'output-down' : 'letters-down')) {
       throw new TransportError('CONNECTION_LOST', `${name} is unreachable`, { retriable: true });
-    if (isOutput && this.#conditions.has('output-rejected'))
+    }
+    if (isOutput && this.#conditions.has('output-rejected')) {
       throw new TransportError('TOPIC_NOT_FOUND', `${name} does not exist`, { retriable: false });
+    }
   }
 
   #define(shape: HandlerShape, index: number, worker: () => Runtime): HandlerDefinition {

@@ -81,8 +81,9 @@ class LoadProgram {
       await this.#changeWorkers();
       await this.#observe(this.#pick([1, 10, 40]));
     }
-    for (const { runtime } of this.#workers)
+    for (const { runtime } of this.#workers) {
       if (runtime?.state === 'running') runtime.subscription('s', 'jobs').resume();
+    }
     for (let left = 1_000; left > 0 && this.#started.size < this.#published; left--) await this.#observe(10);
     if (this.#started.size < this.#published) this.#violations.add('some jobs never ran');
     const drained = Promise.all(this.#workers.map(async ({ runtime }) => runtime?.drain()));
@@ -168,8 +169,9 @@ class LoadProgram {
       attempt,
     } of deliveries) {
       if (this.#started.has(id) || attempt !== 1) this.#violations.add(`job ${id} ran again, or used an attempt`);
-      if (this.#shape.mode === 'ordered' && id < (this.#lastOfKey.get(id % KEYS) ?? 0))
+      if (this.#shape.mode === 'ordered' && id < (this.#lastOfKey.get(id % KEYS) ?? 0)) {
         this.#violations.add(`job ${id} was overtaken`);
+      }
       this.#started.add(id);
       this.#lastOfKey.set(id % KEYS, id);
     }
@@ -195,8 +197,9 @@ class LoadProgram {
         const prefetched = worker.subscriptions.flatMap(
           ({ prefetchControl }) => prefetchControl?.queuedMessages() ?? [],
         );
-        if (worker.bytes > maxInPipeline || prefetched.length > MAX_PREFETCH)
+        if (worker.bytes > maxInPipeline || prefetched.length > MAX_PREFETCH) {
           this.#violations.add('a worker exceeded its memory bound');
+        }
       }
     }
   }

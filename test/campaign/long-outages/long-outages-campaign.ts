@@ -85,8 +85,9 @@ class OutageRun {
     for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += 1_000) {
       if (this.#random() < 10_000 / durationMs) {
         const n = this.#published++;
-        for (const route of ROUTES)
+        for (const route of ROUTES) {
           await this.#broker.publish(`${route}-in`, { payload: Buffer.from(String(n)), key: keyOf(n), properties: {} });
+        }
       }
       await this.#clock.advanceBy(1_000);
       this.#checkReported();
@@ -98,25 +99,30 @@ class OutageRun {
       if (this.#clock.now() - sinceMs < REPORT_WITHIN_MS) continue;
       const owners = worker === 'any' ? [...this.#workers.keys()] : [worker];
       if (!owners.some((owner) => this.#warned.has(owner))) this.#violated(`worker ${worker} logged no warning`);
-      if (!owners.flatMap((owner) => this.#workers[owner]!.health()).some(({ state }) => state === 'degraded'))
+      if (!owners.flatMap((owner) => this.#workers[owner]!.health()).some(({ state }) => state === 'degraded')) {
         this.#violated(`worker ${worker} is not degraded`);
+      }
     }
   }
 
   #checkRecovered(): void {
-    for (const { handler, state, reason } of this.#workers.flatMap((worker) => worker.health()))
+    for (const { handler, state, reason } of this.#workers.flatMap((worker) => worker.health())) {
       if (state !== 'running') this.#violated(`${handler} is still ${state}: ${reason}`);
+    }
   }
 
   async #checkOutput(route: Route): Promise<void> {
-    if (this.#broker.stats(`${route}-in`).subscriptions.get('work')?.backlog !== 0)
+    if (this.#broker.stats(`${route}-in`).subscriptions.get('work')?.backlog !== 0) {
       this.#violated(`${route} has a backlog`);
+    }
     const all = await this.#read(`${route}-out`);
     const distinct = [...new Set(all)];
-    if (distinct.length < this.#published)
+    if (distinct.length < this.#published) {
       this.#violated(`${route} lacks ${this.#published - distinct.length} messages`);
-    if (route === 'transactional' && all.length > distinct.length)
+    }
+    if (route === 'transactional' && all.length > distinct.length) {
       this.#violated('a transaction committed a duplicate');
+    }
     const overtaken = distinct.some((n, at) =>
       distinct.slice(0, at).some((earlier) => earlier > n && keyOf(earlier) === keyOf(n)),
     );

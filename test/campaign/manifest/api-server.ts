@@ -57,10 +57,11 @@ export class ApiServer {
     });
     const deadlineMs = performance.now() + START_LIMIT_MS;
     while (!this.kubectl(['get', '--raw', '/readyz']).isOk) {
-      if (performance.now() > deadlineMs || this.#children.some(({ exitCode }) => exitCode !== null))
+      if (performance.now() > deadlineMs || this.#children.some(({ exitCode }) => exitCode !== null)) {
         throw new Error(
           `the API server did not start: ${readFileSync(join(this.#folder, 'log'), 'utf8').slice(-2_000)}`,
         );
+      }
       await sleep(1_000);
     }
   }

@@ -46,8 +46,9 @@ class ManifestCampaign implements Campaign {
     const levels = ['enforce', 'warn'].map((mode) => `pod-security.kubernetes.io/${mode}=restricted`);
     kubectl(['label', 'namespace', namespace, ...levels]);
     kubectl(['create', 'serviceaccount', 'default']);
-    if (!attempt(['run', 'unrestricted', '--image=my-worker']).stderr.includes('violates PodSecurity'))
+    if (!attempt(['run', 'unrestricted', '--image=my-worker']).stderr.includes('violates PodSecurity')) {
       violations.push('the API server does not enforce the level');
+    }
 
     for (const image of ['my-worker:1', 'my-worker:2']) {
       kubectl(['apply', '--validate=strict', '-f', '-'], MANIFEST.replaceAll('my-worker', image));
@@ -61,14 +62,18 @@ class ManifestCampaign implements Campaign {
           spec: spec.template.spec,
         });
         if (kubectl(['create', '-f', '-'], pod).includes('created')) this.#admittedPods += 1;
-        if (pod.match(/my-worker:\d/g)?.every((each) => each === image) !== true)
+        if (pod.match(/my-worker:\d/g)?.every((each) => each === image) !== true) {
           violations.push(`the ${kind} does not run ${image}`);
-        if (pod.includes('/livez') && /initContainers|worker-admin/.test(pod))
+        }
+        if (pod.includes('/livez') && /initContainers|worker-admin/.test(pod)) {
           violations.push("the worker's pod depends on the setup, so it cannot start while the admin API is down");
+        }
       }
-      for (const command of ['provision', 'migrate'])
-        if (!JSON.stringify(items).includes(`pulsework","${command}"`))
+      for (const command of ['provision', 'migrate']) {
+        if (!JSON.stringify(items).includes(`pulsework","${command}"`)) {
           violations.push(`${image} does not run ${command}`);
+        }
+      }
     }
     return violations;
   }

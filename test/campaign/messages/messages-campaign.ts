@@ -76,8 +76,9 @@ class MessagesCampaign implements Campaign {
       ]);
       const { scanned, messages } = found.result;
       if (scanned !== count || messages.length !== 1) violations.push(`find matched ${messages.length} of ${scanned}`);
-      if (result.completed !== count || sum !== (count * (count - 1)) / 2)
+      if (result.completed !== count || sum !== (count * (count - 1)) / 2) {
         violations.push(`replay completed ${result.completed} messages, whose numbers add up to ${sum}`);
+      }
       return violations;
     } finally {
       await pulsar.admin.deleteTopic(source);

@@ -27,20 +27,24 @@ export class CheckoutCopy {
     // Some tests run a program as another user, and some read the git history.
     chmodSync(this.folder, 0o755);
     git(root, 'clone', '--quiet', '--shared', '--no-checkout', '.', this.folder);
-    for (const path of git(root, 'ls-files', '-z', '--cached', '--others', '--exclude-standard').split('\0'))
+    for (const path of git(root, 'ls-files', '-z', '--cached', '--others', '--exclude-standard').split('\0')) {
       if (path !== '' && existsSync(join(root, path))) cpSync(join(root, path), join(this.folder, path));
+    }
     git(this.folder, 'add', '--all');
     // Each package is linked by itself, so that Vitest's cache of the mutated modules stays in the copy.
     mkdirSync(join(this.folder, 'node_modules'));
-    for (const name of readdirSync(join(root, 'node_modules')))
-      if (name === '.bin' || !name.startsWith('.'))
+    for (const name of readdirSync(join(root, 'node_modules'))) {
+      if (name === '.bin' || !name.startsWith('.')) {
         symlinkSync(join(root, 'node_modules', name), join(this.folder, 'node_modules', name), 'junction');
+      }
+    }
   }
 
   /** Applies these mutants, and undoes all earlier ones. */
   mutate(mutants: readonly Mutant[]): void {
-    for (const { path } of mutants)
+    for (const { path } of mutants) {
       if (!this.#originals.has(path)) this.#originals.set(path, readFileSync(join(this.folder, path), 'utf8'));
+    }
     for (const [path, source] of this.#originals) {
       const ofFile = mutants.filter((mutant) => mutant.path === path);
       writeFileSync(join(this.folder, path), applyMutants(source, ofFile));

@@ -28,7 +28,7 @@ export async function findSurvivors(
   tests: Tests,
 ): Promise<Verdicts> {
   const search = new Search(tests);
-  for (const suiteOf of stages)
+  for (const suiteOf of stages) {
     for (const suite of new Set(mutants.map(({ path }) => suiteOf(path)))) {
       if (suite === undefined) continue;
       await search.runSuite(
@@ -36,6 +36,7 @@ export async function findSurvivors(
         mutants.filter(({ path }) => suiteOf(path) === suite),
       );
     }
+  }
   return { caught: search.caught, survivors: search.survivorsOf(mutants), brokenFiles: [...search.brokenFiles] };
 }
 

@@ -36,8 +36,9 @@ export function mutantsOf(path: string, source: string): Mutant[] {
 /** A part of `&&` or `||` gets only the constant that removes it. The other constant would replace the whole condition. */
 function constantsFor(node: Node, isPart: boolean): Change[] {
   const both = (condition: Node): Change[] => ['true', 'false'].map((constant) => [condition, constant]);
-  if (node.type === 'IfStatement' || node.type === 'ConditionalExpression')
+  if (node.type === 'IfStatement' || node.type === 'ConditionalExpression') {
     return isCompound(node.test) ? [] : both(node.test);
+  }
   if (node.type === 'BinaryExpression') return COMPARISONS.has(node.operator) && !isPart ? both(node) : [];
   if (!isCompound(node)) return [];
   // In `...(condition && { field })`, the object is a value.

@@ -31,8 +31,9 @@ export const mutationsCampaign: Campaign = {
   async setUp({ since, count = '', filter = '' }) {
     const commit = since || LAST_RELEASE;
     if (!/^([1-9]\d*)?$/.test(count)) return `--count needs a whole number of 1 or more, got "${count}"`;
-    if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status !== 0)
+    if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status !== 0) {
       return `this clone does not contain commit ${commit}`;
+    }
     // An empty text would select every file.
     const parts = filter === '' ? [''] : filter.split(',').filter((part) => part !== '');
     candidates = changedMutants(ROOT, commit).filter(({ path }) => parts.some((part) => path.includes(part)));

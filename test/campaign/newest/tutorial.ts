@@ -85,8 +85,9 @@ function startDev(lab: NewestLab, project: string): { prints(text: RegExp): Prom
     async prints(text) {
       const timeout = AbortSignal.timeout(OUTPUT_TIMEOUT_MS);
       while (!text.test(output)) {
-        if (timeout.aborted || child.exitCode !== null)
+        if (timeout.aborted || child.exitCode !== null) {
           throw new Error(`"dev" did not print ${String(text)}:\n${output}`);
+        }
         await sleep(100);
       }
     },

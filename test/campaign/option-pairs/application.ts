@@ -274,12 +274,13 @@ function shipping({ style, row }: Application, services: Services) {
     if (text === 'flaky') throw flow.failure('lost');
     return 'shipped';
   }
-  if (style === 'function')
+  if (style === 'function') {
     return defineWorkflow({
       ...(options as { version: 1; input: typeof Note }),
       name: 'ship',
       run: (flow, input) => run(flow, input, services),
     });
+  }
 
   @Workflow('ship', options as Workflows.WorkflowOptions<typeof Note>)
   class Shipping {

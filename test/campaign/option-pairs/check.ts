@@ -11,12 +11,13 @@ import { CONFLICTS, LEVELS, NESTING } from './samples.js';
 function expectedMessages(row: Row, id: string): string[] {
   const when = (path: string, text: string): string[] => (has(row, path) ? [text] : []);
   const facts = [`key ${id}`, `attempt ${id === 'flaky' ? 2 : 1}`];
-  if (!has(row, 'handler.batch'))
+  if (!has(row, 'handler.batch')) {
     facts.push(
       ...when('runtime.plugins', 'runtime'),
       ...when('handler.plugins', 'handler'),
       ...when('runtime.currentDelivery', 'current'),
     );
+  }
   const input = has(row, 'workflow.triggers.input') ? 'mapped' : 'ok';
   const how = has(row, 'step.remote') ? ' remotely' : '';
   const messages = [
@@ -63,11 +64,12 @@ async function redrive(row: Row, deployment: Deployment, queue: LetterQueue): Pr
     [expectedLetter(row)],
   );
   // An encrypted letter omits its reason, because properties are not encrypted.
-  if (has(row, 'handler.redact') || !has(row, 'topic.producer.encryptWith'))
+  if (has(row, 'handler.redact') || !has(row, 'topic.producer.encryptWith')) {
     deepStrictEqual(
       { showsSecret: letters[0]!.reason?.includes('secret-1') ?? false },
       { showsSecret: !has(row, 'handler.redact') },
     );
+  }
   // The handler cannot publish from a second process while the worker has exclusive access.
   const isExclusive = has(row, 'topic.producer.accessMode') && !has(row, 'handler.retryTopic');
   if (isExclusive) await rejects(deployment.redrive(queue), /"accessMode: .*redrive via "source"/);
@@ -92,8 +94,9 @@ async function exercise({ row }: Application, deployment: Deployment, seen: stri
   }
 
   const subscriptions = ['billing'];
-  if (has(row, 'workflow.triggers'))
+  if (has(row, 'workflow.triggers')) {
     subscriptions.push(has(row, 'workflow.triggers.subscription') ? 'shipping' : 'pulsework-workflow-ship');
+  }
   const isSubscribed = () =>
     subscriptions.flatMap((name) => stats(orders, name)).every((each) => each?.consumers.length);
   await reaches('subscribed', isSubscribed, true);
@@ -107,8 +110,9 @@ async function exercise({ row }: Application, deployment: Deployment, seen: stri
   const action = row['handler.deadLetter'] === UNSET ? 'publish' : row['handler.deadLetter'];
   // A blocked message counts towards `maxHeldBytes` until a restart, so it could pause the others for ever.
   await deployment.publish(action === 'block' ? ['flaky', 'ok'] : ['flaky', 'ok', 'bad']);
-  if (row['handler.onDeadLetter'] === 'block-key')
+  if (row['handler.onDeadLetter'] === 'block-key') {
     await broker.publish(deployedName(row, 'alerts'), { payload: Buffer.from(JSON.stringify(orders)), properties: {} });
+  }
   const expected = ['flaky', 'ok'].flatMap((id) => expectedMessages(row, id)).sort();
   await reaches('published', () => seen.toSorted(), expected);
   if (action === 'block') await deployment.publish(['bad']);

@@ -107,11 +107,14 @@ async function deploy(application: Application, launch: Launch, hooks: Deploymen
         'dead-letters groups',
         'provision --print',
         'migrate --print',
-      ])
+      ]) {
         await json(...command.split(' '));
-      if (has(row, 'runtime.workflows'))
-        for (const command of ['workflows list', 'workflows show ship ok', 'schedules list'])
+      }
+      if (has(row, 'runtime.workflows')) {
+        for (const command of ['workflows list', 'workflows show ship ok', 'schedules list']) {
           await json(...command.split(' '));
+        }
+      }
       const stopDashboard = await serve(['dashboard', '--port', '0'], ({ output }) =>
         output.stdout.includes('Dashboard at'),
       );
@@ -170,8 +173,9 @@ export const throughProcesses: EntryPoint = async (given) => {
   const launch: Launch = (args, env) => {
     const child = spawn(process.execPath, ['bin.mjs', ...args], { cwd, env });
     const output = { stdout: '', stderr: '' };
-    for (const name of ['stdout', 'stderr'] as const)
+    for (const name of ['stdout', 'stderr'] as const) {
       child[name].on('data', (chunk) => (output[name] += String(chunk)));
+    }
     const done = new Promise<{ code: number | null }>((resolve) => child.on('close', (code) => resolve({ code })));
     return { output, done, signal: () => void child.kill('SIGTERM') };
   };

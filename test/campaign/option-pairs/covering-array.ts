@@ -22,11 +22,12 @@ export function complete(row: Row, levels: Levels, rules: readonly Rule[], added
   const valueOf = (option: string): string | undefined => added[option] ?? row[option];
   const broken = rules.find((rule) => breaks(valueOf, rule));
   if (broken === undefined) return { ...row, ...added };
-  for (const option of Object.keys(broken).filter((name) => valueOf(name) === undefined))
+  for (const option of Object.keys(broken).filter((name) => valueOf(name) === undefined)) {
     for (const value of levels[option]!.filter((label) => !broken[option]!.includes(label))) {
       const completed = complete(row, levels, rules, { ...added, [option]: value });
       if (completed !== undefined) return completed;
     }
+  }
   return undefined;
 }
 
@@ -43,7 +44,7 @@ export function coveringArray(levels: Levels, rules: readonly Rule[], random: ()
   const covered = cells.map(() => new Uint8Array(cells.length));
   const restricted = new Set(rules.flatMap((rule) => Object.keys(rule)));
   const rows: Row[] = [];
-  for (const first of shuffled(numbered))
+  for (const first of shuffled(numbered)) {
     for (const second of numbered) {
       if (first.option === second.option || covered[first.at]![second.at] === 1) continue;
       const row: Record<string, string> = { [first.option]: first.label, [second.option]: second.label };
@@ -68,5 +69,6 @@ export function coveringArray(levels: Levels, rules: readonly Rule[], random: ()
       for (const a of chosen) for (const b of chosen) covered[a]![b] = 1;
       rows.push(row);
     }
+  }
   return rows;
 }

@@ -33,15 +33,17 @@ const INTERFACES: Readonly<Record<string, readonly string[]>> = {
 export function declaredOptions(): Map<string, string> {
   const sources = filesUnder('src', 'decorators').filter(isTypeScript).map(textOf);
   const options = new Map<string, string>();
-  for (const [path, types] of Object.entries(INTERFACES))
+  for (const [path, types] of Object.entries(INTERFACES)) {
     for (const type of types) {
       const declaration = sources
         .filter((text) => text.includes(`interface ${type}`))
         .flatMap((text) => parse(text).statements.filter(ts.isInterfaceDeclaration))
         .find(({ name }) => name.text === type);
       if (declaration === undefined) throw new Error(`interface ${type} was renamed; update declared-options.ts`);
-      for (const { name } of declaration.members)
+      for (const { name } of declaration.members) {
         if (name !== undefined && ts.isIdentifier(name)) options.set(`${path}.${name.text}`, type);
+      }
     }
+  }
   return options;
 }

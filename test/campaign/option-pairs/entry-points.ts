@@ -173,8 +173,9 @@ export const throughTestKit: EntryPoint = async (application) => {
     ...virtualDeployment(application, surroundings, kit.broker, kit.clock),
     hooks: () => surroundings.hooks,
     async publish(texts) {
-      for (const text of texts)
+      for (const text of texts) {
         await kit.publish(topicsOf(row).orders, { text }, { key: text, properties: { kind: 'order' } });
+      }
     },
     deadLetters: () => Promise.resolve(kit.deadLetters('orders')),
     stop: () => kit.close(),

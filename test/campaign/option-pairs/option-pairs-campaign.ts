@@ -16,8 +16,9 @@ export const optionPairsCampaign: Campaign = {
     const applications = generateApplications(seed % 2 === 0 ? 'decorator' : 'function', seed);
     checked += applications.length;
     const failures: string[] = [];
-    for (const entryPoint of [throughStartApplication, throughTestKit, throughNest, throughCommands])
+    for (const entryPoint of [throughStartApplication, throughTestKit, throughNest, throughCommands]) {
       failures.push(...(await failuresOf(applications, entryPoint)).map((text) => `${entryPoint.name}: ${text}`));
+    }
     return [...failures, ...(await failuresOf(applications.slice(0, 2), throughProcesses))];
   },
   summary: () => `${checked} applications`,

@@ -89,8 +89,9 @@ function unresolved(
   { n: later, life }: OrderedEvent,
 ): string | undefined {
   if (earlier === undefined) return `${later} started before ${n} ever did`;
-  if (earlier.detail !== 'final')
+  if (earlier.detail !== 'final') {
     return `${later} started although ${n} was not resolved (${earlier.word} in process ${earlier.life})`;
+  }
   if (earlier.life === life && earlier.word !== 'settled') return `${later} started although ${n} was not settled yet`;
   return undefined;
 }

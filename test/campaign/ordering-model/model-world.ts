@@ -164,8 +164,9 @@ export class ModelWorld {
 
   async #end(): Promise<void> {
     for (const process of this.#processes) if (process.isThere) process.drain();
-    for (let left = MOST_STEPS_OF_EMPTYING; left > 0 && this.#processes.some((each) => each.isConnected); left--)
+    for (let left = MOST_STEPS_OF_EMPTYING; left > 0 && this.#processes.some((each) => each.isConnected); left--) {
       await this.#clock.advanceBy(STEP_OF_EMPTYING_MS);
+    }
     const stuck = this.#processes.filter(({ isConnected }) => isConnected);
     for (const { number } of stuck) this.observer.violated('wedge', `process ${number} never ended its drain`);
   }

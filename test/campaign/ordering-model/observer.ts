@@ -193,8 +193,9 @@ export class Observer implements BrokerStore {
       const { number, acknowledged, successes, deadLetters } = message;
       if (!acknowledged) this.violated('wedge', `m${number} of ${message.key ?? 'no key'} was never acknowledged`);
       else if (successes + deadLetters === 0) this.violated('loss', `m${number} was neither handled nor a dead letter`);
-      else if (this.#facts.isCalm && successes + deadLetters !== 1)
+      else if (this.#facts.isCalm && successes + deadLetters !== 1) {
         this.violated('once', `m${number} had ${successes} successes and ${deadLetters} dead letters`);
+      }
     }
   }
 
@@ -216,8 +217,9 @@ export class Observer implements BrokerStore {
   #deadLetter(message: Seen): void {
     message.deadLetters += 1;
     this.tell(`the broker stores a dead letter of m${message.number}`);
-    if (!message.mayBeDead)
+    if (!message.mayBeDead) {
       this.violated('loss', `m${message.number} became a dead letter without having failed so often`);
+    }
   }
 
   #acknowledged(message: Seen): void {

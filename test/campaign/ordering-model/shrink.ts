@@ -32,8 +32,9 @@ function* smallerThan(program: Program): Generator<Program> {
   const { setting, steps } = program;
   yield* fewerSteps(program);
   yield* usualSettings(program, USUAL);
-  for (const [at, step] of steps.entries())
+  for (const [at, step] of steps.entries()) {
     for (const smaller of smallerSteps(step)) yield { setting, steps: steps.with(at, smaller) };
+  }
 }
 
 function* smallerSteps(step: Step): Generator<Step> {
@@ -42,8 +43,9 @@ function* smallerSteps(step: Step): Generator<Step> {
   if (step.do !== 'publish' && step.do !== 'publish-batch') return;
   const { jobs } = step;
   if (jobs.length > 1) for (const at of jobs.keys()) yield { ...step, jobs: jobs.toSpliced(at, 1) };
-  for (const [at, job] of jobs.entries())
+  for (const [at, job] of jobs.entries()) {
     for (const smaller of smallerJobs(job)) yield { ...step, jobs: jobs.with(at, smaller) };
+  }
 }
 
 function* smallerJobs(job: Job): Generator<Job> {

@@ -70,8 +70,9 @@ const problems = [];
 
 function expect(what, actual, expected) {
   const shown = (value) => (typeof value === 'string' ? value : JSON.stringify(value, undefined, 2));
-  if (!isDeepStrictEqual(actual, expected))
+  if (!isDeepStrictEqual(actual, expected)) {
     problems.push(`${what}: ${shown(actual)}\nbut expected: ${shown(expected)}`);
+  }
 }
 
 /** What an operator is to know; the rest is of no interest here. */
@@ -79,8 +80,9 @@ function loggerTo(warnings) {
   const silent = () => undefined;
   const keep = (message, fields) => {
     if (/opentelemetry|telemetry/i.test(message)) warnings.push(message);
-    else if (!/^delivery |dead letter/.test(message))
+    else if (!/^delivery |dead letter/.test(message)) {
       problems.push(`logged: ${message} ${JSON.stringify(fields ?? {})}`);
+    }
   };
   return { debug: silent, info: silent, warn: keep, error: keep };
 }
@@ -208,6 +210,6 @@ expect('services', [...services], ['shop']);
 await tracerProvider.shutdown();
 await meterProvider.shutdown();
 for (const problem of problems) console.log(problem);
-if (problems.length === 0)
+if (problems.length === 0) {
   console.log(`${process.version}: ${spans.length} spans, ${Object.keys(METRICS).length} metrics`);
-else process.exitCode = 1;
+} else process.exitCode = 1;

@@ -84,8 +84,9 @@ export function violations(expected: readonly Sent[], seen: readonly Sent[], isO
   if (strays.length > 0) found.push(`${strays.length} messages were never committed, e.g. ${strays[0]}`);
   const lost = [...wanted].filter((text) => !first.includes(text));
   if (lost.length > 0) found.push(`${lost.length} messages are lost, e.g. ${lost[0]}`);
-  if (isOnce && seen.length !== first.length)
+  if (isOnce && seen.length !== first.length) {
     found.push(`${seen.length - first.length} messages came twice, although the broker deduplicates`);
+  }
   for (const key of new Set(expected.map((sent) => sent.key))) {
     const order = expected.filter((sent) => sent.key === key).map(textOf);
     const came = first.filter((text) => order.includes(text));
@@ -148,8 +149,9 @@ class Writing {
     );
     const version = rows[0]?.version ?? 0;
     await client.query(`INSERT INTO ${schema}.movement VALUES ($1, $2, $3, $4)`, [key, version, parts, tx]);
-    for (let part = 0; part < parts; part++)
+    for (let part = 0; part < parts; part++) {
       await this.#outbox.add(client, movements.message({ key, version, part, tx }, { key }));
+    }
     // Its ids are taken: transactions with higher ones are committed meanwhile.
     if (random() < 0.3) await sleep(random() * 60);
     const rollsBack = random() < 0.1;

@@ -22,8 +22,9 @@ class PublishesCampaign implements Campaign {
 
   async setUp({ client, broker }: Choices): Promise<string | undefined> {
     if (client === 'pulsar') {
-      if (process.env['PULSEWORK_PULSAR_CLIENT'] === undefined)
+      if (process.env['PULSEWORK_PULSAR_CLIENT'] === undefined) {
         return 'run eval "$(scripts/build-pulsar-addon.sh)" first';
+      }
       this.#newClient = officialClients(loadAddon());
     }
     if (broker === 'dev') {

@@ -154,8 +154,9 @@ class PublishesRun {
     const closing = [this.#publisher.close(), this.#publisher.close()].map((call) => call.catch(() => undefined));
     await endsInTime(Promise.race(closing));
     await sleep(0);
-    if (this.records.some(({ result }) => result === 'pending'))
+    if (this.records.some(({ result }) => result === 'pending')) {
       this.violations.add('close() resolved while publishes were pending');
+    }
     await endsInTime(Promise.all(closing));
     await this.#endFaults();
     // The broker may not have noticed yet that the previous holder of the name is gone.
@@ -175,8 +176,9 @@ class PublishesRun {
 async function readToEnd(checker: WireClient, consumer: WireConsumer, topic: string): Promise<StoredMessage[]> {
   let markers = 0;
   const publisher = await checker.publisher(topic, { routing: () => markers });
-  for (; markers < publisher.topics().length; markers++)
+  for (; markers < publisher.topics().length; markers++) {
     await publisher.publish({ payload: null, key: END_KEY, properties: {} });
+  }
   const stored: StoredMessage[] = [];
   while (markers > 0) {
     const message = await consumer.receive(AbortSignal.timeout(PATIENCE_MS));

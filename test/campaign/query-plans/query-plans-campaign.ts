@@ -18,13 +18,17 @@ export const queryPlansCampaign: Campaign = {
     const check = { url: server.url, schema: 'plans', rows: Number(rows), analysedAt: seed % 2 === 0 ? 0 : 20 };
     const scans: string[] = [];
     try {
-      for (const [name, workload] of Object.entries(WORKLOADS))
+      for (const [name, workload] of Object.entries(WORKLOADS)) {
         if (tables === 'all' || tables === name) scans.push(...(await findScans(workload, check)));
-      for (const [name, relay] of Object.entries(RELAYS))
-        if (tables === 'all' || tables === name)
+      }
+      for (const [name, relay] of Object.entries(RELAYS)) {
+        if (tables === 'all' || tables === name) {
           scans.push(...(await findRereads(relay, { ...check, messages: check.rows / 5 })));
-      for (const [name, workload] of Object.entries(SQLITE_WORKLOADS))
+        }
+      }
+      for (const [name, workload] of Object.entries(SQLITE_WORKLOADS)) {
         if (tables === 'all' || tables === name) scans.push(...(await findSqliteScans(workload, check.rows)));
+      }
       return scans;
     } finally {
       await server.stop();

@@ -26,8 +26,9 @@ export async function findScans(
   const { pool, takePlans } = openExplainingPool(url);
   const tables = Object.keys(workload.fill);
   const fill = async (first: number, last: number): Promise<void> => {
-    for (const [table, select] of Object.entries(workload.fill))
+    for (const [table, select] of Object.entries(workload.fill)) {
       await admin.query(`INSERT INTO ${table} ${select} FROM generate_series(${first}, ${last}) n`);
+    }
   };
   const run = async (statistics: string): Promise<string[]> => {
     await workload.run({ pool, schema }, statistics);

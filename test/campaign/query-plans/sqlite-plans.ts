@@ -71,8 +71,9 @@ export async function findSqliteScans({ fill, size, run }: SqliteWorkload, rows:
   const database = new Database(':memory:');
   await sqliteOutbox({ database }).open();
   const numbers = `WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers LIMIT ${size?.rows ?? rows})`;
-  for (const [table, select] of Object.entries(fill))
+  for (const [table, select] of Object.entries(fill)) {
     database.exec(`${numbers} INSERT INTO pulsework_${table} ${select} FROM numbers`);
+  }
   const scans = new Map<string, string>();
   for (const statistics of ['no', 'fresh']) {
     if (statistics === 'fresh') database.exec('ANALYZE');
@@ -86,11 +87,12 @@ export async function findSqliteScans({ fill, size, run }: SqliteWorkload, rows:
     for (const { sql, steps } of statements) {
       // The outbox caps its count of waiting rows.
       const counted = sql.includes('count(*) AS rows FROM (SELECT 1') ? 20 * PENDING_ROW_COUNT_LIMIT : 0;
-      if (steps > (size?.maxSteps ?? MAX_STEPS_PER_RUN) + counted && !scans.has(sql))
+      if (steps > (size?.maxSteps ?? MAX_STEPS_PER_RUN) + counted && !scans.has(sql)) {
         scans.set(
           sql,
           `SQLite with ${statistics} statistics: ${steps} steps in ${sql.replace(/\s+/g, ' ').slice(0, 110)}`,
         );
+      }
     }
   }
   kept.length = 0;

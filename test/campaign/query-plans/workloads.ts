@@ -113,9 +113,11 @@ const searches: Workload = {
       ...(statistics === 'fresh' ? [{ attributes: { customer: '77' } }, { attributes: { region: '1' } }] : []),
     ];
     await store.open();
-    for (const name of [undefined, 'busy', 'waiting', 'rare', 'unused'])
-      for (const after of [undefined, { createdMs: 10_000, name: 'busy', id: '' }])
+    for (const name of [undefined, 'busy', 'waiting', 'rare', 'unused']) {
+      for (const after of [undefined, { createdMs: 10_000, name: 'busy', id: '' }]) {
         for (const filter of filters) await store.list({ ...filter, name, after, order: 'newest', limit: 51 });
+      }
+    }
     await store.close();
   },
 };
@@ -146,9 +148,11 @@ export async function runOutboxCalls(store: OutboxStore): Promise<void> {
 export async function runRejectedPolls(store: OutboxStore): Promise<void> {
   const lead = await store.lead();
   if (lead === undefined) throw new Error('the outbox already has a leader');
-  for (const exceptTopics of [[], ['rare']])
-    if ((await lead.claim({ limit: 512, exceptTopics, nowMs: 0 })).length > 0)
+  for (const exceptTopics of [[], ['rare']]) {
+    if ((await lead.claim({ limit: 512, exceptTopics, nowMs: 0 })).length > 0) {
       throw new Error('a blocked row was claimed');
+    }
+  }
   await lead.summary();
   await lead.end();
 }
@@ -187,6 +191,7 @@ export async function runWorkflowCalls(store: WorkflowStore, id: string): Promis
     ['fulfil', 1e9],
     ['other', 1e9],
     ['fulfil', 0],
-  ] as const)
+  ] as const) {
     await store.purge({ names: ['unused', name], nowMs: 100, endedBeforeMs, limit: 100 });
+  }
 }

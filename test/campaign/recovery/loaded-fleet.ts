@@ -109,10 +109,11 @@ export class LoadedFleet implements Caller {
     return new Promise((resolve) => {
       const attempt = (): void => {
         const { application, clock } = this.#processes.at(-1)!;
-        if (!clock.hasCrashed)
+        if (!clock.hasCrashed) {
           application
             .then(({ workflows }) => act(workflows!))
             .then(end, () => clock.setTimer(CALLER_RETRY_MS, attempt));
+        }
       };
       const end = (): void => {
         this.#openCalls.delete(attempt);

@@ -99,8 +99,9 @@ function judge(
 ): Pick<Recovery, 'verdict' | 'seconds'> | undefined {
   const seconds = backlogs.length - 1;
   const calmSince = backlogs.findLastIndex((backlog) => backlog > normal) + 1;
-  if (seconds >= Math.max(MIN_WATCH_SECONDS, calmSince + CALM_SECONDS))
+  if (seconds >= Math.max(MIN_WATCH_SECONDS, calmSince + CALM_SECONDS)) {
     return { verdict: 'recovered', seconds: calmSince };
+  }
   const growthIn = (span: number): number => backlogs[seconds]! - (backlogs[seconds - span] ?? Infinity);
   if (growthIn(COLLAPSE_SECONDS) > (rate * COLLAPSE_SECONDS) / 2) return { verdict: 'collapsed', seconds };
   if (seconds < MAX_WATCH_SECONDS) return undefined;

@@ -38,8 +38,9 @@ export const recoveryCampaign: Campaign = {
     for (const cell of selectCells(filter)) {
       const cellScale = Number(cell.setUp.kind === 'handler' ? DEFAULT_SCALE : scale);
       const conditions = { build, seed, scale: cellScale, postgresUrl: server?.url ?? '' };
-      if (cell.setUp !== last?.setUp || cell.workers !== last.workers)
+      if (cell.setUp !== last?.setUp || cell.workers !== last.workers) {
         capacity = await measureCapacity(cell, conditions);
+      }
       last = cell;
       const recovery = await measureRecovery(cell, conditions, capacity);
       console.log(`${cell.name}, seed ${seed}, capacity ${capacity.toFixed(1)}/s: ${describe(recovery)}`);

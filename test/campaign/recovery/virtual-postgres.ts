@@ -50,9 +50,10 @@ export class VirtualPostgres implements Dependency, RealWork {
   /** Call once the stores have created their tables. */
   async startDelays(roundTripMs: number): Promise<void> {
     const tables = await this.query('SELECT tablename FROM pg_tables WHERE schemaname = ANY (current_schemas(false))');
-    for (const { tablename } of tables)
+    for (const { tablename } of tables) {
       await this.query(`CREATE CONSTRAINT TRIGGER report_commit AFTER INSERT OR UPDATE OR DELETE ON ${tablename}
         INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION report_commit()`);
+    }
     this.#roundTripMs = roundTripMs;
   }
 

@@ -19,11 +19,12 @@ function workflowsOf(define: (host: Host) => WorkflowsOptions['definitions']): S
 function steps({ callService, countRun, scale }: Host, names = ['reserve', 'charge', 'ship']) {
   return async (flow: Pick<FullFlow, 'id' | 'step'>): Promise<void> => {
     const { id } = flow;
-    for (const name of names)
+    for (const name of names) {
       await flow.step(name, () => {
         countRun(`${id} ${name}`);
         return callService(ROUND_TRIPS_PER_STEP * scale);
       });
+    }
   };
 }
 

@@ -56,8 +56,9 @@ async function prepare({ east, west, tenant, database, operator, traffic }: Site
     code === 0 ||
     !text.includes('has no subscription "billing" in this cluster') ||
     !text.includes('has no retention')
-  )
+  ) {
     throw new Error(`doctor did not find that west is not ready:\n${text}`);
+  }
   await operator.follow(standbyCommands(tenant), west);
   traffic.moveTo(east);
   await traffic.publish('prices', 'tea', 100);
@@ -99,9 +100,11 @@ async function failBack({ east, west, tenant, database, operator, traffic }: Sit
     await east.broker.restart();
     await database.addReplica();
     traffic.moveTo(east);
-    for (const region of [east, west])
-      for (const topic of await listTopics(region, `${tenant}/shop`))
+    for (const region of [east, west]) {
+      for (const topic of await listTopics(region, `${tenant}/shop`)) {
         await until(`the replication of ${topic} from ${region.name}`, () => isReplicated(region, topic));
+      }
+    }
   });
   const resets = resetCommands(tenant)
     .join('\n')

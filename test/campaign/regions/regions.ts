@@ -67,9 +67,10 @@ export async function createTopicWithSameIds({ east, west }: Regions, topic: str
   // The brokers also take ledgers in the background.
   for (;;) {
     let [inEast, inWest] = [await takeLedger(east), await takeLedger(west)];
-    while (inEast !== inWest)
+    while (inEast !== inWest) {
       if (inEast < inWest) inEast = await takeLedger(east);
       else inWest = await takeLedger(west);
+    }
     if ((await takeLedger(east, topic)) === (await takeLedger(west, topic))) return;
     for (const { broker } of [east, west]) await broker.admin.deleteTopic(topic);
   }

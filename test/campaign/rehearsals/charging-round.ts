@@ -184,24 +184,30 @@ export const chargingRound: Round = {
     const driver = { token: `card-${number % 6}`, country: number % 3 === 0 ? 'DE' : 'NL' };
     const byKey = { key: sessionId };
     if (age === 0) return fleet.publish('plugged', { sessionId, stationId, connector: 1, driver }, byKey);
-    if (age === 1)
+    if (age === 1) {
       return fleet.publish('faults', { faultId, stationId, code: 17, ...(number % 2 === 0 && { detail: 'RCD' }) });
+    }
     // The payment provider repeats each webhook.
-    if (age === 2 || age === 17)
+    if (age === 2 || age === 17) {
       return fleet.publish('top-ups', {
         topUpId: `U-${number}`,
         token: driver.token,
         cents: 2_000,
         at: '2030-01-01 10:00',
       });
-    if (age === 3)
+    }
+    if (age === 3) {
       return fleet.publish(number % 2 === 0 ? 'alarms-north' : 'alarms-south', { stationId: `${stationId}/${number}` });
-    if (age === 6 || age === 12 || age === 18)
+    }
+    if (age === 6 || age === 12 || age === 18) {
       return fleet.publish('readings', { sessionId, seq: age, wh: 4_000, firmware: '2.1' }, byKey);
-    if (age === 26)
+    }
+    if (age === 26) {
       return fleet.publish('unplugged', { sessionId, reason: ['driver', 'full', 'power-loss'][number % 3] }, byKey);
-    if (age === (number % 2 === 0 ? 15 : 35))
+    }
+    if (age === (number % 2 === 0 ? 15 : 35)) {
       return client.signal('repair', faultId, 'fixed', { technician: 'Cy', minutes: 20 });
+    }
     return undefined;
   },
 };

@@ -95,8 +95,9 @@ function workflows(world: World) {
         'open-ticket',
         () => (world.record('ticket', [fault.faultId]), `T-${fault.faultId}`),
       );
-      for (const channel of ['app', 'map'])
+      for (const channel of ['app', 'map']) {
         await flow.step(`hide-${channel}`, () => world.record('hide', [fault.stationId, channel]));
+      }
       const fixed = flow.signal('fixed');
       const { winner } = await flow.race({ fixed, overdue: flow.sleep('sla', minutes(25)) });
       if (winner === 'overdue') await flow.step('escalate', () => world.record('escalate', [ticket]));

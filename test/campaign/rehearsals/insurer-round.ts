@@ -161,17 +161,21 @@ export const insurerRound: Round = {
       const claim = { claimId, policyId, kind, amountCents: 30_000 + (number % 4) * 20_000, broker };
       return fleet.publish('claims-filed', claim, { key: claimId });
     }
-    if (age === 1)
+    if (age === 1) {
       return fleet.publish('policy-events', { type: 'issued', policyId, holder: 'Ann' }, { key: policyId });
+    }
     // The bank sends each payment again in its next statement.
     if (age === 2 || age === 21) return fleet.publish('premiums', { paymentId: `pay-${number}`, policyId, cents: 900 });
     if (age === 3) return client.start('instalments', { id: policyId, input: { policyId, period: 1 } });
-    if (age === 14 && hasDocuments)
+    if (age === 14 && hasDocuments) {
       return fleet.publish('documents', { claimId, documentId: `D-${number}`, pages: 3 }, { key: claimId });
-    if (age === 38 && hasDocuments)
+    }
+    if (age === 38 && hasDocuments) {
       return client.signal('claim', claimId, 'decided', { verdict: number % 5 === 0 ? 'decline' : 'accept', by: 'Bo' });
-    if (age === 50 && number % 3 === 0)
+    }
+    if (age === 50 && number % 3 === 0) {
       return fleet.publish('policy-events', { type: 'lapsed', policyId }, { key: policyId });
+    }
     return undefined;
   },
 };

@@ -13,8 +13,9 @@ const summaries: string[] = [];
 
 function mistakeOf({ label, cause }: Deploy, { ok, findings }: Rehearsal): keyof typeof MOST_ALLOWED | undefined {
   const reported = findings.filter(({ status }) => status !== 'info');
-  if (cause !== undefined)
+  if (cause !== undefined) {
     return reported.some(({ message }) => cause.test(message)) ? undefined : 'unsafe and not named';
+  }
   if (label === 'inside' || reported.length === 0) return undefined;
   return ok ? 'safe but warned of' : 'safe but failed';
 }
@@ -44,8 +45,9 @@ export const rehearsalsCampaign: Campaign = {
     const expected = await carryOut(round, []);
     for (const { name, label, edits } of deploys) {
       const [harm] = compareEffects(expected, await carryOut(round, edits));
-      if ((harm === undefined) !== (label === 'safe'))
+      if ((harm === undefined) !== (label === 'safe')) {
         violations.push(`"${name}" has the label ${label}, but its effects show ${harm ?? 'no harm'}`);
+      }
     }
     return violations;
   },

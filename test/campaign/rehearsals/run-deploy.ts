@@ -53,8 +53,9 @@ async function startService(round: Round) {
   let minute = 0;
   async function runUntil(end: number) {
     for (; minute < end; minute++) {
-      for (let began = FIRST_CASE_MINUTE; began <= Math.min(minute, LAST_CASE_MINUTE); began += CASE_EVERY_MINUTES)
+      for (let began = FIRST_CASE_MINUTE; began <= Math.min(minute, LAST_CASE_MINUTE); began += CASE_EVERY_MINUTES) {
         await round.act(fleet, client, began / CASE_EVERY_MINUTES + 1, minute - began)?.catch(refused);
+      }
       await fleet.advanceBy(Math.max(0, pulsework.minutes(minute + 1) - world.now()));
       for (const name of round.outputs) {
         const exists = fleet.broker.topics().some((each) => each.endsWith(`/${name}`));
@@ -76,8 +77,9 @@ export async function rehearseAll(round: Round, releases: readonly (readonly Edi
   await fleet.deploy({ ...before, status: true });
   await runUntil(DEPLOY_MINUTE);
   const rehearsals: Rehearsal[] = [];
-  for (const edits of releases)
+  for (const edits of releases) {
     rehearsals.push(await fleet.operate(rehearse, { ...build(round, edits, world), status: true }));
+  }
   return rehearsals;
 }
 

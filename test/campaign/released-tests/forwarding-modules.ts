@@ -32,8 +32,9 @@ export async function forwardToThisCheckout(release: string): Promise<ReadonlySe
       : `export { ${kept?.join(', ')} } from ${specifierOf(path)};`;
     writeFileSync(join(release, path), [kept ? forward : 'export {};', ...lines].join('\n'));
   }
-  if (existsSync(join(release, PACKING_MODULE)))
+  if (existsSync(join(release, PACKING_MODULE))) {
     writeFileSync(join(release, PACKING_MODULE), `export * from ${specifierOf(PACKING_MODULE)};`);
+  }
   return new Set(entries.flatMap((path) => released.get(path) ?? []));
 }
 

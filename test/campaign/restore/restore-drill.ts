@@ -56,10 +56,12 @@ export async function restoreDrill(site: Site, plan: Plan): Promise<string[]> {
   problems.push(...listed('recorded charges were not compensated', refunded, (id) => id.startsWith(CHARGED_IN_BACKUP)));
 
   plan.count('confirmed orders', traffic.placedMsByOrder.size);
-  if (!undone.includes('delayed-0') || !undone.some(isFromPartner) || !undone.some(isFromApi))
+  if (!undone.includes('delayed-0') || !undone.some(isFromPartner) || !undone.some(isFromApi)) {
     problems.push('the backup did not lack every kind of order');
-  if ((await readTopic(cluster, `persistent://${site.namespace}/orders-billing-RETRY`)).length === 0)
+  }
+  if ((await readTopic(cluster, `persistent://${site.namespace}/orders-billing-RETRY`)).length === 0) {
     problems.push('no order waited on the retry topic');
+  }
   problems.push(...(await audit(site)));
   const moved = ordersWithMovedKeys(site);
   plan.count('payments whose key moved', moved.length);
@@ -121,8 +123,9 @@ async function replay({ cluster, guide, operator }: Site, sinceMs: number): Prom
     const { code, text } = await operator.run(command.split(' ').slice(2), cluster);
     const omissions = text.match(/^(Skipped|\d+ did not run).*/gm) ?? [];
     const isDescribed = omissions.every((line) => described.some((words) => line.includes(words)));
-    if (code > 1 || !isDescribed || !/^Replayed .* 0 failed/m.test(text))
+    if (code > 1 || !isDescribed || !/^Replayed .* 0 failed/m.test(text)) {
       problems.push(`"${command}" printed:\n${text}`);
+    }
   }
   return problems;
 }

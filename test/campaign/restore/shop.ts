@@ -84,8 +84,9 @@ export function openShop({ namespace, databaseUrl, bankUrl, providerUrl }: ShopS
       const paid = flow.signal('paid', { timeoutMs: minutes(30) });
       if (isReminded(orderId)) {
         const { winner } = await flow.race({ paid, late: flow.sleep('remind', seconds(5)) });
-        if (winner === 'late')
+        if (winner === 'late') {
           await flow.step('remind', ({ idempotencyKey }) => callForOrder(bankUrl, 'reminder', orderId, idempotencyKey));
+        }
       }
       if ((await paid) === undefined) throw flow.failure('unpaid');
       if (isBackOrder(orderId)) await flow.sleep('ask the supplier', seconds(5));

@@ -34,8 +34,9 @@ const failuresReachTheirLimit: Rule = function* (job, runs, history) {
   const letters = history.deadLetters.filter((id) => id === job.id).length;
   if (letters !== 1) yield `has ${letters} dead letters`;
   const isCounted = runs.length >= MAX_DELIVERIES && runs.length <= MAX_DELIVERIES + handovers(history);
-  if (runs.at(-1)?.attempt !== MAX_DELIVERIES || (job.kind === 'bad' && !isCounted))
+  if (runs.at(-1)?.attempt !== MAX_DELIVERIES || (job.kind === 'bad' && !isCounted)) {
     yield `ran with attempts ${runs.map(({ attempt }) => attempt).join()}`;
+  }
 };
 
 const timeAndOrderHold: Rule = function* (job, runs, history) {

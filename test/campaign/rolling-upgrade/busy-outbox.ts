@@ -27,8 +27,9 @@ export function startWriters(
     const client = new pg.Client({ connectionString: postgresUrl });
     await client.connect();
     for (let count = 0; !stopping.signal.aborted; count++) {
-      if (count % TRANSACTIONS_PER_BURST === 0)
+      if (count % TRANSACTIONS_PER_BURST === 0) {
         await sleep(BURST_INTERVAL_MS - (api.systemClock.now() % BURST_INTERVAL_MS));
+      }
       await client.query('BEGIN');
       const { rows } = await client.query<z.infer<typeof ENTRY>>(
         `UPDATE ${name}_counters SET number = number + 1 WHERE key = $1 AND is_open RETURNING key, number`,

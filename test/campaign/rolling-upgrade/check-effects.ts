@@ -42,8 +42,9 @@ function checkOrder(effects: readonly Effect[], order: number, otherSteps: reado
   const own = effects.filter(({ id }) => id === order);
   const steps = own.map(({ step }) => step);
   const timeOf = (step: string) => Number(own[steps.indexOf(step)]?.at);
-  if (steps.toSorted().join() !== [...STEPS_BY_FATE[fateOf(order)], ...otherSteps].toSorted().join())
+  if (steps.toSorted().join() !== [...STEPS_BY_FATE[fateOf(order)], ...otherSteps].toSorted().join()) {
     return [`order ${order} must be ${fateOf(order)}, but has the effects [${steps.join(', ')}]`];
+  }
   return timeOf('open box') - timeOf('reserve') < SLEEP_MS ? [`order ${order} woke early`] : [];
 }
 

@@ -41,7 +41,8 @@ export function checkQuotes(quotes: readonly EndedQuote[], hasKills: boolean, re
     ],
   );
   if (!quotes.some(({ hasLivePatch }) => hasLivePatch)) violations.push('no quote has taken the live patch');
-  if (releaseSkipsPatches && !quotes.some((quote) => !quote.wasPausedByRelease && quote.wasSkippedByRelease))
+  if (releaseSkipsPatches && !quotes.some((quote) => !quote.wasPausedByRelease && quote.wasSkippedByRelease)) {
     violations.push('the release has resumed no quote that the checkout had paused');
+  }
   return violations;
 }

@@ -79,8 +79,9 @@ export function defineDelivery({ api, effects, workflows, record }: DeliveryDepe
 
   async function readStages(order: number): Promise<string[]> {
     let chunks: { source: string; value: unknown }[] = [];
-    for await (const event of (await workflows).handle('deliver', String(order)).stream('stages'))
+    for await (const event of (await workflows).handle('deliver', String(order)).stream('stages')) {
       chunks = event.kind === 'chunk' ? [...chunks, event] : chunks.filter(({ source }) => source !== event.source);
+    }
     return chunks.map(({ value }) => String(value));
   }
 

@@ -81,11 +81,14 @@ export class FanOutCheck {
       const created = children.map(({ id }) => id.split('/')[1]).join();
       if (result !== JSON.stringify(PLACES)) violations.push(`fan-out ${order} has the result ${result}`);
       if (created !== PLACES.join()) violations.push(`fan-out ${order} created the children [${created}]`);
-      if (countAtMessage !== PLACES.length)
+      if (countAtMessage !== PLACES.length) {
         violations.push(`fan-out ${order} had ${countAtMessage} children when its message arrived`);
-      for (const { id, status, picks, keys } of children)
-        if (status !== 'completed' || (hasKills ? keys : picks) !== 1)
+      }
+      for (const { id, status, picks, keys } of children) {
+        if (status !== 'completed' || (hasKills ? keys : picks) !== 1) {
           violations.push(`child ${id} is ${status}, and ran its step ${picks} times with ${keys} keys`);
+        }
+      }
     }
     return violations;
   }

@@ -48,8 +48,9 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
       await Promise.all([publish('orders', order), publish('mails', order), sleep(random() * 1_000)]);
       if (place.hasLoad && hasFanOut(order)) await publish(FAN_OUT_TOPIC, order);
       pending.push(order);
-      if (pending.length > 2 * ORDERS_PER_RESTART)
+      if (pending.length > 2 * ORDERS_PER_RESTART) {
         await followUp(pending.splice(Math.floor(random() * pending.length), 1)[0]!);
+      }
     }
   };
   const started: ServiceProcess[] = [];
@@ -115,8 +116,9 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     if (waiting > 0) await replace(0, undefined);
     violations.push(...(await untilPassing(async () => check(await depositsNow()))));
     const deposits = await depositsNow();
-    if (place.hasDeposits && !deposits.some(({ hasAskedAgain }) => hasAskedAgain))
+    if (place.hasDeposits && !deposits.some(({ hasAskedAgain }) => hasAskedAgain)) {
       violations.push('no cancelled step has asked again');
+    }
     const quotes = place.hasQuotes ? await patchAndEndQuotes(violations) : [];
     const errors = started.flatMap(({ told }) =>
       told.filter((line) => line.startsWith('error') && !line.includes(REJECTION)),

@@ -68,8 +68,9 @@ export async function runSplitsAndMerges(options: RunOptions): Promise<RunResult
     const progress = { sent: 0, sendIntervalMs: isTransactional ? TRANSACTIONAL_SEND_INTERVAL_MS : SEND_INTERVAL_MS };
     const sending = Promise.all(KEYS.map((key) => sendUntil(stop.signal, java, { topic: input.name, key }, progress)));
     sending.catch(() => undefined);
-    if (!(await eventually(async () => (await audit.pollStream()) > 0)))
+    if (!(await eventually(async () => (await audit.pollStream()) > 0))) {
       throw new Error(`no worker started; see ${folder}`);
+    }
     await changeSegments(
       options,
       { input, output, workers, settings: { ...settings, adminUrl: cluster.adminUrl } },
@@ -134,8 +135,9 @@ async function changeSegments(
   };
   const changeWhileStopped = async (beforeMs: number, afterMs: number): Promise<void> => {
     // The admin URL may name a broker that was down until a moment ago.
-    if (beforeMs > 0 && !(await eventually(() => input.keepsBacklogOf('copy').catch(() => false))))
+    if (beforeMs > 0 && !(await eventually(() => input.keepsBacklogOf('copy').catch(() => false)))) {
       throw new Error(`the workers did not register their subscription; see ${folder}`);
+    }
     log(folder, 'stopping all workers');
     await workers.stop();
     const { sendIntervalMs } = progress;
@@ -148,9 +150,9 @@ async function changeSegments(
   };
   for (let change = 1; change <= changes; change++) {
     const sentBefore = progress.sent;
-    if (hasLongStop && change === Math.ceil(changes / 2))
+    if (hasLongStop && change === Math.ceil(changes / 2)) {
       await changeWhileStopped(GROUP_EXPIRY_MS, SEGMENT_DELETION_MS);
-    else if (change === 2) await changeWhileStopped(0, 0);
+    } else if (change === 2) await changeWhileStopped(0, 0);
     else await retry(folder, () => splitOrMerge(input));
     if (change % 3 === 0) {
       workers.kill(random());

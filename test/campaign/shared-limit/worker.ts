@@ -68,12 +68,13 @@ export async function runWorker(sharedLimit: (pool: pg.Pool, name: string) => (r
   });
   process.on('SIGTERM', () => void runtime.drain({ deadlineMs: 3000 }).then(() => process.exit(0)));
   process.on('disconnect', () => process.exit(1));
-  for (let first = 0; first < createCount; first += 100)
+  for (let first = 0; first < createCount; first += 100) {
     await Promise.all(
       Array.from({ length: 100 }, (_, index) => [
         runtime.publisher(source).publish(`message-${first + index}`),
         workflows.start(sync, { id: `workflow-${first + index}`, input: null }),
       ]).flat(),
     );
+  }
   process.send?.('ready');
 }

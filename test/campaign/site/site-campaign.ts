@@ -30,8 +30,9 @@ async function findMisses(page: Page, queries: Queries): Promise<string[]> {
     await page.fill('#localsearch-input', query);
     await page.locator('a.result mark').first().waitFor({ state: 'attached' });
     const links = await Promise.all((await hits.all()).slice(0, 3).map((hit) => hit.getAttribute('href')));
-    if (!answers.some((answer) => links.some((link) => link?.startsWith(`/${answer}.html`))))
+    if (!answers.some((answer) => links.some((link) => link?.startsWith(`/${answer}.html`)))) {
       misses.push(`"${query}" finds ${links.join(', ')}`);
+    }
   }
   return misses;
 }
@@ -42,8 +43,9 @@ async function findScrollingSamples(page: Page): Promise<string[]> {
     await page.goto(`${ORIGIN}/${path.replace('README', 'index').replace(/md$/, 'html')}`);
     if (
       await page.evaluate<boolean>("[...document.querySelectorAll('pre')].some((e) => e.scrollWidth > e.clientWidth)")
-    )
+    ) {
       scrolling.push(`a sample in ${path} scrolls sideways`);
+    }
   }
   return scrolling;
 }

@@ -36,7 +36,8 @@ export class SoakLeaks {
   beforeStop({ runtime, clock }: SoakService): void {
     if (this.#leaks.has('timer')) clock.setTimer(hours(1), () => undefined);
     if (this.#leaks.has('runtime')) this.#kept.push(runtime);
-    if (this.#leaks.has('callback'))
+    if (this.#leaks.has('callback')) {
       metrics.getMeter('leak').addBatchObservableCallback(() => void runtime.health(), []);
+    }
   }
 }

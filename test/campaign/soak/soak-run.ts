@@ -124,8 +124,9 @@ class SoakRun {
 
   async #until(holds: () => boolean): Promise<void> {
     const giveUpAtMs = performance.now() + this.#settings.quietLimitMs;
-    while (!holds() && performance.now() < giveUpAtMs)
+    while (!holds() && performance.now() < giveUpAtMs) {
       await new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS));
+    }
   }
 
   async #afterClose(): Promise<void> {

@@ -65,11 +65,13 @@ export class SoakTelemetry {
   async stop(): Promise<readonly string[]> {
     clearInterval(this.#timer);
     for (const [name, value] of await this.#read()) {
-      if (EMPTY_AFTER_CLOSE.test(name) && value !== 0)
+      if (EMPTY_AFTER_CLOSE.test(name) && value !== 0) {
         this.#problems.add(`${name} is ${JSON.stringify(value)} after close`);
+      }
     }
-    if (this.#callbacks > CALLBACKS)
+    if (this.#callbacks > CALLBACKS) {
       this.#problems.add(`${this.#callbacks} observable callbacks are left after close, ${CALLBACKS} serve a provider`);
+    }
     if (this.#series > MAX_SERIES) this.#problems.add(`${this.#series} series, more than ${MAX_SERIES}`);
     return [...this.#problems];
   }

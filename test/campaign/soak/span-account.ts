@@ -39,8 +39,9 @@ export class SpanAccount {
   onEnd(span: AccountedSpan): void {
     this.#ended += 1;
     if (!this.#open.delete(span.spanContext().spanId)) this.#fault(`span "${span.name}" ended twice`);
-    if (span.attributes[UNFINISHED] === true)
+    if (span.attributes[UNFINISHED] === true) {
       this.#fault(`span "${span.name}" was left to the close of its runtime to be ended`);
+    }
   }
 
   async forceFlush(): Promise<void> {

@@ -33,13 +33,14 @@ function names(run: ObservedRun, charge: Charge): boolean {
     journal.some((entry) => entry.kind === kind && 'at' in entry && entry.at === at);
   const knowsKey = charge.key.endsWith(`@${record.seed}`) || JSON.stringify(journal).includes(charge.key);
   // A retry gives a new key to a step that has failed, or whose compensation has begun.
-  if (record.status === 'failed' || isRetried)
+  if (record.status === 'failed' || isRetried) {
     return (
       knowsKey &&
       ofStep.some(({ command, name, at }) =>
         command === 'compensate' ? !has('completed', at) : name === charge.step && has('failed', at),
       )
     );
+  }
   const inherited = readRunOrigin(journal)?.turns?.flatMap((turn) => turn.commands) ?? [];
   return knowsKey || [...commands, ...inherited].some(({ child }) => charge.key.startsWith(`pay/${child}/`));
 }

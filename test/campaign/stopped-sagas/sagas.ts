@@ -96,8 +96,9 @@ function defineSagas(provider: Provider, sleep: Sleep, failedSteps: Set<string>)
         if (route === 'child') return flow.child(pay, input, { compensate });
         const request = { input, result: z.string() };
         const options = { timeoutMs: seconds(5), redelivery, compensate };
-        if (route === 'remote')
+        if (route === 'remote') {
           return flow.step(step, { ...request, topic: charges }, { ...options, onCancel: 'rerun' });
+        }
         // These steps do not rerun, so only a receipt makes a stopped run wait for them.
         const patient = { ...options, redelivery: { ...redelivery, maxDeliveries: SERVICE_ATTEMPTS } };
         return flow.step(step, { ...request, topic: CHARGE_TOPICS[route] }, patient);

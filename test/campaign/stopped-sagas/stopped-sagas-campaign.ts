@@ -113,18 +113,21 @@ function observeRuns() {
   const store = storeWith(inner, {
     async restore(next) {
       const [earlier, isStored] = await Promise.all([inner.read(next.record), inner.restore!(next)]);
-      if (isStored && earlier)
+      if (isStored && earlier) {
         runs.push({
           ...earlier,
           isRetried: readRunOrigin(next.journal)?.turns?.some(({ commands }) => commands.length > 0) === true,
         });
+      }
       return isStored;
     },
   });
   async function readAll(): Promise<readonly ObservedRun[]> {
-    for (const name of ['order', 'pay'])
-      for (const key of await inner.list({ name, limit: 1_000 }))
+    for (const name of ['order', 'pay']) {
+      for (const key of await inner.list({ name, limit: 1_000 })) {
         runs.push({ ...(await inner.read(key))!, isRetried: false });
+      }
+    }
     return runs;
   }
   return { store, readAll };
@@ -144,15 +147,19 @@ async function play(
   const calls = [repairs.retryAllRepeatedly(fleet, PAUSES_BEFORE_BULK_RETRIES_MS)];
   const at = (second: number, call: () => unknown): void =>
     void calls.push(sleep(fleet.clock, seconds(second) + 500 * below(2)).then(async () => void (await call())));
-  for (const script of scripts)
-    for (const [index, { second, action }] of script.actions.entries())
+  for (const script of scripts) {
+    for (const [index, { second, action }] of script.actions.entries()) {
       at(second, () => act({ client, repairs }, script, action, index + 1));
+    }
+  }
   const [faultSecond, faultMs] = [below(30), seconds(2 + below(40))];
   at(faultSecond, () => sleep(fleet.clock, faultMs).then(beginFault(fleet, FAULTS[seed % FAULTS.length]!)));
-  for (const script of scripts.filter(({ actions }) => actions.some(({ action }) => action === 'pause')))
+  for (const script of scripts.filter(({ actions }) => actions.some(({ action }) => action === 'pause'))) {
     at(LAST_SECOND, () => act({ client, repairs }, script, 'resume', 0));
-  for (let restart = 1; restart <= ORDERS / ROUTES.length + 3; restart++)
+  }
+  for (let restart = 1; restart <= ORDERS / ROUTES.length + 3; restart++) {
     at(restart * ABSENCE_SECONDS, () => restartIfDown(crashing));
+  }
   await fleet.run(Promise.all(calls));
   // The provider answers in the end, so a stuck run must settle its charges once it is resumed.
   for (let round = 0; round < 5; round++) {
@@ -193,8 +200,9 @@ export const stoppedSagasCampaign: Campaign = {
       for (const charge of [...provider.charges.values()].filter(({ order }) => order === script.id)) {
         const verdict = judgeCharge(charge, runs);
         verdictCounts[verdict] = (verdictCounts[verdict] ?? 0) + 1;
-        if (verdict === 'lost' || verdict === 'kept but refunded')
+        if (verdict === 'lost' || verdict === 'kept but refunded') {
           problems.push(`the ${charge.step} ${charge.key} is ${verdict}`);
+        }
       }
       return problems.length === 0 ? [] : `${problems.join(', ')}: ${describeOrder(script, runs)}`;
     });

@@ -31,8 +31,9 @@ class ShopProcess {
       env,
     });
     this.#closed = once(this.child, 'close');
-    for (const input of [this.child.stdout, this.child.stderr])
+    for (const input of [this.child.stdout, this.child.stderr]) {
       createInterface({ input }).on('line', (line) => this.output.push(line));
+    }
   }
 
   /** @returns the first of the lines */

@@ -40,8 +40,9 @@ export function checkStory({ traceByCustomer, log, idleSpans }: Story, received:
     const compare = (kind: string, found: readonly unknown[], expected: Readonly<Record<string, number>>): void => {
       for (const [text, wanted] of Object.entries(expected)) {
         const count = found.filter((each) => String(each).endsWith(text)).length;
-        if (count !== wanted)
+        if (count !== wanted) {
           violations.push(`an order's trace has the ${kind} "${text}" ${count} times, not ${wanted}`);
+        }
       }
     };
     const spans = received.spans.filter((span) => traceId.endsWith(span.traceId));
@@ -54,8 +55,9 @@ export function checkStory({ traceByCustomer, log, idleSpans }: Story, received:
       lines.map((line) => line['message']),
       isLast ? LINES_OF_LAST : LINES_OF_ORDER,
     );
-    if (lines.some((line) => 'workflow' in line && line['id'] !== customer))
+    if (lines.some((line) => 'workflow' in line && line['id'] !== customer)) {
       violations.push("an order's trace has the line of another workflow");
+    }
     if (stack.reportsErrors !== true) continue;
     const errors = received.errors.filter((error) => error.traceId === traceId);
     compare(
@@ -63,12 +65,14 @@ export function checkStory({ traceByCustomer, log, idleSpans }: Story, received:
       errors.map(({ message }) => message),
       isLast ? ERRORS_OF_LAST : ERRORS_OF_ORDER,
     );
-    for (const { user, message } of errors)
+    for (const { user, message } of errors) {
       if (user !== customer) violations.push(`the error "${message}" of ${customer} names the user ${user}`);
+    }
   }
   const errorCount = stack.reportsErrors === true ? 2 * traceByCustomer.size - 1 : 0;
-  if (received.errors.length !== errorCount)
+  if (received.errors.length !== errorCount) {
     violations.push(`${received.errors.length} errors arrived, not ${errorCount}`);
+  }
   return [...new Set(violations)];
 }
 
@@ -77,8 +81,9 @@ function checkLog(log: readonly LogLine[], traceIds: ReadonlySet<unknown>): stri
   for (const line of log) {
     const isComplaint = line['isBlocked'] === true || /telemetry|plugin hook/i.test(String(line['message']));
     if (isComplaint) violations.push(`logged: ${String(line['message'])}`);
-    else if (isAboutOrder(line) && !traceIds.has(line['trace_id']))
+    else if (isAboutOrder(line) && !traceIds.has(line['trace_id'])) {
       violations.push(`the line "${String(line['message'])}" lacks the trace of an order`);
+    }
   }
   return violations;
 }

@@ -99,13 +99,15 @@ class TracingStacksCampaign implements Campaign {
 async function install(stack: Stack, folder: string, tarball: string): Promise<void> {
   await mkdir(folder, { recursive: true });
   // In a kept folder, npm would not replace a package that has the same version.
-  for (const path of ['package-lock.json', 'node_modules/.package-lock.json', 'node_modules/pulsework'])
+  for (const path of ['package-lock.json', 'node_modules/.package-lock.json', 'node_modules/pulsework']) {
     await rm(join(folder, path), { recursive: true, force: true });
+  }
   await writeFile(join(folder, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
   const packages = [tarball, 'pg@8', 'zod@4', `@opentelemetry/api@${stack.api ?? '1.9'}`, ...stack.packages];
   await run(folder, 'npm', 'install', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', ...packages);
-  for (const name of stack.without ?? [])
+  for (const name of stack.without ?? []) {
     await rm(join(folder, 'node_modules', name), { recursive: true, force: true });
+  }
   await cp(SHOP, folder, { recursive: true });
   const blocks = (await readFile(GUIDE, 'utf8')).split(/^```\w*\n/m);
   const sample = blocks.find((block) => block.startsWith(`// ${stack.sample}\n`));

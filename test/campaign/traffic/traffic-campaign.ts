@@ -41,8 +41,9 @@ export const trafficCampaign: Campaign = {
       violations.push(...findRegressions(before, after).map((regression) => `${name}: ${regression}`));
       totals.cells += 1;
       if (findRegressions(after, before).length > 0) totals.improved += 1;
-      if (after.max > LONG_WAIT_SECONDS)
+      if (after.max > LONG_WAIT_SECONDS) {
         longWaits.push(`\n  ${name}, seed ${seed}: up to ${after.max} s, and ${before.max} s in the release`);
+      }
     }
     return violations;
   },

@@ -164,8 +164,9 @@ class TrafficRun {
     const tenant = isBulk ? TENANT_COUNT : key % TENANT_COUNT;
     const state = { calls: 0, effects: 0, isTroubled: false, isDead: false, doneMs: undefined };
     this.#items.push({ item, key, tenant, isBulk, sentMs: this.#nowMs, ...state });
-    if (!this.#isWorkflow || this.#trouble.pausesNeighbour === true)
+    if (!this.#isWorkflow || this.#trouble.pausesNeighbour === true) {
       await this.#fleet.publish(INPUT_TOPIC, item, { key: String(key), properties: { tenant: String(tenant) } });
+    }
     if (this.#isWorkflow) await this.#startWorkflow(item, isBulk);
   }
 
@@ -199,8 +200,9 @@ class TrafficRun {
   async #catchUp(): Promise<void> {
     do {
       await this.#fleet.advanceBy(minutes(2));
-      if (!this.#isWorkflow)
+      if (!this.#isWorkflow) {
         for (const { payload } of this.#fleet.deadLetters(INPUT_TOPIC)) this.#items[Number(payload)]!.isDead = true;
+      }
     } while (this.#items.some(isOpen) && this.#nowMs < this.#arrivalsMs + MAX_CATCH_UP_MS);
   }
 

@@ -44,11 +44,14 @@ async function converge(world: ModelWorld): Promise<void> {
 }
 
 async function checkApplied({ observer, disk }: ModelWorld): Promise<void> {
-  for (const [transaction, { state }] of observer.transactions)
+  for (const [transaction, { state }] of observer.transactions) {
     if (state === 'OPEN') observer.violated('converged', `${transaction} is open for ever`);
-  for (const { path } of await disk.metadata.scan({}))
-    if (path.startsWith('/txn/op/') || path.startsWith('/pending-ack-log/'))
+  }
+  for (const { path } of await disk.metadata.scan({})) {
+    if (path.startsWith('/txn/op/') || path.startsWith('/pending-ack-log/')) {
       observer.violated('converged', `an end is not in effect everywhere: ${path}`);
+    }
+  }
 }
 
 /** What is not acknowledged, all of it. */
@@ -72,13 +75,15 @@ function checkHeld(
       const isAcknowledged = observer.isAcknowledged(message, place.key);
       const isHeld = held.has(message);
       const text = `m${message.number} on ${place.key}`;
-      if (isHeld && rule !== 'stuck' && (isVisible === false || isAcknowledged === true))
+      if (isHeld && rule !== 'stuck' && (isVisible === false || isAcknowledged === true)) {
         observer.violated(
           rule,
           `${text} is delivered and ${isVisible === false ? 'does not count' : 'is acknowledged'}`,
         );
-      if (!isHeld && isVisible === true && isAcknowledged === false)
+      }
+      if (!isHeld && isVisible === true && isAcknowledged === false) {
         observer.violated(rule, `${text} counts, is not acknowledged, and is not delivered`);
+      }
     }
   }
 }
@@ -98,9 +103,11 @@ async function checkNothingLeft({ observer, disk }: ModelWorld): Promise<void> {
 
 async function deleteAll(world: ModelWorld): Promise<void> {
   const { observer, disk, living, subscriptions } = world;
-  for (const topic of new Set(subscriptions.map((place) => place.topic)))
+  for (const topic of new Set(subscriptions.map((place) => place.topic))) {
     living.broker.deleteTopic(topic, { force: true });
+  }
   await world.rest();
-  for (const { path } of await disk.metadata.scan({}))
+  for (const { path } of await disk.metadata.scan({})) {
     if (!path.startsWith('/txn/tc-seq/')) observer.violated('left', `${path}, of a topic that is deleted`);
+  }
 }

@@ -283,10 +283,12 @@ export class ModelWorld {
   #checkEnd(key: string, action: 'commit' | 'abort', answer: Answer, error: unknown): void {
     const { state, hasHeader } = this.observer.transactions.get(key) ?? {};
     const wanted = action === 'commit' ? 'COMMITTED' : 'ABORTED';
-    if (answer === 'given' && state !== wanted)
+    if (answer === 'given' && state !== wanted) {
       this.observer.violated('decided', `${action} of ${key} was answered, and it is ${state}`);
-    if (answer === 'refused' && (state === 'OPEN' || (hasHeader === true && state === wanted)))
+    }
+    if (answer === 'refused' && (state === 'OPEN' || (hasHeader === true && state === wanted))) {
       this.observer.violated('decided', `${action} of ${key} was refused (${String(error)}), and it is ${state}`);
+    }
   }
 
   #redeliver(consumer: number, at: number): void {
@@ -348,8 +350,9 @@ export class ModelWorld {
 
   #unknown(error: unknown): Answer {
     const code = codeOf(error) ?? '';
-    if (!EXPECTED_CODES.includes(code))
+    if (!EXPECTED_CODES.includes(code)) {
       this.observer.violated('error', error instanceof Error ? (error.stack ?? error.message) : String(error));
+    }
     return code === 'TRANSACTION_CONFLICT' || code === 'TRANSACTION_ENDED' ? 'refused' : 'asked';
   }
 }

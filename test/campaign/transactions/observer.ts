@@ -160,9 +160,9 @@ export class Observer implements DiskWatcher {
   headerDeleted(transaction: string): void {
     const known = this.transactions.get(transaction);
     this.tell(`the header of ${transaction} is collected`);
-    if (known === undefined || known.state === 'OPEN')
+    if (known === undefined || known.state === 'OPEN') {
       this.violated('decided', `the header of ${transaction} is gone, and it has not ended`);
-    else known.hasHeader = false;
+    } else known.hasHeader = false;
   }
 
   stateOf(transaction: string): TransactionSeen['state'] {
@@ -185,8 +185,9 @@ export class Observer implements DiskWatcher {
   isAcknowledged(message: Seen, subscription: string): boolean | undefined {
     const { plain, within } = this.#of(subscription);
     const counting = [...(plain.get(message) ?? [])];
-    for (const [transaction, asked] of within.get(message) ?? [])
+    for (const [transaction, asked] of within.get(message) ?? []) {
       if (this.stateOf(transaction) === 'COMMITTED') counting.push(...asked);
+    }
     if (counting.some(({ answer }) => answer === 'given')) return true;
     return counting.some(({ answer }) => answer === 'asked') ? undefined : false;
   }
@@ -205,7 +206,7 @@ export class Observer implements DiskWatcher {
 
   /** At the most one transaction that acknowledged a message one by one may be committed (T-10). */
   checkAcknowledgedOnce(): void {
-    for (const [subscription, { within }] of this.#acknowledgements)
+    for (const [subscription, { within }] of this.#acknowledgements) {
       for (const [message, all] of within) {
         const winners = [...all].filter(
           ([transaction, asked]) =>
@@ -216,6 +217,7 @@ export class Observer implements DiskWatcher {
         const names = winners.map(([transaction]) => transaction).join(' and ');
         this.violated('conflict', `m${message.number} was acknowledged on ${subscription} by ${names}, both committed`);
       }
+    }
   }
 
   /** A transactional acknowledgement was refused as a conflict, where nothing else went wrong: with what? */
@@ -243,15 +245,17 @@ export class Observer implements DiskWatcher {
   #checkAcknowledged(message: Seen, subscription: string, reader: string): void {
     const { plain, within } = this.#of(subscription);
     const { number } = message;
-    if ((plain.get(message) ?? []).some((asked) => this.#isFirmAnswer(asked)))
+    if ((plain.get(message) ?? []).some((asked) => this.#isFirmAnswer(asked))) {
       this.violated('durable', `${reader} got m${number}, which was acknowledged on ${subscription}`);
+    }
     for (const [transaction, asked] of within.get(message) ?? []) {
       if (!asked.some((each) => this.#isFirmAnswer(each))) continue;
       const state = this.stateOf(transaction);
       const where = `${reader} got m${number}, which was acknowledged on ${subscription} in ${transaction}, which is ${state}`;
       if (state === 'COMMITTED') this.violated('durable', where);
-      if (state === 'OPEN' && asked.some((each) => !each.isCumulative && this.#isFirmAnswer(each)))
+      if (state === 'OPEN' && asked.some((each) => !each.isCumulative && this.#isFirmAnswer(each))) {
         this.violated('withheld', where);
+      }
     }
   }
 

@@ -64,8 +64,9 @@ export class ProcessLife {
     await microtasks(this.#latency());
     const outcome = await made;
     if (this.#hasEnded()) return NEVER;
-    if (fault !== undefined)
+    if (fault !== undefined) {
       throw new PulseworkError(isMade ? 'STORE_FAILED' : 'STORE_FULL', `call ${number} was to fail`);
+    }
     if (outcome === undefined || 'error' in outcome) throw outcome?.error;
     return outcome.value;
   }

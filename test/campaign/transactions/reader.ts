@@ -100,8 +100,9 @@ export class Reader implements ConsumerSink {
     const { place } = message;
     if (!this.isSingle || place === undefined) return;
     const mayComeLate = this.#observer.hadTransactions(this.place.key);
-    if (!mayComeLate && this.#last !== undefined && !isBehind(place, this.#last))
+    if (!mayComeLate && this.#last !== undefined && !isBehind(place, this.#last)) {
       this.#observer.violated('order', `${this.name} got m${message.number} behind later ones`);
+    }
     this.#last = place;
   }
 }

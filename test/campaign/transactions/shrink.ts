@@ -19,8 +19,9 @@ function* smallerThan(program: Program): Generator<Program> {
   const { setting, steps } = program;
   yield* fewerSteps(program);
   if (setting.topics.length > 1) yield { setting: { ...setting, topics: setting.topics.slice(0, -1) }, steps };
-  for (const [at, types] of setting.topics.entries())
+  for (const [at, types] of setting.topics.entries()) {
     if (types.length > 1) yield { setting: { ...setting, topics: setting.topics.with(at, types.slice(0, -1)) }, steps };
+  }
   yield* usualSettings(program, USUAL);
   for (const [at, step] of steps.entries()) {
     if (step.ticks !== undefined) yield { setting, steps: steps.with(at, { ...step, ticks: undefined }) };

@@ -98,8 +98,9 @@ function changeTopic(topic: KeptTopic, change: BrokerChange): void {
   if (change.kind === 'topic-terminated') topic.isTerminated = true;
   else if (change.kind === 'cursor') topic.subscriptions.set(change.subscription, new KeptSubscription(change));
   else if (change.kind === 'subscription-deleted') topic.subscriptions.delete(change.subscription);
-  else if (change.kind === 'trimmed')
+  else if (change.kind === 'trimmed') {
     for (const id of topic.ledgers.keys()) if (id < change.firstLedgerId) topic.ledgers.delete(id);
+  }
 }
 
 function isBefore(place: Place, other: Place): boolean {

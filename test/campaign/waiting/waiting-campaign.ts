@@ -79,8 +79,9 @@ async function createWork(behind: Service, calm: Service): Promise<void> {
   await calm.publish('paused', 50);
   // The first ones become due during the run.
   await calm.publish('delayed', 1_000, (n) => ({ deliverAfterMs: n < 100 ? seconds(40 + n) : hours(24) }));
-  for (const name of ['retry-topic', 'nacked', 'ordered'])
+  for (const name of ['retry-topic', 'nacked', 'ordered']) {
     await calm.publish(name, 20, (n) => ({ key: `key-${n % 4}` }));
+  }
   for (const name of ['sleeper', 'limited', 'held']) await calm.start(name, 5);
   await calm.command('workflows pause held');
   await behind.publish('burst', 10_000);
@@ -90,8 +91,9 @@ async function createWork(behind: Service, calm: Service): Promise<void> {
 async function checkAlerts(prometheus: Prometheus): Promise<string[]> {
   const fired = (labels: string) => `max_over_time(ALERTS{alertstate="firing",${labels}}[1h])`;
   const violations: string[] = [];
-  for (const labels of EXPECTED_ALERTS)
+  for (const labels of EXPECTED_ALERTS) {
     if ((await prometheus.query(fired(labels))).length !== 1) violations.push(`no alert fired with ${labels}`);
+  }
   const firedCount = (await prometheus.query(fired(''))).length;
   if (firedCount > EXPECTED_ALERTS.length) {
     const names = await prometheus.labelValues('alertname', 'ALERTS{alertstate="firing"}');

@@ -44,7 +44,7 @@ export const waitingCostCampaign: Campaign = {
     const violations: string[] = [];
     try {
       const stores = { PostgreSQL: await fillPostgres(place), SQLite: await fillSqlite(join(folder, 'workflows.db')) };
-      for (const [storeName, store] of Object.entries(stores))
+      for (const [storeName, store] of Object.entries(stores)) {
         for (const [command, output] of Object.entries(OUTPUT_BY_COMMAND)) {
           const [before, after]: [number[], number[]] = [[], []];
           for (let round = 0; round < ROUNDS; round++) {
@@ -56,6 +56,7 @@ export const waitingCostCampaign: Campaign = {
           results.push(result);
           if (ratio > MAX_RATIO) violations.push(result);
         }
+      }
       return violations;
     } finally {
       rmSync(folder, { recursive: true, force: true });

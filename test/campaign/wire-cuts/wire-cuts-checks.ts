@@ -109,8 +109,9 @@ function wrongFigures(plan: CutPlan, figures: TopicFigures, index: number): read
   if (figures.permits.length !== 1) violations.push(`${where} has ${figures.permits.length} consumers`);
   const share = shareOf(plan);
   // Permits are granted in lots of half the share: what is not granted yet is less than one.
-  for (const permits of figures.permits)
+  for (const permits of figures.permits) {
     if (permits <= share / 2 || permits > share) violations.push(`${where} has ${permits} permits of ${share}`);
+  }
   return violations;
 }
 

@@ -90,8 +90,9 @@ export async function restartBehindBacklog({ overdue, imported, backlogMs }: Res
     let lastShippedMs = 0;
     for (const id of oldIds) {
       const status = (await store.get({ name: 'order', id }))?.status;
-      if (shippedMsById.has(id) === isCancelled(id) || status !== (isCancelled(id) ? 'cancelled' : 'completed'))
+      if (shippedMsById.has(id) === isCancelled(id) || status !== (isCancelled(id) ? 'cancelled' : 'completed')) {
         violations.push(`${id} is ${status} and was ${shippedMsById.has(id) ? '' : 'not '}shipped`);
+      }
       lastShippedMs = Math.max(lastShippedMs, shippedMsById.get(id) ?? 0);
     }
     return { violations, longestNewWaitMs, leasesDuringBacklog, lastShippedAfterMs: lastShippedMs - backlogEndMs };

@@ -78,8 +78,9 @@ export async function checkTimersBehindBacklog(customers: number, eventsEach: nu
     const violations = storedCount === customers * eventsEach ? [] : [`${storedCount} signals were stored`];
     for (const id of ids) {
       const status = (await api.describe(trial, id))?.status;
-      if (charged.has(id) !== stays(id) || status !== (stays(id) ? 'completed' : 'cancelled'))
+      if (charged.has(id) !== stays(id) || status !== (stays(id) ? 'completed' : 'cancelled')) {
         violations.push(`${id} is ${status} and was ${charged.has(id) ? '' : 'not '}charged`);
+      }
     }
     return violations;
   } finally {

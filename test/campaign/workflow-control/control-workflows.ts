@@ -132,9 +132,9 @@ class ControlRun {
       if (statement.kind === 'step') await this.#step(statement, position);
       else if (statement.kind === 'scope') await this.#stoppedScope(statement, position);
       else if (statement.kind === 'all') await flow.all(statement.branches.map((each) => this.#block(each, position)));
-      else if (statement.kind === 'race')
+      else if (statement.kind === 'race') {
         await flow.race(Object.fromEntries(statement.scopes.map((each) => [each.name, this.#scope(each, position)])));
-      else if ('name' in statement) await this.#child(statement, position);
+      } else if ('name' in statement) await this.#child(statement, position);
       else if (statement.kind === 'sleep') await flow.sleep('sleep', statement.ms);
       else await flow.sleep('before the failure', statement.ms).then(() => Promise.reject(flow.failure('planned')));
     }
@@ -181,9 +181,9 @@ class ControlRun {
 
   async #child({ kind, name, ms }: ControlChild, position: Position): Promise<void> {
     const input = { ...this.#work(name, position), kind, ms };
-    if (kind === 'child' || kind === 'stubborn')
+    if (kind === 'child' || kind === 'stubborn') {
       await this.#flow.child('child', input, { compensate: (key) => void this.#ledger.undone.add(String(key)) });
-    else {
+    } else {
       const { id } = await this.#flow.startChild('child', input);
       if (kind === 'watched') this.#state.watched.push(id);
     }

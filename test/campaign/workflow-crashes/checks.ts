@@ -29,11 +29,13 @@ export function violationsOf(program: CrashProgram, seen: Seen): readonly string
 /** Every workflow ends, as it may, with the right result. */
 function endProblems(program: CrashProgram, story: Story, { record, journal }: WorkflowSnapshot): readonly string[] {
   const { name, id, status, error, result } = record;
-  if (!hasEnded(status))
+  if (!hasEnded(status)) {
     return [`${name} ${id} has not ended: it is ${status}, ${error?.message ?? ''} ${lastOf(journal)}`];
+  }
   const right = story.ends(program, name, id);
-  if (!right.statuses.includes(status))
+  if (!right.statuses.includes(status)) {
     return [`${name} ${id} is ${status} (${error?.message ?? ''}), right would be ${right.statuses.join(' or ')}`];
+  }
   if (status !== 'completed' || isDeepStrictEqual(inOrder(result), inOrder(right.result))) return [];
   return [`the result of ${name} ${id} is ${JSON.stringify(result)}, right would be ${JSON.stringify(right.result)}`];
 }
@@ -49,12 +51,14 @@ function undoneProblems(story: Story, { record, journal }: WorkflowSnapshot, { e
   const seen = [...new Set(own.filter((what) => verbs.has(what.split(' ')[0] ?? '')))];
   const right = expected.map((step) => `${story.undoing[step]} ${id}`);
   const problems: string[] = [];
-  if (!isDeepStrictEqual(recorded, expected))
+  if (!isDeepStrictEqual(recorded, expected)) {
     problems.push(
       `${name} ${id}, ${status}, has recorded as undone ${recorded.join(', ')}; right: ${expected.join(', ')}`,
     );
-  if (!isDeepStrictEqual(seen, right))
+  }
+  if (!isDeepStrictEqual(seen, right)) {
     problems.push(`${name} ${id}, ${status}, has undone ${seen.join(', ')}; right: ${right.join(', ')}`);
+  }
   return problems;
 }
 

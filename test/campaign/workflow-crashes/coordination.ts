@@ -102,8 +102,9 @@ class Coordination implements WorkerPlace {
     const queries = JOBS.map((id) => this.#queryLater(id));
     const expected = [...JOBS, ...tickIds].toSorted();
     const completed = () => this.store.list({ name: 'job', status: 'completed', limit: 100 });
-    for (let minute = 0; minute < 60 && (await completed()).length < expected.length; minute++)
+    for (let minute = 0; minute < 60 && (await completed()).length < expected.length; minute++) {
       await this.clock.advanceBy(minutes(1));
+    }
     let isAnswered = false;
     void Promise.all(queries).then(() => (isAnswered = true));
     await this.clock.advanceUntil(() => isAnswered, { stepMs: minutes(1), maxMs: minutes(70) });
@@ -114,16 +115,18 @@ class Coordination implements WorkerPlace {
         ends,
         expected.map((id) => `${id} completed ${JOBS.includes(id) ? 1 : 0}`),
       )
-    )
+    ) {
       return [`each message and tick must complete one workflow with its signals, got: ${ends.join(', ')}`];
+    }
     const all = (await Promise.all(records.map((key) => this.store.read(key)))).filter((each) => each !== undefined);
     this.#checkLimit('type', this.#typeLimit, all);
-    for (const key of ['a', 'b', 's'])
+    for (const key of ['a', 'b', 's']) {
       this.#checkLimit(
         'key',
         this.#keyLimit,
         all.filter(({ record }) => keyOf(record.id) === key),
       );
+    }
     return this.#violations;
   }
 

@@ -52,8 +52,9 @@ function isFailing(program: CrashProgram, child: string): boolean {
 function endsOfParent(program: CrashProgram, id: string): RightEnds {
   const cancelled = happenedTo(program, id).cancelsAfterMs.length > 0 ? ['cancelled'] : [];
   const failed = ACCOUNTS.filter((account) => isFailing(program, `${id}/${account}`));
-  if (isRefused(program, 'lock', id) || failed.length * 2 > ACCOUNTS.length)
+  if (isRefused(program, 'lock', id) || failed.length * 2 > ACCOUNTS.length) {
     return { statuses: ['failed', ...cancelled] };
+  }
   const total = ACCOUNTS.filter((account) => !failed.includes(account)).reduce((sum, each) => sum + balanceOf(each), 0);
   return { statuses: ['completed', ...cancelled], result: { month: id, total, failed } };
 }

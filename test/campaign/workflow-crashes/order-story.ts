@@ -22,8 +22,9 @@ export const orderStory: Story = {
   ends(program, _workflow, id) {
     const { signals, cancelsAfterMs } = happenedTo(program, id);
     const cancelled = cancelsAfterMs.length > 0 ? ['cancelled'] : [];
-    if (['charge', 'reserve'].some((step) => isRefused(program, step, id)))
+    if (['charge', 'reserve'].some((step) => isRefused(program, step, id))) {
       return { statuses: ['failed', ...cancelled] };
+    }
     const isSurelyPacked = signals.some(({ afterMs }) => afterMs < hours(48) - LAG_MS);
     const mayBePacked = signals.some(({ afterMs }) => afterMs < hours(48) + LAG_MS);
     const isSurelyCancelled = cancelsAfterMs.some((afterMs) => afterMs > LAG_MS && afterMs < days(13));
@@ -44,8 +45,9 @@ function paymentsOn(ledger: Ledger, mistake: Mistake | undefined): Payments {
     },
     async refund(chargeId) {
       const id = chargeId.slice('ch-'.length);
-      if (mistake !== 'skips-a-compensation')
+      if (mistake !== 'skips-a-compensation') {
         ledger.did(`${mistake === 'swaps-compensations' ? 'release' : 'refund'} ${id}`);
+      }
     },
   };
 }

@@ -54,8 +54,9 @@ export class StoreWatch {
   async #write(store: WorkflowStore, key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
     const newest = this.#epochs.get(textOf(key)) ?? 0;
     const answer = await store.write(key, write);
-    if (write.epoch < newest)
+    if (write.epoch < newest) {
       this.violations.push(`a write to ${textOf(key)} was taken under epoch ${write.epoch}, the newest is ${newest}`);
+    }
     for (const { messageId } of write.outgoing) {
       if (!this.#written.has(messageId)) this.#unsent.add(messageId);
       this.#written.add(messageId);
@@ -74,11 +75,12 @@ export class StoreWatch {
 export function mistaken(store: WorkflowStore, mistake: Mistake | undefined): WorkflowStore {
   if (mistake === 'accepts-any-epoch') return acceptingAny(store);
   if (mistake === 'wakes-nobody') return storeWith(store, { due: async () => [] });
-  if (mistake === 'renames-messages')
+  if (mistake === 'renames-messages') {
     return storeWith(store, {
       takeOutgoing: async (lease: Parameters<WorkflowStore['takeOutgoing']>[0]) =>
         (await store.takeOutgoing(lease)).map(renamed),
     });
+  }
   if (mistake !== 'forgets-results') return store;
   let hasForgotten = false;
   return storeWith(store, {

@@ -58,7 +58,7 @@ export async function runDeploys(seed: number, place: Omit<WorkerSettings, 'chan
   try {
     await pool.query(`CREATE TABLE ${place.name}_effects (id text, step text, cents integer)`);
     for (let index = 0; index < WORKERS; index++) await replace(index, []);
-    for (const deploy of deploys)
+    for (const deploy of deploys) {
       for (let index = 0; index < deploy.workers; index++) {
         await replace(index, deploy.changes);
         await publish('paid', orders.slice(-ORDERS_PER_RESTART));
@@ -68,6 +68,7 @@ export async function runDeploys(seed: number, place: Omit<WorkerSettings, 'chan
         await publish('packed', placed);
         await waitUntil((effects) => placed.every((id) => effects.some((effect) => effect.id === id)));
       }
+    }
     await publish('paid', orders.slice(-ORDERS_PER_RESTART));
     const endMs = systemClock.now();
     await waitUntil((effects) => checkEffects(effects, orders, endMs).length === 0);

@@ -30,8 +30,9 @@ function lostSignal({ id, order, token, message }: Send, ledger: IdentityLedger,
   );
   // A signal begins at most one run.
   const hasBegunRun = ledger.endings.some((ending) => ending.token === token);
-  if (token !== undefined && idReuse === 'after-end' && !mayBeStopped && !hasBegunRun)
+  if (token !== undefined && idReuse === 'after-end' && !mayBeStopped && !hasBegunRun) {
     return `signal with start began no run: ${message.label}`;
+  }
   // The notice of a buffered signal covers its expiry, but not its loss after a start.
   const isReported = ledger.logs.some(
     (line) =>
@@ -67,8 +68,9 @@ function successorOfHolder({ id, order, holder }: Send, { stops, sends }: Identi
 
 function mayHaveTaken(token: string, send: Send, ledger: IdentityLedger): boolean {
   const { token: own, holder, message } = send;
-  if (token === own || holder === undefined || token === holder || token === successorOfHolder(send, ledger))
+  if (token === own || holder === undefined || token === holder || token === successorOfHolder(send, ledger)) {
     return true;
+  }
   // An unread signal moves from run to run until one reads it.
   return message !== undefined && (ledger.readers.get(message.label)?.has(token) ?? true);
 }

@@ -57,8 +57,9 @@ class Caller {
     this.#world.setLag(false);
     await clock.advanceBy(0);
     for (let round = 0; (await store.count([NAME])).length > 0 || this.#world.hasEventsOnTopic; round++) {
-      if (round === MAX_CLOSING_ROUNDS)
+      if (round === MAX_CLOSING_ROUNDS) {
         return void this.#ledger.violations.add('never ends: a workflow is still running');
+      }
       while (this.#ledger.questions.length > 0) await this.#world.settled(this.#ledger.questions.shift()!(round));
       await clock.advanceBy(seconds(16));
     }
@@ -129,11 +130,12 @@ class Caller {
     if (handle === undefined || handle === 'sent') return handle === 'sent';
     send.handles.push(handle);
     // Half of the callers wait at once. The others ask only at the end.
-    if (operation.choice % 4 < 2)
+    if (operation.choice % 4 < 2) {
       handle.result().then(
         (result) => send.results.push(result),
         () => undefined,
       );
+    }
     return true;
   }
 
@@ -147,16 +149,18 @@ class Caller {
         .settled(handle.result({ timeoutMs: 0 }))
         .catch((error: unknown) => (error as PulseworkError).code);
       if (typeof result !== 'string') send.results.push(result);
-      else if (result === 'WORKFLOW_NOT_FOUND' && isCurrent === true)
+      else if (result === 'WORKFLOW_NOT_FOUND' && isCurrent === true) {
         this.#ledger.violations.add(`handle lost its run: that of ${send.token} did not find ${tokenOf(record)}`);
+      }
     }
   }
 
   async #startInvalid(id: string): Promise<void> {
     const input = { token: 'invalid', seen: [], price: new Money() };
     const start = this.#world.workflows.start(NAME, { id, input });
-    if (await this.#world.settled(start.then(Boolean, () => false)))
+    if (await this.#world.settled(start.then(Boolean, () => false))) {
       this.#ledger.violations.add('start accepted in vain: the stored input does not match the schema');
+    }
   }
 
   async #stop(operation: Operation, kind: 'cancel' | 'terminate'): Promise<void> {
@@ -184,8 +188,9 @@ class Caller {
     const fork = await this.#world.settled(workflows.fork(NAME, id, { id: `fork${this.#ledger.nextOrder()}` }));
     // A start that was queued in an outage goes first, so the fork may be of a later run, which never had the signal.
     const isOfThatRun = tokenOf((await this.#record(fork.id))!) === tokenOf(record);
-    if (copied !== undefined && isOfThatRun)
+    if (copied !== undefined && isOfThatRun) {
       await this.#world.settled(fork.signal(copied.name, copied, { eventId: copied.eventId }));
+    }
   }
 
   /** Another process cannot know of a write in doubt, so it deletes only once that is settled. */

@@ -44,8 +44,9 @@ export function identityWorkflows(
     timeoutMs: TIMEOUT_MS,
     async run(flow, { token, seen }): Promise<RunState> {
       const { id } = flow;
-      if (seen.length === 0)
+      if (seen.length === 0) {
         await flow.step('begin', () => void ledger.beginnings.push({ id, token, order: ledger.nextOrder() }));
+      }
       await flow.step('hold', () => undefined, { compensate });
       for (;;) {
         const { value } = await flow.race({ one: flow.signal(SIGNAL_NAMES[0]), other: flow.signal(SIGNAL_NAMES[1]) });
@@ -58,10 +59,11 @@ export function identityWorkflows(
           const options = seen.length % 2 === 0 ? {} : { id: `${id}-${question}` };
           ledger.noteAnswer(question, await flow.child(helper, question, options));
         }
-        if (action === 'fail')
+        if (action === 'fail') {
           await flow.step('check', () =>
             ledger.failedOnce.has(label) ? 'ok' : (ledger.failedOnce.add(label), poison('no')),
           );
+        }
         if (action === 'continue') return flow.continueAsNew({ token, seen });
         if (action === 'complete') return { token, seen };
       }

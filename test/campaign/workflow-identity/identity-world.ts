@@ -89,8 +89,9 @@ export class IdentityWorld {
     const write: WorkflowStore['write'] = async (key, request) => {
       const answer = await store.write(key, request);
       const { change } = request;
-      if (key.name !== 'account' || 'waits' in change || change.status === 'continued' || !answer.released)
+      if (key.name !== 'account' || 'waits' in change || change.status === 'continued' || !answer.released) {
         return answer;
+      }
       const { token } = (await store.get(key))!.input as RunState;
       const status = change.error?.code === 'WORKFLOW_TIMED_OUT' ? 'timed out' : change.status;
       this.#ledger.endings.push({ id: key.id, token, status, order: this.#ledger.nextOrder() });

@@ -31,10 +31,12 @@ function endProblems(count: number, ended: readonly EndedWorkflow[]): readonly s
     const right = expected.get(text);
     expected.delete(text);
     if (right === undefined) return [`${text} was never started`];
-    if (!hasEnded(record.status))
+    if (!hasEnded(record.status)) {
       return [`${text} has not ended: it is ${record.status}, ${record.error?.message ?? ''}`];
-    if (!right.statuses.includes(record.status))
+    }
+    if (!right.statuses.includes(record.status)) {
       return [`${text} is ${record.status} (${record.error?.message ?? ''}), right is ${right.statuses.join(' or ')}`];
+    }
     if (record.status !== 'completed' || isDeepStrictEqual(inOrder(record.result), inOrder(right.result))) return [];
     return [`the result of ${text} is ${JSON.stringify(record.result)}, right is ${JSON.stringify(right.result)}`];
   });
@@ -68,18 +70,21 @@ function undoneProblems({ record, journal }: EndedWorkflow, effects: readonly Ef
   ]);
   const right = undone.map(({ name: step }) => [`${undoing[step] ?? '?'} ${id}`]);
   const problems: string[] = [];
-  if (!isDeepStrictEqual(recorded, expected))
+  if (!isDeepStrictEqual(recorded, expected)) {
     problems.push(`${name} ${id}, ${status}, has undone ${recorded.join(', ')}; right is ${expected.join(', ')}`);
-  if (!isDeepStrictEqual(words, right))
+  }
+  if (!isDeepStrictEqual(words, right)) {
     problems.push(`${name} ${id} was undone by ${JSON.stringify(words)}; right is ${JSON.stringify(right)}`);
+  }
   const first = undone.map(({ at }) => effects.findIndex(({ key }) => key === keyOf(record, at)));
   if (
     !isDeepStrictEqual(
       first,
       first.toSorted((a, b) => a - b),
     )
-  )
+  ) {
     problems.push(`${name} ${id} was undone in another order than its journal says`);
+  }
   return problems;
 }
 
@@ -92,16 +97,18 @@ function effectProblems(ended: readonly EndedWorkflow[], effects: readonly Effec
   const attempts = new Set<string>();
   for (const { record, journal } of ended) {
     for (const at of endedCommands(journal)) ends.add(keyOf(record, at));
-    for (const entry of journal)
+    for (const entry of journal) {
       if (entry.kind === 'attempt') attempts.add(`${keyOf(record, entry.at)} ${entry.attempt}`);
+    }
   }
   const seen = new Set<string>();
   return effects.flatMap(({ key, attempt, what, remote }) => {
     const isRepeat = seen.has(`${key} ${attempt} ${what}`);
     seen.add(`${key} ${attempt} ${what}`);
     if (!ends.has(key)) return [`"${what}" was done, and the end of ${key} is not recorded`];
-    if (!attempts.has(`${key} ${attempt}`))
+    if (!attempts.has(`${key} ${attempt}`)) {
       return [`"${what}" was done in attempt ${attempt} of ${key}, which is not recorded`];
+    }
     return isRepeat && remote !== true ? [`"${what}" was done twice in attempt ${attempt} of ${key}`] : [];
   });
 }

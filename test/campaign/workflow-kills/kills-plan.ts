@@ -79,8 +79,9 @@ export function isBroken(month: string, account: string): boolean {
 function orderOf(id: string, mode: number): PlannedWorkflow {
   const base = { name: 'fulfil-order', id, input: { id, item: 'lamp', amount: 40 } } as const;
   const packed = { name: 'packed', payload: { by: 'dock-1' }, isEarly: true };
-  if (mode === 0)
+  if (mode === 0) {
     return { ...base, signal: packed, statuses: ['completed'], result: { orderId: id, chargeId: `ch-${id}` } };
+  }
   // The cancellation may come after the time limit of what it waits for.
   return mode === 1
     ? { ...base, statuses: ['failed'] }

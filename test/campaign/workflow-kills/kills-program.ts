@@ -79,8 +79,9 @@ async function send(workflows: Workflows, { name, id, input, signal, isCancelled
 async function tellEnds(workflows: Workflows, planned: readonly PlannedWorkflow[]): Promise<void> {
   await Promise.allSettled(planned.map(({ name, id }) => workflows.handle(name, id).result()));
   // Children of a parent that has failed may go on.
-  for (const isOpen of [{ status: 'running' }, { status: 'blocked' }] as const)
+  for (const isOpen of [{ status: 'running' }, { status: 'blocked' }] as const) {
     while ((await workflows.list({ ...isOpen, limit: 1 })).length > 0 && systemClock.now() < untilMs) await sleep(50);
+  }
   let after: Awaited<ReturnType<Workflows['list']>>[number] | undefined;
   do {
     const page = await workflows.list({ after, limit: 50 });

@@ -10,8 +10,9 @@ export function writingLate(store: WorkflowStore): WorkflowStore {
   const write = async (key: WorkflowKey, given: WorkflowWrite): Promise<WriteAnswer> => {
     const text = JSON.stringify([key.name, key.id]);
     await under.get(text);
-    if (given.release !== undefined || given.entries.every(({ kind }) => kind !== 'attempt'))
+    if (given.release !== undefined || given.entries.every(({ kind }) => kind !== 'attempt')) {
       return store.write(key, given);
+    }
     const late = sleep(LATE_MS).then(() => store.write(key, given));
     under.set(
       text,

@@ -116,11 +116,12 @@ class KillsRun {
     const lines = readLedger(this.#folder);
     totals.workflows += ended.length;
     totals.effects += lines.effects.length;
-    for (const { journal } of ended)
+    for (const { journal } of ended) {
       totals.inDoubt += journal.filter((entry, at) => {
         const rest = journal.slice(at + 1).find((other) => 'at' in other && 'at' in entry && other.at === entry.at);
         return entry.kind === 'attempt' && rest?.kind === 'attempt';
       }).length;
+    }
     return judgedKills(this.#count, ended, lines);
   }
 }

@@ -69,10 +69,11 @@ class ChangesWorld {
       }
       await this.#checkPast(outcome);
       await this.#checkEffects(outcome);
-      if (this.#seed % 10 === 0)
+      if (this.#seed % 10 === 0) {
         await replayHistory(main, await this.#handle.history()).catch((error: unknown) =>
           this.#violate('history does not replay', error),
         );
+      }
       return this.#violations;
     } finally {
       await Promise.all([runtime.close(), clock.advanceBy(seconds(60))]);
@@ -134,9 +135,9 @@ class ChangesWorld {
         this.#judgeBlock(error?.message);
         return undefined;
       }
-      if (status === 'running' && waits.some(({ name }) => name === 'close'))
+      if (status === 'running' && waits.some(({ name }) => name === 'close')) {
         await this.#settled(this.#handle.signal('close'));
-      else if (status === 'running' && this.#signalsToSend > 0) await this.#act('go');
+      } else if (status === 'running' && this.#signalsToSend > 0) await this.#act('go');
       await this.#clock.advanceBy(600);
     }
     this.#violate('never completes', await this.#handle.timeline());
@@ -156,17 +157,23 @@ class ChangesWorld {
     const rolledBack = this.#program.lanes
       .flat()
       .flatMap((line) => ('change' in line && line.change === 'price' ? `patch ${line.id}` : []));
-    for (const fact of new Set(ledger.contradictions))
-      if (!rolledBack.includes(fact) || !this.#reportedPatches.has(fact))
+    for (const fact of new Set(ledger.contradictions)) {
+      if (!rolledBack.includes(fact) || !this.#reportedPatches.has(fact)) {
         this.#violate(`${kindOf(fact)} changed`, fact);
-    if (String(signals.toSorted((a, b) => a - b)) !== String(this.#signals))
+      }
+    }
+    if (String(signals.toSorted((a, b) => a - b)) !== String(this.#signals)) {
       this.#violate('signal lost or repeated', signals);
-    for (const [n, answer] of this.#answers)
-      if (updates.filter((each) => each === n).length !== Number(answer === 'confirmed'))
+    }
+    for (const [n, answer] of this.#answers) {
+      if (updates.filter((each) => each === n).length !== Number(answer === 'confirmed')) {
         this.#violate(`${answer} update contradicted`, n);
+      }
+    }
     const history = JSON.stringify((await this.#handle.history()).journal);
-    for (const [n, answer] of this.#answers)
+    for (const [n, answer] of this.#answers) {
       if (answer === 'rejected' && history.includes(`{"n":${n},`)) this.#violate('rejected update stored', n);
+    }
   }
 
   async #checkEffects({ facts }: Outcome): Promise<void> {
@@ -178,9 +185,11 @@ class ChangesWorld {
       if (kind === 'step' && facts[`result ${id}`] !== id) this.#violate('result of another step', id);
       if (kind === 'child' && facts[`child result ${id}`] !== 2) this.#violate('child result unparsed', id);
     }
-    for (const topic of ['out', 'reports'])
-      for (const { payload } of await readTopic(this.#broker, this.#clock, topic, 'reader'))
+    for (const topic of ['out', 'reports']) {
+      for (const { payload } of await readTopic(this.#broker, this.#clock, topic, 'reader')) {
         ledger.add(`published ${String(JSON.parse(Buffer.from(payload ?? []).toString()))}`);
+      }
+    }
     for (const effect of expected) if (!ledger.effects.get(effect)) this.#violate(`${kindOf(effect)} skipped`, effect);
     this.#checkRepeats();
   }
@@ -190,8 +199,9 @@ class ChangesWorld {
   }
 
   #checkRepeats(): void {
-    for (const [effect, count] of this.#ledger.effects)
+    for (const [effect, count] of this.#ledger.effects) {
       if (count > 1 && !effect.endsWith('report failed')) this.#violate(`${kindOf(effect)} doubled`, effect);
+    }
   }
 
   #violate(rule: string, evidence: unknown): void {

@@ -36,8 +36,9 @@ export class ChangesLedger {
   }
 
   expose(facts: Facts): void {
-    for (const [name, value] of Object.entries(facts))
+    for (const [name, value] of Object.entries(facts)) {
       if ((this.facts[name] ??= value) !== value) this.contradictions.push(name);
+    }
   }
 }
 
@@ -99,8 +100,9 @@ export function changingWorkflows(program: ChangesProgram, ledger: ChangesLedger
       const failure = ends.find((end) => end.status === 'rejected');
       const error = failure?.reason as Error | undefined;
       // A cancellation is not a failure of the step.
-      for (const end of ends)
+      for (const end of ends) {
         if (end.status === 'rejected' && codeOf(end.reason) !== 'WORKFLOW_STEP_FAILED') throw end.reason;
+      }
       if (error !== undefined && reaction === 'rethrow') {
         await flow.step(program.sharesNames ? 'report' : 'alert', () => ledger.add('report failed'));
         throw error;

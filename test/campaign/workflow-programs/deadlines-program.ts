@@ -49,7 +49,7 @@ export function generateDeadlines(seed: number): DeadlineProgram {
     const draw = depth === 0 ? 1 : random();
     const body = (locks = isLocked): DeadlineBlock => block(depth - 1, locks);
     if (draw < 0.3) return { kind: 'catch', body: body() };
-    if (draw < 0.5)
+    if (draw < 0.5) {
       return {
         kind: 'scope',
         name: `scope-${count++}`,
@@ -57,6 +57,7 @@ export function generateDeadlines(seed: number): DeadlineProgram {
         timeoutMs: ms(20),
         graceMs: oneOf(undefined, grace(), grace()),
       };
+    }
     if (draw < 0.62) return { kind: 'all', branches: [body(), body()] };
     // The lock is not reentrant, and an endless loop would never release it.
     if (draw < 0.77 && !isLocked) return { kind: 'lock', body: body(true) };

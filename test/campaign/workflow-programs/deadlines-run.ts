@@ -81,17 +81,20 @@ class DeadlineWorld {
   /** Only an unbroken sequence of compensation work may delay the end. */
   #checkEnd({ name, graceEndMs }: Region, endedMs: number): void {
     let latestMs = graceEndMs;
-    for (const work of this.#undoWork)
-      if (work.startedMs <= latestMs && (name === 'workflow' || work.regions.some((each) => each.name === name)))
+    for (const work of this.#undoWork) {
+      if (work.startedMs <= latestMs && (name === 'workflow' || work.regions.some((each) => each.name === name))) {
         latestMs = Math.max(latestMs, work.endedMs);
+      }
+    }
     if (endedMs > latestMs) this.violations.add(`ends late: ${name} by ${endedMs - latestMs} ms`);
   }
 
   async #main(flow: FullFlow): Promise<void> {
     const { bounded, body, timeoutMs, graceMs } = this.#program;
     const code: Code = { flow, lock: Promise.resolve(), scopeCount: 0 };
-    if (bounded === 'workflow')
+    if (bounded === 'workflow') {
       return this.#block(code, body, [{ name: 'workflow', graceEndMs: this.#startedMs + timeoutMs + graceMs! }]);
+    }
     await this.#scope(code, { name: 'all', body, timeoutMs, graceMs }, []).catch(ignore);
     await code.lock;
     await flow.step('last', () => (flow.run === 1 ? poison('down') : undefined));
@@ -141,8 +144,9 @@ class DeadlineWorld {
     try {
       await flow.scope(name, () => this.#block(code, body, [...outer, region]), { timeoutMs, graceMs });
     } catch (error) {
-      if (codeOf(error) === 'WORKFLOW_TIMED_OUT' && outer.some((each) => String(error).includes(`"${each.name}"`)))
+      if (codeOf(error) === 'WORKFLOW_TIMED_OUT' && outer.some((each) => String(error).includes(`"${each.name}"`))) {
         this.violations.add(`reports an outer deadline: ${name}`);
+      }
       throw error;
     } finally {
       if (flow.run === 1) this.#scopeEnds.set(name, { region, atMs: flow.now() });

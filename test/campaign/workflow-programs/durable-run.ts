@@ -61,8 +61,9 @@ export async function durableRun(program: Program, times: readonly number[]): Pr
     for (const atMs of times) {
       await clock.advanceBy(startMs + atMs - clock.now());
       const name = program.events.find((event) => event.atMs === atMs)?.name;
-      if (name !== undefined)
+      if (name !== undefined) {
         await settled(name === 'cancel' ? handle.cancel() : handle.signal(name, { items: [atMs] }));
+      }
       observed.states.push({ atMs, trace: await settled(traceAt(atMs).catch(String)) });
     }
     const { status = 'missing', result } = (await handle.describe()) ?? {};

@@ -87,12 +87,13 @@ const order = defineWorkflow({
     if (kind === 'parent') value = await flow.child(child, kind);
     if (kind === 'remote') value = await flow.step('pack', { topic: 'packing', input: 'box', result: z.string() });
     if (kind === 'publishing') await flow.publish(output, 'from a workflow');
-    if (kind === 'retrying' || kind === 'running')
+    if (kind === 'retrying' || kind === 'running') {
       value = await flow.step('ship', async ({ attempt, idempotencyKey }) => {
         const name = ran(`ship ${idempotencyKey} attempt ${attempt}`);
         if (writing && kind === 'running') await sleep(hours(1));
         return writing ? retryAfter(hours(1)) : name;
       });
+    }
     return reserved.uuid === uuid ? String(value) : 'flow.uuid() changed in the replay';
   },
 });
@@ -178,8 +179,9 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 async function write(): Promise<void> {
-  for (const name of ['output', 'packing', 'transfers', 'charges', 'bookings'])
+  for (const name of ['output', 'packing', 'transfers', 'charges', 'bookings']) {
     broker.createSubscription(name, 'reader');
+  }
   await broker.publishBatch('jobs', ['done', 'slow', 'bad'].map(encoded));
   await runtime.publisher(charges).publish('first');
   await runtime.publisher(bookings).publish('first');
@@ -249,8 +251,9 @@ async function resume(): Promise<void> {
   // The stored start event comes first; a second start of the same id only returns a handle.
   await until(() => runs.some((name) => name.includes('queued')));
   const results: Record<string, unknown> = {};
-  for (const id of ['finished', 'publishing', ...WAITING, 'queued'])
+  for (const id of ['finished', 'publishing', ...WAITING, 'queued']) {
     results[id] = await (await start(id)).result().catch((error: unknown) => (error as { code: string }).code);
+  }
   await replayHistory(order, JSON.parse(readFileSync(join(dir, 'history.json'), 'utf8')) as WorkflowHistory);
   const listed = await workflows.list({ attributes: { shop: 'north' } });
   await until(() => backlog('output', 'reader') === 8);

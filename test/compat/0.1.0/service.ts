@@ -231,8 +231,9 @@ async function resume(): Promise<void> {
   }
 
   const results: Record<string, unknown> = {};
-  for (const id of [...ENDED, ...WAITING, 'publishing', 'queued', 'triggered'])
+  for (const id of [...ENDED, ...WAITING, 'publishing', 'queued', 'triggered']) {
     results[id] = await workflows.handle(order, id).result().catch(codeOf);
+  }
   for (const id of ['retried', 'forked']) results[id] = await workflows.handle(rerun, id).result();
   await workflows.retry(order, 'failed');
   results['failed, retried later'] = await workflows.handle(order, 'failed').result();
@@ -262,8 +263,9 @@ async function resume(): Promise<void> {
 
   const letters = new DeadLetters({ transport: client, handlers: [withTable, withLetters] });
   const deadLetters = [];
-  for await (const { handler, cause, reason, attempts, key, payload } of letters.list())
+  for await (const { handler, cause, reason, attempts, key, payload } of letters.list()) {
     deadLetters.push([handler, cause, reason, attempts, key, Object.values(payload as object)].join('|'));
+  }
   redriving = true;
   const { completed, routes } = await letters.redrive();
   await until(() => runs.some((name) => name.startsWith('retry-letter bad')) && outputs.length >= 7);

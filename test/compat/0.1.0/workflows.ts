@@ -68,13 +68,14 @@ export const order = defineWorkflow({
     if (kind === 'remote') value = await flow.step('pack', { topic: 'packing', input: 'box', result: z.string() });
     if (kind === 'publishing') await flow.publish(output, { text: 'from a workflow', cents: 2n ** 60n });
     if (kind === 'failed') await flow.step('ship', () => (writing ? poison('closed') : ran(`ship ${flow.id}`)));
-    if (kind === 'retrying' || kind === 'running')
+    if (kind === 'retrying' || kind === 'running') {
       value = await flow.step('ship', async (step) => {
         const name = ran(`ship ${flow.id} attempt ${step.attempt} with ${sameKey(step)}`);
         step.heartbeat(step.idempotencyKey);
         if (writing && kind === 'running') await sleep(hours(1));
         return writing ? retryAfter(hours(1)) : name;
       });
+    }
     return reserved.uuid === uuid ? String(value) : 'flow.uuid() changed in the replay';
   },
 });

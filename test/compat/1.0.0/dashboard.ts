@@ -91,8 +91,9 @@ for (const action of ['cancel', 'confirm']) {
 await until(async () => JSON.stringify(await call('GET', 'dead-letters/changes')).includes('"done"'));
 await call('POST', 'handler/pause', { handler: 'charge', reason: 'incident' });
 await call('POST', 'handler/resume', { handler: 'charge' });
-for (const action of ['release', 'skip'])
+for (const action of ['release', 'skip']) {
   await call('POST', `handler/${action}`, { handler: 'charge', topic: 'orders', messageId: '1:1' });
+}
 
 const failed = { name: 'order', id: 'failed' };
 await call('GET', 'workflows/names');

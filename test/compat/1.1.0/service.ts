@@ -78,8 +78,9 @@ async function write(workflows: Workflows): Promise<void> {
     await handle.update('bid', 0, { updateId: 'rejected' }).catch(codeOf);
     await handle.signal('price', {});
   }
-  for (const workflow of [stubborn, scoped, retired])
+  for (const workflow of [stubborn, scoped, retired]) {
     await workflows.start(workflow.name, { id: workflow.name, input: null });
+  }
   await workflows.cancel(recorded, 'cancelled-early');
   // This half runs only when the data is recorded. The report shows whether the wait was long enough.
   await sleep(8_000);
@@ -94,8 +95,9 @@ async function resume(workflows: Workflows): Promise<object> {
   for (const handle of [
     ...['waiting', 'retried', 'cancelled-early'].map((id) => workflows.handle('recorded', id)),
     ...[stubborn, scoped].map(({ name }) => workflows.handle(name, name)),
-  ])
+  ]) {
     results[handle.id] = await handle.result({ timeoutMs: minutes(1) }).catch(codeOf);
+  }
   return { results, rejected, purged: await workflows.purge('retired'), events };
 }
 

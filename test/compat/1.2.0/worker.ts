@@ -146,11 +146,12 @@ async function write(): Promise<void> {
 
   for (const id of ['finished', 'waiting', 'interrupted']) await workflows.start(chat, { id, input: id });
   const cursors: Record<string, string> = {};
-  for (const id of ['finished', 'interrupted'])
+  for (const id of ['finished', 'interrupted']) {
     for await (const { cursor } of workflows.handle(chat, id).stream('words')) {
       cursors[id] = cursor;
       break;
     }
+  }
 
   for (const id of ['open', 'answered', 'unread', 'expiring']) await workflows.start(approval, { id, input: 'once' });
   await workflows.start(approval, { id: 'carried', input: 'continues' });
@@ -221,8 +222,9 @@ async function readStreams(cursors: Record<string, string>): Promise<object> {
   const streams: Record<string, unknown[]> = {};
   const read = async (id: string, name: 'words' | 'status', after?: string) => {
     const events: unknown[] = (streams[`${id} ${name}${after === undefined ? '' : ' after the cursor'}`] = []);
-    for await (const event of workflows.handle(chat, id).stream(name, { after }))
+    for await (const event of workflows.handle(chat, id).stream(name, { after })) {
       events.push(`${event.source} ${event.kind === 'chunk' ? JSON.stringify(event.value) : event.kind}`);
+    }
   };
   for (const id of ['finished', 'waiting', 'interrupted']) {
     await resultOf('chat', id);
@@ -262,10 +264,12 @@ async function repeatPublishedStart(): Promise<void> {
 async function finishReminders(): Promise<object> {
   await repeatPublishedStart();
   const reminders: Record<string, unknown> = {};
-  for (const id of ['replacing', 'replaced-unread', 'replaced-on-topic'])
+  for (const id of ['replacing', 'replaced-unread', 'replaced-on-topic']) {
     await until(() => runs.includes(`remind ${id} next`));
-  for (const id of ['delayed', 'timed', 'on-topic', 'replacing', 'replaced-unread', 'replaced-on-topic'])
+  }
+  for (const id of ['delayed', 'timed', 'on-topic', 'replacing', 'replaced-unread', 'replaced-on-topic']) {
     reminders[id] = await resultOf('reminder', id);
+  }
   reminders['postponed'] = (await workflows.describe(reminder, 'postponed'))?.waits.map(({ untilMs }) => untilMs);
   reminders['receipt'] = (await workflows.describe(reminder, 'receipt'))?.status ?? 'not started again';
   return reminders;
@@ -284,8 +288,9 @@ async function drainLimiters(): Promise<object> {
     holders = rendering.splice(0).sort();
     renders.push(holders.join(' '));
   }
-  for (const place of ['first', 'second'])
+  for (const place of ['first', 'second']) {
     for (const tenant of TENANTS) await workflows.signal(sync, `${tenant} ${place}`, 'done');
+  }
   for (const tenant of TENANTS) await resultOf('sync', `${tenant} second`);
   return { admittedEarly, renders, syncs: syncing.sort().join() };
 }

@@ -153,8 +153,9 @@ async function readCopies(name: string) {
   const spec = { type: 'exclusive', initialPosition: 'earliest', prefetch: 1_000, consumerName: 'copier' } as const;
   const consumer = await transport.subscribe({ ...spec, topics: [name], subscription: 'copy' });
   const copies = [];
-  for (let left = backlogOf(name, 'copy')!; left > 0; left--)
+  for (let left = backlogOf(name, 'copy')!; left > 0; left--) {
     copies.push((await consumer.receive(new AbortController().signal))!);
+  }
   await consumer.close();
   return copies.map((copy) => ({ ...copy, value: JSON.parse(Buffer.from(copy.payload!).toString()) as unknown }));
 }
@@ -272,8 +273,9 @@ async function resumeHandlers(position: string): Promise<object> {
 async function readTranscript(id: string): Promise<unknown[]> {
   await resultOf('transcript', id);
   const events = [];
-  for await (const event of workflows.handle(transcript, id).stream('lines'))
+  for await (const event of workflows.handle(transcript, id).stream('lines')) {
     events.push(event.kind === 'chunk' ? event.value : event.kind);
+  }
   return events;
 }
 
@@ -291,8 +293,9 @@ async function resume(): Promise<object> {
     ['bid', 'in-time'],
     ['quote', 'fork'],
     ['order', 'renewed', 'expired'],
-  ] as const)
+  ] as const) {
     for (const id of ids) results[`${name} ${id}`] = await resultOf(name, id);
+  }
   for (const id of ['interrupted', 'failed']) results[`transcript ${id}`] = await readTranscript(id);
   results['wishes'] = [...new Set(await Promise.all(WISHES.map((id) => resultOf('wish', id))))];
   results['failed item'] = (await workflows.describe(mailing, 'failed'))?.error?.message;

@@ -146,8 +146,9 @@ async function resume(): Promise<object> {
     ['account', 'retried', 'terminated'],
     ['lease', 'cancelled'],
     ['audit-report', 'a', 'b', 'c'],
-  ] as const)
+  ] as const) {
     for (const id of ids) results[`${name} ${id}`] = await resultOf(name, id);
+  }
   results['kept keys'] = Object.keys(releasedKeys).filter((id) => keys[id] === releasedKeys[id]);
   results['reports'] = runs.filter((name) => name.startsWith('report'));
   results['refunds'] = runs.filter((name) => name.startsWith('refund')).sort();

@@ -122,8 +122,9 @@ async function resume(): Promise<object> {
     ['estimate', 'completed', 'failed'],
     ['deposit', 'late'],
     ['premium', 'held'],
-  ] as const)
+  ] as const) {
     for (const id of ids) results[`${name} ${id}`] = await resultOf(name, id);
+  }
 
   const response = await fetch(`${board.url}api/workflows/selection?action=retry&name=courier`, {
     headers: { 'x-pulsework-token': TOKEN },

@@ -45,8 +45,9 @@ export class ProbeWriter {
     if (ts.isFunctionDeclaration(node)) return [...this.#value(name), ...this.#calls(name, node, [], () => name)];
     if (ts.isVariableDeclaration(node)) return this.#value(name);
     if (ts.isClassDeclaration(node)) return [...this.#class(name, node), ...this.#members(name, node)];
-    if (ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node))
+    if (ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node)) {
       return [...this.#type(name, node), ...this.#members(name, node)];
+    }
     return [];
   }
 
@@ -104,8 +105,9 @@ export class ProbeWriter {
     const methods = this.#methodsOf(node).flatMap((method) => {
       const key = method.name === undefined ? undefined : textOf(method.name);
       const subject = key === undefined ? name : `${name}.${key}`;
-      if (ts.getCombinedModifierFlags(method) & ts.ModifierFlags.Static)
+      if (ts.getCombinedModifierFlags(method) & ts.ModifierFlags.Static) {
         return this.#calls(subject, method, [], () => subject);
+      }
       const methodType = (each: Instantiation) => (key ? `NonNullable<${typeOf(each)}['${key}']>` : typeOf(each));
       return [
         ...this.#calls(subject, method, parameters, (each) => `given<${methodType(each)}>()`),

@@ -50,8 +50,9 @@ async function compile(files: readonly ProgramFile[], { project }: Declarations)
   write('globals.d.ts', PROBE_GLOBALS);
   // The compiler reports no type error if there is a syntax error. This line shows that it got that far.
   write('control.ts', 'export const control: number = "";');
-  for (const { path, declarations, probes } of files)
+  for (const { path, declarations, probes } of files) {
     write(path, [...probes.map(({ text }) => text), declarations].join('\n'));
+  }
 
   const output = await runCompiler('-p', folder);
   if (!output.includes('control.ts(1,')) throw new Error(`the compiler did not check the probes:\n${output}`);

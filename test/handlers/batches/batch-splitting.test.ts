@@ -25,8 +25,9 @@ async function insertRows(options: HandlerOptions, forMs: number) {
     handle: async (deliveries) => {
       sizes.push(deliveries.length);
       const bad = deliveries.find(({ payload }) => BAD.includes(payload as number));
-      if (bad !== undefined && (options.timeoutMs ?? options.ackTimeoutMs) !== undefined)
+      if (bad !== undefined && (options.timeoutMs ?? options.ackTimeoutMs) !== undefined) {
         await once(bad.signal, 'abort');
+      }
       if (bad !== undefined) throw new RowError('constraint violated');
       inserted.push(...deliveries.map(({ payload, attempt }) => [payload, attempt]));
       return success();

@@ -51,8 +51,9 @@ describe('random disconnects', () => {
                   let earlier = ordering === 'key' ? id - 5 : id - 1;
                   earlier >= 0;
                   earlier -= ordering === 'key' ? 5 : 1
-                )
+                ) {
                   if (!finished.has(earlier)) problems.push(`${id} ran before ${earlier} was done`);
+                }
               }
               running.set(lane, (running.get(lane) ?? 0) + 1);
               await new Promise<void>((resolve) => world.clock.setTimer(random() * 400, resolve));
@@ -70,9 +71,9 @@ describe('random disconnects', () => {
           }),
         ],
       });
-      if (batches)
+      if (batches) {
         for (let i = 0; i < 60; i += 6) await world.publishBatch('orders', [i, i + 1, i + 2, i + 3, i + 4, i + 5]);
-      else for (let i = 0; i < 60; i++) await world.publish('orders', i, { key: `k${i % 5}` });
+      } else for (let i = 0; i < 60; i++) await world.publish('orders', i, { key: `k${i % 5}` });
       for (let i = 0; i < 15; i++) {
         await world.clock.advanceBy(random() * 1_500);
         await cut.links[0]!.cut();

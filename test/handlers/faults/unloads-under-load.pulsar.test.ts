@@ -44,8 +44,9 @@ async function runWithUnloads(pulsar: SharedPulsar, transport: Transport): Promi
           runs.set(payload, (runs.get(payload) ?? 0) + 1);
           started += 1;
           // One at a time: the broker can reject an unload while another is in progress.
-          if (UNLOADS_AT.includes(started as 100))
+          if (UNLOADS_AT.includes(started as 100)) {
             unloading.push(Promise.all(unloading).then(() => pulsar.admin.unload(topic)));
+          }
           await sleep(5 + (Number(payload) % 7) * 5);
           if (runs.size === MESSAGES) done();
           return success();

@@ -72,8 +72,9 @@ it("the busy slots warning does not suggest a timeout for a workflow's internal 
   await Workflows.start({ runtime, store, definitions: [job] });
   store.append = never;
   const events = runtime.health()[0]?.topics[0] ?? '';
-  for (let n = 0; n < 20; n++)
+  for (let n = 0; n < 20; n++) {
     await world.publish(events, { v: 1, id: `${n}`, kind: 'cancel', eventId: `${n}` }, { key: `${n}` });
+  }
   await world.clock.advanceBy(minutes(2));
 
   expect(runtime.health()[0]).toMatchObject({ running: 16, oldestRunMs: minutes(2) });

@@ -115,11 +115,12 @@ it.each(Array.from({ length: 20 }, (_, i) => i + 1))(
     const dead = await world.deadLetters('letters', 's');
     const ended = new Set([...program.ended.values()].flat());
     expect(ended.size + dead.length).toBeGreaterThanOrEqual(MESSAGES);
-    if (options.ordering === 'key')
+    if (options.ordering === 'key') {
       for (const numbers of program.ended.values()) {
         const first = [...new Set(numbers)];
         expect(first).toEqual(first.toSorted((a, b) => a - b));
       }
+    }
     await world.clock.advanceBy(minutes(1));
     await world.end();
   },

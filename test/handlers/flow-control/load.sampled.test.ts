@@ -124,8 +124,9 @@ describe('a worker under load', () => {
         }),
       ],
     });
-    for (let round = 0; round < 2; round++)
+    for (let round = 0; round < 2; round++) {
       for (let i = 0; i < 2_000; i++) await world.publish('orders', i, { key: `k${i}` });
+    }
     await world.clock.advanceBy(seconds(1));
     failing = false;
     await world.clock.advanceBy(seconds(61));

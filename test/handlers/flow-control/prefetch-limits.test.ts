@@ -128,8 +128,9 @@ it('key order is kept when a second worker takes over messages from a slow Key_S
   const ordered = { type: 'key-shared', ordering: 'key' } as const;
   // The names decide which keys a worker gets. With random names, the second worker sometimes gets none.
   await startWorker('a', { ...ordered, consumer: { consumerName: 'a' } });
-  for (let job = 0; job < 40; job++)
+  for (let job = 0; job < 40; job++) {
     await world.publish('jobs', { job, ms: job < 8 ? 0 : seconds(8) }, { key: `k${job % 8}` });
+  }
   await world.clock.advanceBy(100);
   await startWorker('b', { ...ordered, consumer: { consumerName: 'b' } });
   await world.clock.advanceBy(minutes(3));
@@ -166,8 +167,9 @@ it("a batch handler's unacknowledged payloads stay within three times concurrenc
     },
   });
   await world.start({ handlers: [handler] });
-  for (let sent = 0; sent < 260; sent++)
+  for (let sent = 0; sent < 260; sent++) {
     await world.broker.publish('jobs', { payload: Buffer.alloc(1_000), properties: {} });
+  }
   await world.clock.advanceBy(100);
   expect(world.broker.stats('jobs').subscriptions.get('s')?.unacked).toBeLessThanOrEqual(60);
   await world.clock.advanceBy(minutes(3));

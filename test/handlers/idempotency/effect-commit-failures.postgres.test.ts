@@ -171,7 +171,7 @@ describe('connection settings', () => {
     expect(await setting(pool, 'synchronous_commit')).toBe('off');
   });
 
-  for (const more of ['local', 'remote_write', 'remote_apply'])
+  for (const more of ['local', 'remote_write', 'remote_apply']) {
     test(`a transactional inbox transaction does not override the stricter setting synchronous_commit = ${more}`, async ({
       postgres,
     }) => {
@@ -183,6 +183,7 @@ describe('connection settings', () => {
       expect(await setting(transaction.tx, 'synchronous_commit')).toBe(more);
       await transaction.rollback();
     });
+  }
 
   test("a transactional inbox transaction does not change the connection's lock_timeout for the handler's statements", async ({
     postgres,

@@ -222,8 +222,9 @@ async function charged(fault: Fault, at: number) {
   Object.assign(made, { outbox, store: outbox.effects() });
   world.start().catch(() => undefined);
   await world.clock.advanceBy(1);
-  for (const id of [1, 2, 3])
+  for (const id of [1, 2, 3]) {
     await world.broker.publish('orders', { payload: Buffer.from(JSON.stringify({ id })), properties: {} });
+  }
   await world.clock.advanceBy(40);
   const { calls } = world;
   // A connection that nobody hears of any more ends by itself.

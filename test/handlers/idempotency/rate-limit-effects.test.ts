@@ -14,8 +14,9 @@ async function startShop({ isAttached = false, databaseReadyMs = 0 } = {}) {
   const store = memoryOutbox().effects();
   const begin = store.begin.bind(store);
   store.begin = async (...args) => {
-    if (elapsedMs() < databaseReadyMs)
+    if (elapsedMs() < databaseReadyMs) {
       await new Promise<void>((resolve) => kit.clock.setTimer(databaseReadyMs - elapsedMs(), resolve));
+    }
     const answer = await begin(...args);
     if (answer.kind !== 'recorded' && answer.kind !== 'busy') openedAt.push(elapsedMs());
     return answer;

@@ -84,8 +84,9 @@ describe('a new cluster', () => {
       expect(cluster.world.reports).toHaveLength(2);
       for (const {
         id: { ledgerId, entryId },
-      } of cluster.world.reports)
+      } of cluster.world.reports) {
         ids.add(`${ledgerId}:${entryId}`);
+      }
     }
 
     expect(ids.size).toBe(1);

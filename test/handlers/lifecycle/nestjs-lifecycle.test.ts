@@ -285,8 +285,9 @@ it('a start that fails for another reason than a busy subscription does not sugg
   const failWith = (error: Error) =>
     startApp({}, { plugins: [{ name: 'vault', onStart: () => Promise.reject(error) }] }).catch(String);
 
-  for (const error of [new Error('locked'), new PulseworkError('NOT_ALLOWED', 'locked')])
+  for (const error of [new Error('locked'), new PulseworkError('NOT_ALLOWED', 'locked')]) {
     expect(await failWith(error)).toMatch(/^(?!.*standby).*locked/s);
+  }
 });
 
 it('providers whose value is null or a string do not disturb the bootstrap', async () => {

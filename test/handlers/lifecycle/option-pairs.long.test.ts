@@ -71,7 +71,7 @@ describe.each([
   it.each(ENTRY_POINTS)(
     'are rejected by %s if two options conflict, with an error that names the conflicting options',
     async (_, entryPoint) => {
-      for (const rule of CONFLICTS)
+      for (const rule of CONFLICTS) {
         for (const row of rowsBreaking(rule)) {
           const message = await Promise.resolve({ style, row })
             .then(entryPoint)
@@ -80,6 +80,7 @@ describe.each([
           const isNamed = message.split('\n').some((line) => Object.keys(rule).every((path) => names(line, path, row)));
           expect(isNamed, `${JSON.stringify(rule)}: ${message}`).toBe(true);
         }
+      }
     },
   );
 });

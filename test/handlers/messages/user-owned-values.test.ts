@@ -48,8 +48,9 @@ it.for([bytesCodec, viewCodec])(
       properties: { tenant: 'a' },
     });
     await world.clock.advanceBy(seconds(5));
-    for (const { payload, orderingKey, properties } of await world.deadLetters('in', 's'))
+    for (const { payload, orderingKey, properties } of await world.deadLetters('in', 's')) {
       seen.push([[...(payload ?? [])], [...(orderingKey ?? [])], properties['tenant']]);
+    }
 
     expect(seen).toEqual(Array.from({ length: 4 }, () => [[1, 2], [3], 'a']));
     expect(world.backlog('in', 's')).toBe(0);

@@ -257,8 +257,9 @@ describe('nacks that preserve key order (ordered nacks)', () => {
   it('are replaced by in-memory retries on a broker without support (K-40)', async () => {
     const broker = new EmbeddedBroker({ clock: world.clock, keySharedNegativeAckOrdering: false });
     const { runtime, runs } = await start(failsOnce('A1'), { broker });
-    for (const payload of ['A1', 'A2'])
+    for (const payload of ['A1', 'A2']) {
       await broker.publish('accounts', { payload: Buffer.from(`"${payload}"`), properties: {}, key: 'A' });
+    }
     await world.clock.advanceBy(0);
     expect(runtime.health()[0]).toMatchObject({ held: 0, kept: 1, waitingKeys: 1 });
     await world.clock.advanceBy(DELAY_MS);

@@ -17,8 +17,9 @@ describe.each(MODES)('random failure scenarios with key ordering (ordered nack m
   it.each(SEEDS)(
     'keep each key in order and leave no message lost or stuck (ten seeds starting at %i)',
     async (first) => {
-      for (let seed = first; seed < first + 10; seed++)
+      for (let seed = first; seed < first + 10; seed++) {
         expect(await violationsOf(programOf(seed, mode)), `seed ${seed}`).toEqual([]);
+      }
     },
   );
 });

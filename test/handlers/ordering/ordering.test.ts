@@ -58,8 +58,9 @@ describe.each(['disabled', 'best-effort'] as const)('key ordering (ordered nacks
       failed = true;
       return retry();
     });
-    for (const [payload, orderingKey] of ['a1 x', 'b1 y', 'a2 x'].map((pair) => pair.split(' ')))
+    for (const [payload, orderingKey] of ['a1 x', 'b1 y', 'a2 x'].map((pair) => pair.split(' '))) {
       await world.publish('accounts', payload, { key: 'same', orderingKey: new TextEncoder().encode(orderingKey) });
+    }
     await world.clock.advanceBy(seconds(5));
     expect(runs).toEqual(['a1#1', 'b1#1', 'a1#2', 'a2#1']);
   });

@@ -182,8 +182,9 @@ describe('K-53: the deliveryPause circuit breaker', () => {
     await publish(3 * WINDOW);
     await world.clock.advanceBy(0);
     expect([runs.length, pause()?.opened]).toEqual([3 * WINDOW, 0]);
-    for (let i = 0; i < 2 * WINDOW; i++)
+    for (let i = 0; i < 2 * WINDOW; i++) {
       await world.broker.publish('jobs', { payload: Buffer.from('{'), properties: {} });
+    }
     await world.clock.advanceBy(0);
     expect(pause()?.state).toBe('open');
     expect(await world.deadLetters('jobs', 's')).toHaveLength(WINDOW);

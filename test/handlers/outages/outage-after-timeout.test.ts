@@ -46,8 +46,9 @@ function bank(afterAbort: () => Outcome) {
     async charge(this: void, deliveries: readonly Delivery[]): Promise<Outcome> {
       const orders = deliveries.map(({ payload }) => payload);
       state.calls.push(orders);
-      if (orders.some(state.hangs))
+      if (orders.some(state.hangs)) {
         return new Promise((resolve) => deliveries[0]!.signal.addEventListener('abort', resolve)).then(afterAbort);
+      }
       state.charged.push(...deliveries.map(({ payload, attempt }) => `${String(payload)}#${attempt}`));
       return success();
     },

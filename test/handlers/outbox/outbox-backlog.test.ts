@@ -9,8 +9,9 @@ const mails = topic('mails');
 
 it('outbox.add throws when its first argument is a message instead of a transaction', () => {
   const { outbox } = worldWithOutbox();
-  for (const first of [mails.message(1), [mails.message(1)]])
+  for (const first of [mails.message(1), [mails.message(1)]]) {
     expect(() => outbox.add(first as never)).toThrow('takes your open transaction first, then messages, got a message');
+  }
 });
 
 it('the relay publishes a row committed while it was fetching rows, without waiting for the next poll', async () => {
@@ -55,8 +56,9 @@ it.each([
         request.topic.includes('stalled') ? Promise.reject(new Error('down')) : next(request),
     };
     const payload = new Uint8Array(1024 * 1024);
-    for (let n = 0; n < topics; n++)
+    for (let n = 0; n < topics; n++) {
       add(...Array.from({ length: 20 }, () => topic(`stalled-${n}`, { codec: bytesCodec }).message(payload)));
+    }
     add(mails.message(1), mails.message(2));
     const runtime = await world.start({ handlers: [], outbox, plugins: [outage] });
     await world.clock.advanceBy(10);

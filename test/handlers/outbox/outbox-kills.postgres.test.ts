@@ -6,7 +6,7 @@ import { test } from '../../support/servers/postgres/postgres-test.js';
 for (const [seed, broker] of [
   [2, 'a broker that deduplicates'],
   [3, 'one that does not'],
-] as const)
+] as const) {
   test(`killing two relays in turn loses no message and keeps per-key commit order on ${broker}`, async ({
     postgres,
   }) => {
@@ -15,3 +15,4 @@ for (const [seed, broker] of [
     expect(totals.kills).toBe(2);
     expect(totals.committed).toBeGreaterThan(50);
   });
+}

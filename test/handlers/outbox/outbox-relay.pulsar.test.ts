@@ -139,11 +139,13 @@ test('outbox messages are published in key order, exactly once with topic dedupl
   const all = Array.from({ length: ROUNDS * OF_A_ROUND }, (_, n) => n);
   expect(once.map(({ n }) => n).toSorted((a, b) => a - b)).toEqual(all);
   const firstTimes = [...new Map(atLeastOnce.map((seen) => [seen.n, seen])).values()];
-  for (const seen of [once, firstTimes])
-    for (let key = 0; key < KEYS; key++)
+  for (const seen of [once, firstTimes]) {
+    for (let key = 0; key < KEYS; key++) {
       expect(seen.filter((each) => each.key === `key ${key}`).map(({ n }) => n)).toEqual(
         all.filter((n) => n % KEYS === key),
       );
+    }
+  }
   // There are repeats, and each has the id of the first time.
   expect(atLeastOnce.length).toBeGreaterThan(all.length);
   expect(new Set(atLeastOnce.map(({ n, messageId }) => `${n} ${messageId}`)).size).toBe(all.length);

@@ -158,8 +158,9 @@ it("a handler's own publishes inherit its correlation id, and share a message id
   const handler = defineHandler({
     ...BASE,
     async handle({ properties }) {
-      for (const language of ['en', 'de', 'en'])
+      for (const language of ['en', 'de', 'en']) {
         await runtime.publisher(out).publish(1, { properties: { ...properties, language } });
+      }
       return success();
     },
   });

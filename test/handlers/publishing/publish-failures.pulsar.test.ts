@@ -27,8 +27,9 @@ const forward = (value: unknown): Outcome => success(receipts.message(value));
 async function namespaceWith({ admin, serviceUrl }: SharedPulsar, policies: Record<string, Json> = {}) {
   const namespace = `public/publish-${randomUUID()}`;
   await admin.createNamespace(namespace);
-  for (const [name, value] of Object.entries(policies))
+  for (const [name, value] of Object.entries(policies)) {
     await admin.call('POST', `/namespaces/${namespace}/${name}`, value);
+  }
   const full = (name: string): string => `persistent://${namespace}/${name}`;
   const warnings: string[] = [];
   const runs: unknown[] = [];

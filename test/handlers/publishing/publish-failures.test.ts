@@ -66,8 +66,9 @@ class Service {
   }
 
   async send(...values: number[]): Promise<void> {
-    for (const value of values)
+    for (const value of values) {
       await this.broker.publish('orders', { payload: Buffer.from(`${value}`), properties: {} });
+    }
     await this.clock.advanceBy(1);
   }
 

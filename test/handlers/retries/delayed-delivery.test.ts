@@ -155,8 +155,9 @@ describe('client-side delayed delivery', () => {
     const { world, seen, handler } = setUp({ maxHeld: 2, concurrency: 1 });
     const runtime = await world.start({ handlers: [handler], transport: withoutDelays(world) });
     const at = String(world.clock.now() + seconds(30));
-    for (const value of ['a', 'b', 'c', 'd'])
+    for (const value of ['a', 'b', 'c', 'd']) {
       await world.publish('t', value, { properties: { 'pulsework-deliver-at': at } });
+    }
     await world.publish('t', 'now');
     await world.clock.advanceBy(seconds(1));
     expect(runtime.health()[0]?.pausedBy).toContain('held-full');

@@ -90,8 +90,9 @@ it.each<[string, string, (dueMs: number) => MessageOptions]>([
   await fleet.advanceBy(1_000);
 
   expect(logged(fleet, warning)).toHaveLength(2);
-  for (const name of ['mails', 'notes'])
+  for (const name of ['mails', 'notes']) {
     expect(logged(fleet, warning)).toContainEqual(expect.objectContaining({ topic: name, parameter }));
+  }
   expect(fleet.published(mails)).toHaveLength(1);
 });
 

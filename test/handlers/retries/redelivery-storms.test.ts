@@ -256,8 +256,9 @@ async function play(seed: number, kind: Kind, restarts: boolean): Promise<Storm>
     const draining = runtime.drain({ deadlineMs: storm.random() * 2_000 });
     void draining.then(() => (endMs = world.clock.now()));
     await world.clock.advanceBy(seconds(40));
-    if (endMs === undefined || endMs - startMs > 3_050)
+    if (endMs === undefined || endMs - startMs > 3_050) {
       storm.problems.push(`a drain took ${String((endMs ?? Infinity) - startMs)} ms`);
+    }
     runtime = await storm.start();
   }
   storm.down = false;

@@ -32,7 +32,7 @@ function shop(namespace: string, connect: () => Transport) {
 }
 
 for (const client of ['wire', 'pulsar'] as const) {
-  for (const retryTopic of [true, 'billing.retries'])
+  for (const retryTopic of [true, 'billing.retries']) {
     test(`${client}() finishes the retries of a removed retryTopic: ${retryTopic}`, async ({ pulsar, module }) => {
       const { serviceUrl } = pulsar;
       const namespace = `public/retries-${randomUUID()}`;
@@ -43,13 +43,14 @@ for (const client of ['wire', 'pulsar'] as const) {
       const inspector = wire({ serviceUrl });
       onTestFinished(() => inspector.close());
       const old = await start(retryTopic);
-      if (retryTopic !== true)
+      if (retryTopic !== true) {
         await expect
           .poll(
             () => inspector.backlogOf(`persistent://${namespace}/pulsework-index-billing-RETRY`, 'billing'),
             PATIENT,
           )
           .toBe(1);
+      }
       await Promise.all(ORDERS.map((id) => old.publisher(orders).publish(id)));
       await expect.poll(() => tried, PATIENT).toHaveLength(ORDERS.length);
       await old.drain();
@@ -57,6 +58,7 @@ for (const client of ['wire', 'pulsar'] as const) {
 
       await expect.poll(() => [...new Set(charged)].toSorted(), PATIENT).toEqual(ORDERS);
     }, 120_000);
+  }
 
   test(`${client}() looks for retries without creating a topic or logging a warning`, async ({ pulsar, module }) => {
     void module; // Naming the fixture skips the test if the addon is not built.

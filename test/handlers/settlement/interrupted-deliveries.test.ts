@@ -350,10 +350,11 @@ describe("the explain() summary of a handler's configuration", () => {
   const linesOf = (options: HandlerOptions): string => explain([define('o', () => success(), options)]).text;
 
   it('does not claim that the broker delays messages on Exclusive and Failover', () => {
-    for (const type of ['exclusive', 'failover'] as const)
+    for (const type of ['exclusive', 'failover'] as const) {
       expect(linesOf({ type, delayedDelivery: 'broker' })).not.toContain(
         'the broker keeps a delayed message until it is due',
       );
+    }
   });
 
   it('says that a worker on Shared with delayedDelivery: "client" stores only a delayed message\'s id and nacks it when due', () => {

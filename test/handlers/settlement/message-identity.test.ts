@@ -83,8 +83,9 @@ it('a letter that does not name its subscription is skipped only if the topic na
     handle: ({ payload }) => (runs.push(payload), success()),
   });
   await world.start({ handlers: [handler] });
-  for (const origin of ['orders', 'orders-eu', 'renamed'])
+  for (const origin of ['orders', 'orders-eu', 'renamed']) {
     await world.publish('orders-eu-billing-RETRY', origin, { properties: { REAL_TOPIC: origin } });
+  }
   await world.clock.advanceBy(seconds(1));
 
   expect(runs).toEqual(['orders-eu', 'renamed']);

@@ -141,11 +141,12 @@ describe('the handler outcome retry()', () => {
     await world.publish('orders', { id: 'a' }, { properties: { tenant: 'x', ['__proto__']: 'odd' } });
     await world.clock.advanceBy(seconds(10));
     expect(seen).toHaveLength(3);
-    for (const properties of seen)
+    for (const properties of seen) {
       expect(Object.entries(properties as object)).toEqual([
         ['tenant', 'x'],
         ['__proto__', 'odd'],
       ]);
+    }
   });
 
   it('is the outcome of a thrown error', async () => {

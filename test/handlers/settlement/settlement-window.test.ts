@@ -46,8 +46,9 @@ class Worker {
 
   /** Each payload has 10 bytes. */
   async send(count: number, keys = count, name = 'orders'): Promise<this> {
-    for (const n of range(count))
+    for (const n of range(count)) {
       await this.broker.publish(name, { payload: Buffer.from(`${n}`.padEnd(10)), key: `k${n % keys}`, properties: {} });
+    }
     return this;
   }
 

@@ -156,8 +156,9 @@ it('a restart does not repeat an older value whose newer one was committed', asy
     return world.start({ handlers: [handler], transport: embedded({ broker }) });
   };
   const runtime = await start(retryAfter(minutes(9)));
-  for (const value of ['first', 'old', 'new'])
+  for (const value of ['first', 'old', 'new']) {
     void runtime.publisher(topic('in')).publish(value, { key: value === 'first' ? 'other' : 'account' });
+  }
   await world.clock.advanceBy(seconds(10));
   await world.drain(runtime);
   await start(success());
@@ -220,8 +221,9 @@ it.for([
   await world.start({ handlers: [handler] });
   await world.publish('in', 'old', { key: 'k' });
   if (newAfterMs > 0) await world.clock.advanceBy(newAfterMs);
-  for (const value of ['new', 'newest', 'other'])
+  for (const value of ['new', 'newest', 'other']) {
     await world.publish('in', value, { key: value === 'other' ? 'o' : 'k' });
+  }
   await world.clock.advanceBy(minutes(1));
 
   expect(applied).toEqual([...(newAfterMs > 0 ? ['old'] : []), 'new', 'newest', 'other']);

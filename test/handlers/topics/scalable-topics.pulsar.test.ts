@@ -712,8 +712,9 @@ test('a handler on a scalable topic fails at start on an older broker', async (c
   for (const handler of [
     defineHandler({ ...base, source: name }),
     defineHandler({ ...base, source: 'orders', publishes: [topic(name)] }),
-  ])
+  ]) {
     await expect(start(context, [handler], { transport: wire({ serviceUrl: address!.serviceUrl }) })).rejects.toThrow(
       'use Pulsar 5',
     );
+  }
 });

@@ -177,8 +177,9 @@ describe("a handler of its table's topic", () => {
     const transport = embedded();
     await (await transport.subscribe({ ...BACKLOG, topics: [PRICES] })).close();
     const writer = await transport.publisher(PRICES);
-    for (const payload of [Buffer.from('1'), null])
+    for (const payload of [Buffer.from('1'), null]) {
       await writer.publish({ key: 'tea', payload, properties: {} }, writer.nextSequenceId());
+    }
     const prices = table(changes);
     const seen: unknown[] = [];
     const warn = vi.fn();

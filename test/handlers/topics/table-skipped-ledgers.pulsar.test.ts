@@ -17,8 +17,9 @@ async function createPrices(pulsar: SharedPulsar) {
   for (const ledger of LEDGERS) {
     await pulsar.admin.unload(name);
     const publisher = await client.publisher(name, { batching: false });
-    for (const [key, value] of Object.entries(ledger))
+    for (const [key, value] of Object.entries(ledger)) {
       await publisher.publish({ key, payload: Buffer.from(String(value)), properties: {} });
+    }
     await publisher.close();
   }
   return table(topic<number>(name));

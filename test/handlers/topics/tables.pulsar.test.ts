@@ -99,8 +99,9 @@ test.for([
 test('a table loads a topic whose last message, a tombstone, was compacted away', async ({ pulsar }) => {
   const name = pulsar.newTopic();
   const write = await openWriter(pulsar, name);
-  for (const [key, value] of [['tea', 1] as const, ['jam', 2] as const, ['jam', null] as const])
+  for (const [key, value] of [['tea', 1] as const, ['jam', 2] as const, ['jam', null] as const]) {
     await write(key, value);
+  }
   await compact(pulsar, name);
   const prices = table(topic<number>(name));
   await startWorker(pulsar, { tables: [prices] });
@@ -224,8 +225,9 @@ test('three workers each receive every broadcast through an unload, and leave no
   ];
   const transports = received.map(() => wire({ serviceUrl: pulsar.serviceUrl }));
   const workers = [];
-  for (const [at, transport] of transports.entries())
+  for (const [at, transport] of transports.entries()) {
     workers.push(await startWorker(pulsar, { transport, handlers: handlersOf(received[at]!) }));
+  }
   const values = Array.from({ length: 30 }, (_, n) => n + 1);
   for (const value of values) await Promise.all([write('key', value), value % 10 === 5 && pulsar.admin.unload(name)]);
   await expect.poll(() => received.map((list) => list.at(-1)), PATIENTLY).toEqual([30, 30, 30]);

@@ -87,8 +87,9 @@ function faultyTransport(): Transport {
       const publisher = await inner.publisher(name, request);
       const publish = publisher.publish.bind(publisher);
       publisher.publish = async (message, sequenceId, where) => {
-        if (where !== undefined)
+        if (where !== undefined) {
           await faults.publish?.(JSON.parse(Buffer.from(message.payload ?? []).toString()), name);
+        }
         return publish(message, sequenceId, where);
       };
       return publisher;

@@ -143,8 +143,9 @@ describe('a transactional handler with ordering', () => {
     const faulty = new FaultyTransport(embedded({ broker }), plan);
     const options = { type: 'key-shared', ordering: 'key' } as const;
     const { runtime, runs } = await start(echo, options, { transport: faulty, callTimeoutMs: 5_000 });
-    for (const value of [1, 2])
+    for (const value of [1, 2]) {
       await broker.publish('jobs', { payload: Buffer.from(String(value)), key: 'k', properties: {} });
+    }
     await world.clock.advanceBy(seconds(1));
     broker.unload('jobs');
     await world.clock.advanceBy(seconds(60));

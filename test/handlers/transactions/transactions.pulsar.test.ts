@@ -235,11 +235,13 @@ describe.concurrent('transaction conformance of the wire client on a real broker
   for (const conformanceCase of conformanceCases.filter(({ needs = [] }) => needs.includes('transactions'))) {
     const { description, realTime = 'gate' } = conformanceCase;
     if (realTime !== 'gate') test(description, ({ skip }) => skip(`${realTime.only}: ${realTime.reason}`));
-    else if (needsBatches(conformanceCase))
+    else if (needsBatches(conformanceCase)) {
       test(description, ({ broker, java, skip }) =>
         runOnRealBroker(conformanceCase, wireHarness(asShared(broker), java), skip),
       );
-    else test(description, ({ broker, skip }) => runOnRealBroker(conformanceCase, wireHarness(asShared(broker)), skip));
+    } else {
+      test(description, ({ broker, skip }) => runOnRealBroker(conformanceCase, wireHarness(asShared(broker)), skip));
+    }
   }
 });
 

@@ -167,8 +167,9 @@ it('a purge that names one partition keeps the letters of the others', async () 
 
 it('the limit of a purge counts a skipped message, as the limit of an export does', async () => {
   const publisher = await world.transport().publisher('parked', { initialSubscription: 'desk' });
-  for (const properties of [{}, { REAL_TOPIC: world.source }, { REAL_TOPIC: world.source }])
+  for (const properties of [{}, { REAL_TOPIC: world.source }, { REAL_TOPIC: world.source }]) {
     await publisher.publish({ payload: Buffer.from('{}'), properties }, publisher.nextSequenceId());
+  }
 
   const result = await world.letters([]).purge({ topic: 'parked', subscription: 'desk', limit: 2 });
 

@@ -107,7 +107,7 @@ test('an import restores purged dead letters with their ids, and encrypts them a
   expect((await listAll(keyless.letters()))[0]?.payloadError).toContain('encrypted');
 });
 
-for (const { client, test } of CLIENTS)
+for (const { client, test } of CLIENTS) {
   test(`dead letters written by the ${client} client are listed and redriven`, async ({ pulsar, peer }) => {
     const world = worldOn(pulsar);
     await world.store(0);
@@ -132,6 +132,7 @@ for (const { client, test } of CLIENTS)
 
     expect(world.runs[0]).toMatchObject({ payload: { n: 5 }, key: 'k', attempt: 1, properties: { a: 'b' } });
   });
+}
 
 test('a limit selects the same letters of a partitioned topic in every call, with the ids that a consumer sees', async ({
   pulsar,

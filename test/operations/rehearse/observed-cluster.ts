@@ -41,9 +41,11 @@ export interface Cluster {
 export async function observe({ release = {}, messages = {}, outputs, live }: Cluster) {
   const transport = closedAfterTest(embedded());
   const { broker } = transport;
-  for (const [name, ids] of Object.entries(messages))
-    for (const id of ids)
+  for (const [name, ids] of Object.entries(messages)) {
+    for (const id of ids) {
       await broker.publish(name, { payload: Buffer.from('1'), properties: { 'pulsework-message-id': id } });
+    }
+  }
   const application = runtimeOptionsOf(release, transport);
   const { allHandlers, declaredWorkflows } = new WorkflowHandlers(release.workflows, undefined);
   const inspection = new Inspection(planStart({ ...application, handlers: [...application.handlers, ...allHandlers] }));

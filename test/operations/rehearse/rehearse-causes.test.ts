@@ -17,8 +17,9 @@ function course(
 /** Three runs began together. One has completed, and two wait for the signal. */
 async function busySchool(release: FleetRelease) {
   const fleet = await startFleet(release, 1);
-  for (const [id, input] of Object.entries({ ann: 'north', bo: 'north', cy: 'south' }))
+  for (const [id, input] of Object.entries({ ann: 'north', bo: 'north', cy: 'south' })) {
     await fleet.workflows.start('course', { id, input });
+  }
   await fleet.advanceBy(seconds(1));
   await fleet.workflows.signal('course', 'ann', 'passed', 'safety');
   await fleet.advanceBy(seconds(1));

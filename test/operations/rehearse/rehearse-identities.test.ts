@@ -217,6 +217,7 @@ test('a schema causes a warning only if it both ignores a field and expects one 
     z.object({ id: z.string() }),
     Loan.extend(Renamed.shape),
     z.preprocess((value) => ({ ...(value as object), library: (value as z.infer<typeof Loan>).branch }), Renamed),
-  ])
+  ]) {
     expect(await verdictOf(fleet, reading(safe))).toMatchObject(passes());
+  }
 });

@@ -305,8 +305,9 @@ describe('an added limit', () => {
 
   test('ignores the runs that are scheduled for later', async () => {
     const fleet = await startFleet(job(), 1);
-    for (const id of ['a', 'b'])
+    for (const id of ['a', 'b']) {
       await fleet.workflows.start('job', { id, input: null, startAt: new Date(fleet.clock.now() + minutes(5)) });
+    }
 
     await expectFindings(fleet, job({ concurrency: 1 }), []);
   });

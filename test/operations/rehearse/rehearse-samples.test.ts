@@ -15,8 +15,9 @@ const ORDER = { name: 'order', version: 1 };
 
 function waitingIdsOf(signals: readonly string[]): WaitingIds {
   const ids: WaitingIds = {};
-  for (const [index, name] of signals.entries())
+  for (const [index, name] of signals.entries()) {
     addWaitingId(ids, storedRecord('order', index, { waits: [{ command: 'signal', name }] }));
+  }
   return ids;
 }
 

@@ -43,8 +43,9 @@ describe.each([
 
   test('a consumer that is removed, or follows its producers, causes a warning', async () => {
     const fleet = await withTraffic(reading(['pages', 'articles']), 'pages', 'articles');
-    for (const after of [release(), reading('articles'), release(handler('other', 'drafts', settings))])
+    for (const after of [release(), reading('articles'), release(handler('other', 'drafts', settings))]) {
       expect(await verdictOf(fleet, after)).toMatchObject(passes(/pages, although the topic has recent messages/));
+    }
   });
 
   test('a consumer may move from a topic that has gone quiet', async () => {

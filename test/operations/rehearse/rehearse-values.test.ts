@@ -388,8 +388,9 @@ test('a rare path is replayed although many later runs took another', async () =
   await Promise.all(
     Array.from({ length: 110 }, async (_, index) => {
       await fleet.workflows.start('stay', { id: `short-${index}`, input: { nights: 1, email: '' } });
-      for (const name of ['arrived', 'left'])
+      for (const name of ['arrived', 'left']) {
         await fleet.workflows.signal('stay', `short-${index}`, name, { name: '' });
+      }
     }),
   );
   await stay(fleet, 'present', 3, 'arrived');

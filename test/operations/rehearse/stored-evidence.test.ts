@@ -161,8 +161,9 @@ describe('the message that a completed run has sent', () => {
     const { broker, inspection } = await observe({ release: { plugins } });
     // The broker retains only a few megabytes without a subscription.
     if (ID in payloads) broker.createSubscription('receipts', 'archive');
-    for (const [id, text] of Object.entries(payloads))
+    for (const [id, text] of Object.entries(payloads)) {
       await broker.publish('receipts', { payload: Buffer.from(text), properties: { 'pulsework-message-id': id } });
+    }
     if (unreadable !== undefined) markUnreadable(inspection.transport, unreadable);
     const found = await new SentMessages(inspection, 'order', 0).find(topic('receipts'), ID);
     return { found, topics: broker.topics() };

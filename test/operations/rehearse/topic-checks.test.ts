@@ -391,8 +391,9 @@ describe('the messages of a handler', () => {
     { total: 101, share: 'under 1%' },
   ])('have a rejected share of $share if one of $total is invalid', async ({ total, share }) => {
     const { broker, check } = await indexing(['pages'], []);
-    for (let n = 0; n < total; n++)
+    for (let n = 0; n < total; n++) {
       await broker.publish('pages', { payload: Buffer.from(n === 0 ? '"one"' : '1'), properties: {} });
+    }
 
     expect((await check(200)).findings).toMatchObject([
       { message: expect.stringContaining(`1 of ${total} waiting messages (${share})`) },

@@ -152,8 +152,9 @@ test.for(['producer_request_hold', 'producer_exception'])(
       ),
     );
     const first = await worker('1.0.0');
-    for (const name of ['charge', 'audit'])
+    for (const name of ['charge', 'audit']) {
       expect((await runCli(['pause', name, '--timeout', '60s'], setup)).code).toBe(0);
+    }
     // The broker judges only the age of closed ledgers, and an unload closes one.
     const control = `persistent://${namespace}/pulsework-control`;
     await admin.unload(control);
@@ -167,8 +168,9 @@ test.for(['producer_request_hold', 'producer_exception'])(
     expect(await runCli(['resume', 'charge', '--timeout', '60s'], setup)).toMatchObject({ code: 0, stderr: '' });
 
     await admin.trim(control);
-    for (const runtime of [first, await worker('1.0.1')])
+    for (const runtime of [first, await worker('1.0.1')]) {
       expect(runtime.health().map(({ state }) => state)).toEqual(['running', 'paused']);
+    }
   },
 );
 

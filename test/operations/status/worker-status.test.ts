@@ -271,14 +271,16 @@ it.each([
   await world.clock.advanceBy(100);
   const [report] = (await world.read('pulsework-status')).map(payloadOf) as { handlers: object[] }[];
   if (!situation.hasPeer) await world.drain(peer);
-  if (situation.isConnected)
+  if (situation.isConnected) {
     await start(defineHandler({ ...base, consumer: { consumerName: 'quiet' } }), { status: false });
+  }
   const handlers = [{ ...report?.handlers[0], consumerName: 'quiet' }];
   await world.publish('pulsework-status', { ...report, id: 'silent', handlers }, { key: 'silent' });
   await world.clock.advanceBy(situation.silentMs);
 
-  for (const action of [PAUSE, { action: 'resume' }, { action: 'retry-now', messageId: undefined }] as const)
+  for (const action of [PAUSE, { action: 'resume' }, { action: 'retry-now', messageId: undefined }] as const) {
     expect((await send(action, scoped)).unconfirmed.map(({ worker }) => worker)).toEqual(expected);
+  }
   // Without the sources, the broker cannot be asked.
   expect((await send(PAUSE)).unconfirmed).toMatchObject([{ worker: 'silent' }]);
 });
@@ -428,13 +430,15 @@ it('invalid messages and newer formats on the status and control topics are igno
   await world.clock.advanceBy(100);
   const [report] = (await world.read('pulsework-status')).map(payloadOf) as object[];
   const command = { format: 1, id: 'a', atMs: world.clock.now(), ...CHARGE };
-  for (const value of [null, 'text', { ...command, ...PAUSE, format: 2 }, { ...command, action: 'skip', keys: {} }])
+  for (const value of [null, 'text', { ...command, ...PAUSE, format: 2 }, { ...command, action: 'skip', keys: {} }]) {
     await world.publish('pulsework-control', value);
-  for (const change of [{ format: 2 }, { handlers: [null] }, { stalls: 7 }, { startedMs: 1e300 }])
+  }
+  for (const change of [{ format: 2 }, { handlers: [null] }, { stalls: 7 }, { startedMs: 1e300 }]) {
     await world.publish('pulsework-status', { ...report, id: 'other', ...change }, { key: 'other' }).then(async () => {
       await world.clock.advanceBy(100);
       expect(summary().workers).toHaveLength(1);
     });
+  }
 
   expect(runtime.health()[0]?.state).toBe('running');
 });

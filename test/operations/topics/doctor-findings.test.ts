@@ -20,8 +20,9 @@ async function findingsOf(check: string, config: Config, namespace: object = {},
     ...more,
   };
   const transport = await wireWithAdminApi(({ path }) => (path in answers ? [200, answers[path]] : [404]));
-  if (existingTopic !== undefined)
+  if (existingTopic !== undefined) {
     await (await transport.publisher(`persistent://public/default/${existingTopic}`)).close();
+  }
   return (await diagnose(config, transport))
     .filter((each) => each.check === check && !/^(no policy|every topic|no codec) /.test(each.message))
     .map(({ status, message }) => `${status}: ${message}`);

@@ -49,8 +49,9 @@ async function findingsOf(config: PulseworkConfig, cluster: Cluster = {}) {
   const { clusters = ['east', 'west'], retentionTimeInMinutes = 60, subscriptions = 'replicated' } = cluster;
   const stats = { msgBacklog: 0, replicated: subscriptions === 'replicated' };
   const transport = await wireWithAdminApi(({ path }) => {
-    if (path === 'namespaces/public/default')
+    if (path === 'namespaces/public/default') {
       return [200, { replication_clusters: clusters, retention_policies: { retentionTimeInMinutes } }];
+    }
     if (path === 'brokers/configuration/runtime') return [200, {}];
     if (!path.endsWith('/stats') || subscriptions === 'missing') return [404];
     if (subscriptions === 'forbidden') return [403];

@@ -39,6 +39,7 @@ it('the test kit does not warn about the variable', async () => {
 });
 
 it('new projects take their namespace from the variable', () => {
-  for (const { sourceFiles } of [DEFAULT_TEMPLATE, MINIMAL_TEMPLATE])
+  for (const { sourceFiles } of [DEFAULT_TEMPLATE, MINIMAL_TEMPLATE]) {
     expect(sourceFiles['pulsework.config.ts']).toContain('namespace: process.env.PULSEWORK_NAMESPACE ||');
+  }
 });

@@ -33,8 +33,9 @@ test.for([
     },
   });
   const config = { namespace, status: true, handlers: [send], logger: consoleLogger({ level: 'silent' }) };
-  for (let count = 0; count < 2; count++)
+  for (let count = 0; count < 2; count++) {
     closedAfterTest((await startApplication(config, wire({ serviceUrl }))).runtime);
+  }
   const apiConfig = { ...config, only: [] };
   const transport = wire({ serviceUrl, adminUrl: hasAdminUrl ? address.adminUrl : undefined });
   const publisher = closedAfterTest((await startApplication(apiConfig, transport)).runtime).publisher(mails);

@@ -110,8 +110,9 @@ describe('a call that must not repeat', () => {
           subscription: 'network',
           async handle(delivery) {
             const attempt = Math.max(delivery.attempt, remoteStep(delivery)!.attempt);
-            if (guard === 'attempt' ? attempt > 1 : posted.includes(delivery.payload))
+            if (guard === 'attempt' ? attempt > 1 : posted.includes(delivery.payload)) {
               return stepFailure(delivery, 'may have posted');
+            }
             posted.push(delivery.payload);
             await sleep(minutes(3));
             return stepResult(delivery, null);

@@ -41,8 +41,9 @@ async function startService(config: PulseworkConfig, dir = newFolder(), nowMs?: 
   const runtimes: Awaited<ReturnType<typeof startApplication>>['runtime'][] = [];
   const stop = () => run(Promise.all(runtimes.map((runtime) => runtime.drain())).then(() => broker.close()));
   onTestFinished(stop);
-  while (runtimes.length < 3)
+  while (runtimes.length < 3) {
     runtimes.push((await run(startApplication({ ...config, logger }, embedded({ broker })))).runtime);
+  }
   return {
     dir,
     clock,

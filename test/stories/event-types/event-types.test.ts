@@ -208,10 +208,11 @@ it('one method becomes several, and keeps its records, ids and pause', async () 
   };
   const fleet = await startFleet({ handlers: [Orders], status: true });
   await send(fleet, ['created']);
-  for (const careless of [split(), split('Orders.onEvent')])
+  for (const careless of [split(), split('Orders.onEvent')]) {
     expect(await rehearsed(fleet, careless)).toMatch(
       /error: .*idempotency scope.*set scope: 'billing\/Orders.onEvent'/,
     );
+  }
 
   await command(fleet, 'pause', 'Orders.onEvent');
   await fleet.deploy(split('Orders.onEvent', 'billing/Orders.onEvent'));
@@ -220,8 +221,9 @@ it('one method becomes several, and keeps its records, ids and pause', async () 
   await command(fleet, 'resume', 'Orders.onEvent');
   await fleet.advanceBy(seconds(10));
   expect(histories()).toEqual(['created,paid']);
-  for (const { properties } of fleet.published(receipts))
+  for (const { properties } of fleet.published(receipts)) {
     expect(properties['pulsework-message-id']).toMatch(/\/Orders\.onEvent\/0$/);
+  }
 });
 
 it('routes of a request-scoped Inversify class run in a worker and in a redrive', async () => {

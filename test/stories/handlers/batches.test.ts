@@ -174,12 +174,13 @@ describe('a publish hook whose store is away for five minutes', () => {
   it('rejects no outbox message, and keeps each key in order', async () => {
     const outbox = memoryOutbox();
     const fleet = await startFleet({ outbox, plugins });
-    for (const [index, change] of CHANGES.entries())
+    for (const [index, change] of CHANGES.entries()) {
       fleet.clock.setTimer(seconds(20 * index), () => {
         const tx = outbox.begin();
         outbox.add(tx, results.message(change, { key: accountOf(change) }));
         tx.commit();
       });
+    }
     await fleet.advanceBy(seconds(21));
     await outageWithRestart(fleet);
     await fleet.advanceBy(minutes(1));
@@ -246,6 +247,7 @@ it.each([
   await fleet.advanceBy(minutes(15));
 
   expect(fleet.deadLetters(prices).map(({ payload }) => payload)).toEqual([{ sku: 'sku-001', cents: -1 }]);
-  for (const sku of skus)
+  for (const sku of skus) {
     expect(written.filter((line) => line.startsWith(sku))).toEqual([`${sku} 1`, `${sku} 2`, `${sku} 2`]);
+  }
 });

@@ -92,8 +92,9 @@ it('a blocked key stays blocked through a restart, and continues without a gap w
   await fleet.restart();
   expect(booked).toEqual(forEachAccount([1]));
   isFixed = true;
-  for (const { runtime } of fleet.workers)
+  for (const { runtime } of fleet.workers) {
     for (const key of ACCOUNTS) runtime.subscription('ledger', 'bookings').release(key);
+  }
   await fleet.advanceBy(minutes(1));
 
   expect(booked).toEqual(forEachAccount([1, 2, 3]));

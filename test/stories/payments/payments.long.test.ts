@@ -212,8 +212,9 @@ describe('the two cases that the guide leaves to the operator of a restore', () 
     await shop.restore(() => shop.sendEvent({ kind: 'cancel', eventId: 'cancel-1' }));
     expect(await shop.outcome()).toEqual({ status: 'cancelled', balance: PRICE });
 
-    for (const { id } of await shop.fleet.workflows.list({ name: 'order', status: 'cancelled' }))
+    for (const { id } of await shop.fleet.workflows.list({ name: 'order', status: 'cancelled' })) {
       await shop.bank.payments.refundIfPaid(id);
+    }
 
     expect(await shop.outcome()).toEqual(REFUNDED);
   });

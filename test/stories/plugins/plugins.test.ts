@@ -26,13 +26,14 @@ it('change payloads: readers that get the plugin first lose nothing, also throug
   const failing = billing(() => retry('bug'), options);
   const fleet = await startFleet({ ...failing, plugins: [unzip] });
   await fleet.deploy({ ...failing, plugins: [gzip] }, { workers: 2 });
-  for (const [index, id] of ORDERS.entries())
+  for (const [index, id] of ORDERS.entries()) {
     await fleet.run(
       fleet
         .worker((index % 3) + 1)
         .runtime.publisher(orders)
         .publish(id),
     );
+  }
   await fleet.advanceBy(minutes(1));
   const read: string[] = [];
   await fleet.deploy({ ...billing(collectInto(read), options), plugins: [gzip] });

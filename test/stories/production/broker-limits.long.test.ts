@@ -23,8 +23,9 @@ async function startProcess(clock: FakeClock, options: Partial<BrokerOptions> | 
   }
   const broker = new EmbeddedBroker({ ...options, clock });
   const applications: Awaited<ReturnType<typeof startApplication>>[] = [];
-  for (const config of configs)
+  for (const config of configs) {
     applications.push(await run(startApplication({ ...config, logger }, embedded({ broker }))));
+  }
   const stop = () => run(Promise.all(applications.map(({ runtime }) => runtime.drain())).then(() => broker.close()));
   onTestFinished(stop);
   async function place(placed: string[]) {

@@ -53,9 +53,11 @@ it.each([
   for (let hour = 0; hour < 10; hour++) {
     bank.isUp = hour >= 7;
     await fleet.advanceBy(hours(1));
-    for (const name of fleet.broker.topics())
-      for (const subscription of fleet.broker.stats(name).subscriptions.keys())
+    for (const name of fleet.broker.topics()) {
+      for (const subscription of fleet.broker.stats(name).subscriptions.keys()) {
         fleet.broker.expireMessages(name, subscription, ttlMs);
+      }
+    }
   }
 
   expect([charged.toSorted(), fleet.deadLetters(orders)]).toEqual([isCharged ? ORDERS : [], []]);

@@ -166,9 +166,11 @@ describe('Kubernetes probes', () => {
 describe('TTL and retention', () => {
   /** Does what the broker's check does every five minutes under a namespace's message TTL. */
   function applyTtl(fleet: TestFleet, ttlMs: number) {
-    for (const name of fleet.broker.topics())
-      for (const subscription of fleet.broker.stats(name).subscriptions.keys())
+    for (const name of fleet.broker.topics()) {
+      for (const subscription of fleet.broker.stats(name).subscriptions.keys()) {
         fleet.broker.expireMessages(name, subscription, ttlMs);
+      }
+    }
     fleet.clock.setTimer(minutes(5), () => applyTtl(fleet, ttlMs));
   }
   const WAYS_TO_WAIT: HandlerOptions[] = [{}, { retryTopic: true }, { type: 'key-shared', ordering: 'key' }];

@@ -67,8 +67,9 @@ it.each([
     signals: { paid: z.boolean() },
     ...(place === 'the workflow' && timeout),
     async run(flow) {
-      if ((await flow.signal('paid', place === 'the wait' ? timeout : { timeoutMs: minutes(60) })) !== true)
+      if ((await flow.signal('paid', place === 'the wait' ? timeout : { timeoutMs: minutes(60) })) !== true) {
         return 'unpaid';
+      }
       await flow.step('confirm', () => undefined);
       await flow.sleep('time to withdraw', minutes(3));
       return flow.step('ship', () => 'shipped');
@@ -152,8 +153,9 @@ it.each([
     version: 1,
     input: z.null(),
     async run(flow) {
-      for (let from = 0; from < customers.length; from += sliceSize)
+      for (let from = 0; from < customers.length; from += sliceSize) {
         await flow.map('send', customers.slice(from, from + sliceSize), send, { concurrency: 5 });
+      }
     },
   });
   const fleet = await startFleet(running(sync), ONE_WORKER);

@@ -496,8 +496,9 @@ describe('versions', () => {
     const client = await fleet.connectClient([second]);
     const chunks: unknown[] = [];
     async function read(id: string) {
-      for await (const event of client.handle(second, id).stream('log'))
+      for await (const event of client.handle(second, id).stream('log')) {
         if (event.kind === 'chunk') chunks.push(event.value);
+      }
     }
     for (const id of ids('order', 6)) {
       await client.signalWithStart(second, { id, input: null, signal: 'packed', payload: true });

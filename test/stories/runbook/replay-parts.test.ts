@@ -71,17 +71,19 @@ it.each(['when', 'whenProperty'])('a replay runs only the selected event type of
     }
   }
   const fleet = await startFleet({ handlers: [Loyalty] });
-  for (const type of ['paid', 'refunded', 'shipped', 'refunded'])
+  for (const type of ['paid', 'refunded', 'shipped', 'refunded']) {
     await fleet.publish(events, { type }, { properties: { type } });
+  }
   await fleet.advanceBy(seconds(1));
   ran.length = 0;
   const handler = 'Loyalty@events';
 
-  for (const dryRun of [true, false])
+  for (const dryRun of [true, false]) {
     expect(await replay(fleet, { handler, types: ['refunded'], dryRun })).toMatchObject({
       selected: 2,
       isComplete: true,
     });
+  }
   expect(ran).toEqual(['refunded', 'refunded']);
   await expect(replay(fleet, { handler, types: ['refund'] })).rejects.toThrow('its event types are "paid", "refunded"');
 });

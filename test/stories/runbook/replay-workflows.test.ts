@@ -44,8 +44,9 @@ async function badHour({ idReuse, plugins }: { idReuse?: 'after-end'; plugins?: 
     await fleet.advanceBy(seconds(2));
   };
   bugs.mispricedIds = new Set(['wrong', 'wrongOpen']);
-  for (const id of ['wrong', 'wrongOpen', 'right', 'rightOpen'])
+  for (const id of ['wrong', 'wrongOpen', 'right', 'rightOpen']) {
     await fleet.publish(sessions, { id, customer: '1', cents: 100 }, { key: id });
+  }
   await fleet.advanceBy(seconds(2));
   await unplug('wrong', 'right');
   bugs.mispricedIds.clear();
@@ -97,8 +98,9 @@ it.each([
   await unplug('wrongOpen');
   expect(await replay(fleet, SIGNALS)).toMatchObject({ selected: 1, completed: 1, isComplete: true, nextCommands: [] });
   await unplug('rightOpen');
-  for (const repeat of [STARTS, SIGNALS, { ...STARTS, replayId: 'other' }])
+  for (const repeat of [STARTS, SIGNALS, { ...STARTS, replayId: 'other' }]) {
     expect(await replay(fleet, repeat)).toMatchObject({ selected: 0, isComplete: true });
+  }
   expect(bank).toEqual({ wrong: SETTLED_AGAIN, wrongOpen: RELEASED_AND_SETTLED, right: SETTLED, rightOpen: SETTLED });
 });
 
@@ -150,8 +152,9 @@ it('"newest" keeps a run that has continued as new, unless its starts differ', a
   const fleet = await startFleet(running(Plan));
   for (const order of ['a1', 'b1', 'a1', 'b2']) await placeOrders(fleet, [order]);
 
-  for (const replayId of ['one', 'two'])
+  for (const replayId of ['one', 'two']) {
     await replay(fleet, { handler: 'pulsework-workflow-plan:orders', newest: true, replayId });
+  }
 
   expect(began).toEqual(['a1', 'b1', 'b2']);
 });

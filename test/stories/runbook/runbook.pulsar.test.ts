@@ -287,13 +287,15 @@ incident(
     await expect.poll(() => run('workflows run-retries ingest --dry-run'), WAIT).toContain('attempt 2');
     state.isDown = false;
     expect(await run('status')).toMatch(/^index .* 1 +0$/m);
-    for (const text of ['1 retry is waiting', '1 retry is due', 'backoff of 1 workflow'])
+    for (const text of ['1 retry is waiting', '1 retry is due', 'backoff of 1 workflow']) {
       expect(await next()).toContain(text);
+    }
     await expect.poll(() => state, WAIT).toMatchObject({ outputs: 41, ingested: 20 });
     await expect.poll(() => run('retries list'), WAIT).toContain('0 retries');
 
-    for (const text of ['Stored the pause', 'Stored the resume', 'doc-0', 'Retried 1 workflow'])
+    for (const text of ['Stored the pause', 'Stored the resume', 'doc-0', 'Retried 1 workflow']) {
       expect(await next()).toContain(text);
+    }
     await expect.poll(() => state, WAIT).toMatchObject({ audited: 21, ingested: 21 });
 
     const trigger = runtime.health().find(({ handler }) => handler.endsWith(':documents'))!.handler;
@@ -795,8 +797,9 @@ incident(
     for (const [customer, input] of [
       ['42', 'ann@example.com'],
       ['421', 'joann@example.com'],
-    ] as const)
+    ] as const) {
       await (await workflows.start('join', { id: customer, input, attributes: { customer } })).result();
+    }
     await expect.poll(() => bank, WAIT).toEqual({ ...each(['s-1', 's-10'], SETTLED), 's-2': ['hold 100'] });
     await expect.poll(async () => [await countOf('completed'), await site.backlog()], WAIT).toEqual([2, 0]);
 

@@ -78,8 +78,9 @@ it('a replay selects by time and key, leaves unacknowledged messages to the work
   await fleet.publish('documents', 'old', { key: 'a' });
   await fleet.advanceBy(1_000);
   const since = new Date(fleet.clock.now());
-  for (const [payload, key] of Object.entries({ wanted: 'a', other: 'b', pending: 'a' }))
+  for (const [payload, key] of Object.entries({ wanted: 'a', other: 'b', pending: 'a' })) {
     await fleet.publish('documents', payload, { key });
+  }
   await fleet.advanceBy(1_000);
   seen.length = 0;
 

@@ -85,8 +85,9 @@ it('a retry of a pool gives no item the result of another, and names the repeate
     const print = (n: number) =>
       flow.step('print', () => sleep(1_000 + n).then(() => (n === 0 && isBroken ? poison('jam') : n)));
     const lane = async () => {
-      for (let n; (n = queue.shift()) !== undefined;)
+      for (let n; (n = queue.shift()) !== undefined;) {
         results[n] = await print(n).catch((error: unknown) => errors.push(error));
+      }
     };
     await flow.all([lane(), lane()]);
     if (errors.length > 0) throw new Error('some failed', { cause: errors[0] });

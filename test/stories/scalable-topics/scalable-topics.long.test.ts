@@ -39,8 +39,9 @@ it.each(HANDLER_EVENTS)('each account keeps its order through a retry and %s', a
   await pay(fleet);
   await event(fleet);
   await fleet.advanceBy(minutes(2));
-  for (const account of [0, 1, 2])
+  for (const account of [0, 1, 2]) {
     expect([...booked[`account-${account}`]!]).toEqual(ORDERS.filter((_, index) => index % 3 === account));
+  }
 });
 
 it.each([false, true])(
@@ -75,12 +76,13 @@ it.each(SHORT_EVENTS)('each outbox message starts one workflow through %s', asyn
   });
   const outbox = memoryOutbox();
   const fleet = await startFleet({ outbox, ...running(settlement) });
-  for (const [index, id] of ORDERS.entries())
+  for (const [index, id] of ORDERS.entries()) {
     fleet.clock.setTimer(seconds(5 * index), () => {
       const tx = outbox.begin();
       outbox.add(tx, payments.message(id, { key: id }));
       tx.commit();
     });
+  }
   await fleet.advanceBy(seconds(6));
   await event(fleet);
   await fleet.advanceBy(minutes(2));

@@ -64,9 +64,11 @@ it.each([
     const Desk = Reflect.apply(define, undefined, Object.values(scope)) as pulsework.HandlerClass;
     const fleet = await startFleet({ handlers: [Desk], plugins: [roleGuard] });
 
-    for (const type of ['refund', 'view'])
-      for (const role of ['admin', 'clerk', 'guest'])
+    for (const type of ['refund', 'view']) {
+      for (const role of ['admin', 'clerk', 'guest']) {
         await fleet.publish('commands', null, { properties: { type, role } });
+      }
+    }
     await fleet.advanceBy(minutes(1));
 
     expect(calls.toSorted()).toEqual(['refund by admin', 'view by admin', 'view by clerk']);

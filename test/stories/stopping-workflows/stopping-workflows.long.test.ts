@@ -48,8 +48,9 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
       async function work(context: { readonly signal: AbortSignal }) {
         const signal = manner === 'heeds' ? context.signal : undefined;
         let seats = 0;
-        for (; seats < 100 && signal?.aborted !== true; seats++)
+        for (; seats < 100 && signal?.aborted !== true; seats++) {
           await process.sleep(seconds(1), signal).catch(() => undefined);
+        }
         worked.push(seats);
         return seats;
       }
@@ -146,8 +147,9 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
         return attempt;
       }
       const job = define(async (flow) => {
-        if (kind !== 'compensation')
+        if (kind !== 'compensation') {
           return flow.step('book', { topic: requests, input: null }, timeoutIn('remote step'));
+        }
         await flow.step('book', () => 1, { compensate: { run: (_, context) => work(context), ...timeoutIn(kind) } });
         throw flow.failure('sold out');
       });

@@ -107,8 +107,9 @@ async function findHarmedRuns({ release, stored, atMs }: Deploy) {
   await copy.scale(0);
   await copy.clock.advanceBy(atMs - copy.clock.now());
   // The workers of the earlier release are not part of this fleet.
-  for (const { record, journal, inbox } of stored.filter((each) => recordKindOf(each.record) !== 'releases'))
+  for (const { record, journal, inbox } of stored.filter((each) => recordKindOf(each.record) !== 'releases')) {
     await workflowStore.restore!({ record: { ...record, status: 'running' }, journal, inbox });
+  }
   const written = new Set<string>();
   const harmed: string[] = [];
   // A limiter also writes to a run that no worker can execute, but it leases the run without its journal.

@@ -49,8 +49,9 @@ export const withLetters = <T>(fleet: TestFleet, command: (letters: DeadLetters)
   fleet.operate((config, transport) => command(new DeadLetters({ ...config, transport })));
 
 export async function startOrders(fleet: TestFleet, workflow: string, started = ORDERS) {
-  for (const [index, id] of started.entries())
+  for (const [index, id] of started.entries()) {
     await fleet.worker((index % 3) + 1).workflows.start(workflow, { id, input: id });
+  }
   await fleet.advanceBy(seconds(1));
 }
 

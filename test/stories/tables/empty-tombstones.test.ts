@@ -52,8 +52,9 @@ it('the codec keeps 64-bit ids apart if it is built on losslessJsonCodec', async
   });
   const kit = closedAfterTest(await testRuntime([handler]));
 
-  for (const text of ['{"id":9007199254740992}', '{"id":9007199254740993}', ''])
+  for (const text of ['{"id":9007199254740992}', '{"id":9007199254740993}', '']) {
     await kit.publish(topic('prices', { codec: textCodec }), text, { key: 'tea' });
+  }
   await kit.settled();
 
   expect(payloads).toEqual([{ id: 9_007_199_254_740_992n }, { id: 9_007_199_254_740_993n }, null]);

@@ -71,8 +71,9 @@ it.each([...HANDLER_EVENTS, ['a day without workers', (fleet: TestFleet) => stay
     await fleet.publish(priceChanges, 4, { key: 'rye' });
     await fleet.advanceBy(minutes(1));
 
-    for (const { name } of fleet.workers.filter(({ isRunning }) => isRunning))
+    for (const { name } of fleet.workers.filter(({ isRunning }) => isRunning)) {
       expect(Object.fromEntries(tables.get(name)!)).toEqual({ tea: 3, rye: 4 });
+    }
   },
 );
 
@@ -213,8 +214,9 @@ it('a table over its limit pauses its handler, and recovers when keys are delete
 
 it('a rehearsal rejects a schema or a limit that the stored values do not fit', async () => {
   const fleet = await startFleet(quoting([]));
-  for (const [key, price] of Object.entries({ tea: 0.5, jam: 1.5, rye: 2 }))
+  for (const [key, price] of Object.entries({ tea: 0.5, jam: 1.5, rye: 2 })) {
     await fleet.publish(priceChanges, price, { key });
+  }
   await fleet.publish(priceChanges, 1, { key: 'jam' });
   const tooSmall = quoting([], priceChanges, { maxBytes: 200 });
 

@@ -19,13 +19,14 @@ it.each(EVENTS)('only committed orders get a workflow through %s', async (_, eve
     run: (flow) => flow.step('ship', () => shipped.push(flow.id)),
   });
   const fleet = await startFleet({ outbox, ...running(fulfilment) });
-  for (const [index, id] of ['abandoned', ...ORDERS].entries())
+  for (const [index, id] of ['abandoned', ...ORDERS].entries()) {
     fleet.clock.setTimer(seconds(4 * index), () => {
       const tx = outbox.begin();
       outbox.add(tx, orders.message(id, { key: id }));
       if (id === 'abandoned') tx.rollback();
       else tx.commit();
     });
+  }
   await fleet.advanceBy(seconds(5));
   await event(fleet);
   await fleet.advanceBy(minutes(3));

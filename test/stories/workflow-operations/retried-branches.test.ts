@@ -77,8 +77,9 @@ it.each<[string, number[], (job: Job, ownFailures: number, elapsedMs: number) =>
   const { results } = await failAndRetry(broken, async (job) => {
     const startMs = job.flow.now();
     let ownFailures = 0;
-    while (job.queue.length > 0 && goesOn(job, ownFailures, job.flow.now() - startMs))
+    while (job.queue.length > 0 && goesOn(job, ownFailures, job.flow.now() - startMs)) {
       if (!(await job.print(job.queue.shift()!))) ownFailures += 1;
+    }
   });
 
   expect(results).toEqual(ITEMS.slice(0, Math.max(3, results.length)));

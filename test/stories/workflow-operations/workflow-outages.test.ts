@@ -72,8 +72,9 @@ describe('an order that waits for a payment from a trigger', () => {
 
   it('times out although a paused worker has crashed and delayed messages keep arriving', async () => {
     const fleet = await placeOrders();
-    for (let second = 280; second < 320; second++)
+    for (let second = 280; second < 320; second++) {
       await fleet.publish(payments, 'other', { deliverAfterMs: seconds(second) });
+    }
     triggerOf(fleet).pause();
     await fleet.advanceBy(seconds(5));
     fleet.worker(2).crash();

@@ -69,8 +69,9 @@ it('a repeated backfill builds each day once through a deploy, and does not dela
   await fleet.workflows.schedules.set('report', 'nightly', { cron, timeZone: 'UTC', input: 'live' });
   const ticks = Array.from({ length: 13 }, (_, index) => tonightMs - days(12 - index));
   const backfill = async (times: number[]) => {
-    for (const ms of times)
+    for (const ms of times) {
       await fleet.workflows.start('report', { id: `nightly@${new Date(ms).toISOString()}`, input: 'backfill' });
+    }
   };
   await backfill(ticks.slice(0, 12));
   await fleet.advanceBy(tonightMs + seconds(5) - fleet.clock.now());

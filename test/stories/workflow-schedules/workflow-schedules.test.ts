@@ -21,9 +21,11 @@ async function hourlyReport(options: Pick<ScheduleOptions, 'overlap' | 'catchUp'
   });
   const fleet = await startFleet(running(report));
   async function setOnEveryWorker() {
-    for (const worker of fleet.workers)
-      if (worker.isRunning)
+    for (const worker of fleet.workers) {
+      if (worker.isRunning) {
         await worker.workflows.schedules.set(report, 'hourly', { cron: '0 * * * *', input: null, ...options });
+      }
+    }
   }
   await setOnEveryWorker();
   return { fleet, began, setOnEveryWorker };

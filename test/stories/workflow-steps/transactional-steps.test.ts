@@ -396,8 +396,9 @@ describe('in the test kit', () => {
       const { ledger, Payment } = payment();
       return { ledger, definitions: [Payment], events: [{ afterMs: 0, workflow: Payment, id: 'a', start: 0 }] };
     };
-    for await (const { scenario: done, run } of workflowCrashes(scenario, { faults: ['process-gone'] }))
+    for await (const { scenario: done, run } of workflowCrashes(scenario, { faults: ['process-gone'] })) {
       expect([done.ledger, run.workflows.map(({ status }) => status)]).toEqual([['debit'], ['completed']]);
+    }
   });
 
   const calling = (run: (flow: ExtendedFlow) => Promise<unknown>) =>

@@ -131,18 +131,19 @@ describe.each<[string, Route]>(Object.entries(ROUTES))('a fee that is added to %
     expect([await results(fleet), droppedFields(fleet)]).toEqual([everyone(SENT), []]);
   });
 
-  if (name.includes('input'))
+  if (name.includes('input')) {
     test('arrives without a new version', async () => {
       const fleet = await halfway(route, WithFee);
       await finishRollout(fleet, release(route, WithFee));
       expect([await results(fleet), droppedFields(fleet)]).toEqual([everyone(SENT), []]);
     });
-  else
+  } else {
     test('is named once by an old worker without a new version', async () => {
       const fleet = await halfway(route, WithFee);
       expect(await results(fleet)).not.toEqual(everyone(SENT));
       expect([['fee'], ['fee', 'fee']]).toContainEqual(droppedFields(fleet));
     });
+  }
 });
 
 async function finishRollout(fleet: TestFleet, next: ReturnType<typeof running>) {

@@ -36,8 +36,9 @@ async function halfway(before: ReturnType<typeof paying>, after: ReturnType<type
 }
 
 async function startAll(fleet: TestFleet, input: unknown) {
-  for (const [index, id] of EMPLOYEES.entries())
+  for (const [index, id] of EMPLOYEES.entries()) {
     await fleet.worker((index % 3) + 1).workflows.start('pay', { id, input });
+  }
 }
 
 async function publishAll(fleet: TestFleet, input: unknown) {

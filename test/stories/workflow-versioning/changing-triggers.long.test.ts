@@ -38,8 +38,9 @@ async function startOnNewWorker(second: typeof first) {
   const fleet = await startFleet(running(first), { workflowStore });
   const acquire = workflowStore.acquire.bind(workflowStore);
   workflowStore.acquire = async (key, lease) => {
-    if (key.name === 'pulsework/triggers/order')
+    if (key.name === 'pulsework/triggers/order') {
       await new Promise<void>((resolve) => fleet.clock.setTimer(seconds(3), resolve));
+    }
     return acquire(key, lease);
   };
   await fleet.deploy(running(first, second), { workers: 1 });
@@ -215,8 +216,9 @@ const ledger = (version: number, source: typeof euros | typeof anyCurrency) =>
   });
 
 async function payInTurn(fleet: TestFleet, currencies: readonly string[], orders = ORDERS) {
-  for (const id of orders)
+  for (const id of orders) {
     for (const currency of currencies) await fleet.publish(anyCurrency, { order: id, currency } as never, { key: id });
+  }
 }
 
 test('a payment that an old worker can read does not overtake one that it has forwarded', async () => {
@@ -342,7 +344,7 @@ describe('without a new version', () => {
     expect(fleet.deadLetters('payments')).toHaveLength(ORDERS.length);
   });
 
-  if (IS_FULL)
+  if (IS_FULL) {
     test('a rollout that stops halfway holds up a payment for half an hour', async () => {
       const starting = (source: typeof euros | typeof anyCurrency) =>
         running(order(1, { triggers: [startOn(source, { id: ({ payload }) => payload.order })] }));
@@ -355,6 +357,7 @@ describe('without a new version', () => {
       expect(fleet.deadLetters('payments')).not.toEqual([]);
       expect(fleet.deadLetters('payments').length + (await results(fleet)).length).toBe(ORDERS.length);
     });
+  }
 });
 
 describe.each([

@@ -17,8 +17,9 @@ describe('a failed run from before a patch', () => {
           input: z.null(),
           patches: list && { [list]: ['check'] },
           async run(flow) {
-            if (list === 'retired' || (list === 'current' && flow.patched('check')))
+            if (list === 'retired' || (list === 'current' && flow.patched('check'))) {
               await flow.step('check', () => true);
+            }
             await flow.step('charge', () => ++shop.charges);
             await flow.step('ship', () => shop.hasCourier || poison('no courier'));
           },

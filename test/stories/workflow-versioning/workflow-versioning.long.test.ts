@@ -181,11 +181,12 @@ test.each(COURSES)('a schedule with a new input runs every tick when %s', async 
   await fleet.advanceBy(minutes(3.5));
   if (course === 'rolled out') await fleet.deploy(after);
   // The old release sets its schedule at startup, like the new one.
-  if (course === 'rolled back')
+  if (course === 'rolled back') {
     await fleet
       .worker(1)
       .restart(before)
       .then(() => set('eu'));
+  }
   await fleet.advanceBy(endMs - fleet.clock.now());
   expect(await results(fleet)).toEqual(Array.from({ length: 10 }, () => 'right'));
 });
@@ -243,8 +244,9 @@ test('adding a forgotten patch finishes the runs of both releases without repeat
   const release = (checks: (flow: Flow) => boolean, options?: Partial<WorkflowOptions>) =>
     running(
       order(async (flow) => {
-        for (const name of checks(flow) ? ['check', 'pack'] : ['pack'])
+        for (const name of checks(flow) ? ['check', 'pack'] : ['pack']) {
           await flow.step(name, () => steps.push(`${name} ${flow.id}`));
+        }
         await flow.sleep('review', hours(1));
         return 'right';
       }, options),
@@ -269,8 +271,9 @@ test('old workers forward the messages of a new trigger even if the first scan o
   const fleet = await startFleet(before, { workflowStore });
   const due = workflowStore.due.bind(workflowStore);
   workflowStore.due = async (question) => {
-    if (question.versions?.some(({ name, version }) => name === 'order' && version === 2) === true)
+    if (question.versions?.some(({ name, version }) => name === 'order' && version === 2) === true) {
       await new Promise<void>((resolve) => fleet.clock.setTimer(seconds(5), resolve));
+    }
     return due(question);
   };
   await fleet.deploy(after, { workers: 1, pauseMs: 0 });

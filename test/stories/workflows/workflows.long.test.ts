@@ -50,10 +50,11 @@ it.each(EVENTS)('a saga refunds each charge once, after its child, through %s', 
   }
   await event(fleet);
   await fleet.advanceBy(minutes(10));
-  for (const id of ORDERS)
+  for (const id of ORDERS) {
     expect([...ledger.values()].filter((entry) => entry.startsWith(id))).toEqual(
       ['charge', 'reserve', 'release', 'refund'].map((entry) => `${id} ${entry}`),
     );
+  }
   expect(await statuses(fleet, 'order')).toEqual(['failed']);
 });
 
@@ -81,8 +82,9 @@ it.each(EVENTS)('a digest that reuses its id sends each line once through %s', a
       }),
     ),
   );
-  for (const [index, id] of ORDERS.entries())
+  for (const [index, id] of ORDERS.entries()) {
     fleet.clock.setTimer(seconds(index ** 2), () => void fleet.publish(orders, id, { key: 'ann' }));
+  }
   await fleet.advanceBy(seconds(5));
   await event(fleet);
   await fleet.advanceBy(minutes(10));
@@ -156,8 +158,9 @@ it('a stuck saga refunds once when it is resumed twice after the fix', async () 
   await startOrders(fleet, 'order');
   await fleet.deploy(release((id) => refunded.push(id)));
   expect(await statuses(fleet, 'order')).toEqual(['stuck']);
-  for (const id of ORDERS)
+  for (const id of ORDERS) {
     await Promise.all([1, 2].map((number) => fleet.worker(number).workflows.resume('order', id)));
+  }
   await fleet.advanceBy(minutes(1));
   expect([refunded.toSorted(), await statuses(fleet, 'order')]).toEqual([ORDERS, ['failed']]);
 });
@@ -173,8 +176,9 @@ it.each(SHORT_EVENTS)('a decision that arrives during the reminder is kept throu
         async run(flow) {
           const decision = flow.signal('decision');
           const { winner } = await flow.race({ decision, late: flow.sleep('remind', days(1)) });
-          if (winner === 'late')
+          if (winner === 'late') {
             await flow.step('remind', () => sleep(seconds(40)).then(() => void reminders.add(flow.id)));
+          }
           return decision;
         },
       }),

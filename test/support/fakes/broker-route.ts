@@ -23,8 +23,9 @@ export class BrokerRoute {
     this.transport = transportWith(inner, {
       publisher: async (topic, options) => {
         await this.#pass();
-        if (limit.open >= limit.max)
+        if (limit.open >= limit.max) {
           throw new TransportError('PRODUCER_BUSY', 'Topic reached max producers limit', { retriable: true });
+        }
         limit.open += 1;
         const publisher = await inner.publisher(topic, options).catch((error: unknown) => {
           limit.open -= 1;
@@ -55,8 +56,9 @@ export class BrokerRoute {
   }
 
   async #pass(): Promise<void> {
-    if (this.#cut?.kind === 'refused')
+    if (this.#cut?.kind === 'refused') {
       throw new TransportError('CONNECTION_LOST', 'connection refused', { retriable: true });
+    }
     await this.#cut?.healed.promise;
   }
 }

@@ -125,8 +125,9 @@ export class ScriptedTransactions {
         return this.#intercept('acknowledge', `${nameOf(within)}acknowledge ${ids.map(textOf).join()}`, async () => {
           if (within === undefined) return inner.acknowledge(ids);
           within.checkOpen();
-          if (ids.some((id) => isPending(id) || committed.has(textOf(id))))
+          if (ids.some((id) => isPending(id) || committed.has(textOf(id)))) {
             throw new TransportError('TRANSACTION_CONFLICT', 'in another one', { retriable: false });
+          }
           for (const id of ids) within.pending.add(textOf(id));
           within.work.push(() => {
             for (const id of ids) committed.add(textOf(id));
@@ -168,8 +169,9 @@ class SimulatedTransaction implements Transaction {
   }
 
   checkOpen(): void {
-    if (this.#state !== 'open')
+    if (this.#state !== 'open') {
       throw new TransportError('TRANSACTION_ENDED', `its state is ${this.#state}`, { retriable: false });
+    }
   }
 
   commit(): Promise<void> {

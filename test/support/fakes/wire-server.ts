@@ -125,8 +125,9 @@ export class WireServer {
   }
 
   #answer(command: Command, peer: Peer, script: Script): void {
-    if (command.name === 'SUBSCRIBE' && command.body.durable === false && command.body.subType === 2)
+    if (command.name === 'SUBSCRIBE' && command.body.durable === false && command.body.subType === 2) {
       return this.answerReaderProbe(command.body, peer);
+    }
     this.received.push(command);
     const answer = script[command.name] ?? plainScript(this.url)[command.name];
     (answer as ((body: unknown, peer: Peer) => void) | undefined)?.(command.body, peer);

@@ -16,8 +16,9 @@ export class UserProject {
     onTestFinished(() => rmSync(this.#folder, { recursive: true, force: true }));
     const visible = join(this.#folder, 'node_modules');
     const home = manager === 'npm' ? visible : join(visible, '.pnpm/pulsework/node_modules');
-    for (const part of ['package.json', 'dist'])
+    for (const part of ['package.json', 'dist']) {
       cpSync(join(packageFolder, part), join(home, 'pulsework', part), { recursive: true });
+    }
     if (home !== visible) symlinkSync(join(home, 'pulsework'), join(visible, 'pulsework'), 'junction');
     const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { dependencies: object };
     const own = Object.keys(dependencies).map((name) => name.split('/')[0]);

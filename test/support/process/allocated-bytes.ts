@@ -38,7 +38,8 @@ export async function bytesAllocatedBy(work: () => Promise<unknown>): Promise<nu
   const before = getHeapStatistics().used_heap_size;
   await work();
   let bytes = getHeapStatistics().used_heap_size - before;
-  for (const { beforeGC, afterGC } of profiler.stop().statistics)
+  for (const { beforeGC, afterGC } of profiler.stop().statistics) {
     bytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize;
+  }
   return bytes;
 }

@@ -29,9 +29,9 @@ export async function buildImage(context: string, folder: string): Promise<Image
     else if (instruction === 'ENV') Object.assign(image.env, Object.fromEntries(words.map((word) => word.split('='))));
     else if (instruction === 'CMD') image.command = JSON.parse(words.join(' ')) as string[];
     else if (line.startsWith('COPY --from=')) copy(join(folder, first.slice('--from='.length), second), words.at(-1)!);
-    else if (instruction === 'COPY')
+    else if (instruction === 'COPY') {
       for (const name of matching(context, words.slice(0, -1))) copy(join(context, name), words.at(-1)!);
-    else if (!['USER', 'VOLUME', 'EXPOSE'].includes(instruction)) throw new Error(`unsupported instruction: ${line}`);
+    } else if (!['USER', 'VOLUME', 'EXPOSE'].includes(instruction)) throw new Error(`unsupported instruction: ${line}`);
   }
   return image;
 }

@@ -103,8 +103,9 @@ export class ScriptedConsumer implements OfficialConsumer {
   async close(): Promise<void> {
     await this.closes.made();
     if (this.keepsReceives) return;
-    for (const { reject } of this.receives.open.splice(0))
+    for (const { reject } of this.receives.open.splice(0)) {
       reject(new Error('Failed to receive message: AlreadyClosed'));
+    }
   }
 }
 
@@ -142,8 +143,9 @@ export class ScriptedClient implements OfficialClient {
   /** Resolves every `close` and `flush` of the client and its current consumers and producers. */
   finishCloses(): void {
     const made = [this, ...this.consumers, ...this.producers];
-    for (const calls of [...made.map(({ closes }) => closes), ...this.producers.map(({ flushes }) => flushes)])
+    for (const calls of [...made.map(({ closes }) => closes), ...this.producers.map(({ flushes }) => flushes)]) {
       calls.answerAll();
+    }
   }
 
   async subscribe(config: OfficialConsumerConfig): Promise<OfficialConsumer> {

@@ -11,8 +11,9 @@ export function prometheusMissing(): string | undefined {
   if (spawnSync('prometheus', ['--version'], { stdio: 'ignore' }).status === 0) return undefined;
   const missing = 'prometheus was not found; install the Debian package "prometheus"';
   // CI sets this variable, so that the test fails instead of being skipped.
-  if (process.env['PULSEWORK_REQUIRE_PROMETHEUS'] === '1')
+  if (process.env['PULSEWORK_REQUIRE_PROMETHEUS'] === '1') {
     throw new Error(`PULSEWORK_REQUIRE_PROMETHEUS is set, but ${missing}`);
+  }
   return missing;
 }
 

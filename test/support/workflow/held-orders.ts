@@ -25,12 +25,13 @@ export function heldOrders() {
       if (plan === 'rerun') await flow.step('take-payment', charge, { ...refundable, onCancel: 'rerun' });
       if (plan === 'cleanup') await flow.step('take-payment', charge, { ...once, onCancel: 'finish' });
       if (plan === 'deferred') await flow.step('take-payment', () => defer(hours(1)), patient);
-      if (plan === 'failing')
+      if (plan === 'failing') {
         await flow.step(
           'take-payment',
           (step) => (bank.chargedKeys.add(step.idempotencyKey), retryAfter(hours(1))),
           patient,
         );
+      }
       if (plan === 'parent') {
         const ids = Array.from({ length: 22 }, (_, n) => `${n === 21 ? 'held' : 'waiting'}-${n}-of-${flow.id}`);
         await Promise.all(ids.map((id) => flow.child('order', null, { id })));

@@ -28,13 +28,14 @@ test('successive ack sets for one batch write each batch index to the store only
     numbers(4).map((text) => message(text)),
   );
 
-  for (const left of [0b1110, 0b1100, 0b1000])
+  for (const left of [0b1110, 0b1100, 0b1000]) {
     await connection.ask('ACK', {
       consumerId: 1,
       ackType: 0,
       requestId: left,
       messageId: [{ ...id!, ackSet: [BigInt(left)] }],
     });
+  }
 
   expect(stored).toEqual([0, 1, 2]);
 });

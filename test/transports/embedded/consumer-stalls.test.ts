@@ -175,11 +175,12 @@ it.each(['a handler', 'the application'])(
     const { runtime, problems, backlog } = await start(world.transport, () => success(out.message(large)));
     world.database?.pragma('max_page_count = 100');
     if (who === 'a handler') await runtime.publisher(source).publish(Buffer.of(1));
-    else
+    else {
       await runtime
         .publisher(out)
         .publish(large)
         .catch(() => undefined);
+    }
 
     await pass(10);
     expect(runtime.health()[0]).toMatchObject({

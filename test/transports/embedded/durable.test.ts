@@ -56,8 +56,9 @@ describe.each(['closed', 'killed'] as const)('after a disk-backed embedded broke
       ['p', 'q', 'r'].map((one) => message(one)),
     );
     const received = await receive(subscription, 7);
-    for (const one of ['c', 'q', 'a'])
+    for (const one of ['c', 'q', 'a']) {
       await subscription.acknowledge(received.filter((got) => text(got) === one).map(({ id }) => id));
+    }
 
     await here.restart(how);
 
@@ -262,8 +263,9 @@ describe("the broker's database file", () => {
   it('shrinks after a backlog is consumed', async () => {
     const here = world({ maxLedgerEntries: 100 });
     const subscription = await here.subscribe();
-    for (let round = 0; round < 20; round++)
+    for (let round = 0; round < 20; round++) {
       await here.publish(...Array.from({ length: 100 }, () => 'x'.repeat(10_000)));
+    }
     const received = await receive(subscription, 2_000);
     await here.restart('closed');
     const full = here.bytes;

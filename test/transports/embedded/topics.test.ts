@@ -180,8 +180,9 @@ describe('S-42: a pattern subscription', () => {
   it('reads all matching topics and partitions of one namespace', async () => {
     const test = new Topics();
     test.broker.createPartitionedTopic('orders-b', 2);
-    for (const topic of ['orders-a', 'orders-b-partition-1', 'lines', 'other/ns/orders-c'])
+    for (const topic of ['orders-a', 'orders-b-partition-1', 'lines', 'other/ns/orders-c']) {
       await test.publish([topic], {}, topic);
+    }
     const subscription = await test.open(byPattern);
     expect(await texts(subscription)).toEqual(['orders-a', 'orders-b-partition-1']);
     expect(subscription.topics()).toEqual(['orders-b-partition-0', 'orders-b-partition-1', 'orders-a'].map(name));
@@ -189,8 +190,9 @@ describe('S-42: a pattern subscription', () => {
 
   it('excludes retry and dead letter topics', async () => {
     const test = new Topics();
-    for (const topic of ['orders-a', 'orders-a-s-DLQ', 'orders-a-s-RETRY', 'orders-a-t-DLQ'])
+    for (const topic of ['orders-a', 'orders-a-s-DLQ', 'orders-a-s-RETRY', 'orders-a-t-DLQ']) {
       await test.publish(['x'], {}, topic);
+    }
     const subscription = await test.open(byPattern);
     expect(subscription.topics()).toEqual([name('orders-a')]);
   });

@@ -69,8 +69,9 @@ const SAMPLES = [
  * compared as doubles unless they are integers. The comparison of the stored bytes covers the other digits.
  */
 function comparable(value: unknown): unknown {
-  if (typeof value === 'string')
+  if (typeof value === 'string') {
     return /^-?\d+(\.\d+)?$/.test(value) ? comparable(parseLossless(value.replace(/^0+\B/, ''))) : value;
+  }
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map(comparable);
   if ('base64' in value) return comparable(value.base64);

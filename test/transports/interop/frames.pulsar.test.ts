@@ -76,8 +76,10 @@ test("the wire client's frames differ from Java's only as intended", async ({ pu
   await runJavaScenarios(runs.flatMap(({ name, java }) => [name, java.serviceUrl, java.topic]));
 
   const differences = new Map<string, string>();
-  for (const { name, java, wire } of runs)
-    for (const line of new Set(frameDifferences(java, wire)))
+  for (const { name, java, wire } of runs) {
+    for (const line of new Set(frameDifferences(java, wire))) {
       differences.set(line, differences.has(line) ? line : `${line} (${name})`);
+    }
+  }
   expect([...differences.values()].sort()).toEqual(Object.values(INTENDED_DIFFERENCES).flat().sort());
 });

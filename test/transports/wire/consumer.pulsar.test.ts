@@ -195,8 +195,9 @@ describe('seek', () => {
   }) => {
     const topic = pulsar.newTopic();
     await pulsar.admin.createPartitionedTopic(topic, 2);
-    for (const partition of [0, 1])
+    for (const partition of [0, 1]) {
       await java.produce(pulsar.serviceUrl, `${topic}-partition-${partition}`, numbered(5));
+    }
     const subscription = await subscribe(pulsar, topic);
     const messages = await receive(subscription, 10);
     const third = messages.find(({ id, ...message }) => id.partition === 1 && textOf(message) === 'message 3');

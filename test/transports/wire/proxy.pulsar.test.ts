@@ -73,14 +73,15 @@ const CASES = conformanceCases.filter(
 
 describe.concurrent('through Pulsar Proxy', () => {
   for (const one of CASES) {
-    if (one.needs?.includes('producer-batches') === true)
+    if (one.needs?.includes('producer-batches') === true) {
       test(one.description, ({ pulsar, java, tlsProxy, skip }) =>
         runOnRealBroker(one, wireHarness(pulsar, java, tlsProxy.connection), skip),
       );
-    else
+    } else {
       test(one.description, ({ pulsar, tlsProxy, skip }) =>
         runOnRealBroker(one, wireHarness(pulsar, undefined, tlsProxy.connection), skip),
       );
+    }
   }
 });
 

@@ -172,16 +172,18 @@ test('a compacted reader returns the latest value of each key, without the delet
   const topic = pulsar.newTopic();
   const client = closedAfterTest(new WireClient({ serviceUrl: pulsar.serviceUrl }));
   const publisher = await client.publisher(topic, { batching: false });
-  for (const [key, text] of [['a', 'old'], ['b', 'kept'], ['a', 'new'], ['c', 'deleted'], ['c']])
+  for (const [key, text] of [['a', 'old'], ['b', 'kept'], ['a', 'new'], ['c', 'deleted'], ['c']]) {
     await publisher.publish({ key, payload: text === undefined ? null : Buffer.from(text), properties: {} });
+  }
   const compaction = `/${topic.replace('://', '/')}/compaction`;
   await pulsar.admin.call('PUT', compaction);
   await expect.poll(() => pulsar.admin.call('GET', compaction)).toMatchObject({ status: 'SUCCESS' });
   await pulsar.admin.unload(topic);
   await pulsar.admin.trim(topic);
 
-  for (const start of ['earliest', new Date(1)] as const)
+  for (const start of ['earliest', new Date(1)] as const) {
     expect(await rest(await client.reader({ topic, start, readCompacted: true }))).toEqual(['kept', 'new']);
+  }
   expect(await rest(await client.reader({ topic, start: 'latest', readCompacted: true }))).toEqual([]);
 });
 
@@ -194,8 +196,9 @@ test('readers that subscribe during an unload receive the next message', async (
   const openSome = async () => {
     for (let count = 0; count < 3; count++) readers.push(await client.reader({ topic, start: 'earliest' }));
   };
-  for (let round = 0; round < 10; round++)
+  for (let round = 0; round < 10; round++) {
     await Promise.all([openSome(), openSome(), openSome(), pulsar.admin.unload(topic)]);
+  }
   await produce(pulsar, topic, ['next']);
 
   const messages = await Promise.all(readers.map((reader) => reader.read(AbortSignal.timeout(120_000))));

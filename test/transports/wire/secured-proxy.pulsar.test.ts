@@ -100,7 +100,8 @@ test.for([
     wire(wireOptionsFor(who === 'a wrong token' ? { ...access, token: 'a.b.c' } : access)),
   );
 
-  for (const name of ['orders', 'orders-partition-0'])
+  for (const name of ['orders', 'orders-partition-0']) {
     await expect(transport.publisher(name)).rejects.toMatchObject({ code, retriable: false });
+  }
   await expect(transport.listTopics('public/default')).rejects.toMatchObject({ code, retriable: false });
 });

@@ -93,8 +93,9 @@ describe('invalid message ids', () => {
     const client = await test.connect('shared');
     const handle = untyped(client.handle);
 
-    for (const call of ['acknowledge', 'redeliver', 'seek'])
+    for (const call of ['acknowledge', 'redeliver', 'seek']) {
       expect(await codeOf(() => handle[call]?.(ids))).toBe('MESSAGE_ID_INVALID');
+    }
     expect(await codeOf(() => handle['seek']?.(new Date(Number.NaN)))).toBe('MESSAGE_ID_INVALID');
     expect([client.disconnects, test.stats().consumers.length]).toEqual([0, 1]);
   });
@@ -105,8 +106,9 @@ describe('invalid message ids', () => {
     const spec = { topics: ['t'], subscription: 's', type: 'failover', initialPosition: 'earliest' } as const;
     const subscription = untyped(await transport.subscribe({ ...spec, prefetch: 1, consumerName: 'c' }));
 
-    for (const call of ['acknowledge', 'acknowledgeCumulative', 'redeliver', 'seek'])
+    for (const call of ['acknowledge', 'acknowledgeCumulative', 'redeliver', 'seek']) {
       expect(await codeOf(() => subscription[call]?.(ids))).toBe('MESSAGE_ID_INVALID');
+    }
     await transport.close();
   });
 
@@ -115,8 +117,9 @@ describe('invalid message ids', () => {
     const client = await test.connect('shared');
     await test.publish('1');
 
-    for (const call of ['acknowledge', 'redeliver'])
+    for (const call of ['acknowledge', 'redeliver']) {
       expect(await codeOf(() => untyped(client.handle)[call]?.([client.id('1'), null]))).toBe('MESSAGE_ID_INVALID');
+    }
     expect([client.take(), test.stats(TOPIC)]).toMatchObject(['1', { unacked: 1, backlog: 1, redeliveries: 0 }]);
   });
 });

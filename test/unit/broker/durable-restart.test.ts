@@ -117,8 +117,9 @@ describe('an in-memory transaction store beside a durable store', () => {
     const { logger } = problemLog();
     const transports = [one, two].map(({ broker }) => embedded({ broker, logger }));
     const transaction = await transports[0]!.newTransaction();
-    for (const transport of transports)
+    for (const transport of transports) {
       await (await transport.publisher(TOPIC)).publish(message('both'), 0, { transaction });
+    }
     await transaction.commit();
 
     expect([await backlogOf(one), await backlogOf(two)]).toEqual(['both end', 'both end']);

@@ -283,11 +283,12 @@ describe('Handler(options)(Class), after standard decorators have recorded the m
     const Billing = declareClass();
     if (applied) Reflect.apply(Subscribe(applied), undefined, [Billing.prototype, 'charge', {}]);
     const { Regional, metadata } = decoratedSubclassOf(Billing);
-    if (own)
+    if (own) {
       Reflect.apply(Subscribe(own), undefined, [
         success,
         { kind: 'method', name: 'charge', static: false, private: false, metadata },
       ]);
+    }
 
     Handler({ subscription: 'billing' })(Regional);
 

@@ -68,8 +68,9 @@ it.each<[string, (container: Container) => unknown]>([
 
   await run({ handlers: [Billing], resolve: inversifyResolver(container) });
 
-  for (const tenant of ['acme', 'globex'])
+  for (const tenant of ['acme', 'globex']) {
     expect(events.filter((event) => event.includes(tenant))).toEqual([`${tenant} saw ${tenant}`, `disposed ${tenant}`]);
+  }
 });
 
 it('a singleton service that injects the current message (DELIVERY) is rejected', async () => {

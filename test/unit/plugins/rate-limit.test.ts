@@ -16,8 +16,9 @@ function starts(
   fields: Partial<Delivery> = {},
 ): number[] {
   const begunMs = control.clock.now();
-  for (let i = 0; i < count; i += 1)
+  for (let i = 0; i < count; i += 1) {
     void run(plugin, () => (at.push(control.clock.now() - begunMs), success()), fields).catch(() => undefined);
+  }
   return at;
 }
 
@@ -87,9 +88,11 @@ describe('rate-limited handler calls', () => {
           }
           await control.clock.advanceBy((total / perSecond) * 1_000 + total);
           expect(at).toHaveLength(total);
-          for (let from = 0; from < at.length; from += 1)
-            for (let to = from; to < at.length; to += 1)
+          for (let from = 0; from < at.length; from += 1) {
+            for (let to = from; to < at.length; to += 1) {
               expect(to - from + 1).toBeLessThanOrEqual(burst + ((at[to]! - at[from]!) * perSecond) / 1_000 + 1e-6);
+            }
+          }
           expect(control.clock.pendingTimers).toEqual([]);
         },
       ),

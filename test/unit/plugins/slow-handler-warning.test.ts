@@ -81,8 +81,9 @@ it("slowHandlerWarning passes on the handler's result or error", async () => {
 it('slowHandlerWarning uses one timer for all handler calls, and none once they have finished', async () => {
   const plugin = await control.start(slowHandlerWarning({ afterMs: 1_000 }));
   const ends: (() => void)[] = [];
-  for (let i = 0; i < 100; i += 1)
+  for (let i = 0; i < 100; i += 1) {
     void run(plugin, () => new Promise((resolve) => ends.push(() => resolve(success()))));
+  }
   expect(control.clock.pendingTimers).toEqual([1_000]);
   for (const end of ends) end();
   await control.clock.advanceBy(1_000);

@@ -47,8 +47,9 @@ it.each([undefined, true])('no branch changes without a warning, with namedUnion
         expect(returned.equals(sent)).toBe(fields.length === 0);
       } catch (error) {
         // A map has no name, so it is rejected if several records accept it.
-        if (!String(error).includes('"$type"') || !warning.includes('map and'))
+        if (!String(error).includes('"$type"') || !warning.includes('map and')) {
           failures.push(`seed ${seed}: ${String(error)}`);
+        }
       }
     }
   }
@@ -64,7 +65,8 @@ it('a union of null and one other type never warns', () => {
     // A union inside an array or map would be reported under the same field.
     for (const branch of branches.filter(
       ({ type, items, values }) => type !== 'null' && !Array.isArray(items ?? values),
-    ))
+    )) {
       expect(createWithWarning(['null', branch]).warning).not.toContain('in Root.a');
+    }
   }
 });

@@ -211,8 +211,9 @@ describe('a JSON timestamp', () => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
     vi.stubEnv('TZ', 'Asia/Tokyo');
 
-    for (const text of ['2025-03-01T10:00:00', '2025-03-01 10:00', '2025-03-01 10:00 AM'])
+    for (const text of ['2025-03-01T10:00:00', '2025-03-01 10:00', '2025-03-01 10:00 AM']) {
       expect(read(codec, `{"at":"${text}"}`)).toEqual({ at: new Date('2025-03-01T10:00:00Z') });
+    }
     expect(read(codec, '{"at":"0001-01-01 00:00:00"}')).toEqual({ at: new Date('0001-01-01T00:00:00Z') });
     expect(warn.mock.calls).toEqual([[expect.stringContaining('read as UTC'), expect.anything()]]);
     warn.mockRestore();

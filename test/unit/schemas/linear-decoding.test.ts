@@ -78,8 +78,9 @@ it.each([
 ])('jsonSchemaCodec reads a long integer of any size as a bigint in a union of $name and plain JSON', ({ rival }) => {
   const { declared } = jsonCodecs([rival, OBJECT]);
 
-  for (const value of [10n ** 20n, 10n ** 400n, -(10n ** 400n)])
+  for (const value of [10n ** 20n, 10n ** 400n, -(10n ** 400n)]) {
     expect(declared.decode(losslessJsonCodec.encode({ value }))).toEqual({ value });
+  }
 });
 
 it('autoCodec returns an integer that is too large for its double field as a bigint', () => {
@@ -94,8 +95,9 @@ it.each([
   String.raw`{"1.5":"2.5","a\\":1.0,"b\"3.5":["\u0031.5\\",9007199254740993]}`,
   '{"a":1.5,"a":"1.5","b":"x","b":9007199254740993,"__proto__":{"c":1.0}}',
 ])('a payload and a text have the same exact numbers: %s', (text) => {
-  for (const keepsFractions of [true, false])
+  for (const keepsFractions of [true, false]) {
     expect(decodeJson(Buffer.from(text), keepsFractions)).toStrictEqual(parseLossless(text, keepsFractions));
+  }
 });
 
 it('autoCodec returns a long text in a timestamp field as it was written', () => {

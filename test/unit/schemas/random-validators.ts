@@ -87,8 +87,9 @@ export class RandomValidators {
     const input = sample();
     const choices: [() => z.ZodType, unknown][] = [[() => inner.nullable(), null]];
     if (isField) choices.push([() => inner.optional(), undefined]);
-    if (input !== undefined)
+    if (input !== undefined) {
       choices.push([() => inner.default(inner.parse(input)), undefined], [() => inner.prefault(input), undefined]);
+    }
     const [create, added] = this.#pick(choices);
     return this.#modified({ validator: create(), sample: () => (this.#random() < 0.4 ? added : sample()) }, isField);
   }

@@ -30,8 +30,9 @@ describe.each([
     for (const value of [
       { kind: 'card', holder: { level: 'GOLD' } },
       { kind: 'sepa', iban: 'DE02' },
-    ])
+    ]) {
       expect(read(z.discriminatedUnion('kind', [card, bank]), reader, value)).toEqual(value);
+    }
   });
 
   it('keeps the fields of reordered variants that have no tag', () => {

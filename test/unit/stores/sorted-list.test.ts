@@ -22,8 +22,9 @@ it('SortedList keeps its items unique and ordered through 5,000 inserts and dele
   }
 
   expect([...list.iterateFrom(() => true)]).toEqual(sorted());
-  for (const bound of [-1, 0, 17, 2_999, 5_998, 6_000])
+  for (const bound of [-1, 0, 17, 2_999, 5_998, 6_000]) {
     expect([...list.iterateFrom((item) => item >= bound)]).toEqual(sorted().filter((item) => item >= bound));
+  }
   for (const item of plain) list.delete(item);
   expect(list.isEmpty).toBe(true);
   list.add(5);

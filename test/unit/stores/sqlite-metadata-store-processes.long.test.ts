@@ -88,11 +88,12 @@ it("two processes increment one SQLite counter without loss, and one is notified
 it('an exclusive SQLite store locks out other processes until its process dies', async () => {
   const holder = await started('hold', path);
   const others = [false, true].map((exclusive) => sqliteMetadataStore({ path, exclusive, busyTimeoutMs: 50 }));
-  for (const other of others)
+  for (const other of others) {
     await expect(other.open()).rejects.toMatchObject({
       code: 'STORE_LOCKED',
       message: expect.stringContaining(path) as string,
     });
+  }
   await kill(holder);
 
   for (const other of others) {

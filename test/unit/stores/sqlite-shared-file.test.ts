@@ -99,8 +99,9 @@ it.for(Object.entries(sqliteDrivers))(
     const prepare = database.prepare.bind(database);
     // The store prepares its journal query after it has read the record.
     database.prepare = (sql) => {
-      if (sql.includes('pulsework_workflow_entry'))
+      if (sql.includes('pulsework_workflow_entry')) {
         other.exec('DELETE FROM pulsework_workflow_event; DELETE FROM pulsework_workflow');
+      }
       return prepare(sql);
     };
 

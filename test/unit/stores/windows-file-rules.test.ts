@@ -43,8 +43,9 @@ afterEach(async () => {
 });
 
 async function changeOneRecordOften(store: AttemptStore): Promise<void> {
-  for (let done = 0; done < CHANGES; done += 1_000)
+  for (let done = 0; done < CHANGES; done += 1_000) {
     await Promise.all(Array.from({ length: 1_000 }, async (_, at) => store.end('a', { attempts: done + at + 1 })));
+  }
 }
 
 async function readBack(path: string): Promise<{ lines: number; attempts: number | undefined }> {

@@ -76,8 +76,9 @@ describe.each([
     const store = await open();
     const cancel = toEarlyCancellation({ kind: 'cancel', eventId: 'cancel' });
     await store.append(KEY, signal('expired'), { nowMs: 0, keepMs: 100 });
-    for (const event of [signal('kept'), signal('early'), cancel])
+    for (const event of [signal('kept'), signal('early'), cancel]) {
       await store.append(KEY, event, { nowMs: 0, keepMs: 101 });
+    }
     await store.restore?.({ record: createInitialState(KEY, NEW, 100), journal: [], inbox: [signal('kept')] });
 
     expect((await store.inbox(KEY, 0)).map(({ eventId }) => eventId)).toEqual(['kept', 'early']);

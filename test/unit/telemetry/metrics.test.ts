@@ -114,8 +114,9 @@ describe('the metrics of acks, redeliveries and dead letters', () => {
     telemetry.onSettled?.(settled());
     telemetry.onSettled?.(settled({ ...retry, strategy: 'hold' }));
     telemetry.onSettled?.(settled({ ...retry, strategy: 'local' }));
-    for (const cause of ['poison', 'poison', 'process-died'] as const)
+    for (const cause of ['poison', 'poison', 'process-died'] as const) {
       telemetry.onSettled?.(settled({ outcome: 'poison', settlement: 'dead-letter', cause }));
+    }
     telemetry.onSettled?.(settled({ outcome: 'poison', settlement: 'block', cause: 'poison' }));
 
     expect(await valuesBy(sdk, 'pulsework.outcomes', 'pulsework.outcome')).toEqual({ success: 1, retry: 2, poison: 4 });
@@ -351,8 +352,9 @@ describe('the metrics of a closed runtime', () => {
 describe('metric cardinality is bounded', () => {
   it('by grouping handler and topic pairs beyond maxHandlers as _other', async () => {
     const { sdk, runtime, telemetry } = started({ maxHandlers: 2 });
-    for (const [handler, topic] of ['a 1', 'a 2', 'a 3', 'b 1', 'a 1'].map((pair) => pair.split(' ')))
+    for (const [handler, topic] of ['a 1', 'a 2', 'a 3', 'b 1', 'a 1'].map((pair) => pair.split(' '))) {
       telemetry.onSettled?.(settled({ handler: handler ?? '', topic: topic ?? '' }));
+    }
     runtime.healths = ['a', 'b', 'c', 'd'].map((handler) => health({ handler, held: 1 }));
 
     expect(await valuesBy(sdk, 'pulsework.outcomes', 'messaging.destination.name')).toEqual({ 1: 2, 2: 1, _other: 2 });
@@ -371,8 +373,9 @@ describe('metric cardinality is bounded', () => {
   it('by grouping publish topics beyond the limit as _other', async () => {
     const { sdk, telemetry } = started({ maxHandlers: 2 });
     const message = { payload: null, properties: {} };
-    for (const topic of ['a', 'b', 'c', 'd', 'a'])
+    for (const topic of ['a', 'b', 'c', 'd', 'a']) {
       telemetry.startPublish?.({ kind: 'message', topic, message, run: undefined })?.failed(new Error());
+    }
 
     expect(await valuesBy(sdk, 'messaging.client.sent.messages', 'messaging.destination.name')).toEqual({
       a: 2,

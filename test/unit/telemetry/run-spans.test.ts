@@ -394,8 +394,9 @@ describe('the attempts of a message without a trace context', () => {
       [runStart().id, 'redeliver'],
       [runStart().id, 'dead-letter'],
       [runStart().id, 'acknowledge'],
-    ] as const)
+    ] as const) {
       startRun(telemetry, { id, properties: {} }).settled(settled({ id, settlement }));
+    }
     const spans = sdk.spans.filter(({ name }) => name === NAME);
     const first = spans[0]!.spanContext();
     return {

@@ -90,7 +90,7 @@ onEveryStore('a client finds workflows by changed attributes, and deletes them',
   expect(await (await client.signalWithStart(cart, { id: 'c', ...closed })).result()).toBe(7);
 });
 
-if (!isPostgresRun())
+if (!isPostgresRun()) {
   it.each([false, true])(
     'a workflow store with only the required methods makes optional features fail with NOT_SUPPORTED (attributes: %s)',
     (sets) => {
@@ -111,9 +111,11 @@ if (!isPostgresRun())
           await handle.terminate();
           await expect(handle.result()).rejects.toThrow(sets ? 'terminated' : 'failed');
 
-          for (const call of [() => handle.retry(), () => handle.delete(), () => client.list({ order: 'newest' })])
+          for (const call of [() => handle.retry(), () => handle.delete(), () => client.list({ order: 'newest' })]) {
             await expect(call()).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+          }
         },
       );
     },
   );
+}

@@ -206,8 +206,9 @@ test('a client and an operator follow the idReuse option of the worker', async (
   );
   const client = await fleet.connectClient([workflowContract(job)]);
   const seen = [];
-  for (const input of ['May', 'June', 'May'])
+  for (const input of ['May', 'June', 'May']) {
     seen.push(await (await client.start('job', { id: 'a', input, eventId: input })).result());
+  }
   expect(seen).toEqual(['May', 'June', 'June']);
   await performAction(fleet.workflows, { name: 'job', id: 'a' }, { kind: 'start', input: 'July' });
   expect(await resultOf(fleet)).toBe('July');

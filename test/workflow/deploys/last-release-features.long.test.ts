@@ -52,8 +52,9 @@ describe.each([
     );
     const read = async (workflows: Workflows, after?: string, count = Infinity) => {
       const events = [];
-      for await (const event of workflows.handle('job', '1').stream('out', { after }))
+      for await (const event of workflows.handle('job', '1').stream('out', { after })) {
         if (events.push(event) === count) break;
+      }
       return events;
     };
     await first.start('job', { id: '1', input: null });

@@ -84,13 +84,14 @@ async function upgradeSideBySide(fleet: Fleet, oldStore: () => WorkflowStore): P
       await pay(workflows, id);
     }
     for (const id of ['old', ...IDS]) await client.signal('account', id, 'close');
-    for (const id of ['old', ...IDS])
+    for (const id of ['old', ...IDS]) {
       expect(await workflows.handle('account', id).result({ timeoutMs: 60_000 }), id).toEqual([
         'paid',
         'paid/late',
         'remote',
         'child',
       ]);
+    }
     expect(fleet.broker.topics().filter((name) => name.endsWith('-DLQ'))).toEqual([]);
   } finally {
     await runtime.close();

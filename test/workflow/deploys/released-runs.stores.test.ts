@@ -47,7 +47,7 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
   }, 180_000);
   beforeEach(({ skip }) => skipWithoutCommit({ skip }, release));
 
-  for (const releasedRetries of [0, 1])
+  for (const releasedRetries of [0, 1]) {
     onEveryStore(
       `a retry keeps the values and work of a run that the release retried ${releasedRetries} times`,
       async (fleet) => {
@@ -81,6 +81,7 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
         expect([values, approval, created]).toEqual([recorded, 'ann', ['a', 'b', 'create']]);
       },
     );
+  }
 
   onEveryStore('a released run keeps its values, and its second patch when the first is removed', async (fleet) => {
     const code = (asks: boolean) => async (flow: FullFlow) => {
@@ -102,7 +103,7 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
     expect(charged).toEqual(quoted);
   });
 
-  if (release !== '1a0a6bcc')
+  if (release !== '1a0a6bcc') {
     onEveryStore('a current run finishes on the release after a rollback', async (fleet) => {
       const first = await fleet.worker([define('main', quoteAndWait)], OPTIONS);
       await fleet.waitsFor(await first.workflows.start('main', { id: 'A', input: null }), 'go');
@@ -113,7 +114,7 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
         expect([values, approval]).toEqual([quoted, 'ann']);
       });
     });
-  else
+  } else {
     onEveryStore('a current run stays blocked and intact on the release, and finishes afterwards', async (fleet) => {
       const first = await fleet.worker([define('main', quoteAndWait)], OPTIONS);
       const started = await first.workflows.start('main', { id: 'A', input: null });
@@ -130,4 +131,5 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
       const [quoted, values, approval] = (await workflows.handle('main', 'A').result()) as unknown[];
       expect([values, approval]).toEqual([quoted, 'ann']);
     });
+  }
 });

@@ -98,8 +98,9 @@ test('a table added by a later release is created once, and this release can sti
   const { schema } = postgres;
   const pool = postgres.newPool({ max: 1 });
   const later = [...ADDITIVE_MIGRATIONS, 'CREATE TABLE later AS SELECT 1 AS x'];
-  for (const additions of [later, ADDITIVE_MIGRATIONS, later])
+  for (const additions of [later, ADDITIVE_MIGRATIONS, later]) {
     await migrate(pool, schema, 'test', MIGRATIONS, additions);
+  }
 
   expect((await pool.query(`SELECT x FROM ${schema}.later`)).rows).toEqual([{ x: 1 }]);
 });

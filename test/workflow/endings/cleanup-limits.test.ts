@@ -108,8 +108,9 @@ it('the deadline of an outer scope does not stop the retries of a compensation',
 describe('continueAsNew', () => {
   it('in a cleanup scope does not wait for the timeout of that scope', async () => {
     const { endingAt } = await play(async (flow) => {
-      if (flow.run === 1)
+      if (flow.run === 1) {
         await flow.scope('cleanup', () => flow.continueAsNew(null), { ...FINISH, timeoutMs: hours(1) });
+      }
     });
 
     expect(await endingAt(1)).toBe('completed in minute 0');

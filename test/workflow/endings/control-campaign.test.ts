@@ -10,7 +10,8 @@ it.each([
   'random workflows with cancellation scopes, children and reused ids violate no invariant: %j',
   { timeout: 300_000 },
   async (sample) => {
-    for (let seed = 1; seed <= sample.seeds; seed++)
+    for (let seed = 1; seed <= sample.seeds; seed++) {
       expect(controlViolations(await runControl(seed, sample)), `seed ${seed}`).toEqual([]);
+    }
   },
 );

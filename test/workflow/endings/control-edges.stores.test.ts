@@ -39,8 +39,9 @@ inVirtualTime('a constant random option loses no signal of a worker or a client'
     const worker = await fleet.worker([four], { ...NO_SCANS, runtime });
     const client = await WorkflowClient.connect({ runtime, store: fleet.newStore(), contracts: [four] });
     const handle = await worker.start(four, START);
-    for (const [item, sender] of [worker, client, worker, client].entries())
+    for (const [item, sender] of [worker, client, worker, client].entries()) {
       await sender.signal('four', 'A', 'item', item);
+    }
     await fleet.advanceBy(100);
 
     expect((await handle.describe())?.result).toEqual([0, 1, 2, 3]);
@@ -52,7 +53,7 @@ inVirtualTime('a constant random option loses no signal of a worker or a client'
 for (const [reason, message, status] of [
   ['its newer format', 'a newer version of Pulsework wrote this history; upgrade this worker', 'running'],
   ['another reason', 'the code does not match the history', 'blocked'],
-] as const)
+] as const) {
   inVirtualTime(`a scan leaves a workflow ${status} that an older worker blocked for ${reason}`, async (fleet) => {
     const store = fleet.newStore();
     const handle = await (await fleet.worker([waiting], { store })).start(waiting, START);
@@ -68,3 +69,4 @@ for (const [reason, message, status] of [
 
     expect((await handle.describe())?.status).toBe(status);
   });
+}

@@ -108,7 +108,7 @@ inVirtualTime('a cancellation stops the step that delays continueAsNew, and then
   expect(await handle.describe()).toMatchObject({ run: 2, result: 'closed' });
 });
 
-for (const place of ['a background branch', 'the loser of a race'])
+for (const place of ['a background branch', 'the loser of a race']) {
   inVirtualTime(`a bug in ${place} blocks the workflow while a step is still running`, async (fleet) => {
     const { handle, after } = await started(fleet, async (flow, work) => {
       const branch = flow.sleep('wait', 200).then(() => Promise.reject(new TypeError('no address')));
@@ -123,6 +123,7 @@ for (const place of ['a background branch', 'the loser of a race'])
     expect(await after(seconds(1))).toEqual(['blocked', 'pack']);
     expect(fleet.logs.filter((line) => line.includes('is blocked'))).toHaveLength(1);
   });
+}
 
 inVirtualTime('every confirmed update is in the state of the next run', async (fleet) => {
   const wallet = defineWorkflow({

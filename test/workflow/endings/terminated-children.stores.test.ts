@@ -106,7 +106,7 @@ inVirtualTime(
   },
 );
 
-if (!isPostgresRun())
+if (!isPostgresRun()) {
   it.each(['client', 'handle'])('the test kit terminates a family through a %s', async (via) => {
     const test = await testWorkflow(createFamily().definitions);
     const handle = await test.start('order', { id: 'a', input: null });
@@ -118,6 +118,7 @@ if (!isPostgresRun())
     expect(await statusesOf(test.workflows)).toBe(ENDED);
     await test.close();
   });
+}
 
 /** The child ignores its cancellation for five seconds, and then ships. */
 const late = define('late', (flow) =>
@@ -131,7 +132,7 @@ for (const [title, run, warnings] of [
   ['that has ended', (flow) => offer(flow), 1],
   ['that compensates the child', (flow) => offer(flow, () => undefined), 0],
   ['that has detached the child', async (flow) => void (await flow.startChild('late', null)), 0],
-] satisfies [string, (flow: ExtendedFlow) => Promise<unknown>, number][])
+] satisfies [string, (flow: ExtendedFlow) => Promise<unknown>, number][]) {
   inVirtualTime(`a parent ${title} logs ${warnings} warnings when the child completes`, async (fleet) => {
     const workflows = await fleet.worker([define('order', run), late]);
     await workflows.start('order', { id: 'a', input: null });
@@ -140,6 +141,7 @@ for (const [title, run, warnings] of [
     expect((await workflows.list({ status: 'completed' })).length).toBe(2);
     expect(fleet.logs.filter((line) => line.includes('had stopped waiting')).length).toBe(warnings);
   });
+}
 
 inVirtualTime('a parent that ends without reading the result of its child warns', async (fleet) => {
   const workflows = await fleet.worker([define('order', (flow) => flow.child('late', null)), late]);

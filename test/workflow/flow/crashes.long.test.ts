@@ -86,7 +86,8 @@ it.each([true, false])(
     }
 
     expect(runs).toBeGreaterThan(100);
-    for (const fault of GATE_FAULTS)
+    for (const fault of GATE_FAULTS) {
       for (const call of ['store', 'acknowledge']) expect(hits).toContain(`${call} ${fault}`);
+    }
   },
 );

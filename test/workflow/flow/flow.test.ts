@@ -43,8 +43,9 @@ it('a signal repeated with the same event id is delivered once', async () => {
     [1, 'a'],
     [1, 'a'],
     [2, 'b'],
-  ] as const)
+  ] as const) {
     await test.workflows.signal(Job, '1', 'n', value, { eventId });
+  }
 
   expect(await test.result(Job, '1')).toEqual([1, 2]);
 });
@@ -142,8 +143,9 @@ describe.each<[string, (flow: FullFlow) => Promise<unknown>]>([
   it.each(['raced', 'awaited'])('ends on time when it is %s again', async (how) => {
     const run = async (flow: FullFlow) => {
       const [startedMs, wait] = [flow.now(), create(flow)];
-      while ((await flow.race({ wait, nap: flow.sleep('nap', minutes(1)) })).winner === 'nap')
+      while ((await flow.race({ wait, nap: flow.sleep('nap', minutes(1)) })).winner === 'nap') {
         if (how === 'awaited') await wait;
+      }
       return flow.now() - startedMs;
     };
     const Job = defineWorkflow({ name: 'job', version: 1, input: z.number(), run });
@@ -307,8 +309,9 @@ it('an outgoing message keeps its id when another process publishes it after a c
     events: [{ afterMs: 1_000, workflow: Job, id: '1', start: 0 }],
     lastsMs: minutes(5),
   });
-  for await (const { run } of workflowCrashes(scenario, { faults: ['process-gone'] }))
+  for await (const { run } of workflowCrashes(scenario, { faults: ['process-gone'] })) {
     expect(await run.messageIds('out')).toHaveLength(1);
+  }
 });
 
 it('flow.publish rejects an invalid payload inside the workflow', async () => {

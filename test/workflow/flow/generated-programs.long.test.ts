@@ -6,8 +6,9 @@ it(
   'random workflows behave the same under replay as in an in-memory reference implementation',
   { timeout: 300_000 },
   async () => {
-    for (let seed = 1; seed <= 25; seed++)
+    for (let seed = 1; seed <= 25; seed++) {
       expect(await workflowProgramsCampaign.run(seed, 0, { check: 'reference' }), `seed ${seed}`).toEqual([]);
+    }
   },
 );
 
@@ -16,8 +17,9 @@ it('a query matches the reference while continueAsNew waits for a step', async (
 });
 
 it('random sagas violate no invariant when they complete, fail or are cancelled', { timeout: 300_000 }, async () => {
-  for (let seed = 1; seed <= 25; seed++)
+  for (let seed = 1; seed <= 25; seed++) {
     expect(await workflowProgramsCampaign.run(seed, 0, { check: 'invariants' }), `seed ${seed}`).toEqual([]);
+  }
 });
 
 it(
@@ -25,17 +27,20 @@ it(
   { timeout: 300_000 },
   async () => {
     // In seed 153, a bug blocks the first turn until the input's date has passed.
-    for (let seed = 141; seed <= 160; seed++)
+    for (let seed = 141; seed <= 160; seed++) {
       expect(await workflowProgramsCampaign.run(seed, 0, { check: 'changes' }), `seed ${seed}`).toEqual([]);
+    }
   },
 );
 
 it('random programs that catch every error end with their grace periods', { timeout: 300_000 }, async () => {
-  for (let seed = 1; seed <= 40; seed++)
+  for (let seed = 1; seed <= 40; seed++) {
     expect(await workflowProgramsCampaign.run(seed, 0, { check: 'deadlines' }), `seed ${seed}`).toEqual([]);
+  }
 });
 
 it('pauses, outages and restarts change no answer of flow.patched', { timeout: 300_000 }, async () => {
-  for (let seed = 1; seed <= 20; seed++)
+  for (let seed = 1; seed <= 20; seed++) {
     expect(await workflowProgramsCampaign.run(seed, 0, { check: 'patches' }), `seed ${seed}`).toEqual([]);
+  }
 });

@@ -90,7 +90,7 @@ inVirtualTime('a deadline cancels a child', async (fleet) => {
   expect(await workflows.list({ name: 'echo' })).toMatchObject([{ status: 'cancelled' }]);
 });
 
-for (const ending of ['failed', 'cancelled'])
+for (const ending of ['failed', 'cancelled']) {
   inVirtualTime(`a ${ending} parent compensates its children, also one that completes late`, async (fleet) => {
     const { after, ledger, handle } = await startWithLedger(
       fleet,
@@ -108,3 +108,4 @@ for (const ending of ['failed', 'cancelled'])
 
     expect(await after(200)).toEqual([ending, 'step', 'undo done anyway', 'undo step', 'undo rested']);
   });
+}

@@ -113,7 +113,7 @@ for (const [title, onCancel, throws, expected] of [
   ['that throws is not run again', undefined, true, ['send']],
   ['that returns its progress is compensated', undefined, false, ['send', 'recall 10']],
   ['runs again with onCancel: rerun', 'rerun', true, ['send', 'send', 'recall 100']],
-] as const)
+] as const) {
   onEveryStore(`a cancelled step ${title}`, async (fleet) => {
     const log: string[] = [];
     const send = async (context: StepContext): Promise<number> => {
@@ -131,6 +131,7 @@ for (const [title, onCancel, throws, expected] of [
     await expect(job.result()).rejects.toMatchObject(CANCELLED);
     expect(log).toEqual(expected);
   });
+}
 
 onEveryStore('a wait that lost a race leaves the signal to the next wait', async (fleet) => {
   const { job } = await start(fleet, async (flow) => {

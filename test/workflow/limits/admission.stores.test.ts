@@ -29,7 +29,7 @@ async function workerAt(fleet: VirtualFleet, time: string, job: ReturnType<typeo
 for (const [overlap, expected] of [
   ['skip', ['00:01 running', '00:01 completed']],
   ['replace', ['00:01 cancelled', '00:01 completed', '00:02 running']],
-] as const)
+] as const) {
   inVirtualTime(`overlap "${overlap}" respects an unfinished run behind a triggered one`, async (fleet) => {
     const job = define('job', (flow) => flow.sleep('work', flow.id.includes('manual') ? 0 : hours(1)));
     const { workflows, runs } = await workerAt(fleet, '2030-06-01T00:00:30Z', job);
@@ -40,6 +40,7 @@ for (const [overlap, expected] of [
 
     expect(await runs()).toEqual(expected);
   });
+}
 
 inVirtualTime('overlap "skip" respects an older run that was retried', async (fleet) => {
   const job = define('job', (flow) => (flow.run === 1 ? flow.step('try', () => poison('down')) : flow.signal('go')));
@@ -55,7 +56,7 @@ inVirtualTime('overlap "skip" respects an older run that was retried', async (fl
 for (const [catchUp, expected] of [
   ['all', ['00:10', '00:20', '00:30', '00:45']],
   ['latest', ['00:45']],
-] as const)
+] as const) {
   inVirtualTime(`catchUp "${catchUp}" covers the ticks from before a change of the timing`, async (fleet) => {
     await fleet.clock.advanceBy(Date.parse('2030-06-01T00:05Z') - fleet.clock.now());
     const { schedules } = await connect(fleet);
@@ -72,12 +73,13 @@ for (const [catchUp, expected] of [
 
     expect(await runs()).toEqual(expected.map((time) => `${time} completed`));
   });
+}
 
 for (const [cron, expected] of [
   ['0 */2 * * *', ['00:00']],
   ['*/30 2-3 * * *', ['00:00', '00:30', '02:00']],
   ['*/30 * * * *', ['00:00', '00:30', '01:00', '01:30', '02:00']],
-] as const)
+] as const) {
   inVirtualTime(`"${cron}" ticks in a repeated hour only if it names every hour`, async (fleet) => {
     const job = define('job', async () => undefined);
     const { workflows, runs } = await workerAt(fleet, '2030-10-26T23:50Z', job);
@@ -86,8 +88,9 @@ for (const [cron, expected] of [
 
     expect(await runs()).toEqual(expected.map((time) => `${time} completed`));
   });
+}
 
-for (const limits of [{ concurrency: 1 }, { perKey: { key: () => 'all', concurrency: 1 } }])
+for (const limits of [{ concurrency: 1 }, { perKey: { key: () => 'all', concurrency: 1 } }]) {
   inVirtualTime(
     `the limit "${Object.keys(limits).join()}" admits workflows in the order of their starts`,
     async (fleet) => {
@@ -113,6 +116,7 @@ for (const limits of [{ concurrency: 1 }, { perKey: { key: () => 'all', concurre
       expect(applied).toEqual(range(12));
     },
   );
+}
 
 inVirtualTime('a high rate limit holds with a state that does not list each start', async (fleet) => {
   const job = defineWorkflow({ ...contract, limits: { rate: { limit: 120, perMs: minutes(1) } }, run: async () => 1 });

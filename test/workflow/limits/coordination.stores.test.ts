@@ -11,8 +11,9 @@ inVirtualTime('two workers start one workflow for each tick', async (fleet) => {
   const report = define('report', async () => undefined);
   const workers = [await fleet.worker([report]), await fleet.worker([report])] as const;
   const startMs = fleet.clock.now();
-  for (const workflows of workers)
+  for (const workflows of workers) {
     await workflows.schedules.set(report, 's', { everyMs: seconds(1), input: new Date(5), catchUp: 'all' });
+  }
   const [workflows] = workers;
   await fleet.advanceBy(3_500);
   await workflows.schedules.pause(report, 's');

@@ -55,8 +55,9 @@ it('a start that the store always rejects does not hold up the later ones', asyn
     key.id === 'rejected' ? Promise.reject(new Error('the statement timed out')) : start(key, ...rest),
   );
   await Workflows.start({ runtime: kit.runtime, store, definitions: [definition] });
-  for (const id of ['rejected', 'a', 'b'])
+  for (const id of ['rejected', 'a', 'b']) {
     await kit.runtime.publisher(events).publish({ v: 1, kind: 'start', id, input: id }, { key: id });
+  }
   await kit.clock.advanceBy(seconds(30));
 
   expect(begun).toEqual(['a', 'b']);

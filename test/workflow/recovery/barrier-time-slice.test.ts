@@ -28,11 +28,12 @@ it('a worker spends up to 50 ms of a turn on barriers, and on wake-ups only afte
   const store = storeWith(memory, {
     append(...call) {
       spentMs += 1;
-      if (turnMs++ === 0)
+      if (turnMs++ === 0) {
         process.nextTick(() => {
           turnsMs.push(turnMs);
           turnMs = 0;
         });
+      }
       return memory.append(...call);
     },
   });

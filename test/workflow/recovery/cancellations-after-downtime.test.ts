@@ -146,8 +146,9 @@ it('overdue runs complete if a backlog ends just before their timeout', async ()
   for (const id of overdue) await api.start('order', { id, input: null });
   await fleet.advanceBy(minutes(1));
   await fleet.scale(0);
-  for (const id of ids('imported', backlogMs / 200))
+  for (const id of ids('imported', backlogMs / 200)) {
     await fleet.publish(topic(EVENTS), { v: 1, id, kind: 'start', input: null }, { key: id });
+  }
   await fleet.advanceBy(minutes(59));
 
   await fleet.scale(1);

@@ -38,8 +38,9 @@ async function countPunctualOrders({ run, workers, concurrency, backlogMs, restM
   for (const id of ORDERS) await fleet.workflows.start('order', { id, input: null });
   await advanceTo(seconds(10));
   await fleet.scale(0);
-  for (const id of ids('other', 50 * workers))
+  for (const id of ids('other', 50 * workers)) {
     await fleet.publish(topic('pulsework-workflow-order'), { v: 1, id, kind: 'cancel', eventId: 'c-1' }, { key: id });
+  }
   await advanceTo(RESTART_MS);
   await fleet.scale(workers);
   await advanceTo(RESTART_MS + backlogMs + restMs + MARGIN_MS);

@@ -76,8 +76,9 @@ interface Input {
 
 async function hasCallWon(flow: ExtendedFlow, { kind, name, ms }: Wait): Promise<boolean> {
   if (kind === 'sleep') return flow.sleep(name, ms).then(() => false);
-  if (kind === 'race')
+  if (kind === 'race') {
     return (await flow.race({ got: flow.signal(name), late: flow.sleep(name, ms) })).winner === 'got';
+  }
   if (kind === 'collect') return (await flow.collect(name, { quietMs: ms })).length === 1;
   if (kind === 'callback') {
     const { result } = await flow.callback('answer', { key: `${flow.id}/${name}`, timeoutMs: ms });
@@ -132,8 +133,9 @@ export function programWorkflow(onEffect: (effect: Omit<Effect, 'atMs'>) => void
           await flow.step('effect', () => onEffect(effect));
           waitedMs = 0;
         }
-        if (wait.wrapper === 'continue')
+        if (wait.wrapper === 'continue') {
           return flow.continueAsNew({ waits: input.waits.slice(index + 1), decisions, waitedMs });
+        }
       }
       return decisions;
     },

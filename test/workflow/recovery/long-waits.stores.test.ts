@@ -109,7 +109,7 @@ inVirtualTime(
   },
 );
 
-for (const code of ['CALL_TIMED_OUT', 'ILLEGAL_STATE'])
+for (const code of ['CALL_TIMED_OUT', 'ILLEGAL_STATE']) {
   inVirtualTime(`a store that does not open fails the start with ${code}`, async (fleet) => {
     const runtime = await fleet.runtime();
     const [opening, closing] = [gate(), gate()];
@@ -122,3 +122,4 @@ for (const code of ['CALL_TIMED_OUT', 'ILLEGAL_STATE'])
     opening.open();
     await closing.opened;
   });
+}

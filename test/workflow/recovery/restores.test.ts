@@ -66,8 +66,9 @@ async function openShop(
   };
   rewind('retention');
   const service = await fleet.runtime(other.courier ? [other.courier] : []);
-  if (other.definitions)
+  if (other.definitions) {
     await drive(fleet.worker(other.definitions, { runtime: service, store: memoryWorkflowStore() }));
+  }
   let runtime = await fleet.runtime();
   let workflows = await drive(fleet.worker([order], { runtime }));
   async function whileStopped(action: () => void): Promise<void> {

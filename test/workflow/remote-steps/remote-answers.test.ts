@@ -91,10 +91,11 @@ it("a remote step's request is dead-lettered if its reply topic is not listed in
   const handler = charger((delivery) => stepResult(delivery, { id: 'ch-1' }));
   await using test = await testRuntime({ handlers: [handler] });
   const events = 'persistent://acme/bank/pulsework-workflow-order';
-  for (const replyTo of [events, 'persistent://public/default/payments'])
+  for (const replyTo of [events, 'persistent://public/default/payments']) {
     await test.publish(charges, INPUT, {
       properties: { [STEP_ADDRESS_PROPERTY]: JSON.stringify({ ...address, replyTo }) },
     });
+  }
   await test.advanceBy(hours(1));
 
   expect(test.published(events)).toHaveLength(1);

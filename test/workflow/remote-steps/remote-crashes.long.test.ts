@@ -89,7 +89,8 @@ it.each([
       if (run.cut !== undefined) hits.add(`${run.hit} ${run.cut.fault}`);
     }
 
-    for (const fault of faults)
+    for (const fault of faults) {
       for (const call of ['store', 'publish', 'acknowledge']) expect(hits).toContain(`${call} ${fault}`);
+    }
   },
 );

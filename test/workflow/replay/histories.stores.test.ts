@@ -42,7 +42,7 @@ inVirtualTime(
   },
 );
 
-for (const load of ['succeeds', 'fails once', 'crashes the worker'])
+for (const load of ['succeeds', 'fails once', 'crashes the worker']) {
   inVirtualTime(`a history above a quarter of the heap, when its load ${load}`, async (fleet) => {
     const job = define('job', async (flow) => {
       for (let n = 0; n < 13; n++) await flow.step('page', page);
@@ -74,6 +74,7 @@ for (const load of ['succeeds', 'fails once', 'crashes the worker'])
     const isBlocked = load === 'crashes the worker' && omittedBytes !== undefined;
     expect((await workflows.describe(job, 'a'))?.status).toBe(isBlocked ? 'blocked' : 'completed');
   });
+}
 
 inVirtualTime('flow.shouldContinue() keeps its answers on a worker with another heap', async (fleet) => {
   const job = define('job', async (flow) => {

@@ -126,8 +126,8 @@ for (const [kind, below] of [
     'a validator that runs a step',
     (ceiling: number) => async (cents: number, flow: FullFlow) => (await flow.step('check', () => cents)) <= ceiling,
   ],
-] as const)
-  for (const ceiling of [10, 1_000])
+] as const) {
+  for (const ceiling of [10, 1_000]) {
     inVirtualTime(`the answers of ${kind} stay true under a new ceiling of ${ceiling}`, async (fleet) => {
       const workflow = await started(fleet, [account(below(100))]);
       expect([await workflow.update(50), await workflow.update(500)]).toEqual([50, 'WORKFLOW_VALUE_INVALID']);
@@ -136,6 +136,8 @@ for (const [kind, below] of [
 
       expect(await workflow.outcome()).toBe(50);
     });
+  }
+}
 
 inVirtualTime('a rejected update leaves nothing in the history, and a repeat gets the same answer', async (fleet) => {
   const workflow = await started(fleet, [account(() => false)]);
@@ -237,7 +239,7 @@ for (const [change, before, after] of [
     (flow: FullFlow) => flow.child(score, null),
   ],
   ['condition to signal', (flow: FullFlow) => flow.condition('ok', () => true), (flow: FullFlow) => flow.signal('ok')],
-] as const)
+] as const) {
   inVirtualTime(`changing ${change} blocks the workflow`, async (fleet) => {
     const code = (call: (flow: FullFlow) => Promise<unknown>) =>
       main((flow) => call(flow).then(() => flow.sleep('wait', seconds(1))));
@@ -248,3 +250,4 @@ for (const [change, before, after] of [
 
     expect(await workflow.outcome()).toMatch(/^blocked: the history has .* from flow\./);
   });
+}

@@ -64,7 +64,7 @@ inVirtualTime('a fork of a completed workflow logs no warning', async (fleet) =>
 for (const [from, expected] of [
   [undefined, ['workflow publish skipped after a step ran again', 'workflow result reused after a step ran again']],
   ['charge', []],
-] as const)
+] as const) {
   inVirtualTime(
     `a retry from ${from ?? 'the failure'} warns only of work that knows the refunded charge`,
     async (fleet) => {
@@ -80,6 +80,7 @@ for (const [from, expected] of [
       expect([(await handle.describe())?.result, warnings(fleet)]).toEqual(['A2', expected]);
     },
   );
+}
 
 inVirtualTime('a retry does not warn about reusing the compensation of a scope', async (fleet) => {
   const { handle } = await charged(fleet, async (flow) => {
@@ -103,7 +104,7 @@ for (const [delayMs, isCompensated] of [
   [0, true],
   [10, true],
   [10, false],
-] as const)
+] as const) {
   inVirtualTime(
     `a child that ${isCompensated ? 'starts over' : 'resumes'} receives each signal once that its parent sent after ${delayMs} ms`,
     async (fleet) => {
@@ -133,3 +134,4 @@ for (const [delayMs, isCompensated] of [
       expect((await handle.describe())?.result).toEqual(['row', 'aisle', 'no more']);
     },
   );
+}

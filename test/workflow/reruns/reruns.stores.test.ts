@@ -70,7 +70,7 @@ inVirtualTime('a retry skips an update whose handler only the failure had regist
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: 2 });
 });
 
-for (const heldMs of [seconds(1), seconds(12)])
+for (const heldMs of [seconds(1), seconds(12)]) {
   inVirtualTime(
     `a retried parent gets the result of a child whose first start was ${heldMs} ms late`,
     async (fleet) => {
@@ -90,6 +90,7 @@ for (const heldMs of [seconds(1), seconds(12)])
       expect(await handle.describe()).toMatchObject({ status: 'completed', result: 'done' });
     },
   );
+}
 
 inVirtualTime('flow.run is 1 in a child that starts over', async (fleet) => {
   const child = define('child', async (flow) => (flow.run === 1 ? flow.continueAsNew(null) : flow.run));
@@ -104,12 +105,13 @@ inVirtualTime('flow.run is 1 in a child that starts over', async (fleet) => {
   expect((await handle.describe())?.result).toEqual([2, 2]);
 });
 
-for (const original of ['running', 'completed', 'terminated'])
+for (const original of ['running', 'completed', 'terminated']) {
   inVirtualTime(`a failed fork of a ${original} workflow undoes only the steps that it owns`, async (fleet) => {
     const ledger: string[] = [];
     const order = define('order', async (flow) => {
-      for (const name of ['charge', 'ship'])
+      for (const name of ['charge', 'ship']) {
         await flow.step(name, () => `${name} ${flow.id}`, { compensate: (done) => void ledger.push(done) });
+      }
       await (flow.id === 'A' ? flow.signal('delivered') : flow.step('deliver', () => poison('lost')));
     });
     const handle = await (await fleet.worker([order], NO_SCANS)).start(order, START);
@@ -124,3 +126,4 @@ for (const original of ['running', 'completed', 'terminated'])
     expect([(await handle.describe())?.status, (await fork.describe())?.status]).toEqual([original, 'failed']);
     expect(ledger).toEqual(['ship B', 'ship B']);
   });
+}

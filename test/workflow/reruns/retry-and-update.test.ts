@@ -159,8 +159,9 @@ it('a workflow update returns its result across continueAsNew, and appears in tr
     let total = initial;
     flow.setAttributes({ total: String(total) });
     flow.onUpdate('add', async (n) => (total += await flow.step('price', () => (n > 0 ? n : poison('no price')))));
-    if (await flow.condition('changed', () => total > initial, { timeoutMs: days(1) }))
+    if (await flow.condition('changed', () => total > initial, { timeoutMs: days(1) })) {
       return flow.continueAsNew(total);
+    }
     throw flow.failure('idle');
   });
   await using test = await testWorkflow(main, { telemetry: openTelemetry() });
@@ -199,8 +200,9 @@ it(
   'random workflows violate no invariant when they are retried, forked or interrupted by crashes',
   { timeout: 300_000 },
   async () => {
-    for (let seed = 1; seed <= 25; seed++)
+    for (let seed = 1; seed <= 25; seed++) {
       expect(await workflowRetriesCampaign.run(seed, 0, {}), `seed ${seed}`).toEqual([]);
+    }
   },
 );
 

@@ -4,7 +4,7 @@ import { runRetries } from '../../campaign/workflow-retries/workflow-retries-cam
 import { storeWith } from '../../support/workflow/store-with.js';
 import { inVirtualTime } from '../../support/workflow/virtual-fleet.js';
 
-for (const seed of [1, 2, 3, 4, 5])
+for (const seed of [1, 2, 3, 4, 5]) {
   inVirtualTime(`each step and update takes effect once (seed ${seed})`, async (fleet) => {
     const { clock, broker } = fleet;
     const inner = fleet.newStore();
@@ -17,3 +17,4 @@ for (const seed of [1, 2, 3, 4, 5])
       await inner.close();
     }
   });
+}

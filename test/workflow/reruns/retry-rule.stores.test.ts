@@ -12,7 +12,7 @@ const ship = (flow: FullFlow, result?: unknown) => flow.step('ship', () => (flow
 /** A compensated step that returns true only in the first run. */
 const reserve = (flow: FullFlow) => flow.step('reserve', () => flow.run === 1, { compensate: () => undefined });
 
-for (const cause of ['cancellation', 'scope timeout'])
+for (const cause of ['cancellation', 'scope timeout']) {
   inVirtualTime(`the cleanup after a ${cause} does not stand in for work of the same name`, async (fleet) => {
     const mails: string[] = [];
     const pack = async (flow: FullFlow): Promise<void> => {
@@ -41,6 +41,7 @@ for (const cause of ['cancellation', 'scope timeout'])
     expect(mails).toEqual(['cancelled', 'shipped']);
     expect(await workflow.published('out')).toEqual(mails);
   });
+}
 
 inVirtualTime('a retry on another path keeps signals, updates and the work after the paths rejoin', async (fleet) => {
   const steps: string[] = [];
@@ -69,7 +70,7 @@ inVirtualTime('a retry on another path keeps signals, updates and the work after
 for (const [doubt, rest] of [
   ['several results', (flow: FullFlow) => flow.step('charge', () => 1).then(() => flow.step('charge', () => 2))],
   ['a result from other random values', (flow: FullFlow, id = flow.uuid()) => flow.step('charge', () => id)],
-] as const)
+] as const) {
   inVirtualTime(`a retry on another path blocks at a step that has ${doubt}`, async (fleet) => {
     const code = main(async (flow) => {
       await flow.step((await reserve(flow)) ? 'pick' : 'order in', () => undefined);
@@ -86,6 +87,7 @@ for (const [doubt, rest] of [
 
     expect(await workflow.outcome()).toBe('shipped');
   });
+}
 
 inVirtualTime('a retry blocks instead of completing without a confirmed update', async (fleet) => {
   const code = main(async (flow) => {
@@ -178,7 +180,7 @@ inVirtualTime('a fork draws its own uuid for the step that it runs again', async
   expect(ids.size).toBe(2);
 });
 
-for (const version of [1, 2])
+for (const version of [1, 2]) {
   inVirtualTime(`a retry with version ${version} keeps the default that the input had`, async (fleet) => {
     let count = 0;
     const input = z.object({ id: z.number().default(() => ++count) });
@@ -190,6 +192,7 @@ for (const version of [1, 2])
 
     expect(await workflow.outcome()).toBe(true);
   });
+}
 
 inVirtualTime('a patch applies to the failed step of a retry, but does not repeat a publish', async (fleet) => {
   const code = (asks: boolean) =>
@@ -238,7 +241,7 @@ inVirtualTime('a retried parent resumes a child that had continued as new', asyn
   expect([await workflow.outcome(), sent]).toEqual(['sent', [1, 2, 3]]);
 });
 
-for (const failingRound of [1, 2])
+for (const failingRound of [1, 2]) {
   inVirtualTime(
     `a parent that is retried in round ${failingRound} does not restart the child of round 1`,
     async (fleet) => {
@@ -257,6 +260,7 @@ for (const failingRound of [1, 2])
       expect(await workflow.outcome()).toBe(1);
     },
   );
+}
 
 type Step = (name: string, ms?: number) => Promise<void>;
 
@@ -296,7 +300,7 @@ const DOUBTFUL_PATHS: Record<string, (flow: FullFlow, step: Step) => Promise<unk
   },
 };
 
-for (const [path, run] of Object.entries(DOUBTFUL_PATHS))
+for (const [path, run] of Object.entries(DOUBTFUL_PATHS)) {
   inVirtualTime(`every retry blocks if ${path}`, async (fleet) => {
     const steps: string[] = [];
     const code = main((flow) =>
@@ -310,9 +314,11 @@ for (const [path, run] of Object.entries(DOUBTFUL_PATHS))
     await workflow.retry();
 
     expect([...steps, ...(await workflow.published('out'))].filter((name) => name === 'invoice')).toHaveLength(1);
-    for (const outcome of [first, await workflow.outcome()])
+    for (const outcome of [first, await workflow.outcome()]) {
       expect(outcome).toMatch(/^blocked: the code took another path/);
+    }
   });
+}
 
 inVirtualTime('the work after a join keeps its result when one branch changes path', async (fleet) => {
   const steps: string[] = [];
@@ -389,7 +395,7 @@ const CAUGHT_FAILURES: Record<string, (checked: Promise<unknown>, step: Step) =>
     Promise.allSettled([withCleanup(checked, () => step('unlock')), step('pack', 40)]),
 };
 
-for (const [when, recover] of Object.entries(CAUGHT_FAILURES))
+for (const [when, recover] of Object.entries(CAUGHT_FAILURES)) {
   inVirtualTime(`retries keep the work of a branch that caught a later failure and went on ${when}`, async (fleet) => {
     const steps: string[] = [];
     const code = main(async (flow) => {
@@ -409,8 +415,9 @@ for (const [when, recover] of Object.entries(CAUGHT_FAILURES))
     expect(first).toContain('invoice');
     expect([await workflow.outcome(), steps]).toEqual(['shipped', first]);
   });
+}
 
-for (const place of ['after allSettled', 'in a branch that throws again'])
+for (const place of ['after allSettled', 'in a branch that throws again']) {
   inVirtualTime(`retries repeat a later failure and its cleanup ${place}`, async (fleet) => {
     const mails: string[] = [];
     const code = main(async (flow) => {
@@ -431,6 +438,7 @@ for (const place of ['after allSettled', 'in a branch that throws again'])
 
     expect([await workflow.outcome(), mails]).toEqual(['shipped', ['run 1', 'run 2', 'run 3']]);
   });
+}
 
 inVirtualTime(
   'a retry keeps the work of a branch that caught a failure and joined a compensated step',

@@ -8,8 +8,9 @@ const [report, backup] = [define('report', (flow) => flow.signal('never')), defi
 
 it('the list of one workflow leaves out the schedules of the others', async () => {
   const { workflows, outcomeOf } = await oneWorker([report, backup]);
-  for (const workflow of [report, backup])
+  for (const workflow of [report, backup]) {
     await outcomeOf(workflows.schedules.set(workflow, 'daily', { everyMs: days(1), input: null }));
+  }
 
   expect(await workflows.schedules.list(backup)).toMatchObject([{ workflow: 'backup', id: 'daily' }]);
 });

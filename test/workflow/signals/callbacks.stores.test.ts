@@ -50,11 +50,12 @@ onEveryStore('events reach their callbacks before, during and after the start of
   await fleet.waitsFor(await start('late'), 'reply');
   const racing = ['a', 'b', 'c', 'd'];
   await Promise.all([start('early'), publish('late'), ...racing.flatMap((id) => [start(id), publish(id)])]);
-  for (const id of ['early', 'late', ...racing])
+  for (const id of ['early', 'late', ...racing]) {
     expect(await workflows.handle(job, id).result()).toEqual([`${id} 1`, `${id} 2`]);
+  }
 });
 
-for (const idReuse of ['never', 'after-end'] as const)
+for (const idReuse of ['never', 'after-end'] as const) {
   onEveryStore(`with idReuse "${idReuse}", a signal that arrives during the last write is collected`, async (fleet) => {
     const batches: unknown[] = [];
     const job = defineWorkflow({
@@ -71,8 +72,9 @@ for (const idReuse of ['never', 'after-end'] as const)
     const late = ['late'];
     const store = storeWith(inner, {
       async write(key, write) {
-        if (write.change.status === 'completed' && late.length > 0)
+        if (write.change.status === 'completed' && late.length > 0) {
           await workflows.signal(job, 'a', 'item', late.pop());
+        }
         return inner.write(key, write);
       },
     });
@@ -80,3 +82,4 @@ for (const idReuse of ['never', 'after-end'] as const)
     await workflows.signalWithStart(job, { id: 'a', input: null, signal: 'item', payload: 'first' });
     await eventually(() => batches).toEqual([['first'], ['late']]);
   });
+}

@@ -53,8 +53,9 @@ describe('a token', () => {
 
   it('a malformed token is gone, and leaves the callback open', async () => {
     const { test, tokens } = await started(askOnce);
-    for (const token of ['', 'x', 'MQ'.padEnd(26, 'a'), tokens[0]!.slice(0, -1), `${tokens[0]}a`])
+    for (const token of ['', 'x', 'MQ'.padEnd(26, 'a'), tokens[0]!.slice(0, -1), `${tokens[0]}a`]) {
       expect(await test.resolve(token, 1)).toBe('gone');
+    }
     await expect(test.resolve(undefined as never)).rejects.toMatchObject({ code: 'CONFIGURATION_INVALID' });
     expect(await test.resolve(tokens[0]!, new Date(5))).toBe('accepted');
     expect(await test.result('job', 'a')).toEqual(new Date(5));

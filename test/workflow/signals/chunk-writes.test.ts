@@ -55,10 +55,11 @@ it('every write of a burst that exceeds the buffer resolves', async () => {
 
 it('a retry copies the chunks of many steps in writes of a few MiB', async () => {
   const run: Code = async (flow) => {
-    for (let n = 0; n < 6; n++)
+    for (let n = 0; n < 6; n++) {
       await writing(flow, async (step) => {
         for (let chunk = 0; chunk < 8; chunk++) await step.write('log', LARGE);
       });
+    }
     await flow.step('send', () => (flow.run === 1 ? poison('down') : 'sent'));
   };
   const played = await play({ run, streams });

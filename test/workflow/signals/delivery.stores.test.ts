@@ -106,7 +106,7 @@ onEveryStore('a signal that is still on the topic wins against an expired timer'
   expect(await Promise.all(handles.map((handle) => handle.result()))).toEqual(['shipped', 'shipped', 'refunded']);
 });
 
-for (const deadLetter of [undefined, 'skip'] as const)
+for (const deadLetter of [undefined, 'skip'] as const) {
   onEveryStore(`a dead-lettered request fails its remote step (deadLetter: ${deadLetter})`, async (fleet) => {
     const charges = topic('charges', { payload: z.any() });
     const handle = () => Promise.reject(new Error('card 4242 declined'));
@@ -124,6 +124,7 @@ for (const deadLetter of [undefined, 'skip'] as const)
     );
     expect(isReleased).toBe(true);
   });
+}
 
 onEveryStore('starts and child results survive the loss of an in-memory broker', async (fleet) => {
   const work = gate();

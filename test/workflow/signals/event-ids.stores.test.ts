@@ -12,7 +12,7 @@ import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual
 const settled = <T>(fleet: VirtualFleet, call: Promise<T>): Promise<T> =>
   Promise.all([call, fleet.advanceBy(seconds(1))]).then(([value]) => value);
 
-for (const first of ['topic', 'client'])
+for (const first of ['topic', 'client']) {
   inVirtualTime(
     `a start from an outage takes effect once if the ${first} stores it before a deletion`,
     async (fleet) => {
@@ -38,6 +38,7 @@ for (const first of ['topic', 'client'])
       expect(paid).toEqual([100, 7]);
     },
   );
+}
 
 inVirtualTime('a repeated cancellation does not cancel the retry', async (fleet) => {
   const workflows = await fleet.worker([define('wait', (flow) => flow.signal('go'))], NO_SCANS);
@@ -112,8 +113,9 @@ async function startAccount(fleet: VirtualFleet, store: WorkflowStore = fleet.ne
   const workflows = await fleet.worker([account], { ...NO_SCANS, store });
   const handle = await workflows.start(account, { id: 'ann', input: 0 });
   const deposit = async (id: string, ...amounts: number[]): Promise<unknown> => {
-    for (const cents of amounts)
+    for (const cents of amounts) {
       await settled(fleet, workflows.signal(account, id, 'deposit', cents, { eventId: `t-${cents}` }));
+    }
     return (await workflows.describe(account, id))?.result;
   };
   return { handle, deposit };
@@ -128,7 +130,7 @@ inVirtualTime('a retry remembers the signals of its run and of the runs before, 
   expect(await deposit('ann', 1, 10, 100, 0)).toBe(111);
 });
 
-for (const store of ['a built-in store', 'a store that cannot forget single ids'])
+for (const store of ['a built-in store', 'a store that cannot forget single ids']) {
   inVirtualTime(`a retry from a step accepts the later signals again on ${store}`, async (fleet) => {
     const capabilities = { keepsEventIds: true, guardsLastWrite: true };
     const inner = fleet.newStore();
@@ -144,6 +146,7 @@ for (const store of ['a built-in store', 'a store that cannot forget single ids'
 
     expect(await deposit('ann', 1, 10, 10, 0)).toBe(11);
   });
+}
 
 inVirtualTime('a fork remembers the signals that it copies, and no others', async (fleet) => {
   const { handle, deposit } = await startAccount(fleet);
@@ -187,8 +190,9 @@ inVirtualTime('events that differ in their name or kind do not share an id', asy
   await handle.signal('order', 1, { eventId: 'paid/7' });
   await settled(fleet, handle.signal('order/paid', 2, { eventId: '7' }));
   await settled(fleet, other.start(stubborn, { id: '1', input: null }));
-  for (const kind of ['resume', 'cancel', 'terminate'])
+  for (const kind of ['resume', 'cancel', 'terminate']) {
     await settled(fleet, publishEvent(fleet.broker, 'stubborn', { id: '1', kind, eventId: 'ticket-1' }));
+  }
 
   expect((await handle.describe())?.result).toEqual([1, 2]);
   expect((await other.describe(stubborn, '1'))?.status).toBe('terminated');
@@ -237,7 +241,7 @@ inVirtualTime('a value whose stored form fails its schema is rejected by the cal
 for (const [ending, expected] of [
   ['timeout', ['first', 'before', 'after']],
   ['cancellation', ['first', 'after']],
-] as const)
+] as const) {
   inVirtualTime(`a signal with a start begins the next run during the compensation of a ${ending}`, async (fleet) => {
     const seen: unknown[] = [];
     const chat = defineWorkflow({
@@ -266,8 +270,9 @@ for (const [ending, expected] of [
 
     expect(seen).toEqual(expected);
   });
+}
 
-for (const change of ['continueAsNew', 'retry'])
+for (const change of ['continueAsNew', 'retry']) {
   inVirtualTime(`markers and results do not displace an event id at ${change}`, async (fleet) => {
     const job = define('job', async (flow) => {
       await flow.signal('paid');
@@ -300,3 +305,4 @@ for (const change of ['continueAsNew', 'retry'])
     expect((await handle.describe())?.run).toBe(2);
     expect(await store.append(key, { kind: 'signal', name: 'paid', eventId: 'paid/payment' }, times)).toBe('known');
   });
+}

@@ -9,7 +9,7 @@ import { VirtualFleet } from '../../support/workflow/virtual-fleet.js';
 
 const START = { id: 'a', input: 0 };
 
-if (isPostgresRun())
+if (isPostgresRun()) {
   test('a workflow whose steps return immediately completes without querying the store for incoming events', async ({
     postgres: { pool, schema },
   }) => {
@@ -28,8 +28,9 @@ if (isPostgresRun())
     expect(reads).toBe(0);
     await fleet.stopWorkers();
   });
+}
 
-for (const moment of ['before the write', 'after the write', 'during the step'])
+for (const moment of ['before the write', 'after the write', 'during the step']) {
   onEveryStore(`a cancellation ${moment} prevents the next step`, async (fleet) => {
     const inner = fleet.newStore();
     const cancelElsewhere = () =>
@@ -52,3 +53,4 @@ for (const moment of ['before the write', 'after the write', 'during the step'])
     await expect((await workflows.start(job, START)).result()).rejects.toMatchObject({ code: 'WORKFLOW_CANCELLED' });
     expect(hasContinued).toBe(false);
   });
+}

@@ -103,8 +103,9 @@ inVirtualTime(
     const handle = ({ payload }: { readonly payload: unknown }) => (letters.push(payload), success());
     const runtime = await fleet.runtime([defineHandler({ name: 'letters', source, subscription: 'letters', handle })]);
     const workflows = await fleet.worker([digest], { ...NO_SCANS, runtime });
-    for (const text of ['first', 'first', 'start', 'second'])
+    for (const text of ['first', 'first', 'start', 'second']) {
       await Promise.all([runtime.publisher(comments).publish(text, { key: 'ann' }), fleet.advanceBy(seconds(1))]);
+    }
 
     expect([(await workflows.describe(digest, 'ann'))?.result, letters]).toEqual(['first', ['second']]);
   },

@@ -25,7 +25,7 @@ function withoutStartIds(inner: WorkflowStore): WorkflowStore {
 for (const [kind, eventId] of [
   ['terminate', 'ticket-1'],
   ['cancel', 'ticket/1'],
-] as const)
+] as const) {
   inVirtualTime(`the id of a ${kind} event that release 1.0.0 stored still counts after a retry`, async (fleet) => {
     const store = withoutStartIds(fleet.newStore());
     const workflows = await fleet.worker([wait], { store, scanIntervalMs: seconds(1) });
@@ -37,6 +37,7 @@ for (const [kind, eventId] of [
 
     expect(await handle.describe()).toMatchObject({ status: 'running', retries: 1 });
   });
+}
 
 inVirtualTime('a repeated termination of a run of release 1.0.0 does not reach the next run', async (fleet) => {
   const reusable = defineWorkflow({
@@ -58,16 +59,17 @@ inVirtualTime('a repeated termination of a run of release 1.0.0 does not reach t
 inVirtualTime('a repeated signal with a start counts once on a store that keeps no start ids', async (fleet) => {
   const cart = define('cart', (flow) => flow.all([flow.signal('cart/add'), flow.signal('cart/add')]));
   const workflows = await fleet.worker([cart], { ...NO_SCANS, store: withoutStartIds(fleet.newStore()) });
-  for (const item of ['tea', 'tea', 'milk'])
+  for (const item of ['tea', 'tea', 'milk']) {
     await settled(
       fleet,
       workflows.signalWithStart(cart, { ...START, signal: 'cart/add', payload: item, eventId: item }),
     );
+  }
 
   expect((await workflows.describe(cart, '1'))?.result).toEqual(['tea', 'milk']);
 });
 
-for (const field of ['requestId', 'callId'])
+for (const field of ['requestId', 'callId']) {
   inVirtualTime(`the field "${field}" that another service adds to its events has no meaning`, async (fleet) => {
     const workflows = await fleet.worker([wait], NO_SCANS);
     for (const id of ['1', '2']) {
@@ -77,8 +79,9 @@ for (const field of ['requestId', 'callId'])
 
     expect((await workflows.list()).map(({ status }) => status)).toEqual(['completed', 'completed']);
   });
+}
 
-for (const hasPlugin of [false, true])
+for (const hasPlugin of [false, true]) {
   inVirtualTime(
     `a termination that finds no workflow spares the caller's next start${hasPlugin ? ', with a plugin' : ''}`,
     async (fleet) => {
@@ -101,6 +104,7 @@ for (const hasPlugin of [false, true])
       await settled(fleet, runtime.close());
     },
   );
+}
 
 inVirtualTime('a termination reaches a workflow whose start is still on the topic', async (fleet) => {
   const runtime = await fleet.runtime();

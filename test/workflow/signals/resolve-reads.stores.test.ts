@@ -11,7 +11,7 @@ const codec = aesGcmCodec({ keys: { k1: Buffer.alloc(32, 1).toString('base64') }
 const ignore = () => undefined;
 const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
-for (const form of ['plain', 'encrypted', 'encrypted by release 1.2'])
+for (const form of ['plain', 'encrypted', 'encrypted by release 1.2']) {
   onEveryStore(`resolve finds its callback in a history that is ${form}`, async (fleet) => {
     const tokens: string[] = [];
     const job = defineWorkflow({
@@ -55,8 +55,9 @@ for (const form of ['plain', 'encrypted', 'encrypted by release 1.2'])
       const [first, second, third] = tokens as [string, string, string];
       await handle.signal('unread', 'x'.repeat(100_000));
       sizes.length = 0;
-      for (const end of ['forged', '\0'.repeat(24)])
+      for (const end of ['forged', '\0'.repeat(24)]) {
         expect(await workflows.resolve(first.slice(0, -end.length) + end, 1)).toBe('gone');
+      }
       await expect(workflows.resolve(first, 'one')).rejects.toMatchObject({ code: 'WORKFLOW_VALUE_INVALID' });
       expect([await workflows.resolve(first, 1), await workflows.resolve(first, 2)]).toEqual(['accepted', 'repeated']);
       expect(Math.max(...sizes) > 4_000).toBe(isReleased);
@@ -71,3 +72,4 @@ for (const form of ['plain', 'encrypted', 'encrypted by release 1.2'])
       await runtime.close();
     }
   });
+}

@@ -56,12 +56,13 @@ it('a reset withdraws the chunks of its own step, and not those of a parallel st
 
 it('an attempt that writes nothing still resets, and only the streams that its step has written to', async () => {
   const { finish, handle } = await start(async (flow) => {
-    for (const name of ['writes', 'silent'])
+    for (const name of ['writes', 'silent']) {
       await flow.step(name, async (step) => {
         if (step.attempt > 1) return;
         if (name === 'writes') await step.write('out', 'partial');
         throw new Error('overloaded');
       });
+    }
   });
   expect(valuesAndResets(await finish())).toEqual(['partial', 'reset']);
   expect(await readEvents(handle.stream('rich'))).toEqual([]);

@@ -44,7 +44,7 @@ for (const [policy, expected] of [
   ['never', ['bad 1']],
   ['after-failure', ['bad 1', 'good 1']],
   ['after-end', ['bad 1', 'good 1', 'again 1']],
-] as const)
+] as const) {
   inVirtualTime(`idReuse "${policy}" decides which starts begin a run, and a repeat never does`, async (fleet) => {
     const runs: string[] = [];
     const workflows = await fleet.worker([job(policy, runs)], NO_SCANS);
@@ -58,6 +58,7 @@ for (const [policy, expected] of [
 
     expect(runs).toEqual(expected);
   });
+}
 
 inVirtualTime('a trigger begins the next digest, also with a message that the last one left unread', async (fleet) => {
   const sent: unknown[][] = [];

@@ -9,7 +9,7 @@ import {
 } from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { onEveryStore } from '../../support/workflow/every-store.js';
 
-for (const removal of ['delete', 'purge'])
+for (const removal of ['delete', 'purge']) {
   onEveryStore(`a lease from before a ${removal} is rejected after the id is reused`, async (fleet) => {
     const [old, store] = [fleet.newStore(), fleet.newStore()];
     await old.open();
@@ -32,3 +32,4 @@ for (const removal of ['delete', 'purge'])
     expect((await store.read(WORKFLOW_KEY))?.journal).toEqual([createStepJournalEntry(0)]);
     await store.close();
   });
+}

@@ -3,8 +3,9 @@ import { expect, it } from 'vitest';
 import { runIdentityProgram } from '../../campaign/workflow-identity/identity-run.js';
 
 it('events and answers reach the right run in random programs that reuse ids', { timeout: 300_000 }, async () => {
-  for (let seed = 1; seed <= 20; seed++)
+  for (let seed = 1; seed <= 20; seed++) {
     expect((await runIdentityProgram(seed)).violations, `seed ${seed}`).toEqual([]);
+  }
 });
 
 it('a fork comes after a start that was queued in a store outage', async () => {

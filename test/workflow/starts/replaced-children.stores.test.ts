@@ -43,7 +43,7 @@ async function startSync(fleet: VirtualFleet, cleanupMs: number, run: Run) {
   return { did, replace, describe: () => workflows.describe('sync', 'a') };
 }
 
-for (const child of ['upload', 'folder'])
+for (const child of ['upload', 'folder']) {
   inVirtualTime(
     `the last replacement waits for the cleanup under child "${child}", and keeps its timeout`,
     async (fleet) => {
@@ -55,6 +55,7 @@ for (const child of ['upload', 'folder'])
       expect([did, (await describe())?.status, fleet.logs]).toEqual([['put 1', 'delete 1', 'put 3'], 'completed', []]);
     },
   );
+}
 
 inVirtualTime('a replacement begins after ten minutes, with a warning', async (fleet) => {
   const { did, replace } = await startSync(fleet, hours(1), (flow, input) => flow.child('upload', input));

@@ -23,7 +23,7 @@ async function replace(fleet: VirtualFleet, handle: WorkflowHandle & { delete():
 for (const [ids, idOf] of [
   ['chosen', (job: string) => job],
   ['generated', () => undefined],
-] as const)
+] as const) {
   inVirtualTime(`the child of a deleted workflow does not answer the next one, with ${ids} ids`, async (fleet) => {
     const child = define('child', (flow, job) => flow.sleep('work', seconds(2)).then(() => `done for ${String(job)}`));
     const parent = define('parent', (flow, job) => flow.child(child, job, { id: idOf(job as string) }));
@@ -34,8 +34,9 @@ for (const [ids, idOf] of [
 
     expect((await second.describe())?.result).toBe('done for right');
   });
+}
 
-for (const sender of ['stepResult', 'another language'])
+for (const sender of ['stepResult', 'another language']) {
   inVirtualTime(`a remote reply from ${sender} completes only the run that asked`, async (fleet) => {
     const [jobs, requests] = [topic<string>('jobs'), [] as Delivery<string>[]];
     const handle = (request: Delivery<string>) => (requests.push(request), success());
@@ -56,6 +57,7 @@ for (const sender of ['stepResult', 'another language'])
 
     expect([requests.length, (await second.describe())?.result]).toEqual([2, 'right']);
   });
+}
 
 /** Reads one question. The signal `price` then completes, continues or fails the run. */
 const quote = (idReuse: IdReusePolicy = 'after-end') => {
@@ -126,11 +128,12 @@ inVirtualTime('the handle of a replaced run says so, and other handles follow th
     async () => (await start('ann')).result(),
   ];
 
-  for (const call of calls)
+  for (const call of calls) {
     await expect(call()).rejects.toMatchObject({
       code: 'WORKFLOW_NOT_FOUND',
       message: expect.stringContaining('replaced'),
     });
+  }
   expect([await ann.describe(), await ann.delete()]).toEqual([undefined, false]);
   await price();
   expect([await bob.result(), await workflows.handle('quote', 'cart').result()]).toEqual(
@@ -250,7 +253,7 @@ inVirtualTime("a parent's handle does not reach the next run of its child's id, 
   expect((await bob.describe())?.status).toBe('running');
 });
 
-for (const kind of ['cancel', 'terminate', 'delete'] as const)
+for (const kind of ['cancel', 'terminate', 'delete'] as const) {
   inVirtualTime(`an operator's ${kind} spares a run that took the id during the confirmation`, async (fleet) => {
     const { workflows, start, price } = await startQuotes(fleet);
     await start('ann');
@@ -268,3 +271,4 @@ for (const kind of ['cancel', 'terminate', 'delete'] as const)
     const status = kind === 'delete' ? 'completed' : 'running';
     expect(await workflows.describe('quote', 'cart')).toMatchObject({ input: 'bob', status });
   });
+}

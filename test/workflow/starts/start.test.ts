@@ -175,8 +175,9 @@ it('handle.result() fails after its timeout or when the runtime closes', async (
 
 it('workflows are listed by attributes and status, page by page', async () => {
   await using test = await testWorkflow(Job);
-  for (const id of ['1', '2', '3'])
+  for (const id of ['1', '2', '3']) {
     await test.start(Job, { ...START, id, attributes: { parity: Number(id) % 2 === 0 ? 'even' : 'odd' } });
+  }
   await test.signal(Job, '3', 'more', 1);
   const ids = async (filter: object) => (await test.workflows.list(filter)).map(({ id }) => id);
 

@@ -17,8 +17,9 @@ it('each workflow type and problem counts only its own workflows', async () => {
     ['order', 'b'],
     ['order', 'hangs'],
     ['refund', 'c'],
-  ] as const)
+  ] as const) {
     await start(name, id, id === 'hangs');
+  }
   await fleet.advanceBy(minutes(12));
   const affected = runtime.stalls().map((stall) => affectedWorkflowsOf(stall));
   await fleet.advanceBy(minutes(2));

@@ -149,8 +149,9 @@ test('each shape of workflow keeps its budget of round trips, disk flushes and b
       if (name === 'signal') await handle.signal('go', 1);
       else await (name === 'trigger' ? publisher.publish(id) : start());
       const chunks = [];
-      if (name === 'stream')
+      if (name === 'stream') {
         for await (const event of handle.stream('tokens')) if ('value' in event) chunks.push(event.value);
+      }
       expect([await handle.result(), chunks]).toEqual([1, name === 'stream' ? [0, 1, 2] : []]);
     });
     const { roundTrips, flushedTransactions } = lockstep;
@@ -158,8 +159,9 @@ test('each shape of workflow keeps its budget of round trips, disk flushes and b
   };
 
   const costs: Record<string, unknown> = {};
-  for (const name of Object.keys(BUDGETS))
+  for (const name of Object.keys(BUDGETS)) {
     costs[name] = await measure(name, 'warm-up').then(() => measure(name, 'counted'));
+  }
   await close();
 
   expect(costs).toEqual(BUDGETS);

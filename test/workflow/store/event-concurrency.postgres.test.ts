@@ -37,8 +37,9 @@ test.for([
   const { runtime } = await startApplication({ logger: SILENT_LOGGER, workflows }, embedded());
   try {
     const publisher = runtime.publisher(topic<object>(workflowEvents('job').name));
-    for (let n = 0; n < 100; n++)
+    for (let n = 0; n < 100; n++) {
       await publisher.publish({ v: 1, id: `${n}`, kind: 'start', input: null }, { key: `${n}` });
+    }
 
     await vi.waitUntil(() => startCount >= count, { timeout: 30_000 });
     await plain.get({ name: 'job', id: '0' });

@@ -111,8 +111,9 @@ test('a scan returns other workflows of one millisecond in the order of their id
   const store = closedAfterTest(postgresWorkflowStore({ pool, schema }));
   await store.open();
   const attributes = { parent: '"parent":{' };
-  for (const id of 'dbac')
+  for (const id of 'dbac') {
     await store.start({ name: 'order', id }, { version: 1, input: null, seed: id, attributes }, 1);
+  }
 
   for (const options of [{}, { claim: { nowMs: 1, forMs: 1 } }]) {
     const due = await store.due({ names: ['order'], beforeMs: 1, limit: 4, ...options });
@@ -127,11 +128,12 @@ test('an event that is not JSON fails alone', async ({ postgres: { pool, schema 
   await store.start(key, { version: 1, input: null, seed: 'A', attributes: {} }, 1);
   const answers: string[] = [];
 
-  for (const payload of [1, 2n, 3])
+  for (const payload of [1, 2n, 3]) {
     void store
       .append(key, { kind: 'signal', name: 'go', eventId: String(payload), payload }, { nowMs: 1, keepMs: 1 })
       .catch(() => 'failed')
       .then((answer) => answers.push(answer));
+  }
 
   await eventually(() => answers).toEqual(['added', 'failed', 'added']);
   await store.close();

@@ -41,8 +41,9 @@ test('64 receipts take four round trips to store, and two to find', async ({ pos
 test('lookups of missing receipts write one row for each group, which no later lookup finds', async ({ postgres }) => {
   const { store, countRows } = await openStore(postgres);
 
-  for (let round = 0; round < 2; round++)
+  for (let round = 0; round < 2; round++) {
     expect(await Promise.all(RECEIPTS.map((key) => isBuffered(store, key, SIGNAL)))).not.toContain(true);
+  }
 
   expect(await countRows()).toBe(4);
 });

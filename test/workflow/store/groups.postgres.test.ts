@@ -95,9 +95,10 @@ test('columns that an administrator has added to every table change no result', 
   const { rows } = await pool.query<{ name: string }>('SELECT tablename AS name FROM pg_tables WHERE schemaname = $1', [
     schema,
   ]);
-  for (const { name } of rows)
+  for (const { name } of rows) {
     await pool.query(`ALTER TABLE ${schema}.${name} ADD bytes integer GENERATED ALWAYS AS (1) STORED,
       ADD copied_at timestamptz NOT NULL DEFAULT now()`);
+  }
 
   expect(await mixedCalls(store)).toEqual(await mixedCalls(memoryWorkflowStore()));
 });

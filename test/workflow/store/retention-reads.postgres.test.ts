@@ -22,8 +22,9 @@ async function storeReports(store: WorkflowStore): Promise<void> {
     const key = { name: 'report', id };
     await store.start(key, { ...NEW_WORKFLOW, input: LARGE, parent: parent && { ...parent, run: 1, at: 0 } }, 0);
     const lease = await store.acquire(key, LEASE_REQUEST);
-    if (lease !== undefined)
+    if (lease !== undefined) {
       await store.write(key, createWorkflowWrite(lease, { change: { status: 'completed', result: LARGE } }));
+    }
   };
   const parent = { name: 'month', id: 'running' };
   await store.start(parent, { ...NEW_WORKFLOW, input: LARGE }, 0);

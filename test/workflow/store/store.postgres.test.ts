@@ -50,12 +50,13 @@ async function holdRows({ pool, schema }: PostgresPlace): Promise<() => Promise<
 }
 
 describe.each(POSTGRES_SETUPS)('a workflow store ($setup)', ({ test: inSetup }) => {
-  for (const { description, run } of workflowStoreCases)
+  for (const { description, run } of workflowStoreCases) {
     inSetup(description, async ({ postgres }) => {
       const store = await storeOf(postgres);
       await run(store);
       await store.close();
     });
+  }
 
   test('calls fail before open() and after the last close()', async ({ postgres }) => {
     const store = postgresWorkflowStore({ pool: postgres.pool, schema: postgres.schema });
@@ -238,8 +239,9 @@ describe.each(['read committed', 'repeatable read', 'serializable'])(
       const inboxes = await Promise.all(keys.map(async (key) => (await stores[0].acquire(key, LEASE))?.inbox));
 
       expect(inboxes.map((inbox) => inbox?.map(({ eventId }) => eventId))).toEqual(keys.map(() => ['e']));
-      for (const answer of ['added', 'known', true, false])
+      for (const answer of ['added', 'known', true, false]) {
         expect(answers.filter((each) => each === answer)).toHaveLength(keys.length);
+      }
     });
 
     test("concurrent relays keep the order of each workflow's outgoing messages", async ({ postgres }) => {
@@ -262,8 +264,9 @@ describe.each(['read committed', 'repeatable read', 'serializable'])(
         await stores[0].sent(sent);
       }
 
-      for (const { id } of keys.slice(0, 6))
+      for (const { id } of keys.slice(0, 6)) {
         expect(sent.filter((each) => each.startsWith(`${id}/`))).toEqual([`${id}/1`, `${id}/2`, `${id}/3`]);
+      }
     });
   },
 );

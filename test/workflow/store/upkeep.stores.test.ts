@@ -234,7 +234,7 @@ inVirtualTime('a schedule ticks although its previous workflow is unreadable', a
   expect(await workflows.list()).toMatchObject([{ status: 'completed' }, { id: 'daily@2026-01-01T04:00:00.000Z' }]);
 });
 
-if (!isPostgresRun())
+if (!isPostgresRun()) {
   test('doctor finds an old key behind many finished workflows that do not need it', async () => {
     const store = memoryWorkflowStore();
     await store.open();
@@ -248,6 +248,7 @@ if (!isPostgresRun())
       { status: 'warning', message: expect.stringContaining('"k1" is still needed') },
     ]);
   });
+}
 
 inVirtualTime('a record can be removed while a worker holds its lease', async (fleet) => {
   const store = await openStore(fleet);

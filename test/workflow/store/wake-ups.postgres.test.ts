@@ -224,11 +224,12 @@ test("a worker without the run's version passes its wake-up on", async ({ fleet,
 test('a worker ignores malformed notifications', async ({ fleet, postgres }) => {
   await fleet.worker('only');
   await eventually(fleet.listeners).toBe(1);
-  for (const payload of ['', 'null', '["job",1]', '["other","a"]'])
+  for (const payload of ['', 'null', '["job",1]', '["other","a"]']) {
     await postgres.pool.query(`SELECT pg_notify('pulsework_wake_' || objid, $2) FROM ${WORKER_LOCKS}`, [
       postgres.schema,
       payload,
     ]);
+  }
 
   expect(await (await fleet.client()).run()).toEqual(['only']);
   expect(fleet.published()).toBe(0);

@@ -60,8 +60,9 @@ async function watch(prepare: (worker: Worker, testClock: FakeClock) => unknown)
   const wakes = new IdleWakeWatch(record, { clock, store, broker: fleet.broker, workflows, flowUses });
   for (let minute = 1; minute <= 13; minute++) {
     await Promise.all([fleet.advanceBy(minutes(1)), clock.advanceBy(minutes(1))]);
-    for (let wake = 0; wake < 500; wake++)
+    for (let wake = 0; wake < 500; wake++) {
       if (await wakes.isEndless(record)) return { minute, warnings: warn.mock.calls };
+    }
   }
   return { minute: undefined, warnings: warn.mock.calls };
 }

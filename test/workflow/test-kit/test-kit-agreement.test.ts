@@ -16,8 +16,9 @@ const dated = defineWorkflow({
 
 async function runWithoutFault(events: CrashScenario['events']) {
   const runs = [];
-  for await (const { run } of workflowCrashes(() => ({ definitions: [dated], events }), { calls: () => [] }))
+  for await (const { run } of workflowCrashes(() => ({ definitions: [dated], events }), { calls: () => [] })) {
     runs.push(run);
+  }
   return runs[0]!;
 }
 
@@ -112,8 +113,9 @@ it.each(['cancellation', 'timeout'])('replayHistory accepts the %s of a queued w
 it('workflowCrashes does not list limiters as workflows', async () => {
   const events = [{ afterMs: 0, workflow: limited, id: 'A', start: null }];
   const seen: string[] = [];
-  for await (const { run } of workflowCrashes(() => ({ definitions: [limited], events }), { calls: () => [] }))
+  for await (const { run } of workflowCrashes(() => ({ definitions: [limited], events }), { calls: () => [] })) {
     seen.push(...run.workflows.map(({ name, status }) => `${name} ${status}`));
+  }
 
   expect(seen).toEqual(['limited completed']);
 });

@@ -166,8 +166,9 @@ it('a workflow remembers the latest 1,000 event ids after continueAsNew', async 
   });
   await using test = await testWorkflow(basket);
   await test.start(basket, { id: 'a', input: null });
-  for (let i = 0; i < 1_000; i++)
+  for (let i = 0; i < 1_000; i++) {
     await test.broker.publish('items', { payload: Buffer.from(`{"item":"${i}"}`), key: 'k', properties: {} });
+  }
   await test.settled();
   expect(await test.describe(basket, 'a')).toMatchObject({ run: 2 });
   for (const item of ['0', '999', 'new']) await add(test, undefined, item);

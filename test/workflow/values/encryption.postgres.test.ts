@@ -114,8 +114,9 @@ async function watchTopic(broker: EmbeddedBroker, topic: string, seen: string[])
   const reader = await transport.subscribe({ ...spec, type: 'exclusive', initialPosition: 'earliest' });
   const stop = new AbortController();
   const read = async (): Promise<void> => {
-    for (let message; (message = await reader.receive(stop.signal));)
+    for (let message; (message = await reader.receive(stop.signal));) {
       seen.push(`${topic} ${Buffer.from(message.payload ?? []).toString()} ${JSON.stringify(message.properties)}`);
+    }
   };
   read().catch(() => undefined);
   onTestFinished(() => (stop.abort(), transport.close()));
@@ -126,8 +127,9 @@ async function plantSecrets(newStore: () => WorkflowStore, workflowCodec: Workfl
   const broker = new EmbeddedBroker({ clock: systemClock });
   const [stored, onTopics, shipments]: [string[], string[], string[]] = [[], [], []];
   const events = 'pulsework-workflow-order';
-  for (const topic of [events, `${events}-pulsework-workflows-DLQ`, 'pulsework-workflow-child'])
+  for (const topic of [events, `${events}-pulsework-workflows-DLQ`, 'pulsework-workflow-child']) {
     await watchTopic(broker, topic, onTopics);
+  }
   await watchTopic(broker, 'shipments', shipments);
   const clientStore = { isDown: false };
   // Records every call, because the database soon deletes events, progress and outgoing messages.

@@ -30,8 +30,9 @@ async function warnedFields(text: string, options: Partial<WorkflowOptions>, sen
   const test = await testWorkflow(job, { logger: { debug: ignore, info: ignore, warn, error: ignore } });
   onTestFinished(() => test.close());
   await test.start('job', { id: 'a', input: sent });
-  for (const key of ['a', 'b'])
+  for (const key of ['a', 'b']) {
     await Promise.all([test.runtime.publisher(topic('orders')).publish(sent, { key }), test.advanceBy(100)]);
+  }
   await test.result('job', 'a');
   return fields;
 }

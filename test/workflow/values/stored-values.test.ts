@@ -36,8 +36,9 @@ it('describe(), list() and history() show the stored form of a bigint', async ()
 
 it('signal() rejects a function and NaN, and a signal without a payload is received as undefined', async () => {
   await using run = await startInKit([main(async (flow) => ({ isEmpty: (await flow.signal('go')) === undefined }))]);
-  for (const payload of [{ refund: () => 1 }, Number.NaN])
+  for (const payload of [{ refund: () => 1 }, Number.NaN]) {
     await expect(run.test.signal('main', 'A', 'go', payload)).rejects.toMatchObject({ code: 'WORKFLOW_VALUE_INVALID' });
+  }
   await run.test.signal('main', 'A', 'go');
 
   expect(await run.test.result('main', 'A')).toEqual({ isEmpty: true });

@@ -16,10 +16,11 @@ export async function resolveJobTarget(request: RedriveOrPurgeRequest, browser: 
   const { id, ids, group, handler, search, payload } = request;
   const hasFilter = [ids, group, handler, search].some((filter) => filter !== undefined);
   if (id !== undefined && !hasFilter) return resolveSingleLetterTarget(id, payload, browser);
-  if (!hasFilter || id !== undefined || payload !== undefined)
+  if (!hasFilter || id !== undefined || payload !== undefined) {
     throw new ConfigurationError([
       'set "group", "handler", "search" or "ids", or else "id" with an optional "payload"',
     ]);
+  }
   const found = group === undefined ? undefined : browser.findGroup(group);
   const topics = await browser.findTopicsMatching({ ids, group, handler, search });
   const [topic] = topics;

@@ -52,8 +52,9 @@ export class LetterBrowser {
       (await this.#discoverQueues()).map(async (watched) => {
         const { topic, subscription, plans } = watched.queue;
         const exists = plans.some(({ deadLetterSubscription }) => deadLetterSubscription === subscription);
-        if (exists && watched.scanProgress === undefined && !this.#runningJobCountByTopic.has(topic))
+        if (exists && watched.scanProgress === undefined && !this.#runningJobCountByTopic.has(topic)) {
           await watched.measureBacklog();
+        }
         return { topic, subscription, count: watched.backlogEntryCount };
       }),
     );
@@ -86,8 +87,9 @@ export class LetterBrowser {
   findGroup(id: string): { readonly group: LetterGroup; readonly query: DeadLetterQuery } | undefined {
     for (const { index } of this.#queues ?? []) {
       const query = index.queryOf(id);
-      if (query !== undefined)
+      if (query !== undefined) {
         return { query, group: groupsOf(this.#queues ?? []).find((group) => group.id === id) as LetterGroup };
+      }
     }
     return undefined;
   }
@@ -109,8 +111,9 @@ export class LetterBrowser {
   /** The topics in which the index has matching letters. */
   async findTopicsMatching(filter: LetterFilter): Promise<string[]> {
     const topics = new Set<string>();
-    for (const { index, queue } of await this.#refreshIfDue())
+    for (const { index, queue } of await this.#refreshIfDue()) {
       if ((await index.rows.find(filter, 0, 0, this.#deps.clock)).total > 0) topics.add(queue.topic);
+    }
     return [...topics];
   }
 
@@ -138,8 +141,9 @@ export class LetterBrowser {
       const others = (this.#runningJobCountByTopic.get(topic) ?? 1) - 1;
       if (others > 0) this.#runningJobCountByTopic.set(topic, others);
       else this.#runningJobCountByTopic.delete(topic);
-      for (const watched of this.#queues ?? [])
+      for (const watched of this.#queues ?? []) {
         if (removesLetters && watched.queue.topic === topic) watched.invalidate();
+      }
       this.#nextRefreshMs = -Infinity;
     }
   }
@@ -173,8 +177,9 @@ export class LetterBrowser {
       );
       for (const { watched, extents } of measured.sort(
         (a, b) => (a.watched.backlogEntryCount ?? 0) - (b.watched.backlogEntryCount ?? 0),
-      ))
+      )) {
         if (extents !== undefined && !this.#closeController.signal.aborted) await watched.updateIndex(extents);
+      }
       for (const { watched, extents } of measured) {
         const earlier = free.slice(0, free.indexOf(watched)).filter(({ queue }) => queue.topic === watched.queue.topic);
         if (extents === undefined || !watched.adoptSparesMissingFrom(earlier)) continue;

@@ -57,8 +57,9 @@ export class LetterIndex {
 
   /** The query that selects exactly the letters of a group. */
   queryOf(groupId: string): DeadLetterQuery | undefined {
-    for (const [{ topic, handler = null, cause, fingerprint }, { id }] of this.#labelByGroup)
+    for (const [{ topic, handler = null, cause, fingerprint }, { id }] of this.#labelByGroup) {
       if (id === groupId) return { topic, handler, cause, fingerprint };
+    }
     return undefined;
   }
 

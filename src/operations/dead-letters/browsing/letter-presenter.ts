@@ -116,8 +116,9 @@ export class LetterPresenter {
     const text = isUtf8(this.#bytes) ? this.#bytes.toString() : undefined;
     const isValue = payloadError === undefined && !(payload instanceof Uint8Array) && payload !== text;
     const mayBeJson = schema === undefined || schema.type === 'json';
-    if (text !== undefined && mayBeJson && isJson(text))
+    if (text !== undefined && mayBeJson && isJson(text)) {
       return { text, format: isValue ? 'json' : 'text', isFromDecodedValue: false };
+    }
     if (isValue) return { text: toJsonWithBase64Strings(payload), format: 'json', isFromDecodedValue: true };
     return {
       text: text ?? this.#bytes.toString('base64'),

@@ -70,8 +70,9 @@ async function openEmbeddedReader(
   const close = async (): Promise<void> => {
     await subscription.close();
     const { broker } = transport;
-    if (broker.stats(topic).subscriptions.get(TEMPORARY_SUBSCRIPTION)?.consumers.length === 0)
+    if (broker.stats(topic).subscriptions.get(TEMPORARY_SUBSCRIPTION)?.consumers.length === 0) {
       broker.deleteSubscription(topic, TEMPORARY_SUBSCRIPTION);
+    }
   };
   await subscription.seek(start === 'earliest' ? start : { ...start, topic }).catch(async (error: unknown) => {
     await close();

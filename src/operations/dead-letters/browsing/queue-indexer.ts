@@ -69,10 +69,11 @@ export class QueueIndexer {
   /** Returns undefined if the queue is not available. Never rejects. */
   async measureBacklog(): Promise<BacklogExtentByPartition | undefined> {
     try {
-      if (this.#consumingHandlerName !== undefined)
+      if (this.#consumingHandlerName !== undefined) {
         throw new Error(
           `handler "${this.#consumingHandlerName}" consumes its subscription; set "deadLetterSubscription" to another name`,
         );
+      }
       const extents = await measureBacklog(this.queue, this.#deps);
       const count = [...extents.values()].reduce((sum, { entries = NaN }) => sum + entries, 0);
       this.backlogEntryCount = Number.isNaN(count) ? undefined : count;
@@ -86,8 +87,9 @@ export class QueueIndexer {
   /** Never rejects. Do not call concurrently. */
   async updateIndex(extents: BacklogExtentByPartition): Promise<void> {
     try {
-      if (this.hasCompletedFirstScan)
+      if (this.hasCompletedFirstScan) {
         for (const [topic, extent] of extents) this.isStale ||= !(await this.#indexNewLetters(topic, extent));
+      }
       if (!this.hasCompletedFirstScan || this.isStale) {
         if (this.backlogEntryCount !== 0 && this.#deps.clock.elapsedMs() < this.#nextScanMs) return;
         await this.#rebuildIndex();
@@ -135,8 +137,9 @@ export class QueueIndexer {
     const startMs = clock.elapsedMs();
     const index = new LetterIndex(this.#adopted);
     const partitions = new Map<string, PartitionIndexState>();
-    for (const [topic, { last, entries }] of cursor.initialBacklogByPartition)
+    for (const [topic, { last, entries }] of cursor.initialBacklogByPartition) {
       partitions.set(topic, { lastMessageId: last, indexedEntryCount: 0, reportedBacklog: entries });
+    }
     if (!this.hasCompletedFirstScan) this.index = index;
     this.errorMessage = undefined;
     this.scanProgress = { scanned: 0, total: cursor.totalEntries };
@@ -174,8 +177,9 @@ export class QueueIndexer {
       order < 0 ||
       entries <= indexed.indexedEntryCount ||
       !(await this.#tryIndexUpTo(topic, indexed, last, entries))
-    )
+    ) {
       return false;
+    }
     indexed.lastMessageId = last;
     indexed.reportedBacklog = reported;
     return entries >= indexed.indexedEntryCount;
@@ -221,9 +225,10 @@ export class QueueIndexer {
   #recordError(error: unknown): void {
     const { topic } = this.queue;
     const nowMs = this.#deps.clock.elapsedMs();
-    if (!(error instanceof PulseworkError && error.code === 'CONSUMER_BUSY'))
+    if (!(error instanceof PulseworkError && error.code === 'CONSUMER_BUSY')) {
       this.errorMessage = `Cannot read ${topic}: ${toError(error).message}`;
-    else if (nowMs - (this.#busySinceMs ??= nowMs) >= CONSUMER_BUSY_WARNING_MS)
+    } else if (nowMs - (this.#busySinceMs ??= nowMs) >= CONSUMER_BUSY_WARNING_MS) {
       this.errorMessage = `Another command, dashboard or consumer is using ${topic}. Its letters update when that finishes.`;
+    }
   }
 }

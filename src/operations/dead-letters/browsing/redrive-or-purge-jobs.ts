@@ -86,8 +86,9 @@ export class RedriveOrPurgeJobs {
     const job = this.#requireJob(id);
     const { status } = job;
     if (status.confirmedAtMs !== undefined) return status;
-    if (status.state !== 'counted' || status.counted?.selected === 0)
+    if (status.state !== 'counted' || status.counted?.selected === 0) {
       throw conflictError(`no letters were counted for this ${status.action}`);
+    }
     const calls =
       status.action === 'redrive' ? job.optionsPerTopic.map((call) => ({ ...call, ...settings })) : job.optionsPerTopic;
     for (const call of calls) checkQuery(status.action, call);
@@ -141,13 +142,14 @@ export class RedriveOrPurgeJobs {
     }
     job.runPromise = undefined;
     const { state, progress, error } = job.status;
-    if (!dryRun)
+    if (!dryRun) {
       logger[state === 'failed' ? 'error' : 'info'](`dead letter ${action} ended`, {
         ...jobLogFields(job.status),
         state,
         ...progress,
         error,
       });
+    }
   }
 
   #assertNoConflictingJob(change: RedriveOrPurgeJob): void {
@@ -159,8 +161,9 @@ export class RedriveOrPurgeJobs {
       if (
         other.topics.some((topic) => change.topics.includes(topic)) ||
         (startsPlugins(other) && startsPlugins(change))
-      )
+      ) {
         throw conflictError(`a ${other.action} of ${other.topics.join(', ')} is running; wait for it or cancel it`);
+      }
     }
   }
 
@@ -173,8 +176,9 @@ export class RedriveOrPurgeJobs {
 
   #requireJob(id: string): JobEntry {
     const job = this.#jobs.get(id);
-    if (job === undefined)
+    if (job === undefined) {
       throw conflictError('this redrive or purge has expired, or the server has restarted; start it again');
+    }
     return job;
   }
 }

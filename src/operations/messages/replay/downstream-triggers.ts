@@ -62,16 +62,18 @@ export class DownstreamTriggers {
       // An outbox or another handler publishes later, and an earlier part of this replay has published before.
       const isPartial = outputs === 0 || from !== undefined || this.#inspection.start.options.outbox !== undefined;
       if (isPartial || !trigger.canStart || anyVersionPermitsIdReuse(trigger.versions)) this.#describe(trigger);
-      if (isPartial && trigger.canStart)
+      if (isPartial && trigger.canStart) {
         this.#inspection.note(
           `Not every start of ${trigger.workflow} may be counted. A dry run of the replay to its trigger counts them.`,
         );
-      if (outdated > 0)
+      }
+      if (outdated > 0) {
         this.#inspection.note(
           `The workflows are not corrected yet: the trigger "${trigger.label}" ignores ${pluralizeCount(outdated, 'start')} whose run exists with another input.`,
         );
+      }
       const mayHaveStarts = isPartial && trigger.canStart && (outputs > 0 || this.#plan.publishes !== undefined);
-      if (outdated > 0 || mayHaveStarts)
+      if (outdated > 0 || mayHaveStarts) {
         next.push({
           handler: trigger.plan.name,
           since,
@@ -81,6 +83,7 @@ export class DownstreamTriggers {
           replace: unfinished > 0,
           replayId,
         });
+      }
     }
     return next;
   }
@@ -121,21 +124,23 @@ export class DownstreamTriggers {
 
   /** The answer is the same whether or not a worker has handled the start yet. */
   #effectOn(record: WorkflowRecord, start: StartEvent, { versions }: Trigger): StartEffect {
-    if (!isStartedBy(record, start))
+    if (!isStartedBy(record, start)) {
       return this.#options.again === true && allowsReuse(idReuseOf({ record }, versions), record.status)
         ? 'replaced'
         : 'ignored';
+    }
     if (this.#options.again !== true && record.createdMs < this.#beganMs) return 'ignored';
     return record.runOffset === undefined ? 'started' : 'replaced';
   }
 
   async *#outputsFor({ plan }: Trigger): AsyncGenerator<ReceivedMessage> {
     const inspection = this.#inspection;
-    for (const partition of await inspection.partitionsOf(plan.spec))
+    for (const partition of await inspection.partitionsOf(plan.spec)) {
       for await (const message of readRange(partition, { sinceMs: this.#beganMs, untilMs: Infinity }, inspection)) {
         const id = message.properties['pulsework-message-id'] ?? '';
         if (id.includes(`/${this.#plan.name}/`) && id.endsWith(this.#suffix)) yield message;
       }
+    }
   }
 }
 
@@ -163,10 +168,12 @@ function keysToReplay(
 
 /** Follows `publishes` through other handlers. Without that option, a handler may feed any topic but its source. */
 function findDownstream(origin: HandlerPlan, triggers: readonly Trigger[], plans: readonly HandlerPlan[]): Trigger[] {
-  if (origin.publishes === undefined)
+  if (origin.publishes === undefined) {
     return triggers.filter(({ plan }) => !plan.spec.topics.some((topic) => subscribesTo(origin.spec, topic)));
+  }
   const reached = new Set([origin]);
-  for (const { publishes = [] } of reached)
+  for (const { publishes = [] } of reached) {
     for (const topic of publishes) for (const plan of plans) if (subscribesTo(plan.spec, topic)) reached.add(plan);
+  }
   return triggers.filter(({ plan }) => reached.has(plan));
 }

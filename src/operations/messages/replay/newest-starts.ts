@@ -23,10 +23,11 @@ export class NewestStarts {
     const isNewer = known.id.topic === id.topic || publishTimeMs >= known.publishTimeMs;
     const haveInputsDiffered = known.haveInputsDiffered || known.inputHash !== own.inputHash;
     this.#byWorkflowId.set(start.id, { ...(isNewer ? own : known), haveInputsDiffered });
-    if (this.#byWorkflowId.size > MAX_WORKFLOW_IDS)
+    if (this.#byWorkflowId.size > MAX_WORKFLOW_IDS) {
       throw new ConfigurationError([
         `"newest" compares up to ${MAX_WORKFLOW_IDS} workflow ids; replay a shorter range`,
       ]);
+    }
   }
 
   isNewest({ id }: ReceivedMessage, start: StartEvent): boolean {

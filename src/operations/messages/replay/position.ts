@@ -25,10 +25,12 @@ export class ReplayPosition {
   constructor(handler: string, text: string = checksumOf(handler)) {
     this.#handler = checksumOf(handler);
     const [owner, ...partitions] = text.split(',');
-    if (owner !== this.#handler || !partitions.every((part) => PARTITION_PATTERN.test(part)))
+    if (owner !== this.#handler || !partitions.every((part) => PARTITION_PATTERN.test(part))) {
       throw new ConfigurationError([`"from" must be a position that a replay to "${handler}" has reported`]);
-    for (const [name = '', last = '', ...unfinished] of partitions.map((part) => part.split('/')))
+    }
+    for (const [name = '', last = '', ...unfinished] of partitions.map((part) => part.split('/'))) {
       this.#partitions.set(name, { lastFinished: parseMessageId(last), unfinished: new Set(unfinished) });
+    }
   }
 
   hasPassed(id: MessageId): boolean {

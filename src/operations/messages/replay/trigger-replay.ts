@@ -65,9 +65,11 @@ export class TriggerReplay {
 
   /** With `newest`, call this before `select`. */
   async findNewestStarts(messages: AsyncIterable<ReceivedMessage>): Promise<void> {
-    for await (const message of messages)
-      for (const event of (await this.trigger.eventsOf(message)) ?? [])
+    for await (const message of messages) {
+      for (const event of (await this.trigger.eventsOf(message)) ?? []) {
         if (event.kind === 'start') this.#newest.add(message, event);
+      }
+    }
   }
 
   /** Counts nothing, so it may be called twice for a message. @throws store errors */
@@ -81,11 +83,12 @@ export class TriggerReplay {
       };
     }
     if (events === undefined) return { kind: 'skip', reason: 'the trigger cannot read' };
-    if (events.length > 1)
+    if (events.length > 1) {
       return {
         kind: 'skip',
         reason: 'match several triggers, because "newest" (--newest) cannot replay part of a message',
       };
+    }
     const [event] = events;
     if (event?.kind === 'signal') return this.#selectSignal(message, event);
     return event?.kind === 'start' ? this.#selectStart(message, event) : { kind: 'omit' };
@@ -96,11 +99,12 @@ export class TriggerReplay {
     const start = await this.#plan(event, true);
     if (start.record === undefined) return { kind: 'deliver', starts: [start] };
     if (!start.isOutdated) return { kind: 'omit', why: 'same-input' };
-    if (start.record.createdMs > (this.#options.until?.getTime() ?? Infinity))
+    if (start.record.createdMs > (this.#options.until?.getTime() ?? Infinity)) {
       return {
         kind: 'skip',
         reason: 'would replace a run that began after "until" (--until), whose input may be newer',
       };
+    }
     if (!this.#isOwn(start.record)) return { kind: 'deliver', starts: [start] };
     return { kind: 'skip', reason: 'would replace a run that this replay id began. Use a new replay id' };
   }

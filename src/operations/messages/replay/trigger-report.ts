@@ -18,10 +18,11 @@ export function reportTriggerReplay(
     ({ workflow, signalNames }) => workflow === trigger.workflow && signalNames.length > 0,
   );
   for (const note of [...describeStarts(replay, options), ...describeSignals(replay, senders)]) inspection.note(note);
-  if (!trigger.canStart && !hasOwnRuns && omitted['signal-of-other-run'] > 0)
+  if (!trigger.canStart && !hasOwnRuns && omitted['signal-of-other-run'] > 0) {
     inspection.noteShortfall(
       'With "newest" (--newest), signals reach only the runs that the same replay id began, and there are none. Pass the id of the replay that replaced the runs.',
     );
+  }
   const correction = correctionOf(replay, options);
   if (options.dryRun === true) return [correction ?? options];
   // An earlier part of this replay has deleted the histories that named its signals.
@@ -82,8 +83,9 @@ function describeStarts(replay: TriggerReplay, { dryRun, again, newest, replace 
 function describeSignals({ tally, trigger }: TriggerReplay, senders: readonly Trigger[]): string[] {
   return [...tally.signalCountByName].map(([name, count]) => {
     const update = updateNameOf({ kind: 'signal', name });
-    if (update !== undefined)
+    if (update !== undefined) {
       return `The new runs lack ${pluralizeCount(count, `"${update}" update`)} that the old runs received. Their callers must repeat them.`;
+    }
     const sender = senders.find(({ signalNames }) => signalNames.includes(name));
     const remedy = sender
       ? `A replay to the trigger "${sender.label}" sends those that came from its topic.`

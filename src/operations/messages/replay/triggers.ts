@@ -80,8 +80,9 @@ export class ApplicationTriggers {
   constructor(inspection: Inspection, config: PulseworkConfig, running: readonly RuntimeClientRegistration[]) {
     const { store, declaredWorkflows } = new WorkflowHandlers(config.workflows, config.workflowCodec);
     const openConfigured: OpenStore = async () => {
-      if (store === undefined || store.name === 'memory')
+      if (store === undefined || store.name === 'memory') {
         throw new PulseworkError('NOT_SUPPORTED', 'the workflow store is in the memory of a worker');
+      }
       return (this.#opening ??= openStoredWorkflows(store, declaredWorkflows, inspection.start.options));
     };
     const newestFirst = declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);

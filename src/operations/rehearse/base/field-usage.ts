@@ -80,8 +80,9 @@ export class FieldUsage {
         Object.keys(result).some((other) => !(other in value) && isDeepStrictEqual(result[other], part));
       level.absent.delete(name);
       if (inner !== undefined) this.#visit(inner, part, result[name], `${prefix}${name}.`);
-      else if (level.ignored.size < MAX_IGNORED_FIELDS && !level.ignored.has(name) && !isMoved())
+      else if (level.ignored.size < MAX_IGNORED_FIELDS && !level.ignored.has(name) && !isMoved()) {
         level.ignored.add(name);
+      }
     }
   }
 }

@@ -76,11 +76,13 @@ export interface LiveSubscriptions {
 export async function readLiveSubscriptions(inspection: Inspection): Promise<LiveSubscriptions> {
   const { start, transport, directory, signal } = inspection;
   const sourcesByPlan = new Map<HandlerPlan, readonly string[]>();
-  for (const plan of start.plans)
+  for (const plan of start.plans) {
     sourcesByPlan.set(plan, await existingTopics(await listSubscribedTopics(plan.spec, directory), inspection));
+  }
   const retryTopicsByPlan = new Map<HandlerPlan, readonly string[]>();
-  for (const plan of start.plans)
+  for (const plan of start.plans) {
     retryTopicsByPlan.set(plan, await retryTopicsOf(plan, start.options.namespace, inspection));
+  }
   const byKey = new Map<string, LiveSubscription>();
   const entryOf = (topic: string, subscription: string): LiveSubscription => {
     const key = JSON.stringify([topic, subscription]);
@@ -106,8 +108,9 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
       } = reported;
       const consumer = { handler, worker, idempotencyScope, signals, routing, subscriptionType };
       reportedNames.set(consumer, consumerName);
-      for (const topic of await reportedTopics(reported, inspection))
+      for (const topic of await reportedTopics(reported, inspection)) {
         entryOf(topic, reported.isBroadcast === true ? BROADCASTS : subscription).consumers.push(consumer);
+      }
     }
   }
 
@@ -116,11 +119,13 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
   const others: string[] = [];
   const compactedTopics = new Set<string>();
   if (typeof readStats === 'function') {
-    for (const namespace of new Set([start.options.namespace, ...[...named].map(namespaceOf)]))
-      for (const topic of await directory.list(namespace))
+    for (const namespace of new Set([start.options.namespace, ...[...named].map(namespaceOf)])) {
+      for (const topic of await directory.list(namespace)) {
         if (!named.has(topic) && !/\/__[^/]*$/.test(topic)) others.push(topic);
+      }
+    }
     const add = (topic: string, partitions: readonly PartitionStats[]): void => {
-      for (const { subscriptions } of partitions)
+      for (const { subscriptions } of partitions) {
         for (const [name, { type, msgBacklog, consumers }] of Object.entries(subscriptions)) {
           const isReader = name.startsWith(READER_SUBSCRIPTION_PREFIX);
           const isBroadcast =
@@ -131,12 +136,15 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
           for (const { consumerName } of consumers) {
             entry.type = toTypeOption(type);
             const [, handler, worker = consumerName] = CONSUMER_NAME_PATTERN.exec(consumerName) ?? [];
-            if (handler === undefined && entry.consumers.some((each) => reportedNames.get(each) === consumerName))
+            if (handler === undefined && entry.consumers.some((each) => reportedNames.get(each) === consumerName)) {
               continue;
-            if (!entry.consumers.some((each) => each.worker === worker && (!isBroadcast || each.handler === handler)))
+            }
+            if (!entry.consumers.some((each) => each.worker === worker && (!isBroadcast || each.handler === handler))) {
               entry.consumers.push({ handler, worker });
+            }
           }
         }
+      }
     };
     const read = async (topic: string): Promise<void> => {
       const partitions = await readStats(topic);
@@ -179,8 +187,9 @@ async function reportedTopics(
 /** Without their partitions. A reader would create a missing topic. */
 export async function existingTopics(topics: readonly string[], { directory }: Inspection): Promise<string[]> {
   const existing: string[] = [];
-  for (const topic of new Set(topics.map(withoutPartition)))
+  for (const topic of new Set(topics.map(withoutPartition))) {
     if (!isNonPersistentTopic(topic) && (await directory.has(topic))) existing.push(topic);
+  }
   return existing;
 }
 

@@ -24,8 +24,9 @@ export class TopicTraffic {
   async #read(topic: string): Promise<boolean> {
     if ((await existingTopics([topic], this.#inspection)).length === 0) return false;
     const range = { sinceMs: this.sinceMs, untilMs: Infinity, isSample: true };
-    for (const partition of await this.#inspection.directory.partitionsOf(topic))
+    for (const partition of await this.#inspection.directory.partitionsOf(topic)) {
       for await (const _ of readRange(partition, range, this.#inspection)) return true;
+    }
     return false;
   }
 }

@@ -18,7 +18,7 @@ export function createCallbackKeyCheck(
   return {
     subject: `the keys of the callbacks of "${workflow}"`,
     async add(delivery, { publishTimeMs }, isHandled) {
-      for (const trigger of triggers)
+      for (const trigger of triggers) {
         try {
           const key = trigger.key(delivery);
           if (key === undefined) continue;
@@ -27,6 +27,7 @@ export function createCallbackKeyCheck(
         } catch (error) {
           if (trigger === triggers[0]) return `a trigger threw: ${toError(error).message}`;
         }
+      }
       return undefined;
     },
     async finish() {

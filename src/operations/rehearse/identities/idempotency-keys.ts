@@ -79,8 +79,9 @@ export function createIdempotencyCheck(
       try {
         const { id, publishTimeMs } = message;
         const key = keys.keyOf(delivery);
-        if (isHandled && hasRecords)
+        if (isHandled && hasRecords) {
           handled.push({ key, id: formatMessageId(id), originId: originIdOf(message), publishTimeMs });
+        }
         return undefined;
       } catch (error) {
         const { message: text, cause } = toError(error);

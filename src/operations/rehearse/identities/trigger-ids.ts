@@ -53,9 +53,11 @@ export function createTriggerIdCheck(subscription: TriggerSubscription, context:
     async add(delivery, message, isHandled) {
       if (!isHandled) return undefined;
       const all = (await eventsByVersion(subscription, delivery, () => message)).flatMap(({ events }) => events);
-      for (const event of all)
-        if (event.kind === 'start')
+      for (const event of all) {
+        if (event.kind === 'start') {
           inputs.add({ id: event.id, input: event.input, publishTimeMs: message.publishTimeMs });
+        }
+      }
       messages.push({
         publishTimeMs: message.publishTimeMs,
         topic: delivery.topic,
@@ -69,8 +71,9 @@ export function createTriggerIdCheck(subscription: TriggerSubscription, context:
     },
     async finish() {
       const findings = [...(await startFindings(messages, context)), ...(await inputFindings(inputs, context))];
-      for (const signal of new Set(triggers.flatMap((each) => (each.kind === 'signal' ? each.signal : []))))
+      for (const signal of new Set(triggers.flatMap((each) => (each.kind === 'signal' ? each.signal : [])))) {
         findings.push(...(await signalFindings(signal, messages, context)));
+      }
       return findings;
     },
   };

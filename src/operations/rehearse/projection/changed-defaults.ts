@@ -10,7 +10,7 @@ import { describePath, findDifferences, showPart } from '../base/value-compariso
 export async function findChangedDefaults(histories: readonly ReplayedHistory[]): Promise<DefinitionRisk[]> {
   const newestFirst = histories.toSorted((a, b) => b.run.record.createdMs - a.run.record.createdMs);
   const defaults: { id: string; field: string; text: string | undefined }[] = [];
-  for (const { run, execution } of newestFirst)
+  for (const { run, execution } of newestFirst) {
     for (const { source, schema, value, parsed } of storedValuesOf(execution, run)) {
       const filled = filledPaths(value, parsed);
       const current = filled.length === 0 ? undefined : await parseOnce(schema, value);
@@ -25,6 +25,7 @@ export async function findChangedDefaults(histories: readonly ReplayedHistory[])
         defaults.push({ id: run.record.id, field: `${source} ${describePath(path)}`, text });
       }
     }
+  }
   return [...groupBy(defaults, ({ field }) => field).values()].flatMap((group) => {
     // The latest values show the running release. A generated default, such as an id, differs between them.
     const [{ text }, second] = group;

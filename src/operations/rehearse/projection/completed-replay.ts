@@ -104,8 +104,9 @@ export async function replayCompleted(
 ): Promise<{ readonly plain: CompletedReplay; readonly withDefaults: CompletedReplay }> {
   const run = { ...completed, journal: completed.journal.map(forAnyList) };
   const plain = await compareRun(run, context);
-  if (plain.harm === undefined && plain.changes.length === 0 && plain.divergence === undefined)
+  if (plain.harm === undefined && plain.changes.length === 0 && plain.divergence === undefined) {
     return { plain, withDefaults: plain };
+  }
   const journal = await withDefaults(run, plain.projection.execution);
   return { plain, withDefaults: journal === undefined ? plain : await compareRun({ ...run, journal }, context) };
 }
@@ -152,11 +153,12 @@ async function compareRun(run: WorkflowSnapshot, context: ReplayContext): Promis
   if (!isDifferent || key === undefined || entry === undefined) return { ...replay, changes, divergence: undefined };
   const skipsRecorded = !keysOfCommands(projection.execution.commands).includes(key);
   const divergence = { at, key, recorded: entry, requested: execution.commands[at], skipsRecorded };
-  if (harm === undefined)
+  if (harm === undefined) {
     changes.push(
       ...findRenamedSignal(divergence, replayer),
       ...(await findChangesOfPath(replay, divergence, replayer)),
     );
+  }
   return { ...replay, changes, divergence };
 }
 
@@ -231,8 +233,9 @@ function findRenamedSignal({ key, recorded, requested, skipsRecorded }: Divergen
     requested?.kind === 'signal' &&
     (recorded.awaits ?? requested.awaits) === undefined;
   if (!isSignal || !skipsRecorded) return [];
-  if (workflow.options.triggers?.some((each) => each.kind === 'signal' && each.signal === requested.name) === true)
+  if (workflow.options.triggers?.some((each) => each.kind === 'signal' && each.signal === requested.name) === true) {
     return [];
+  }
   return [
     {
       key,
@@ -297,10 +300,11 @@ async function withDefaults(
     const command = entry.kind === 'completed' ? execution.commands[issued.indexOf(keys[entry.at] ?? '')] : undefined;
     const parsed = holder && (await fill(schemaOfEvent(entry, execution, command), holder.value, holder.parsed));
     if (parsed === undefined) filled.push(entry);
-    else
+    else {
       filled.push(
         message ? { ...(entry as CommandEntry), note: { ...message, parsed } } : ({ ...entry, parsed } as JournalEntry),
       );
+    }
   }
   const input = await fill(execution.workflow.options.input, record.input, findInputEntry(journal)?.parsed);
   if (input !== undefined) filled.splice(-1, 0, createInputEntry(input, record.runStartedMs));

@@ -37,9 +37,11 @@ export async function findDrawnParts(
     );
     if (draws === 0) continue;
     const others = new Map(outputsOf(execution, versions).map(({ key, value }) => [key, value]));
-    for (const output of outputs.filter(({ key }) => others.has(key)))
-      for (const difference of findDifferences(output.value, others.get(output.key)))
+    for (const output of outputs.filter(({ key }) => others.has(key))) {
+      for (const difference of findDifferences(output.value, others.get(output.key))) {
         parts.push({ output, difference, call: `flow.${method}()` });
+      }
+    }
   }
   return parts;
 }

@@ -91,10 +91,11 @@ export async function readEarlierOutputs(
     if (command?.recorded === undefined) continue;
     const { at, child: id, name } = command.recorded;
     let found: SentValue | undefined;
-    if (message !== undefined)
+    if (message !== undefined) {
       found = await sent?.find(message.topic, messageIdOf(execution, command.kind === 'step' ? `${at}/1` : at));
-    else if (id !== undefined && children++ < MAX_CHILDREN_READ)
+    } else if (id !== undefined && children++ < MAX_CHILDREN_READ) {
       found = await readChildInput({ name, id }, record.seed, stored);
+    }
     if (found !== undefined) earlier.set(key, found);
   }
   return earlier;

@@ -56,8 +56,9 @@ export class MissingPartSearch {
     for (const filled of [future, ...future.map((part) => [part])]) if (await this.#fixes(filled)) return 'future';
     // The code ignores most empty results, and a wildcard in their place changes nothing.
     const [read, empty] = [past.filter(({ path }) => path !== ''), past.filter(({ path }) => path === '')];
-    for (const part of [...read, ...empty])
+    for (const part of [...read, ...empty]) {
       if ((await this.#fixes([part])) || (await this.#fixes([part, ...future]))) return part;
+    }
     return (await this.#fixes(read)) ? read[0] : undefined;
   }
 
@@ -66,16 +67,18 @@ export class MissingPartSearch {
     const never = (): boolean => false;
     if (await this.#isFixed(await this.#trial(never, never))) return [];
     const parts = new Map<string, MissingPart>();
-    for (const boxed of [undefined, ...[...sourcesOf(this.#run)].slice(0, MAX_SOURCES)])
+    for (const boxed of [undefined, ...[...sourcesOf(this.#run)].slice(0, MAX_SOURCES)]) {
       await this.#trial(
         (source) => source === boxed,
         (source, path) => {
           const key = JSON.stringify([source, path]);
-          if (!parts.has(key) && (boxed ?? source) === source)
+          if (!parts.has(key) && (boxed ?? source) === source) {
             parts.set(key, { source, path, needsBoxes: boxed !== undefined });
+          }
           return false;
         },
       );
+    }
     const all = [...parts.values()];
     return all.sort((a, b) => Number(a.path === '') - Number(b.path === '')).slice(0, MAX_PARTS);
   }

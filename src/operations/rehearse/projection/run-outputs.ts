@@ -46,10 +46,12 @@ export function outputsOf(execution: Execution, versions: HarmSearch['versions']
     const output = outputOf(command, versions);
     return output === undefined ? [] : { ...output, key: keys[command.at] ?? '', command };
   });
-  if (ending?.kind === 'completed')
+  if (ending?.kind === 'completed') {
     outputs.push({ key: RESULT, subject: 'the result', value: ending.value, schema: workflow.options.result });
-  if (ending?.kind === 'continued')
+  }
+  if (ending?.kind === 'continued') {
     outputs.push({ key: 'next', subject: 'the input of the next run', value: ending.input });
+  }
   return outputs;
 }
 
@@ -100,8 +102,9 @@ async function findHarmInOutput(
   const wildcards = { count: 0 };
   const value = withoutBoxes(given, () => (wildcards.count += 1));
   const flaw = findFlaw(before, value);
-  if (flaw !== undefined)
+  if (flaw !== undefined) {
     return `produce ${flaw.text} ${flaw.path.length === 0 ? 'as' : `in "${describePath(flaw.path)}" of`} ${subject}`;
+  }
   const checked = await validateValue(wildcards.count > 0 ? undefined : schema, value);
   return 'problem' in checked ? `fail the schema of ${subject}: ${checked.problem}` : undefined;
 }

@@ -154,11 +154,12 @@ async function giveEvent(
   const checked = schema === undefined ? undefined : await execution.parse(schema, holder?.value);
   if (checked !== undefined && 'problem' in checked) return false;
   const parsed = checked && { parsed: checked.parsed };
-  if (command === undefined)
+  if (command === undefined) {
     await execution.apply({ ...(entry as CommandEntry), note: message && { ...message, ...parsed } });
-  else {
-    if (intercept !== undefined && command.kind !== 'sleep' && command.awaits !== 'token' && holder !== undefined)
+  } else {
+    if (intercept !== undefined && command.kind !== 'sleep' && command.awaits !== 'token' && holder !== undefined) {
       replaceResult(command, (value) => intercept(value, labelOf(command), command));
+    }
     await execution.apply({ ...(forAnyList(entry) as Result), ...parsed, at: command.at });
   }
   return true;
@@ -176,8 +177,9 @@ export function schemaOfEvent(
   command: Command | undefined,
 ): Command['resultSchema'] {
   const message = messageOf(entry);
-  if (message !== undefined)
+  if (message !== undefined) {
     return message.kind === 'signal' ? options.signals?.[message.name] : options.updates?.[message.name]?.input;
+  }
   const hasValue = entry.kind === 'completed' && entry.timedOut !== true && command?.awaits !== 'batch';
   return hasValue ? command?.resultSchema : undefined;
 }
@@ -189,8 +191,9 @@ function replaceResult(command: Command, replace: (value: unknown) => unknown): 
 
 /** Work ends before waits do, and a signal arrives before a timeout. */
 function chooseUnknown(open: readonly Command[], { stopsAtCondition }: ProjectionOptions): Command | undefined {
-  if (stopsAtCondition === true && open.some(({ awaits }) => awaits === 'condition'))
+  if (stopsAtCondition === true && open.some(({ awaits }) => awaits === 'condition')) {
     return open.find(({ isWait, isDeadline }) => !isWait && !isDeadline);
+  }
   const possible = open.filter(({ isDeadline, awaits }) => !isDeadline && awaits !== 'condition');
   return possible.find(({ isWait }) => !isWait) ?? possible.find(({ kind }) => kind === 'signal') ?? possible[0];
 }

@@ -92,12 +92,13 @@ export async function readRuns(keys: readonly WorkflowKey[], stored: StoredWorkf
       throw error;
     });
   const runs: WorkflowSnapshot[] = [];
-  for (let from = 0, entries = 0; from < keys.length && entries < MAX_ENTRIES_READ; from += CONCURRENT_READS)
+  for (let from = 0, entries = 0; from < keys.length && entries < MAX_ENTRIES_READ; from += CONCURRENT_READS) {
     for (const run of await Promise.all(keys.slice(from, from + CONCURRENT_READS).map(read))) {
       if (run === undefined || run.omittedJournalBytes !== undefined) continue;
       runs.push(run);
       entries += run.journal.length;
     }
+  }
   return runs;
 }
 

@@ -42,8 +42,9 @@ export async function findAbsentFields(
         return false;
       },
     });
-  for (const run of runs)
+  for (const run of runs) {
     await project(replayer, rewound(run, 0), { donor: run.journal, parsesAgain: false, intercept });
+  }
   return [...reads.values()].flatMap(({ source, path }) => {
     const own = results.filter((each) => each.source === source);
     if (own.length === 0 || own.some(({ value }) => hasPath(fromStoredValue(value), path.split('.')))) return [];

@@ -28,8 +28,9 @@ export function storedValuesOf(execution: Execution, { record, journal, inbox }:
   for (const entry of journal) values.push(...valuesInEntry(entry, execution));
   for (const item of inbox.map(decodeEvent)) {
     const schema = item.kind === 'signal' ? options.signals?.[item.name] : undefined;
-    if (item.kind === 'signal' && schema !== undefined)
+    if (item.kind === 'signal' && schema !== undefined) {
       values.push({ source: `signal ${JSON.stringify(item.name)}`, schema, value: item.payload });
+    }
   }
   return values;
 }
@@ -50,9 +51,11 @@ export async function findInvalidValues(execution: Execution, snapshot: Workflow
     const problem = await findSchemaProblem(value);
     if (problem !== undefined) problems.push(`${value.source}, which its schema now rejects: ${problem}`);
   }
-  for (const item of snapshot.inbox.map(decodeEvent))
-    if (item.kind === 'signal' && !item.name.startsWith('pulsework/') && !takesSignal(execution.workflow, item.name))
+  for (const item of snapshot.inbox.map(decodeEvent)) {
+    if (item.kind === 'signal' && !item.name.startsWith('pulsework/') && !takesSignal(execution.workflow, item.name)) {
       problems.push(`signal ${JSON.stringify(item.name)}, which the definition no longer declares`);
+    }
+  }
   return problems;
 }
 

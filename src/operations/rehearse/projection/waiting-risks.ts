@@ -43,8 +43,9 @@ export async function findWaitingRisks(
       const { key } = work.callback;
       // A worker stores the key just after the wait.
       const isSettled = recorded !== undefined && run.record.waits.some((wait) => wait.isCallback === true);
-      if (key !== undefined && isSettled && !(await hasCallbackKey(stored, workflow, name, key)))
+      if (key !== undefined && isSettled && !(await hasCallbackKey(stored, workflow, name, key))) {
         lostKeys.push({ name, id });
+      }
     }
   }
   return [

@@ -30,16 +30,18 @@ export async function handlerFindings(
   const findings = coverageFindings(live);
   if (!live.hasStatistics && live.ownWorkers.size === 0) return findings;
   const abandoned = live.all.filter((each) => isAbandoned(each, live, inspection));
-  for (const [plan, topics] of live.sourcesByPlan)
+  for (const [plan, topics] of live.sourcesByPlan) {
     for (const topic of plan.isBroadcast ? [] : topics) {
       const own = findSubscription(live, plan, topic);
       const ofTopic =
         own === undefined
           ? [await newSubscriptionFinding(plan, topic, live, countRetained)]
           : [typeFinding(plan, own), ...(await scopeFindings(plan, own, context)), ...routeFindings(plan, own)];
-      for (const found of ofTopic)
+      for (const found of ofTopic) {
         if (found !== undefined && !findings.some(({ message }) => message === found.message)) findings.push(found);
+      }
     }
+  }
   for (const each of abandoned) {
     const ofBacklog = abandonedFinding(each, live, inspection);
     findings.push((ofBacklog.status === 'error' ? undefined : await lostConsumerFinding(each, context)) ?? ofBacklog);
@@ -302,7 +304,8 @@ async function scopeFindings(
 
 async function renameFinding(before: string, plan: HandlerPlan, context: TrafficContext): Promise<RehearsalFinding> {
   const message = `renaming "${before}" to "${plan.name}" changes the ids of its outgoing messages`;
-  if ((plan.publishes?.size ?? 0) > 0 || (await mayHavePublished(before, context)))
+  if ((plan.publishes?.size ?? 0) > 0 || (await mayHavePublished(before, context))) {
     return { check, status: 'warning', message, fix: 'keep the name if a consumer deduplicates by these ids' };
+  }
   return { check, status: 'info', message: `${message}, but no recent one was found` };
 }

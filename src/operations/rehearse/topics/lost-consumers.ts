@@ -32,7 +32,7 @@ export async function lostConsumerFinding(
   if (topic.endsWith('-RETRY') || (await context.traffic.has(topic)) !== true) return undefined;
   const isBroadcast = subscription === BROADCASTS;
   const move = await findMove(lost, context);
-  if (move !== undefined)
+  if (move !== undefined) {
     return {
       check,
       // Without a consumer, the subscription may belong to another application.
@@ -41,6 +41,7 @@ export async function lostConsumerFinding(
       fix: 'consume both topics until the producers have moved, and the old backlog and its retry topic are empty',
       ...(consumers.length > 0 && { acceptName: acceptNameOf(move.plan.spec.subscription, topic) }),
     };
+  }
   if (consumers.length === 0) return undefined;
   const subject = isBroadcast ? `broadcast "${consumers[0]?.handler}"` : `subscription "${subscription}"`;
   const cleanup = `; unsubscribe only once its backlog is not needed, with: pulsar-admin topics unsubscribe -s ${subscription} ${topic}`;
@@ -79,9 +80,10 @@ async function findMove(
           each.subscription === subscription &&
           (each.consumers.length > 0 || lost.consumers.length === 0),
       );
-    for (const topic of plan.spec.topics.map(withoutPartition))
+    for (const topic of plan.spec.topics.map(withoutPartition)) {
       if (topic.startsWith('non-persistent:') || isConsumed(topic)) continue;
       else if ((await traffic.has(topic)) === false) return { plan, topic };
+    }
   }
   return undefined;
 }

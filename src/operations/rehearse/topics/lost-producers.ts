@@ -77,7 +77,7 @@ function isFromHandler(messageId: string, handler: string): boolean {
 function runningHandlers({ live, inspection: { start } }: TrafficContext): Producer[] {
   const producers = new Map<string, Producer>();
   const reports = live.ownReports.flatMap(({ handlers }) => handlers);
-  for (const { topic, subscription, consumers } of live.all)
+  for (const { topic, subscription, consumers } of live.all) {
     for (const { handler, worker } of consumers) {
       if (handler === undefined || !live.ownWorkers.has(worker) || handler.startsWith('pulsework-')) continue;
       const plan =
@@ -92,6 +92,7 @@ function runningHandlers({ live, inspection: { start } }: TrafficContext): Produ
         hasSent: (messageId) => isFromHandler(messageId, handler),
       });
     }
+  }
   return [...producers.values()];
 }
 
@@ -127,9 +128,11 @@ async function readSentTopics(
   const idOf = ({ properties }: ReceivedMessage): string => properties['pulsework-message-id'] ?? '';
   const readIds = async (topic: string): Promise<{ readonly topic: string; readonly ids: readonly string[] }> => {
     const ids: string[] = [];
-    if ((await traffic.has(topic)) === true)
-      for await (const message of readRecentMessages(topic, traffic.sinceMs, MESSAGES_PER_TOPIC, inspection))
+    if ((await traffic.has(topic)) === true) {
+      for await (const message of readRecentMessages(topic, traffic.sinceMs, MESSAGES_PER_TOPIC, inspection)) {
         ids.push(idOf(message));
+      }
+    }
     return { topic, ids };
   };
   const read = await Promise.all(topics.slice(0, MAX_TOPICS_READ).map((topic) => limit.run(() => readIds(topic))));
@@ -139,8 +142,9 @@ async function readSentTopics(
 }
 
 function lostOutboxFindings({ live, inspection }: TrafficContext): RehearsalFinding[] {
-  if (inspection.start.options.outbox !== undefined || live.ownReports.every(({ outbox }) => outbox === undefined))
+  if (inspection.start.options.outbox !== undefined || live.ownReports.every(({ outbox }) => outbox === undefined)) {
     return [];
+  }
   const message = 'the workers relay an outbox, but the release has none, so its messages would no longer be published';
   return [{ check, status: 'warning', message, fix: 'keep "outbox" until nothing adds to it and it is empty' }];
 }
@@ -155,8 +159,9 @@ export function unansweredStepFindings(
     const topic = start.fullName(name);
     // Only the namespaces of the release were read.
     if (!topic.startsWith(`persistent://${start.options.namespace}/`) || live.unreadTopicCount > 0) return [];
-    if (live.all.some((each) => each.topic === topic) || start.plans.some((plan) => readsSource(plan, topic)))
+    if (live.all.some((each) => each.topic === topic) || start.plans.some((plan) => readsSource(plan, topic))) {
       return [];
+    }
     const message = `${subject} would go to ${topic}, which has no subscription, so nothing would answer it`;
     return { check, status: 'warning', message, fix: 'keep the topic, or first deploy the handler that answers there' };
   });

@@ -41,8 +41,8 @@ export async function checkMessages(deps: MessageCheck): Promise<PartialReport &
   const findings: RehearsalFinding[] = [];
   const topics: TopicSample[] = [];
   const notChecked: string[] = [];
-  for (const [plan, sources] of live.sourcesByPlan)
-    for (const topic of [...sources, ...(await existingTopics(live.retryTopicsByPlan.get(plan) ?? [], inspection))])
+  for (const [plan, sources] of live.sourcesByPlan) {
+    for (const topic of [...sources, ...(await existingTopics(live.retryTopicsByPlan.get(plan) ?? [], inspection))]) {
       try {
         const checked = await checkTopic(plan, topic, !sources.includes(topic), deps);
         topics.push(checked.sample);
@@ -51,6 +51,8 @@ export async function checkMessages(deps: MessageCheck): Promise<PartialReport &
       } catch (error) {
         findings.push(failedCheck('messages', `the messages of ${topic}`, error, plan.redact));
       }
+    }
+  }
   return { findings, topics, notChecked };
 }
 
@@ -93,8 +95,9 @@ async function checkTopic(
       isRetryTopic ? { ...received, ...readRetryLetter(received) } : received,
     );
     if (foreignLetters.rejects(message)) return;
-    if (counts[isWaiting ? 'waiting' : 'recent']++ % MESSAGES_PER_PROGRESS === 0)
+    if (counts[isWaiting ? 'waiting' : 'recent']++ % MESSAGES_PER_PROGRESS === 0) {
       onProgress?.({ subject: topic, done: counts[isWaiting ? 'waiting' : 'recent'], total: deps.sample });
+    }
     const isHandled = async (): Promise<boolean> =>
       !isWaiting &&
       !isRetryTopic &&
@@ -163,12 +166,13 @@ async function readDeadLetters(
   { inspection, sinceMs }: MessageCheck,
 ): Promise<ReadonlyMap<string, string>> {
   const reasons = new Map<string, string>();
-  for (const partition of await inspection.partitionsOf(plan.deadLetterTopic(source)))
+  for (const partition of await inspection.partitionsOf(plan.deadLetterTopic(source))) {
     for await (const letter of readRange(partition, { sinceMs, untilMs: Infinity }, inspection)) {
       if (reasons.size >= MAX_DEAD_LETTERS_READ) return reasons;
       const { originId, originTopic = source } = readOrigin(letter);
       if (originTopic === source) reasons.set(originId, normalizeReason(letter.properties['pulsework-reason'] ?? ''));
     }
+  }
   return reasons;
 }
 
@@ -188,8 +192,9 @@ function findingOf(
   }
   const harm = `"${handler}" would ${deadLetter === 'publish' ? 'dead-letter' : 'reject'} ${share}`;
   const identity = ['rejected messages', handler, topic, normalizeReason(cause)];
-  if (isAlsoRejected)
+  if (isAlsoRejected) {
     return { ...base, status: 'warning', identity, message: `${harm}, like the running release: ${cause}` };
+  }
   return {
     ...base,
     status: 'error',

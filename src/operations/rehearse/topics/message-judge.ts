@@ -96,12 +96,13 @@ export function createIntakeChecks(
     checks.set(eventTopicName(name), ({ payload }) =>
       findProblem(isNewerFormat(payload) ? [] : [payload as EventMessage]),
     );
-    for (const subscription of triggerSubscriptionsOf(deps.versions(name)))
+    for (const subscription of triggerSubscriptionsOf(deps.versions(name))) {
       checks.set(subscription.name, async (delivery, message) => {
         const versions = await eventsByVersion(subscription, delivery, () => message).catch(toError);
         if (versions instanceof Error) return `a trigger threw: ${versions.message}`;
         return findProblem(await selectEvents(name, versions, [], deps));
       });
+    }
   }
   return checks;
 }

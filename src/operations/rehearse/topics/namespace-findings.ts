@@ -72,8 +72,9 @@ async function findOtherNamespace(
   });
   const started = moved.map(namespaceOf);
   if (!hasRunHere && started.length > 0) return started[0];
-  for (const namespace of new Set(hasRunHere ? started : await listNamespaces(inspection)))
+  for (const namespace of new Set(hasRunHere ? started : await listNamespaces(inspection))) {
     if (namespace !== options.namespace && (await hasWorkers(eventTopicIn(namespace), inspection))) return namespace;
+  }
   return undefined;
 }
 

@@ -65,8 +65,9 @@ function compareWithRegistry(
   const own = codec.pulsar?.schema;
   const policies = { ...stated, compatibility: stated.compatibility ?? DEFAULT_STRATEGY };
   // After a rollback, a producer finds its schema among the earlier versions.
-  if (own && use.role === 'output' && versions.some((each) => schemaIdentity(each) === schemaIdentity(own)))
+  if (own && use.role === 'output' && versions.some((each) => schemaIdentity(each) === schemaIdentity(own))) {
     return undefined;
+  }
   for (const registered of [latest, ...(policies.compatibility.endsWith('_TRANSITIVE') ? versions : [])]) {
     const found = schemaFinding(use, codec, registered, policies);
     if (found === undefined) continue;

@@ -25,7 +25,7 @@ export function routeFindings(
     const findings: RehearsalFinding[] = [];
     const removed = running.types.filter((type) => !types.includes(type));
     const added = types.filter((type) => !running.types.includes(type));
-    if (removed.length > 0)
+    if (removed.length > 0) {
       findings.push({
         check,
         // The check of the messages finds those that would be rejected, but a skipped message is lost without a trace.
@@ -34,13 +34,15 @@ export function routeFindings(
         fix: 'keep the route until no producer sends this type and the backlog has none',
         acceptName: acceptNameOf(subscription, topic),
       });
-    if (added.length > 0)
+    }
+    if (added.length > 0) {
       findings.push({
         check,
         status: 'warning',
         message: `"${name}" adds ${describeEventTypes(added)}, which the running workers ${fateOf(running.skipsUnmatched)} until they are replaced`,
         fix: 'finish this rollout before a producer sends the new type',
       });
+    }
     return findings;
   });
 }

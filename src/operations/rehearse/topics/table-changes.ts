@@ -49,10 +49,12 @@ export async function checkTablePolicies(inspection: Inspection): Promise<Partia
   for (const topic of await existingTopics(
     inspection.start.tables.map((each) => each.topic),
     inspection,
-  ))
-    for (const { status, message, fix } of await findTableRisks(topic, inspector))
-      if (status === 'skipped' || message.startsWith('cannot read'))
+  )) {
+    for (const { status, message, fix } of await findTableRisks(topic, inspector)) {
+      if (status === 'skipped' || message.startsWith('cannot read')) {
         notChecked.push(`the policies of a table: ${message}`);
-      else findings.push({ check, status: 'warning', message, fix });
+      } else findings.push({ check, status: 'warning', message, fix });
+    }
+  }
   return { findings, notChecked };
 }

@@ -20,13 +20,15 @@ const check = 'messages';
 
 export async function checkTableValues(inspection: Inspection): Promise<RehearsalFinding[]> {
   const findings: RehearsalFinding[] = [];
-  for (const plan of inspection.start.tables)
+  for (const plan of inspection.start.tables) {
     try {
-      if ((await existingTopics([plan.topic], inspection)).length > 0)
+      if ((await existingTopics([plan.topic], inspection)).length > 0) {
         findings.push(...(await checkTable(plan, inspection)));
+      }
     } catch (error) {
       findings.push(failedCheck(check, `the values of table ${plan.topic}`, error));
     }
+  }
   return findings;
 }
 
@@ -74,13 +76,14 @@ async function checkTable(plan: TablePlan, inspection: Inspection): Promise<Rehe
     return [{ check, status: 'error', message, fix: 'raise "maxBytes", or delete keys and compact the topic' }];
   }
   const tally: Tally<'table'> = {};
-  for (const [, failure] of contents.invalidValues())
+  for (const [, failure] of contents.invalidValues()) {
     addToTally(
       tally,
       'table',
       { id: idByFailure.get(failure) ?? '', cause: redactAndTruncate(failure.error.message, start.plans) },
       undefined,
     );
+  }
   const total = pluralizeCount(contents.size + contents.invalidKeyCount, 'key');
   const rejections = Object.values(tally).map(({ cause, count, examples }): RehearsalFinding => ({
     ...{ check, status: 'error', count, examples },

@@ -31,11 +31,14 @@ export function triggerFindings(
       const versions = declared.filter(({ name }) => name === usage.name);
       if (usage.runs === 0 || findVersion(versions, usage.version) === undefined) continue;
       const sent = reported.filter(({ workflow, version }) => workflow === usage.name && version === usage.version);
-      for (const signal of new Set(sent.map((each) => each.signal)))
-        if (!sendsSignal(versions, usage.version, signal))
+      for (const signal of new Set(sent.map((each) => each.signal))) {
+        if (!sendsSignal(versions, usage.version, signal)) {
           findings.push(lostSignalFinding(subscription, usage, signal));
-      if (!isReported && isRemoved && mayHaveSignalled(handler, usage, versions))
+        }
+      }
+      if (!isReported && isRemoved && mayHaveSignalled(handler, usage, versions)) {
         findings.push(removedTriggerFinding(subscription, usage));
+      }
     }
   }
   return findings;
@@ -54,8 +57,9 @@ function sendsSignal(versions: readonly DeclaredWorkflow[], version: number, sig
 /** Without a worker's status, only the name of the trigger's handler is known. */
 function mayHaveSignalled(handler: string, usage: VersionUsage, versions: readonly DeclaredWorkflow[]): boolean {
   // A trigger that is still declared but has no handler starts the runs of a replaced version.
-  if (versions.some((each) => each.options.triggers?.some((trigger) => handlerNameOf(each, trigger) === handler)))
+  if (versions.some((each) => each.options.triggers?.some((trigger) => handlerNameOf(each, trigger) === handler))) {
     return false;
+  }
   if (usage.version > 1) return usage.triggerHandlers?.includes(handler) === true;
   // A subscription with a custom name may belong to any workflow.
   return !handler.startsWith(eventTopicName('')) || handler.startsWith(`${eventTopicName(usage.name)}:`);

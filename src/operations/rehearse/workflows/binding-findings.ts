@@ -24,12 +24,13 @@ export async function checkBindings(config: PulseworkConfig, start: StartPlan): 
     if (resolver === undefined) continue;
     try {
       if (typeof resolver === 'function' || resolver.isScoped === undefined) unplanned.push(each.name);
-      else
+      else {
         await withinCallTimeout(
           'planning the class',
           Promise.resolve(resolver.isScoped(each as never, false)),
           start.options,
         );
+      }
     } catch (error) {
       // `onStart` may add bindings, and a rehearsal does not run it.
       const isCertain = error instanceof ConfigurationError && onStart === undefined;

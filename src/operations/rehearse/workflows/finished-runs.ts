@@ -15,7 +15,7 @@ export async function locateRetiredPatches(usage: VersionUsage, stored: StoredWo
     ({ recordedTurn, unrecordedByTurn }) => recordedTurn === undefined && Object.keys(unrecordedByTurn).length > 0,
   );
   if (unlocated.length === 0) return;
-  for await (const journal of readCompleted(usage, stored))
+  for await (const journal of readCompleted(usage, stored)) {
     for (const patch of unlocated) {
       const { name } = patch;
       const turn = turnOfPatch(journal, name);
@@ -23,6 +23,7 @@ export async function locateRetiredPatches(usage: VersionUsage, stored: StoredWo
       else if (recordedPatches(journal).some((each) => each.name === name)) patch.wasRetired = true;
       else if (patch.recordedTurn !== undefined) patch.isInBranch = true;
     }
+  }
 }
 
 /** Yields the oldest first. */

@@ -34,8 +34,8 @@ export async function checkLimitChanges(
   for (const workflow of names.flatMap((name) => stored.versions(name)[0] ?? [])) {
     const subject = `workflow ${JSON.stringify(workflow.name)}`;
     try {
-      for (const scope of ['type', 'perKey'] as const)
-        for (const [setting, evidence] of await findExceededLimits(workflow, scope, stored, nowMs))
+      for (const scope of ['type', 'perKey'] as const) {
+        for (const [setting, evidence] of await findExceededLimits(workflow, scope, stored, nowMs)) {
           findings.push({
             check: 'workflows',
             status: 'warning',
@@ -43,6 +43,8 @@ export async function checkLimitChanges(
             identity: [subject, setting],
             fix: 'raise the limit, unless runs should wait; "concurrency" also counts the runs that sleep or wait',
           });
+        }
+      }
     } catch (error) {
       notChecked.push(`the limits of ${subject}, because ${displayText(toError(error).message, redact)}`);
     }
@@ -67,19 +69,21 @@ async function findExceededLimits(
   const { concurrency = Infinity, rate } = limit;
   const texts: ExceededLimit[] = [];
   const unfinished = Math.max(...groups.map(mostAtOnce));
-  if (unfinished > concurrency)
+  if (unfinished > concurrency) {
     texts.push([
       `"${option}.concurrency" is ${concurrency}`,
       `${pluralizeCount(unfinished, 'run')}${ofKey} were unfinished at once`,
     ]);
+  }
   if (rate === undefined) return texts;
   const periodOf = ({ fromMs }: Span): Span => ({ fromMs, untilMs: fromMs + rate.perMs });
   const started = Math.max(...groups.map((spans) => mostAtOnce(spans.map(periodOf))));
-  if (started > rate.limit)
+  if (started > rate.limit) {
     texts.push([
       `"${option}.rate" is ${rate.limit} per ${formatDuration(rate.perMs)}`,
       `${pluralizeCount(started, 'run')}${ofKey} started within that time`,
     ]);
+  }
   return texts;
 }
 

@@ -68,30 +68,33 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
       fix: 'make the code accept the values that these runs have stored, or put the change in a new version',
     });
   }
-  for (const { kind, text, ids } of (await findFutureChanges(withDefaults, waiting, replayer)).slice(0, MAX_CHANGES))
+  for (const { kind, text, ids } of (await findFutureChanges(withDefaults, waiting, replayer)).slice(0, MAX_CHANGES)) {
     findings.push({
       ...{ check, status: 'warning', count: ids.length, examples: shown(ids) },
       identity: ['change', workflow, kind],
       message: `${workflow} has ${pluralizeCount(usage.runs, 'unfinished run')}, and in ${ids.length} of ${pluralizeCount(plain.length, 'completed run')} the new code would ${displayText(text, redact)}`,
       fix: 'if the unfinished runs must keep the old behaviour, put the change in a new version',
     });
+  }
   const differing = plain.filter(({ harm, changes, divergence }) => (harm ?? divergence ?? changes[0]) !== undefined);
   // A skipped step looks like a removed one, so it may have caused no finding.
   const suspicious = differing.filter(({ divergence }) => findings.length > 0 || divergence?.skipsRecorded === true);
   const symptoms = { findings, completed: suspicious.map(({ run }) => run) };
   findings.push(...(await suspectFindings(usage, waiting, symptoms, context)));
-  for (const { text, ids, fix } of await findWaitingRisks(waiting, plain, context))
+  for (const { text, ids, fix } of await findWaitingRisks(waiting, plain, context)) {
     findings.push({
       ...{ check, status: 'warning', count: ids.length, examples: shown(ids), fix },
       identity: ['waiting runs', workflow, text],
       message: `${runs(ids.length)} ${displayText(text, redact)}`,
     });
-  for (const { text, kind = text, ids, fix } of await findDefinitionRisks(waiting, plain, context))
+  }
+  for (const { text, kind = text, ids, fix } of await findDefinitionRisks(waiting, plain, context)) {
     findings.push({
       ...{ check, status: 'warning', count: ids.length, examples: shown(ids), fix },
       identity: ['definition', workflow, kind],
       message: `${workflow} ${displayText(text, redact)}`,
     });
+  }
   const remoteSteps = plain.flatMap(({ outputs }) =>
     outputs.flatMap(({ command, message, subject }) =>
       command?.kind === 'step' && message !== undefined ? [[message.topic.name, subject] as const] : [],
@@ -160,11 +163,12 @@ async function findHarms(
   const harmById = new Map<string, FutureHarm>();
   const unharmed = (): WorkflowSnapshot[] => waiting.filter(({ record }) => !harmById.has(record.id));
   const harmed = replays.filter(({ harm }) => harm !== undefined);
-  for (const group of [...groupBy(harmed, ({ harm = '' }) => normalizeReason(harm)).values()].slice(0, MAX_HARMS))
+  for (const group of [...groupBy(harmed, ({ harm = '' }) => normalizeReason(harm)).values()].slice(0, MAX_HARMS)) {
     for (const completed of group.slice(0, MAX_DONORS_PER_HARM)) {
       signal?.throwIfAborted();
       for (const found of await findFutureHarm(completed, unharmed(), context)) harmById.set(found.id, found);
     }
+  }
   const paths = replays.map(({ run }) => new Set(recordedKeysOf(run)));
   const hasDonor = (keys: readonly string[]): boolean => paths.some((path) => keys.every((key) => path.has(key)));
   for (const run of unharmed()

@@ -49,8 +49,9 @@ export function patchUsesOf({ workflow, patches }: Execution, { record, journal 
       : [{ name, use: isPatched ? 'patched' : 'unpatched' }],
   );
   const ofRetired = retired.flatMap((name): PatchUse[] => {
-    if (!recorded.has(name))
+    if (!recorded.has(name)) {
       return [{ name, use: 'unrecorded', turn: lastFinishedTurn(journal, record.status === 'blocked') }];
+    }
     const turn = turnOfPatch(journal, name);
     return [turn === undefined ? { name, use: 'retired' } : { name, use: 'recorded', turn }];
   });
@@ -66,8 +67,9 @@ export function turnOfPatch(journal: WorkflowSnapshot['journal'], name: string):
 export function addPatchUse(usages: PatchUsage[], use: PatchUse, id: () => string): void {
   let usage = usages.find(({ name }) => name === use.name);
   if (usage === undefined && usages.length >= MAX_PATCHES) return;
-  if (usage === undefined)
+  if (usage === undefined) {
     usages.push((usage = { name: use.name, patched: 0, unpatched: { count: 0, examples: [] }, unrecordedByTurn: {} }));
+  }
   const addTo = (runs: Runs): void => {
     if (runs.count++ < MAX_EXAMPLES) runs.examples.push(id());
   };
@@ -76,8 +78,9 @@ export function addPatchUse(usages: PatchUsage[], use: PatchUse, id: () => strin
   if (use.use === 'unpatched') addTo(usage.unpatched);
   if (use.use === 'recorded') usage.recordedTurn = Math.min(use.turn, usage.recordedTurn ?? MAX_TURN);
   // A younger run may lack the patch because it took another branch.
-  if (use.use === 'unrecorded' && use.turn >= 0 && usage.recordedTurn === undefined)
+  if (use.use === 'unrecorded' && use.turn >= 0 && usage.recordedTurn === undefined) {
     addTo((usage.unrecordedByTurn[Math.min(use.turn, MAX_TURN)] ??= { count: 0, examples: [] }));
+  }
 }
 
 /** @param workflow such as `"order" version 1` */
@@ -85,7 +88,7 @@ export function patchFindings(usage: PatchUsage, workflow: string): RehearsalFin
   const { patched, unpatched, recordedTurn, unrecordedByTurn } = usage;
   const patch = `patch ${JSON.stringify(usage.name)} of ${workflow}`;
   const check = 'versions';
-  if (unpatched.count > 0)
+  if (unpatched.count > 0) {
     return [
       {
         check,
@@ -94,6 +97,7 @@ export function patchFindings(usage: PatchUsage, workflow: string): RehearsalFin
         ...unpatched,
       },
     ];
+  }
   if (patched > 0) {
     const fix =
       'once every worker has the patch and no older run will be retried or forked, remove the condition and move the name to "patches.retired"';

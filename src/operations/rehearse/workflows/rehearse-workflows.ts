@@ -39,8 +39,9 @@ export async function rehearseWorkflows(
 ): Promise<WorkflowRehearsal> {
   const { workflows: given, workflowCodec, resolve } = config;
   let receiversByWorkflow: WorkflowRehearsal['receiversByWorkflow'] = new Map();
-  if (given === undefined)
+  if (given === undefined) {
     return { ...emptyScanState(), findings: [], notChecked: [], stored: undefined, receiversByWorkflow };
+  }
   const { clock, environment, callTimeoutMs } = runtime;
   const workflows = { ...given, resolve: given.resolve ?? resolve };
   const { store } = workflows;
@@ -88,8 +89,9 @@ export async function rehearseWorkflows(
   const running = state.configSchedules.filter(
     ({ workflow }) => names.includes(workflow) || ownerOf(workflow) === 'this application',
   );
-  if (!(schedules instanceof Error))
+  if (!(schedules instanceof Error)) {
     findings.push(...scheduleChangeFindings(running, schedules, clock.now(), workflows.redact));
+  }
   findings.unshift(...workflowFindings(state, declared, ownerOf), ...limits.findings);
   return {
     ...state,
@@ -108,8 +110,9 @@ function invalidScheduleFinding(error: Error): RehearsalFinding {
 /** Running workers would have created the tables. */
 function missingTablesFinding(store: string, owners: readonly TypeOwner[]): RehearsalFinding {
   const message = `store "${store}" has no workflow tables`;
-  if (!owners.includes('this application'))
+  if (!owners.includes('this application')) {
     return { check: 'workflows', status: 'info', message: `${message}, so there is no run to replay` };
+  }
   const fix = 'give the rehearsal the same database settings as the workers';
   return { check: 'workflows', status: 'unchecked', message: `${message}, so the workers use another store`, fix };
 }

@@ -61,11 +61,12 @@ export function createRunJudge(
   const runnables = new Map<object, Promise<RunnableWorkflow | undefined>>();
   const workflowFor = ({ name, version }: WorkflowVersion): Promise<RunnableWorkflow | undefined> | undefined => {
     const own = definitions.find((each) => each.name === name && each.options.version === version);
-    if (own !== undefined && !runnables.has(own))
+    if (own !== undefined && !runnables.has(own)) {
       runnables.set(
         own,
         instantiateWorkflows([own], resolver).then(({ workflows: [one] }) => one && { ...one, watch: guard?.(name) }),
       );
+    }
     return own && runnables.get(own);
   };
   let nextTurn: Promise<void> | undefined;
@@ -125,13 +126,15 @@ async function judgeRun(
   const problems: RunVerdict['problems'][number][] = [];
   const patches = patchUsesOf(execution, snapshot);
   await applyPendingEvents(execution, inbox, deps, ({ item, dropReason }) => {
-    if (item.kind === 'signal' && dropReason !== undefined)
+    if (item.kind === 'signal' && dropReason !== undefined) {
       problems.push({ kind: 'drops-signal', cause: `signal ${JSON.stringify(item.name)}: ${dropReason}` });
+    }
   });
   const problem = execution.problem ?? (await findResultProblem(execution));
   const isBlocked = snapshot.record.status === 'blocked';
-  if (problem !== undefined)
+  if (problem !== undefined) {
     return { problems: [{ kind: isBlocked ? 'stays-blocked' : 'blocks', cause: problem.message }], patches };
+  }
   // The code that has crashed the workers may follow a timer, which this replay does not end.
   if (isBlocked) problems.push({ kind: isBlockedForCrashes(snapshot.record) ? 'crashed-workers' : 'unblocks' });
   for (const cause of await findInvalidValues(execution, snapshot)) problems.push({ kind: 'has-invalid-value', cause });

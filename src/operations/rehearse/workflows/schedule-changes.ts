@@ -48,11 +48,12 @@ export function scheduleChangeFindings(
       );
     }
     const successor = added.find(({ workflow }) => workflow === before.workflow);
-    if (successor === undefined)
+    if (successor === undefined) {
       return warning(
         'is no longer in the config, so it would stop',
         'keep it in "workflows.schedules" if it is needed',
       );
+    }
     return warning(
       `would be replaced by ${shown(successor.key.id)}, and both would tick during the rollout`,
       'keep the id; with a new one, a rollback can also repeat a tick',
@@ -64,7 +65,8 @@ export function scheduleChangeFindings(
 function averageGapOf(timing: ScheduleTiming, nowMs: number): number | undefined {
   const next = createNextTickFunction(timing);
   const ticks: number[] = [];
-  for (let tickMs = next(nowMs); tickMs !== undefined && ticks.length < TICKS_COMPARED; tickMs = next(tickMs))
+  for (let tickMs = next(nowMs); tickMs !== undefined && ticks.length < TICKS_COMPARED; tickMs = next(tickMs)) {
     ticks.push(tickMs);
+  }
   return ticks.length < 2 ? undefined : Math.round((Math.max(...ticks) - Math.min(...ticks)) / (ticks.length - 1));
 }

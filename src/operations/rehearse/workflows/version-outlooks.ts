@@ -28,11 +28,12 @@ export interface OutlookOptions extends ScanOptions, Pick<OutlookContext, 'mayLa
 export async function addOutlooks(state: ScanState, options: OutlookOptions): Promise<ReadonlyMap<string, Receivers>> {
   const { stored, signal, supervision, names, workflows } = options;
   const receivers = new Map(names.map((name) => [name, new Map<string, string>()]));
-  for (const usage of state.versions.filter(({ runs, endlessRuns }) => runs > 0 && endlessRuns === 0))
+  for (const usage of state.versions.filter(({ runs, endlessRuns }) => runs > 0 && endlessRuns === 0)) {
     try {
       const sample = await readRunSample(usage, usage.waitingIds, stored);
-      for (const run of [...sample.completed, ...sample.waiting])
+      for (const run of [...sample.completed, ...sample.waiting]) {
         for (const eventId of takenStartIds(run)) receivers.get(usage.name)?.set(eventId, run.record.id);
+      }
       if (usage.outlook !== undefined) continue;
       // If this process hangs, the next one finds this outlook.
       usage.outlook = endlessOutlook(usage);
@@ -43,6 +44,7 @@ export async function addOutlooks(state: ScanState, options: OutlookOptions): Pr
       const failure = displayText(toError(error).message, workflows.redact);
       usage.outlook = { findings: [], completedRuns: 0, remoteSteps: {}, failure };
     }
+  }
   return receivers;
 }
 

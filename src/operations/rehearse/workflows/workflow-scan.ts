@@ -142,7 +142,7 @@ export class WorkflowScan {
     const { names, signal, onProgress } = this.#options;
     const counts = await this.#stored.records.runs.countUnfinished(names);
     const total = counts.reduce((sum, { count }) => sum + count, 0);
-    for (; state.statusIndex < UNFINISHED_STATUSES.length; state.statusIndex++, state.after = undefined)
+    for (; state.statusIndex < UNFINISHED_STATUSES.length; state.statusIndex++, state.after = undefined) {
       for (let loading = this.#loadPage(state.after), page = await loading; page.length > 0; page = await loading) {
         signal?.throwIfAborted();
         // The database works on the next page during the replays.
@@ -151,6 +151,7 @@ export class WorkflowScan {
         await this.#judgePage(page);
         onProgress?.({ subject: 'workflows', done: state.runs, total: Math.max(total, state.runs) });
       }
+    }
   }
 
   async #loadPage(after: WorkflowFilter['after']): Promise<readonly LoadedRecord[]> {
@@ -203,8 +204,9 @@ export class WorkflowScan {
     };
     const judging = Promise.all(Array.from({ length: CONCURRENT_REPLAYS }, judgeQueue));
     if (await endsWithin(clock, Promise.allSettled([judging]), REPLAY_TIMEOUT_MS)) await judging;
-    for (const each of group)
+    for (const each of group) {
       this.#addRun(state, each.record, verdicts.has(each) ? verdicts.get(each) : BEHIND_ENDLESS_RUNS);
+    }
   }
 
   /** @returns undefined for a run of another type, or one that is gone. @throws if the store fails */
@@ -233,8 +235,9 @@ export class WorkflowScan {
     const { name, version, id } = record;
     const { redact } = this.#options.workflows;
     advancePast(state, record);
-    if (!this.#options.names.includes(name))
+    if (!this.#options.names.includes(name)) {
       return addToTally(state.groups, { kind: 'unknown-type', name, version: 0 }, { id }, redact);
+    }
     if (verdict === undefined) return;
     const usage = usageOf(state, record);
     state.runs += 1;
@@ -243,11 +246,13 @@ export class WorkflowScan {
     countSignalWaits(usage, record);
     addTriggerTopic(usage, record);
     if (verdict.problems.every(({ kind }) => MINOR_PROBLEMS.includes(kind))) addWaitingId(usage.waitingIds, record);
-    else if (verdict.problems[0]?.kind === 'blocks' && usage.blockingIds.length < MAX_EXAMPLES)
+    else if (verdict.problems[0]?.kind === 'blocks' && usage.blockingIds.length < MAX_EXAMPLES) {
       usage.blockingIds.push(id);
+    }
     const problems = new Map(verdict.problems.map((each) => [`${each.kind} ${each.cause}`, each]));
-    for (const { kind, cause } of problems.values())
+    for (const { kind, cause } of problems.values()) {
       addToTally(state.groups, { kind, name, version }, { id, cause }, redact);
+    }
     for (const use of verdict.patches ?? []) addPatchUse(usage.patches, use, () => displayText(id, redact));
   }
 
@@ -260,10 +265,12 @@ export class WorkflowScan {
     if (fromConfig !== undefined) state.configSchedules.push(fromConfig);
     if (triggerHandlers !== undefined) usageOf(state, verdict).triggerHandlers = triggerHandlers;
     if (isSchedule && this.#options.names.includes(name)) state.schedules += 1;
-    if (isSchedule && findVersion(this.#stored.versions(name), version) !== undefined)
+    if (isSchedule && findVersion(this.#stored.versions(name), version) !== undefined) {
       usageOf(state, verdict).schedules += 1;
-    if (kind !== undefined)
+    }
+    if (kind !== undefined) {
       addToTally(state.groups, { kind, name, version }, { id: record.id, cause }, this.#options.workflows.redact);
+    }
   }
 }
 
@@ -293,7 +300,7 @@ function addTriggerTopic({ triggerTopics: topics }: VersionUsage, { attributes }
 
 function usageOf({ versions }: ScanState, { name, version }: Pick<VersionUsage, 'name' | 'version'>): VersionUsage {
   let usage = versions.find((each) => each.name === name && each.version === version);
-  if (usage === undefined)
+  if (usage === undefined) {
     versions.push(
       (usage = {
         name,
@@ -308,5 +315,6 @@ function usageOf({ versions }: ScanState, { name, version }: Pick<VersionUsage, 
         triggerTopics: [],
       }),
     );
+  }
   return usage;
 }

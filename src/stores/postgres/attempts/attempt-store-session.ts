@@ -91,8 +91,9 @@ export class AttemptStoreSession {
       connection.commitsAsynchronously = true;
       await this.#serverTime.sync(() => readServerTimeMs(connection));
       const processNumber = await this.#statements.allocateProcessNumber(connection);
-      if (this.#session !== undefined)
+      if (this.#session !== undefined) {
         await this.#statements.reassignRunningAttempts(connection, this.#session.processNumber, processNumber);
+      }
       this.#session = { connection, processNumber };
     } catch (error) {
       connection.close();

@@ -75,9 +75,11 @@ export class AbandonedWrites {
       throw error;
     });
     if (rows.length === 0) this.#endedCount = Math.max(this.#endedCount, count);
-    if (rows.some((row) => row['wait_event'] === 'SyncRep'))
+    if (rows.some((row) => row['wait_event'] === 'SyncRep')) {
       throw new Error('an earlier commit still waiting on the server; check the synchronous standby');
-    if (rows.filter((row) => row['is_commit'] === true).length >= this.#maxSlowCommits)
+    }
+    if (rows.filter((row) => row['is_commit'] === true).length >= this.#maxSlowCommits) {
       throw new Error('too many earlier commits still running on the server; check pg_stat_activity');
+    }
   }
 }

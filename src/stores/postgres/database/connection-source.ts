@@ -153,8 +153,9 @@ export class ConnectionSource implements ConnectionOwner {
   #isConnectedSinceLastFailover(client: PostgresClient): boolean {
     const { failoverGenerationByClient, failoverGeneration } = this.#poolState;
     // A pool from `pg` reports each new client, so an unknown one is older than the store.
-    if (!failoverGenerationByClient.has(client))
+    if (!failoverGenerationByClient.has(client)) {
       failoverGenerationByClient.set(client, this.#pool.Client === undefined ? failoverGeneration : 0);
+    }
     return failoverGenerationByClient.get(client) === failoverGeneration;
   }
 
@@ -167,11 +168,12 @@ export class ConnectionSource implements ConnectionOwner {
     const [queued] = pool.waitingCount === 0 ? [] : timedOutCheckouts;
     const request = Object.assign(queued ?? {}, { caller });
     if (queued !== undefined) timedOutCheckouts.delete(queued);
-    else
+    else {
       pool.connect().then(
         (client) => (timedOutCheckouts.delete(request) ? client.release() : request.caller.resolve(client)),
         (error: unknown) => timedOutCheckouts.delete(request) || request.caller.reject(error),
       );
+    }
     let waitedMs = 0;
     const checks = new PollingLoop(this.clock, HUNG_CONNECT_CHECK_INTERVAL_MS, () => {
       waitedMs += HUNG_CONNECT_CHECK_INTERVAL_MS;
@@ -191,8 +193,9 @@ export class ConnectionSource implements ConnectionOwner {
     for (const client of this.#pool._clients?.filter(({ _connecting }) => _connecting === true) ?? []) {
       const sinceMs = connectStartMsByClient.get(client) ?? nowMs;
       connectStartMsByClient.set(client, sinceMs);
-      if (nowMs - sinceMs >= CONNECT_TIMEOUT_MS)
+      if (nowMs - sinceMs >= CONNECT_TIMEOUT_MS) {
         client.connection?.stream?.destroy(new Error('no response to a connection attempt'));
+      }
     }
   }
 
@@ -207,7 +210,8 @@ export class ConnectionSource implements ConnectionOwner {
   }
 
   #forgetClosedReservations(): void {
-    for (const connection of this.#poolState.reservedConnections)
+    for (const connection of this.#poolState.reservedConnections) {
       if (!connection.isOpen) this.#poolState.reservedConnections.delete(connection);
+    }
   }
 }

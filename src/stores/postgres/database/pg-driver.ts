@@ -90,11 +90,13 @@ export function cancelStatement(client: PgClient, clock: Clock, done: () => void
   // After a failover, the host name may lead to another server.
   const { remoteAddress: address, remotePort = port } = client.connection?.stream ?? {};
   const isUnixSocket = host.startsWith('/');
-  if (typeof processID !== 'number' || typeof secretKey !== 'number' || (address === undefined && !isUnixSocket))
+  if (typeof processID !== 'number' || typeof secretKey !== 'number' || (address === undefined && !isUnixSocket)) {
     return done();
+  }
   const request = Buffer.alloc(16);
-  for (const [at, value] of [16, CANCEL_REQUEST_CODE, processID, secretKey].entries())
+  for (const [at, value] of [16, CANCEL_REQUEST_CODE, processID, secretKey].entries()) {
     request.writeInt32BE(value, 4 * at);
+  }
   const socket = isUnixSocket ? connect(`${host}/.s.PGSQL.${port}`) : connect(remotePort, address);
   const end = (): void => {
     timer.cancel();

@@ -22,12 +22,14 @@ export async function detectPoolerMode(source: ConnectionSource, first: Postgres
   try {
     for (let round = 0; round < POOLER_DETECTION_ROUNDS; round++) {
       // Ask twice, because two clients that alternate can stay in step with a round-robin pooler.
-      if ((await readServerSessionId(first)) !== session || (await readServerSessionId(first)) !== session)
+      if ((await readServerSessionId(first)) !== session || (await readServerSessionId(first)) !== session) {
         return 'transaction';
+      }
       const other = connecting.then(readServerSessionId);
       const answered = other.then(noop, noop);
-      if (!(await endsWithin(source.clock, answered, SECOND_CONNECTION_TIMEOUT_MS)))
+      if (!(await endsWithin(source.clock, answered, SECOND_CONNECTION_TIMEOUT_MS))) {
         return (await readServerSessionId(first)) === session ? 'session' : 'transaction';
+      }
       if ((await other) === session) return 'transaction';
     }
     return 'session';

@@ -220,8 +220,9 @@ export class PostgresDatabase implements StoreDatabase {
   async connect(doing: string): Promise<PostgresConnection> {
     try {
       await this.ensureMigrated();
-      if (this.connections.abandonedWrites.mayBeRunning)
+      if (this.connections.abandonedWrites.mayBeRunning) {
         await this.#withConnection((connection) => this.connections.checkAbandonedWrites(connection));
+      }
       return await this.connections.connect();
     } catch (error) {
       throw this.toStoreError(doing, error);

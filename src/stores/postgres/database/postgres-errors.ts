@@ -93,13 +93,16 @@ function messageOf(error: Error): string {
 }
 
 function remedyOf(code: ErrorCode, cause: Error): string | undefined {
-  if (code === 'STORE_UNREACHABLE' && cause.message.includes(POOL_TIMEOUT_MESSAGE))
+  if (code === 'STORE_UNREACHABLE' && cause.message.includes(POOL_TIMEOUT_MESSAGE)) {
     return 'the connection pool is exhausted or the server is not responding; check the server or raise the "max" pool option';
-  if (isReadOnlyServerError(cause))
+  }
+  if (isReadOnlyServerError(cause)) {
     return 'the server is a standby or is read-only; the next attempt uses a new connection, which must lead to the primary';
+  }
   const table = sqlState(cause) === UNIQUE_VIOLATION ? findTableAheadOfSequence(cause.message) : undefined;
-  if (table !== undefined)
+  if (table !== undefined) {
     return `the sequence of the table ${table} is behind; if its CACHE is above 1, set it to 1; after a copy by logical replication, ${COPY_REPAIR_ADVICE}`;
+  }
   return REMEDY_BY_ERROR_CODE[code];
 }
 

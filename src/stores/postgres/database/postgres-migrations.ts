@@ -189,8 +189,9 @@ export async function migrate(
     await client.query('SELECT pg_advisory_xact_lock(hashtext($1))', [migrationLockName(schema)]);
     const found = await readSchemaVersion(client, schema, name, migrations);
     if (found.version < migrations.length) await applyMigrations(client, schema, found.version, migrations);
-    if (found.additiveMigrationCount < additions.length)
+    if (found.additiveMigrationCount < additions.length) {
       await applyAdditiveMigrations(client, schema, found.additiveMigrationCount, additions);
+    }
     await client.query('COMMIT');
     return true;
   } catch (error) {
@@ -324,17 +325,20 @@ export async function readSchemaVersion(
 ): Promise<SchemaVersion> {
   const { rows } = await client.query(listRelationsSql('$1'), [schema]);
   if (rows.length === 0) return { version: 0, additiveMigrationCount: 0 };
-  if (!rows.some((row) => row['name'] === 'format'))
+  if (!rows.some((row) => row['name'] === 'format')) {
     throw unknownFormatError(name, 'the schema contains tables that Pulsework did not create; set another "schema"');
+  }
   const found = await client.query(`SELECT * FROM ${quoteIdentifier(schema)}.format`);
   const version = Number(found.rows[0]?.['version']);
-  if (!Number.isInteger(version))
+  if (!Number.isInteger(version)) {
     throw unknownFormatError(name, 'the "format" table was not created by Pulsework; set another "schema"');
-  if (version > migrations.length)
+  }
+  if (version > migrations.length) {
     throw unknownFormatError(
       name,
       `it has format version ${version}, but this Pulsework release supports up to version ${migrations.length}; upgrade Pulsework on this worker`,
     );
+  }
   return { version, additiveMigrationCount: Number(found.rows[0]?.['additions'] ?? 0) };
 }
 

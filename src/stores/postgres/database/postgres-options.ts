@@ -113,6 +113,7 @@ function settingsOf(options: PostgresStoreOptions, systemClock: Clock): Postgres
 function checkSchemaName(check: OptionChecker, schema: unknown): void {
   check.nonEmptyString('schema', schema);
   if (typeof schema !== 'string') return;
-  if (Buffer.byteLength(schema) > MAX_IDENTIFIER_BYTES || schema.includes('\0'))
+  if (Buffer.byteLength(schema) > MAX_IDENTIFIER_BYTES || schema.includes('\0')) {
     check.problem(`"schema" must be a name of at most ${MAX_IDENTIFIER_BYTES} bytes without NUL`);
+  }
 }

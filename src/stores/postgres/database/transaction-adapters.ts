@@ -28,8 +28,9 @@ export function fromPrisma(
 export function fromPrisma(tx: Prisma7Transaction): PostgresQuerier;
 export function fromPrisma(tx: object): PostgresQuerier {
   // A test's fake may have the members of neither version.
-  if ('raw' in tx && hasMethod(tx, 'query') && !hasMethod(tx, '$queryRawUnsafe'))
+  if ('raw' in tx && hasMethod(tx, 'query') && !hasMethod(tx, '$queryRawUnsafe')) {
     return fromPrisma8(tx as Prisma8Transaction);
+  }
   requireTransaction(!hasMethod(tx, '$connect'), 'fromPrisma', 'prisma.$transaction');
   return createQuerier((text, values) => (tx as Prisma7Transaction).$queryRawUnsafe(text, ...values));
 }

@@ -53,8 +53,9 @@ export async function findLaggingSequences(querier: PostgresQuerier, schema: str
     const sql = `SELECT max(${column}) > (${position}) AS is_behind FROM (SELECT ${column}
       FROM ${quoteIdentifier(schema)}.${table} ORDER BY ${newestFirst} DESC LIMIT ${MAX_ROWS_READ}) newest HAVING count(*) > 0`;
     const row = await readIfAllowed(querier, sql, []);
-    if (row !== undefined && row['is_behind'] !== false)
+    if (row !== undefined && row['is_behind'] !== false) {
       lagging.push({ sequence, table, isCertain: row['is_behind'] === true });
+    }
   }
   return lagging;
 }

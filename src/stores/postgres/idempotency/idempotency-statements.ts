@@ -118,8 +118,9 @@ export class IdempotencyStatements {
     for (const row of rows) {
       const [key, text] = [String(row['key']), String(row['outcome'])];
       const outcome = rewrite(JSON.parse(text) as RecordedOutcome, keyByStored.get(key) ?? key);
-      if (outcome !== undefined)
+      if (outcome !== undefined) {
         await database.query('rewriting an outcome', this.#sql.rewrite, [key, text, JSON.stringify(outcome)]);
+      }
     }
   }
 

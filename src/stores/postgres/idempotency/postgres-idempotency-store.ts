@@ -44,8 +44,9 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
     const isRecorded = await this.#statements.recordOutcome(this.#runStatement, key, owner, outcome, ttlMs);
     if (isRecorded) this.#recordedOutcomeCount += 1;
     // Runs in the background. The next pass makes up for a failure.
-    if (isRecorded && this.#recordedOutcomeCount % OUTCOMES_BETWEEN_PURGES === 0)
+    if (isRecorded && this.#recordedOutcomeCount % OUTCOMES_BETWEEN_PURGES === 0) {
       void this.purgeExpired().catch(() => undefined);
+    }
     return isRecorded;
   }
 

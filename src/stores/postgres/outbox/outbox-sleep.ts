@@ -100,8 +100,9 @@ export class OutboxSleep {
     // A transaction notifies once. A claim that skips the busy topic commits nothing, and is too quick to collect two.
     const hasSeveralWriters = this.#notificationCount > (skipsTopics ? 0 : 1);
     this.#notificationCount = 0;
-    if (hasSeveralWriters || (skipsTopics && this.#isBusy && (await this.#hasBacklogGrown())))
+    if (hasSeveralWriters || (skipsTopics && this.#isBusy && (await this.#hasBacklogGrown()))) {
       this.#quietClaimCount = 0;
+    }
 
     if (this.#isBusy) {
       await this.#unlock([SLEEP_LOCK]);

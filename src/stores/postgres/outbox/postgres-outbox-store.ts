@@ -90,8 +90,9 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
   }
 
   async appendWhenReady(tx: PostgresQuerier, records: Promise<readonly OutboxRecord[]>): Promise<void> {
-    if (!(await this.#statements.appendWhenReady(requireQuerier(tx), records)))
+    if (!(await this.#statements.appendWhenReady(requireQuerier(tx), records))) {
       throw new PulseworkError('ILLEGAL_STATE', 'the transaction was rolled back during outbox.add; await that call');
+    }
     this.#checkRightsIfUnopened();
   }
 

@@ -55,8 +55,9 @@ export class CallBatcher<Call extends GroupedCall, Result> {
   run(call: Call): Promise<Result> {
     const queued = this.#queuedCallByKey.get(call.key);
     if (this.#options.sharesResults === true && queued?.call.argumentsJson === call.argumentsJson) return queued.result;
-    if (call.argumentsJson.length > MAX_GROUPED_CALL_JSON_LENGTH || queued !== undefined)
+    if (call.argumentsJson.length > MAX_GROUPED_CALL_JSON_LENGTH || queued !== undefined) {
       return this.#options.runSingle(call);
+    }
     let resolve!: QueuedCall<Call, Result>['resolve'];
     const result = new Promise<Result>((settle) => (resolve = settle));
     this.#queuedCallByKey.set(call.key, { call, result, resolve });
@@ -65,13 +66,15 @@ export class CallBatcher<Call extends GroupedCall, Result> {
   }
 
   #scheduleFlush(): void {
-    if (this.#isFlushScheduled || this.#queuedCallByKey.size === 0 || this.#runningGroupCount >= MAX_RUNNING_GROUPS)
+    if (this.#isFlushScheduled || this.#queuedCallByKey.size === 0 || this.#runningGroupCount >= MAX_RUNNING_GROUPS) {
       return;
+    }
     this.#isFlushScheduled = true;
     void this.#options.nextTick().then(() => {
       this.#isFlushScheduled = false;
-      while (this.#queuedCallByKey.size > 0 && this.#runningGroupCount < MAX_RUNNING_GROUPS)
+      while (this.#queuedCallByKey.size > 0 && this.#runningGroupCount < MAX_RUNNING_GROUPS) {
         void this.#runGroup(this.#takeGroup());
+      }
     });
   }
 

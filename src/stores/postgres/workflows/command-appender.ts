@@ -26,9 +26,10 @@ export function createCommandAppender(
       const group = queue.splice(0, MAX_COMMANDS_PER_STATEMENT);
       try {
         const added = group.length > 1 ? await appendAll(key, group) : undefined;
-        for (const [index, { event, times, resolve }] of group.entries())
+        for (const [index, { event, times, resolve }] of group.entries()) {
           if (added === undefined) resolve(await appendOne(key, event, times));
           else resolve(added.has(index) ? 'added' : 'known');
+        }
       } catch (error) {
         // Later commands must not overtake the failed ones.
         for (const { reject } of [...group, ...queue.splice(0)]) reject(error);

@@ -68,9 +68,9 @@ export class EventAppender {
       if (group.length > 1) added = await this.#options.appendAll(key, group);
     } catch (error) {
       // After a lost connection, the group may have committed. Any other error may be the fault of a single event.
-      if (error instanceof PulseworkError && error.code === 'STORE_UNREACHABLE')
+      if (error instanceof PulseworkError && error.code === 'STORE_UNREACHABLE') {
         for (const { reject } of group) reject(error);
-      else await this.#appendInOrder(key, group);
+      } else await this.#appendInOrder(key, group);
       return;
     }
     if (added === undefined) await Promise.all(group.map((queued) => this.#appendOne(key, queued)));

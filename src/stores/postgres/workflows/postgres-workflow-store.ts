@@ -136,11 +136,12 @@ export class PostgresWorkflowStore implements WorkflowStore {
     this.name = database.name;
     this[STORE_DATABASE_KEY] = database;
     this.#database = database;
-    if (database.usesServerClock)
+    if (database.usesServerClock) {
       this.now = async () => {
         this.#requireOpen();
         return readServerTimeMs({ query: (text) => database.query('reading the time', text) });
       };
+    }
     this.#schema = schema;
     this.#turn = turn;
     this.#statements = new WorkflowStatements(schema);
@@ -272,11 +273,13 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const [last] = await this.#query(doing, this.#statements.selectLastWrite(key));
     if (last === undefined || Number(last['epoch']) !== write.epoch) throw workflowLeaseLostError(key);
     const writeVersion = Number(last['write_version']);
-    if (write.unlessNewEvent === true && writeVersion === write.expectedVersion)
+    if (write.unlessNewEvent === true && writeVersion === write.expectedVersion) {
       return { writeVersion, released: false };
+    }
     // Writes within an epoch are sequential, so a match can only be a retry of the last write.
-    if (Number(last['last_epoch']) !== write.epoch || writeVersion !== write.expectedVersion + 1)
+    if (Number(last['last_epoch']) !== write.epoch || writeVersion !== write.expectedVersion + 1) {
       throw workflowLeaseLostError(key);
+    }
     return toWriteAnswer(write, last);
   }
 

@@ -89,8 +89,9 @@ export class WorkflowCallBatcher {
   ): Promise<readonly (Rows | undefined)[]> {
     const answer = this.#query(operation, calls, 'skip');
     const limitMs = calls[0]?.maxGroupWaitMs;
-    if (limitMs !== undefined && !(await endsWithin(this.#database.clock, Promise.allSettled([answer]), limitMs)))
+    if (limitMs !== undefined && !(await endsWithin(this.#database.clock, Promise.allSettled([answer]), limitMs))) {
       return [];
+    }
     const byKey = new Map((await answer).map((row) => [row['key'], [row]]));
     const missing = SETTINGS_BY_OPERATION[operation].skipsLocked ? undefined : [];
     return calls.map(({ key }) => byKey.get(key) ?? missing);

@@ -78,8 +78,9 @@ export class WorkflowNotifications implements ChangeChannel {
     const bytes = Buffer.byteLength(report) + 1;
     if (bytes > MAX_PAYLOAD_BYTES) return;
     let last = this.#unsent.at(-1);
-    if (last === undefined || last.bytes + bytes > MAX_PAYLOAD_BYTES)
+    if (last === undefined || last.bytes + bytes > MAX_PAYLOAD_BYTES) {
       this.#unsent.push((last = { reports: [], bytes: 0 }));
+    }
     last.reports.push(report);
     last.bytes += bytes;
     if (!this.#isSending) void this.#sendAll();
@@ -96,15 +97,17 @@ export class WorkflowNotifications implements ChangeChannel {
         this.#lock,
       ];
       const sent = await this.#database.preparedQuery('notifying callers', NOTIFY_SQL, values).catch(() => undefined);
-      if (sent === undefined || sent.rows.length === 0)
+      if (sent === undefined || sent.rows.length === 0) {
         this.#silentUntilMs = this.#database.clock.elapsedMs() + SILENCE_MS;
+      }
     }
     this.#isSending = false;
   }
 
   #receive(reports: readonly Report[]): void {
-    for (const [name, id, ended] of reports)
+    for (const [name, id, ended] of reports) {
       if (this.#onReport({ name, id }, ended)) this.#neededMs = this.#database.clock.elapsedMs();
+    }
   }
 
   /** After a failure, the next waiting caller subscribes again. */

@@ -155,12 +155,14 @@ export class SqliteAttemptStore implements AttemptStore {
       );
     }
     if (processId === processes.processId) {
-      if (localLockTokens.has(lockToken))
+      if (localLockTokens.has(lockToken)) {
         throw this.#lockedError('the store is already open in this process; reuse the existing store instance');
+      }
       return;
     }
-    if (processes.isAlive(processId))
+    if (processes.isAlive(processId)) {
       throw this.#lockedError(`process ${processId} has the store open; close the store in that process first`);
+    }
   }
 
   #lockedError(holder: string): PulseworkError {

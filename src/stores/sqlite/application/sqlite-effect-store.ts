@@ -113,8 +113,9 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
           // Without WAL, readers can block the commit. The transaction stays open, so retry.
           await this.#retryWhileBusy(busyTimeoutMs, () => {
             // If the caller rolled back during the wait, any open transaction belongs to another handler.
-            if (!isOpen)
+            if (!isOpen) {
               throw this.#rolledBackError('the transaction was rolled back while its commit was waiting for a lock');
+            }
             this.#file.checkFileNotMoved();
             this.#connection.exec('COMMIT');
           });
@@ -128,10 +129,11 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
       rollback: async () => {
         // SQLite or the handler may have rolled back already.
         if (isOpen) ignoreErrors(() => this.#connection.exec('ROLLBACK'));
-        if (isOpen)
+        if (isOpen) {
           ignoreErrors(() => {
             isCommittedByUser = this.#statements.isClaimed(key);
           });
+        }
         end();
       },
     };
@@ -144,8 +146,9 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
   }
 
   #recordOutcome(key: string, outcome: RecordedOutcome, ttlMs: number): void {
-    if (!this.#statements.recordInTransaction(key, EFFECT_CLAIM_OWNER, outcome, ttlMs))
+    if (!this.#statements.recordInTransaction(key, EFFECT_CLAIM_OWNER, outcome, ttlMs)) {
       throw rolledBackByHandlerError(this.name);
+    }
     this.#commitCount += 1;
     if (this.#commitCount % COMMITS_BETWEEN_PURGES === 0) this.#statements.purgeExpired();
   }

@@ -46,8 +46,9 @@ export class SqliteOutboxStatements {
     const insert = this.#prepareCached(
       `INSERT INTO pulsework_outbox (topic, ordered_by, payload, headers, added_ms) VALUES (?, ?, ?, ?, ${NOW_MS_SQL})`,
     );
-    for (const { topic, orderedBy, payload, headers } of records)
+    for (const { topic, orderedBy, payload, headers } of records) {
       insert.run(topic, orderedBy ?? null, payload, headers);
+    }
   }
 
   readLeaderLease(): RelayLeaderLease {

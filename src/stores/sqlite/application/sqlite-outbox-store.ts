@@ -180,8 +180,9 @@ class SqliteOutboxLeader implements OutboxLead {
 
   #writeAsLeader<T>(act: (statements: SqliteOutboxStatements) => T): Promise<T> {
     return this.#deps.write((statements) => {
-      if (this.#requireLeaseRemainingMs(statements) < LEASE_RENEWAL_THRESHOLD_MS)
+      if (this.#requireLeaseRemainingMs(statements) < LEASE_RENEWAL_THRESHOLD_MS) {
         statements.renewLeaderLease(LEADER_LEASE_MS);
+      }
       return act(statements);
     });
   }

@@ -118,8 +118,9 @@ export class SqliteWorkflowStore implements WorkflowStore {
     return this.#write((statements) => {
       if (statements.find(key) !== undefined) return false;
       const number = statements.insert(createInitialState(key, workflow, nowMs), nowMs);
-      for (const event of statements.takeBufferedSignals(key, nowMs))
+      for (const event of statements.takeBufferedSignals(key, nowMs)) {
         if (!statements.hasEvent(number, event.eventId)) statements.addEvent(number, event);
+      }
       return true;
     });
   }
@@ -201,8 +202,9 @@ export class SqliteWorkflowStore implements WorkflowStore {
       const report = (answer: WriteAnswer): WriteAnswer =>
         write.keepsInbox === true ? { ...answer, inboxSeq: newestSeq() } : answer;
       // Writes within an epoch are sequential, so a match can only be a retry of the last write.
-      if (row.writeVersion === write.expectedVersion + 1 && row.lastEpoch === write.epoch)
+      if (row.writeVersion === write.expectedVersion + 1 && row.lastEpoch === write.epoch) {
         return report({ writeVersion: row.writeVersion, released: row.wasReleased });
+      }
       if (row.writeVersion !== write.expectedVersion || hasEnded(row.state.status)) throw workflowLeaseLostError(key);
       if (isRejectedByNewEvent(write, newestSeq)) return { writeVersion: row.writeVersion, released: false };
       return report(applyWrite(statements, row, key, write));
@@ -234,8 +236,9 @@ export class SqliteWorkflowStore implements WorkflowStore {
     return this.#read((statements) =>
       statements.inReadTransaction(() => {
         const row = statements.find(key);
-        if (row !== undefined && limits?.matching !== undefined)
+        if (row !== undefined && limits?.matching !== undefined) {
           return { record: toWorkflowRecord(row), ...statements.readExcerpt(row.number, limits.matching) };
+        }
         return row && readWorkflowSnapshot(statements, row, limits ?? {});
       }),
     );
@@ -259,9 +262,10 @@ export class SqliteWorkflowStore implements WorkflowStore {
     const counts = await this.#read((statements) => statements.countUnfinished(names));
     if (nowMs === undefined) return counts;
     const groups: CountedGroup[] = [];
-    for (const count of counts)
+    for (const count of counts) {
       if (count.status === 'running') groups.push(...(await this.#countWaiting(count.name, nowMs)));
       else groups.push({ ...count, reason: undefined, sinceMs: nowMs });
+    }
     return sumCountedGroups(groups, nowMs);
   }
 
@@ -314,8 +318,9 @@ export class SqliteWorkflowStore implements WorkflowStore {
       statements.addJournalEntries(number, journal);
       for (const event of inbox) statements.addEvent(number, { ...event, atMs: wakeMs });
       const early = statements.takeBufferedSignals(record, record.createdMs);
-      for (const event of workflow.isStart === true ? early : early.filter(appliesToFork))
+      for (const event of workflow.isStart === true ? early : early.filter(appliesToFork)) {
         if (!statements.hasEvent(number, event.eventId)) statements.addEvent(number, event);
+      }
       return true;
     });
   }

@@ -48,7 +48,7 @@ export function searchWorkflowPage(
   const rare = attributes.find(
     (pair) => sql(`${WORKFLOWS_WITH_ATTRIBUTE_SQL} LIMIT 1 OFFSET ?`).get(...pair, maxMatches) === undefined,
   );
-  if (rare !== undefined)
+  if (rare !== undefined) {
     return {
       rows: select('NOT INDEXED', [
         [`number IN (${WORKFLOWS_WITH_ATTRIBUTE_SQL})`, ...rare],
@@ -56,6 +56,7 @@ export function searchWorkflowPage(
         ...checks,
       ]),
     };
+  }
 
   const [last] = select(index, indexRangeConditions(filter), 1, MAX_WORKFLOWS_SCANNED_PER_QUERY - 1);
   // The time comes from the sorted column, so that the search advances even if a 1.0.0 worker left it out of date.

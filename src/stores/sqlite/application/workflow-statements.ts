@@ -110,12 +110,13 @@ export class WorkflowStatements {
 
   replaceAttributes(number: number, attributes: WorkflowState['attributes']): void {
     this.#prepareCached('DELETE FROM pulsework_workflow_attribute WHERE workflow = ?').run(number);
-    for (const [key, value] of Object.entries(attributes))
+    for (const [key, value] of Object.entries(attributes)) {
       this.#prepareCached('INSERT INTO pulsework_workflow_attribute VALUES (?, ?, ?)').run(
         number,
         toStorableText(key),
         toStorableText(value),
       );
+    }
   }
 
   update(number: number, row: Omit<WorkflowRow, 'number'>): void {
@@ -193,12 +194,13 @@ export class WorkflowStatements {
 
   addJournalEntries(number: number, entries: readonly JournalEntry[]): void {
     let seq = this.readLastJournalSeq(number);
-    for (const entry of entries)
+    for (const entry of entries) {
       this.#prepareCached('INSERT INTO pulsework_workflow_entry VALUES (?, ?, ?)').run(
         number,
         ++seq,
         JSON.stringify(entry),
       );
+    }
   }
 
   removeJournalEntries(number: number): void {
@@ -254,11 +256,12 @@ export class WorkflowStatements {
 
   /** Clears the events but keeps their ids for deduplication. */
   markEventsConsumed(number: number, seqs: readonly number[]): void {
-    for (const seq of seqs)
+    for (const seq of seqs) {
       this.#prepareCached('UPDATE pulsework_workflow_event SET event = NULL WHERE workflow = ? AND seq = ?').run(
         number,
         seq,
       );
+    }
   }
 
   /** Deletes the ids of consumed events, except the newest `kept`. */
@@ -345,12 +348,13 @@ export class WorkflowStatements {
   addOutgoingMessages(key: WorkflowKey, rows: readonly OutgoingRow[]): void {
     const sql = `INSERT INTO pulsework_workflow_outgoing (message_id, key, message, until_ms) VALUES (?, ?, ?, 0)
       ON CONFLICT (message_id) DO NOTHING`;
-    for (const { messageId, message } of rows)
+    for (const { messageId, message } of rows) {
       this.#prepareCached(sql).run(
         toStorableText(messageId),
         serializeWorkflowKey(key),
         JSON.stringify({ messageId, message }),
       );
+    }
   }
 
   leaseOutgoingMessages({
@@ -367,12 +371,13 @@ export class WorkflowStatements {
         WHERE earlier.key = own.key AND earlier.seq < own.seq AND ${isOthers('earlier')}) ORDER BY seq LIMIT ?`;
     const except = JSON.stringify(exceptWorkflows.map(serializeWorkflowKey));
     const rows = this.#prepareCached(sql).all(except, owner, nowMs, owner, nowMs, limit);
-    for (const row of rows)
+    for (const row of rows) {
       this.#prepareCached('UPDATE pulsework_workflow_outgoing SET owner = ?, until_ms = ? WHERE seq = ?').run(
         owner,
         nowMs + leaseMs,
         Number(row['seq']),
       );
+    }
     return rows.map((row) => {
       const [name, id] = JSON.parse(String(row['key'])) as [string, string];
       return { key: { name, id }, ...(JSON.parse(String(row['message'])) as OutgoingRow) };
@@ -384,8 +389,9 @@ export class WorkflowStatements {
   }
 
   removeOutgoingMessages(messageIds: readonly string[]): void {
-    for (const id of messageIds)
+    for (const id of messageIds) {
       this.#prepareCached('DELETE FROM pulsework_workflow_outgoing WHERE message_id = ?').run(toStorableText(id));
+    }
   }
 
   list(filter: WorkflowFilter, round: number): SearchPage<WorkflowRecord> {

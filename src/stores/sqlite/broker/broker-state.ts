@@ -68,8 +68,8 @@ function readCursors(sql: BrokerStatements, topics: ReadonlyMap<number, TopicSta
     cursors.set(cursor.rowId, cursor);
     topics.get(Number(row['topic']))?.cursors.set(cursor.name, cursor);
   }
-  for (const [kind, rows] of [['page', sql.readAckBitmapPages()] as const, ['part', sql.readBatchAcks()] as const])
-    for (const row of rows)
+  for (const [kind, rows] of [['page', sql.readAckBitmapPages()] as const, ['part', sql.readBatchAcks()] as const]) {
+    for (const row of rows) {
       cursors
         .get(Number(row['cursor']))
         ?.addLoadedBitmap(
@@ -78,6 +78,8 @@ function readCursors(sql: BrokerStatements, topics: ReadonlyMap<number, TopicSta
           Number(row['number']),
           new Uint8Array(row['bits'] as Uint8Array),
         );
+    }
+  }
   return cursors;
 }
 

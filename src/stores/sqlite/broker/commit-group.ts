@@ -40,9 +40,11 @@ export class CommitGroup {
 
   write(sql: BrokerStatements): void {
     this.#blocks.write(sql);
-    for (const [topic, own] of this.#producerSequenceIdsByTopic)
-      if (!topic.isDeleted)
+    for (const [topic, own] of this.#producerSequenceIdsByTopic) {
+      if (!topic.isDeleted) {
         for (const [producer, sequenceId] of own) sql.putProducerSequenceId(topic.rowId, producer, sequenceId);
+      }
+    }
   }
 
   onCommitted(): void {

@@ -89,8 +89,9 @@ export class CursorState {
   }
 
   acknowledge({ ledgerId, entryId, batchIndex, cumulative }: AcknowledgementRecord): AckResult {
-    if (cumulative || this.#isAtOrBeforeMarkDelete(ledgerId, entryId))
+    if (cumulative || this.#isAtOrBeforeMarkDelete(ledgerId, entryId)) {
       return { kind: 'cursor', row: this, isNewAck: this.#advanceMarkDelete(ledgerId, entryId) };
+    }
     const [number, index] = [Math.floor(entryId / ENTRIES_PER_BITMAP_PAGE), entryId % ENTRIES_PER_BITMAP_PAGE];
     const page =
       this.#entryAckBitmaps.get(ledgerId, number) ??
@@ -133,14 +134,17 @@ export class CursorState {
   }
 
   *ackedPositions(): Generator<EntryPosition> {
-    for (const page of this.#entryAckBitmaps)
-      for (const index of page)
+    for (const page of this.#entryAckBitmaps) {
+      for (const index of page) {
         yield { ledgerId: page.ledgerId, entryId: page.pageNumberOrEntryId * ENTRIES_PER_BITMAP_PAGE + index };
+      }
+    }
   }
 
   *batchAcks(): Generator<EntryPosition & { readonly indexes: readonly number[] }> {
-    for (const part of this.#batchAckBitmaps)
+    for (const part of this.#batchAckBitmaps) {
       yield { ledgerId: part.ledgerId, entryId: part.pageNumberOrEntryId, indexes: [...part] };
+    }
   }
 
   #isAtOrBeforeMarkDelete(ledgerId: number, entryId: number): boolean {

@@ -35,7 +35,8 @@ export class EntryBlocks {
   }
 
   write(sql: BrokerStatements): void {
-    for (const { topic, ledger, firstEntryId, writer } of this.#blocks)
+    for (const { topic, ledger, firstEntryId, writer } of this.#blocks) {
       if (!topic.isDeleted) sql.putEntryBlock(ledger.number, firstEntryId, writer.bytes);
+    }
   }
 }

@@ -33,8 +33,9 @@ export class MetadataStatements {
   put(entry: MetadataEntry, indexes: readonly IndexKey[], isNew: boolean): void {
     if (!isNew) this.#removeFromIndexes(entry.path);
     this.#prepare('INSERT OR REPLACE INTO metadata_entry VALUES (?, ?, ?)').run(entry.path, entry.value, entry.version);
-    for (const { index, key } of indexes)
+    for (const { index, key } of indexes) {
       this.#prepare('INSERT INTO metadata_index VALUES (?, ?, ?)').run(index, key, entry.path);
+    }
   }
 
   delete(path: string): void {

@@ -41,8 +41,9 @@ export async function findSqliteDriver(
     }
   }
   const [first] = broken;
-  if (first === undefined)
+  if (first === undefined) {
     throw new PulseworkError('PEER_NOT_INSTALLED', `"pulsework/sqlite" needs a SQLite driver: ${INSTALL_HINT}`);
+  }
   throw new PulseworkError(
     'PEER_NOT_LOADABLE',
     `${JSON.stringify(first.name)} is installed but could not be loaded; install it again with its install script allowed, or use another driver: ${INSTALL_HINT}`,

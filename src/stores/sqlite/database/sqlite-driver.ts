@@ -102,8 +102,9 @@ function toOptionalSqliteRow(given: object | undefined): SqliteRow | undefined {
 /** libsql returns some blobs as an ArrayBuffer. */
 function toSqliteRow(given: object): SqliteRow {
   const columns = given as Record<string, SqliteValue | ArrayBuffer>;
-  for (const [name, value] of Object.entries(columns))
+  for (const [name, value] of Object.entries(columns)) {
     if (value instanceof ArrayBuffer) columns[name] = new Uint8Array(value);
+  }
   return columns as SqliteRow;
 }
 

@@ -204,11 +204,12 @@ export class SqliteFile {
     // Has no effect if the file already has tables.
     if (usesIncrementalVacuum === true) connection.pragma('auto_vacuum = INCREMENTAL');
     const mode = connection.pragma('journal_mode = WAL');
-    if (mode !== 'wal')
+    if (mode !== 'wal') {
       throw new PulseworkError(
         'STORE_FAILED',
         `store "${storeName}": its journal mode is ${String(mode)} and WAL could not be enabled; use a file on a local disk`,
       );
+    }
     // FULL syncs the WAL on every commit. macOS also needs `fullfsync`.
     connection.pragma(survivesCrashOf === 'process' ? 'synchronous = NORMAL' : 'synchronous = FULL');
     connection.pragma('fullfsync = ON');

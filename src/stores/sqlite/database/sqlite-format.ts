@@ -107,17 +107,19 @@ function checkFormat(connection: SqliteConnection, name: string, migrations: rea
   const { applicationId, version } = readFormatPragmas(connection);
   if (applicationId !== APPLICATION_ID) {
     const isEmpty = connection.prepare('SELECT 1 FROM sqlite_schema LIMIT 1').get() === undefined;
-    if (!isEmpty || applicationId !== 0 || version !== 0)
+    if (!isEmpty || applicationId !== 0 || version !== 0) {
       throw unknownFormatError(
         name,
         'the database was not created by Pulsework; use another path, or move the file away to start with an empty store',
       );
+    }
   }
-  if (version > migrations.length)
+  if (version > migrations.length) {
     throw unknownFormatError(
       name,
       `it has format version ${version}, but this Pulsework release supports up to version ${migrations.length}; upgrade Pulsework on this worker`,
     );
+  }
 }
 
 function migrate(connection: SqliteConnection, name: string, migrations: readonly string[]): void {

@@ -28,10 +28,12 @@ export function assertValidSqliteOptions(subject: string, table: typeof COMMON_O
   const check = new OptionChecker(subject);
   checkOptionsArgument(table, options, check, formatPathOptionHint(options));
   const { path, driver, database } = options;
-  if ((path === undefined) === (database === undefined))
+  if ((path === undefined) === (database === undefined)) {
     check.problem('set exactly one of "path" (a file) and "database" (an open database)');
-  if (database !== undefined && driver !== undefined)
+  }
+  if (database !== undefined && driver !== undefined) {
     check.problem('"driver" can only be used with "path", not with "database"');
+  }
   if (path === ':memory:') check.problem('"path" must be a file; an in-memory database does not survive a restart');
   check.throwIfAny();
 }

@@ -54,20 +54,22 @@ export class HookCallChecker {
     if (given === undefined) return this.#reportProblem(`${this.#hookName} does not await next()`);
     if (excused) return;
     if ('error' in given) return this.#checkErrorRethrown(given.error, returned);
-    if ('error' in returned)
+    if ('error' in returned) {
       this.#reportProblem(`${this.#hookName} throws although next() succeeded: ${describeResult(returned.error)}`);
-    else if (returned.value !== given.value)
+    } else if (returned.value !== given.value) {
       this.#reportProblem(
         `${this.#hookName} does not return the result of next(): got ${describeResult(returned.value)}, expected ${describeResult(given.value)}`,
       );
+    }
   }
 
   #checkErrorRethrown(error: unknown, returned: CallResult): void {
     if (!('error' in returned)) this.#reportProblem(`${this.#hookName} swallows the error of next()`);
-    else if (returned.error !== error)
+    else if (returned.error !== error) {
       this.#reportProblem(
         `${this.#hookName} replaces the error from next() with a different one: ${describeResult(returned.error)}`,
       );
+    }
   }
 
   async #recordResultOfNext(result: Promise<unknown>): Promise<unknown> {

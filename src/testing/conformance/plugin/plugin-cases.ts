@@ -84,8 +84,9 @@ export const pluginCases: readonly PluginCase[] = [
         }
       }
       await world.waitForFinishedMessages(sent.length);
-      for (const { length } of sent.filter((text) => !received.has(text)))
+      for (const { length } of sent.filter((text) => !received.has(text))) {
         world.reportProblem(`onReceive does not restore a payload of ${length} bytes`);
+      }
     },
   },
   { title: 'workflows complete and fail', run: runWorkflows },
@@ -116,8 +117,9 @@ export const pluginCases: readonly PluginCase[] = [
       await world.startRuntime({ handle, concurrency: 4 });
       await world.publish('a', 'b', 'c', 'd');
       await world.waitForFinishedMessages(4);
-      if (most < 4 && world.options.holdsBack !== true && world.options.replaces !== true)
+      if (most < 4 && world.options.holdsBack !== true && world.options.replaces !== true) {
         world.reportProblem(`the plugin allows only ${most} of 4 concurrent handler runs`);
+      }
     },
   },
   {
@@ -161,8 +163,9 @@ export const pluginCases: readonly PluginCase[] = [
       await world.publish('a', 'b', 'c', 'd');
       await world.advanceUntilTrue(() => begun || world.options.replaces === true, 'the start of a run');
       const report = await world.advanceUntilSettled(runtime.drain({ deadlineMs: 1_000 }), 'the drain');
-      if (report.stillRunning.length > 0)
+      if (report.stillRunning.length > 0) {
         world.reportProblem("a run does not end although its delivery's signal has aborted");
+      }
     },
   },
   // A split aborts signals too. The check stops at the first hang, and the case above names that fault more precisely.

@@ -80,13 +80,15 @@ function createAndValidatePlugin(
 ): { readonly plugin: Plugin } | { readonly problems: readonly string[] } {
   const check = new OptionChecker('checkPlugin');
   if (check.object('options', options)) checkOptions(PLUGIN_CHECK_OPTIONS, options, check);
-  if (typeof (newPlugin as unknown) !== 'function')
+  if (typeof (newPlugin as unknown) !== 'function') {
     check.problem(`expected a plugin factory such as () => new MyPlugin(), got ${describeValue(newPlugin)}`);
+  }
   if (check.problems.length > 0) return { problems: check.problems };
   try {
     const plugin = newPlugin();
-    if (typeof (plugin as unknown) !== 'object' || (plugin as unknown) === null)
+    if (typeof (plugin as unknown) !== 'object' || (plugin as unknown) === null) {
       return { problems: [`the factory must return a plugin, got ${describeValue(plugin)}`] };
+    }
     const { problems } = orderPlugins([...standInsBefore(plugin), plugin]);
     return problems.length > 0 ? { problems } : { plugin };
   } catch (error) {

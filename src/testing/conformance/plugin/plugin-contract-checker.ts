@@ -71,8 +71,9 @@ export class PluginContractChecker {
       return payload === undefined ? undefined : toRestoredPayload(this.#plugin, payload);
     });
     if (!('error' in returned)) return returned.value as Uint8Array | null | undefined;
-    if (!this.#options.mayReplaceResults && !received.signal.aborted)
+    if (!this.#options.mayReplaceResults && !received.signal.aborted) {
       this.#options.reportProblem(`onReceive throws ${describeResult(returned.error)}`);
+    }
     throw returned.error;
   }
 
@@ -104,8 +105,9 @@ export class PluginContractChecker {
     );
     call.checkHookResult(returned, mayReplaceResults || ('error' in returned && delivery.signal.aborted));
     if ('error' in returned) throw returned.error;
-    if (!isOutcome(returned.value))
+    if (!isOutcome(returned.value)) {
       reportProblem(`aroundHandler must return an outcome, got ${describeResult(returned.value)}`);
+    }
     return returned.value as Outcome;
   }
 
@@ -113,10 +115,11 @@ export class PluginContractChecker {
     const { reportProblem, mayReplaceResults, getInjectedPublishError } = this.#options;
     const call = new HookCallChecker('aroundPublish', reportProblem);
     const pass = (passed: PublishRequest): Promise<void> => {
-      if (!isPublishRequest(passed))
+      if (!isPublishRequest(passed)) {
         reportProblem(`aroundPublish must call next() with a topic and a message, got ${describeResult(passed)}`);
-      else if (request.isWorkflowEvent === true && isDamagedWorkflowEvent(passed))
+      } else if (request.isWorkflowEvent === true && isDamagedWorkflowEvent(passed)) {
         reportProblem('aroundPublish makes a workflow event unreadable; skip requests with "isWorkflowEvent"');
+      }
       const failure = getInjectedPublishError();
       return failure === undefined ? next(passed) : Promise.reject(failure);
     };

@@ -96,12 +96,13 @@ const exclusiveCases: readonly TransportCase[] = [
       // A client may retry for a while before it reports the rejection.
       const early = world.publisherAs(topic, 'shared');
       early.catch(() => undefined);
-      if (await world.comes(early, STILL_PENDING_CHECK_MS))
+      if (await world.comes(early, STILL_PENDING_CHECK_MS)) {
         await expectRejectedWithCode(
           early,
           'PRODUCER_BUSY',
           'using the topic while another publisher has exclusive access',
         );
+      }
       await owner.close();
       await world.until(publish(await openPublisher(world, topic, 'shared'), 'a'), 'the receipt');
     }),
@@ -266,12 +267,13 @@ const fencingCases: readonly TransportCase[] = [
       const early = publish(shared, 'b');
       early.catch(() => undefined);
       const isAnswered = await world.comes(early, STILL_PENDING_CHECK_MS);
-      if (isAnswered)
+      if (isAnswered) {
         await expectRejectedWithCode(
           early,
           'PRODUCER_BUSY',
           'using the topic while another publisher has exclusive access',
         );
+      }
       await world.until(publish(owner, 'c'), 'the receipt of the exclusive publisher');
       await owner.close();
       if (isAnswered) await world.until(publish(shared, 'b'), 'the receipt once the topic is free');

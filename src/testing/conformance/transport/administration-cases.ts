@@ -82,8 +82,9 @@ const partitionGrowthCases: readonly TransportCase[] = [
       const transport = await world.newTransport();
       const publisher = await transport.publisher(topic);
       const texts = ['0', '1', '2'];
-      for (const text of texts)
+      for (const text of texts) {
         await world.until(publisher.publish(textMessage(text), publisher.nextSequenceId()), 'a receipt');
+      }
       await world.elapse(PARTITION_DISCOVERY_WAIT_MS);
       const came = await subscription.take(3);
       expectEqual(payloadTexts(came).sort(), texts, 'the received messages');

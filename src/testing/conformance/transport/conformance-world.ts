@@ -118,8 +118,9 @@ export class ConformanceWorld {
   /** Begins a transaction on the default transport. Requires 'transactions' in the case's `needs`. */
   async begin(options?: TransactionOptions): Promise<Transaction> {
     const transport = await this.transport();
-    if (transport.newTransaction === undefined)
+    if (transport.newTransaction === undefined) {
       throw new ConformanceFailure('a case that uses transactions must list them in "needs"');
+    }
     return this.until(transport.newTransaction(options), 'a new transaction');
   }
 
@@ -274,8 +275,9 @@ export class ConformanceWorld {
   async eventually(look: () => boolean | Promise<boolean>, what: string): Promise<void> {
     const begunMs = this.clock.now();
     while (!(await look())) {
-      if (this.clock.now() - begunMs > this.timeoutMs)
+      if (this.clock.now() - begunMs > this.timeoutMs) {
         throw new ConformanceFailure(`${what}: condition not met within ${this.timeoutMs} ms`);
+      }
       await this.elapse(POLL_INTERVAL_MS);
     }
   }
@@ -283,8 +285,9 @@ export class ConformanceWorld {
   /** Returns an optional harness method. The case must list the matching feature in `needs`. */
   #requireHarnessMethod<K extends OptionalHarnessMethod>(member: K): NonNullable<ConformanceHarness[K]> {
     const able = this.#harness[member];
-    if (able === undefined)
+    if (able === undefined) {
       throw new ConformanceFailure(`a case that uses ${member} must list the matching ability in "needs"`);
+    }
     // The harness may be an instance of a class.
     return able.bind(this.#harness) as typeof able;
   }

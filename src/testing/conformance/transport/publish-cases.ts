@@ -100,8 +100,9 @@ const closeCases: readonly TransportCase[] = (['publisher', 'transport'] as cons
   rules: [],
   run: withNewTopic(async (world, topic) => {
     // The contract lets a close fail pending publishes.
-    for (const closed of new Set([first, 'transport'] as const))
+    for (const closed of new Set([first, 'transport'] as const)) {
       if ((await closeWhilePublishing(world, await world.newTopic(), (opened) => opened[closed].close())) > 0) return;
+    }
     const subscription = await world.subscribe(topic, { type: 'exclusive' });
     const failed = await closeWhilePublishing(world, topic, (opened) =>
       Promise.all([opened[first].close(), opened.transport.close()]),

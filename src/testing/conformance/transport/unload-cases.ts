@@ -30,8 +30,9 @@ const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
     const lost = states.findIndex(({ state }) => state === 'lost');
     const before = states[lost - 1]?.connection ?? Infinity;
     expectTrue(lost > 0, 'the subscription did not report that it lost its connection');
-    for (const { connection } of again)
+    for (const { connection } of again) {
       expectTrue(connection > before, 'a redelivered message has the old connection number');
+    }
     await world.publish(topic, 'd');
     await subscription.expectTexts('d');
   }),
@@ -270,11 +271,12 @@ const runtimeCases: readonly TransportCase[] = forSubscriptionTypes(
       await world.publish(topic, ...['a', 'b', 'c'].map((text) => jsonMessage(text, { key: 'same' })));
       await handler.waitForRuns('a1');
       // Without ordering, b and c finish first. They would repeat if the unload lost their acknowledgements.
-      if (type === 'shared')
+      if (type === 'shared') {
         await world.eventually(
           async () => (await world.figures(topic, TEST_SUBSCRIPTION_NAME)).backlog === 1,
           'the backlog is 1',
         );
+      }
       await unloadAndAwaitRecovery(world, topic, handler);
       open();
       await handler.waitForRuns('b1', 'c1');

@@ -154,8 +154,9 @@ export const LEASE_CASES: readonly StoreCase[] = [
         ['b', 2],
         ['a', 1],
         ['c', 3],
-      ] as const)
+      ] as const) {
         await store.start({ name: 'fulfil', id }, NEW_WORKFLOW, at);
+      }
       await store.start({ name: 'other', id: 'x' }, NEW_WORKFLOW, 0);
       const due = await store.due({ ...DUE_WORKFLOWS_QUERY, beforeMs: 10, limit: 2 });
       expectEqual(pluck(due, 'id'), ['a', 'b']);

@@ -58,8 +58,9 @@ export const OPTIONAL_METHOD_CASES: readonly StoreCase[] = [
       await store.write(WORKFLOW_KEY, createWorkflowWrite(await startAndAcquireLease(store), { entries }));
       expectEqual((await store.read(WORKFLOW_KEY, { maxJournalBytes: 1_000 }))?.journal, entries);
       const request = { ...LEASE_REQUEST, nowMs: 1_000, maxJournalBytes: 10 };
-      for (const found of [await store.read(WORKFLOW_KEY, request), await store.acquire(WORKFLOW_KEY, request)])
+      for (const found of [await store.read(WORKFLOW_KEY, request), await store.acquire(WORKFLOW_KEY, request)]) {
         expectEqual(found?.journal, (found?.omittedJournalBytes ?? 0) > 10 ? [] : entries);
+      }
     },
   },
   {
@@ -226,8 +227,9 @@ export const OPTIONAL_METHOD_CASES: readonly StoreCase[] = [
     description: 'a newest-first listing pages through workflows with equal creation times',
     run: async (store) => {
       if (store.capabilities?.listsNewestFirst !== true) return;
-      for (const [id, nowMs] of Object.entries({ a: 2, b: 1, c: 1 }))
+      for (const [id, nowMs] of Object.entries({ a: 2, b: 1, c: 1 })) {
         await store.start({ ...WORKFLOW_KEY, id }, NEW_WORKFLOW, nowMs);
+      }
       const first = await store.list({ order: 'newest', limit: 2 });
       const second = await store.list({ order: 'newest', limit: 2, after: first.at(-1) });
       expectEqual(

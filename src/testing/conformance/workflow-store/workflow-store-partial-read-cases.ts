@@ -14,8 +14,9 @@ export const PARTIAL_READ_CASES: readonly StoreCase[] = [
     run: async (store) => {
       const held = await startAndAcquireLease(store);
       const entries = [0, 1, 2, 3].map((at) => createStepJournalEntry(at));
-      for (const eventId of 'abcde')
+      for (const eventId of 'abcde') {
         await store.append(WORKFLOW_KEY, { kind: 'signal', name: 'row', eventId }, { nowMs: 0, keepMs: 0 });
+      }
       const answer = await store.write(WORKFLOW_KEY, createWorkflowWrite(held, { entries: entries.slice(0, 2) }));
       const first = await store.read(WORKFLOW_KEY, { since: { journalSeq: 0, inboxSeq: 0 } });
       expectEqual([first?.journal, first?.inbox.length], [entries.slice(0, 2), 5]);

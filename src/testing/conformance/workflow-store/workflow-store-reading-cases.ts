@@ -44,8 +44,9 @@ export const QUERY_AND_RETENTION_CASES: readonly StoreCase[] = [
         ['c', 'ann', 3],
         ['a', 'bob', 1],
         ['b', 'ann', 1],
-      ] as const)
+      ] as const) {
         await store.start({ name: 'fulfil', id }, { ...NEW_WORKFLOW, attributes: { customer, kind: 'k' } }, nowMs);
+      }
       await startAndAcquireLease(store, { name: 'other', id: 'x' }, 9);
       const ids = async (filter: object): Promise<readonly string[]> =>
         (await store.list({ limit: 10, ...filter })).map(({ id }) => id);
@@ -150,12 +151,14 @@ export const QUERY_AND_RETENTION_CASES: readonly StoreCase[] = [
     run: async (store) => {
       if (store.takeExpiredSignals === undefined) return;
       const signals = [createSignalEvent('first'), createSignalEvent('second'), createSignalEvent('in time')];
-      for (const [index, signal] of signals.entries())
+      for (const [index, signal] of signals.entries()) {
         await store.append(WORKFLOW_KEY, signal, { nowMs: 0, keepMs: 100 * (index + 1) });
+      }
       expectEqual(await store.takeExpiredSignals(99, 9), []);
       await store.start(WORKFLOW_KEY, NEW_WORKFLOW, 200);
-      for (const { eventId, name } of signals.slice(0, 2))
+      for (const { eventId, name } of signals.slice(0, 2)) {
         expectEqual(await store.takeExpiredSignals(900, 1), [{ key: WORKFLOW_KEY, eventId, name }]);
+      }
       expectEqual(await store.takeExpiredSignals(900, 9), []);
     },
   },

@@ -75,8 +75,9 @@ export function basicAuthentication(options: BasicAuthenticationOptions): Authen
         resolveSecret('username', username),
         resolveSecret('password', password),
       ]);
-      if (name.includes(':'))
+      if (name.includes(':')) {
         throw unusableCredentialsError('the username must not contain ":", which separates it from the password');
+      }
       return `${name}:${secret}`;
     },
   };

@@ -71,16 +71,18 @@ class OAuth2Authentication implements Authentication {
       if (signal?.aborted === true) throw error;
       // During an issuer outage, keep using the cached token until it expires.
       const isTransient = error instanceof TransportError && error.retriable;
-      if (isTransient && cached !== undefined && this.#options.clock.now() < cached.expiresAtMs)
+      if (isTransient && cached !== undefined && this.#options.clock.now() < cached.expiresAtMs) {
         return cached.accessToken;
+      }
       throw error;
     }
   }
 
   refused(): boolean {
     const cached = this.#token;
-    if (cached === undefined || this.#options.clock.now() - cached.obtainedAtMs < MIN_TOKEN_AGE_TO_REFETCH_MS)
+    if (cached === undefined || this.#options.clock.now() - cached.obtainedAtMs < MIN_TOKEN_AGE_TO_REFETCH_MS) {
       return false;
+    }
     this.#token = undefined;
     return true;
   }
@@ -110,15 +112,17 @@ class OAuth2Authentication implements Authentication {
     let answer = await this.#requestToken(url, usesBasicAuth, signal);
     if (mayNeedBasicAuth && answer.status === 401) {
       const second = await this.#requestToken(url, true, signal);
-      if (second.status === 200)
+      if (second.status === 200) {
         [answer, this.#endpoint] = [second, { url, usesBasicAuth: true, mayNeedBasicAuth: false }];
+      }
     }
     const fields = parseJsonObject(answer.body);
     if (AUTH_REJECTED_HTTP_STATUSES.includes(answer.status)) throw this.#rejectionError(url, answer.status, fields);
     this.#checkStatus(url, answer.status);
     const { access_token: text, expires_in: expires } = fields;
-    if (typeof text !== 'string' || text === '')
+    if (typeof text !== 'string' || text === '') {
       throw this.#tokenUnavailableError(url, 'the response has no "access_token"');
+    }
     // A token without `expires_in` is not reused.
     const lifetimeMs = Number.isFinite(Number(expires)) ? Math.max(0, Number(expires ?? 0)) * 1_000 : 0;
     return {

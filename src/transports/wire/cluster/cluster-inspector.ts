@@ -87,8 +87,9 @@ export class ClusterInspector {
     if (!this.mayHaveSegments(topic)) return undefined;
     pool.discovery?.note(topic);
     const layout = await retryTransient(() => fetchSegmentLayout(this.#context, topic), options);
-    if (layout === undefined || (mayBeNamesakeLayout(topic, layout) && (await this.hasClassicTopic(topic))))
+    if (layout === undefined || (mayBeNamesakeLayout(topic, layout) && (await this.hasClassicTopic(topic)))) {
       return undefined;
+    }
     return segmentsOf(topic, layout);
   }
 

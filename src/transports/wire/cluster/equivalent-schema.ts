@@ -90,8 +90,9 @@ function collectReferencedProtoTypes(definition: string): unknown[] {
     }
   };
   const parsed = JSON.parse(definition) as { fileDescriptorSet: string; rootMessageTypeName: string };
-  for (const file of FILE_DESCRIPTOR_SET.decode(Buffer.from(parsed.fileDescriptorSet, 'base64')).files ?? [])
+  for (const file of FILE_DESCRIPTOR_SET.decode(Buffer.from(parsed.fileDescriptorSet, 'base64')).files ?? []) {
     declare(file.package === undefined || file.package === '' ? '' : `.${file.package}`, file);
+  }
   const names = new Set([`.${parsed.rootMessageTypeName}`]);
   for (const name of names) for (const { typeName } of types.get(name) ?? []) if (typeName) names.add(typeName);
   return [...names].map((name) => [name, types.get(name)]);

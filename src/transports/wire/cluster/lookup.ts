@@ -110,8 +110,9 @@ export class Lookup {
       const { response, message } = answer.body;
       if (response === 2) throw serverError(`LOOKUP of ${topic}`, 0, message);
       const broker = this.#parseAdvertisedBroker(topic, answer.body);
-      if (response === 1)
+      if (response === 1) {
         return this.#resolveBrokerAddress(connection, broker, answer.body.proxyThroughServiceUrl === true);
+      }
       authoritative = answer.body.authoritative === true;
       connection = await this.#pool.to(broker);
     }

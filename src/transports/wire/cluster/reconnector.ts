@@ -135,8 +135,9 @@ export class Reconnector {
       if (this.#closed) return;
       const givesUp = this.#deps.isPermanentError(error);
       const next = givesUp ? '; its pending publishes fail' : '';
-      if (this.#deps.isExpected?.(error) !== true)
+      if (this.#deps.isExpected?.(error) !== true) {
         this.#options.logger?.warn(`${this.#deps.logLabel}: reconnect failed${next}`, { error, givesUp });
+      }
       if (givesUp) {
         this.#deps.stall?.clear();
         this.#deps.onPermanentFailure(error);

@@ -35,10 +35,11 @@ async function fetchCoordinatorAssignments(
   context: ClusterRequestContext,
   broker: Connection,
 ): Promise<CoordinatorAssignments> {
-  if (broker.features.supportsTcMetadataDiscovery !== true)
+  if (broker.features.supportsTcMetadataDiscovery !== true) {
     throw transactionsUnavailableError(
       'the broker has no coordinators for scalable topics; set transactionCoordinatorEnabled=true and transactionCoordinatorScalableTopicsEnabled=true',
     );
+  }
   const watch = openWatch(context, broker, { name: 'WATCH_TC_ASSIGNMENTS', body: {} });
   const { snapshot, error = 0, message } = await watch.firstUpdate.finally(() => watch.close());
   if (snapshot === undefined) throw serverError('lookup of the scalable transaction coordinators', error, message);

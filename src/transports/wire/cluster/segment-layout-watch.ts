@@ -181,8 +181,9 @@ function layoutOrThrow(
 ): SegmentLayoutData {
   if (layout !== undefined) return layout;
   // The broker reports every failure as a missing topic, even an unreachable metadata store.
-  if (error === SERVER_ERROR_NUMBERS.topicNotFound && !/not found|does not exist/i.test(message))
+  if (error === SERVER_ERROR_NUMBERS.topicNotFound && !/not found|does not exist/i.test(message)) {
     throw connectionLostError(`lookup of the segments of ${topic}: ${message}`);
+  }
   throw serverError(`lookup of the segments of ${topic}`, error, message);
 }
 

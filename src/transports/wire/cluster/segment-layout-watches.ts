@@ -34,8 +34,9 @@ export class SegmentLayoutWatches {
     this.#context = context;
     // Watches of classic topics are idle until then, which may be after an upgrade of the cluster.
     context.pool.onScalableBroker = () => {
-      for (const { watch } of this.#sharedWatchesByKey.values())
+      for (const { watch } of this.#sharedWatchesByKey.values()) {
         if (watch.isWaitingForScalableBroker) void watch.renew();
+      }
     };
   }
 

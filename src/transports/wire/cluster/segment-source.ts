@@ -85,8 +85,9 @@ export class SegmentSource implements TopicSource {
     for (const [topic, { layout, registration }] of this.#watchedTopics) {
       if (layout.segments() === undefined) continue;
       this.#nonScalableSource.exclude?.(topic);
-      if (this.#options.startsAtLatest && (await registration?.subscriptionExists()) === true)
+      if (this.#options.startsAtLatest && (await registration?.subscriptionExists()) === true) {
         this.#resumedTopics.add(topic);
+      }
     }
     this.#nonScalableTopics = await this.#nonScalableSource.open((topics) => this.#onNonScalableTopicsChanged(topics));
     for (const [topic, watched] of this.#watchedTopics) this.#applySegmentLayout(topic, watched);
@@ -145,8 +146,9 @@ export class SegmentSource implements TopicSource {
       layout.close();
       this.#watchedTopics.delete(topic);
     }
-    for (const topic of matches)
+    for (const topic of matches) {
       void this.#watchSegmentLayout(topic).opened.then(() => this.#onSegmentLayoutChanged(topic));
+    }
   }
 
   #onSegmentLayoutChanged(topic: string): void {
@@ -178,9 +180,9 @@ export class SegmentSource implements TopicSource {
       }
       const { logger } = this.#context.options;
       const text = `subscription "${subscription}" follows ${topic} to the scalable topic ${scalable}`;
-      if (topics.length === 0)
+      if (topics.length === 0) {
         logger?.warn(`${text}; subscribe to it by name, because a restarted pattern will miss it`);
-      else if (isDurable) logger?.info(text);
+      } else if (isDurable) logger?.info(text);
       this.#nonScalableSource.exclude?.(topic);
     }
     watched.segments = segments;

@@ -152,8 +152,9 @@ export class ScalableSubscriptionRegistration {
   async #joinConsumerGroup(): Promise<Connection> {
     const topic = this.#topic;
     const layout = await fetchSegmentLayout(this.#context, topic);
-    if (layout === undefined)
+    if (layout === undefined) {
       throw new TransportError('TOPIC_NOT_FOUND', `${this.#description}: the topic was deleted`, { retriable: false });
+    }
     const controller = await runOnScalableBroker(this.#context, topic, (broker) =>
       this.#connectToControllerBroker(layout, broker),
     );

@@ -103,8 +103,9 @@ export class TopicListWatcher implements TopicListListener {
     this.#checkOpen();
     const { domain } = this.#pattern;
     // Brokers only watch persistent topics.
-    if (domain === 'persistent' && connection.features.supportsTopicWatchers === true)
+    if (domain === 'persistent' && connection.features.supportsTopicWatchers === true) {
       await this.#startWatcher(connection);
+    }
     // List again: a topic created between the watcher's snapshot and its start produces no update.
     await this.#fetchTopics(connection);
     if (this.#isClosed()) this.#closeWatcher(connection);
@@ -130,8 +131,9 @@ export class TopicListWatcher implements TopicListListener {
       };
       try {
         const answer = await connection.request('WATCH_TOPIC_LIST', body, displayText);
-        if (answer.name !== 'WATCH_TOPIC_LIST_SUCCESS')
+        if (answer.name !== 'WATCH_TOPIC_LIST_SUCCESS') {
           throw connectionLostError(`pattern ${displayText}: unexpected response ${answer.name}`);
+        }
         this.#connection = connection;
         this.#topicsHash = answer.body.topicsHash;
         this.#setMatchingTopics(answer.body.topics ?? []);

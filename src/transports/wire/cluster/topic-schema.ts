@@ -96,8 +96,9 @@ export async function fetchSchema(
   if (version !== undefined && !/^([\da-f]{2})*$/i.test(version)) return undefined;
   const wanted = version === undefined ? undefined : Buffer.from(version, 'hex');
   const answer = await connection.request('GET_SCHEMA', { topic, schemaVersion: wanted }, topic);
-  if (answer.name !== 'GET_SCHEMA_RESPONSE')
+  if (answer.name !== 'GET_SCHEMA_RESPONSE') {
     throw connectionLostError(`GET_SCHEMA of ${topic}: unexpected response ${answer.name}`);
+  }
   const { errorCode, errorMessage, schema, schemaVersion } = answer.body;
   if (errorCode === SERVER_ERROR_NUMBERS.topicNotFound) return undefined;
   if (errorCode !== undefined) throw serverError(`GET_SCHEMA of ${topic}`, errorCode, errorMessage);

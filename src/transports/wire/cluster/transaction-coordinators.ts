@@ -140,10 +140,11 @@ export class TransactionCoordinators implements CoordinatorClient {
           : lookup.partitionsNow(COORDINATOR_TOPIC),
       options,
     ).catch(rethrowAsUnavailable);
-    if (count === 0)
+    if (count === 0) {
       throw transactionsUnavailableError(
         'the cluster has no transaction coordinators; set transactionCoordinatorEnabled=true on the brokers',
       );
+    }
     this.#cachedCoordinatorCount = count;
     return count;
   }

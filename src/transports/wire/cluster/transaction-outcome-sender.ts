@@ -47,12 +47,14 @@ export class TransactionOutcomeSender {
   async sendOutcome(id: TransactionId, action: TransactionAction, participant: Participant): Promise<void> {
     if (!this.#isAuthorizedToSendOutcomes) return;
     const destination = this.#topicStateOf(participant.topic);
-    if (destination.pendingRequestCount++ === 0)
+    if (destination.pendingRequestCount++ === 0) {
       destination.unconfirmedOutcomeStall.set(destination.unconfirmedOutcomeError);
+    }
     const attempt = async (): Promise<void> => {
       try {
-        if (destination.ownerBrokerConnection?.isOpen !== true)
+        if (destination.ownerBrokerConnection?.isOpen !== true) {
           destination.ownerBrokerConnection = await this.#context.lookup.connectionFor(participant.topic);
+        }
         await sendEndTxnToParticipant(destination.ownerBrokerConnection, id, action, participant);
       } catch (error) {
         destination.ownerBrokerConnection = undefined;
@@ -64,8 +66,9 @@ export class TransactionOutcomeSender {
       this.#onSendFailed(id, action, participant, error),
     );
     destination.unconfirmedOutcomeStall.clear();
-    if (--destination.pendingRequestCount > 0)
+    if (--destination.pendingRequestCount > 0) {
       destination.unconfirmedOutcomeStall.set(destination.unconfirmedOutcomeError);
+    }
   }
 
   /** Finds out whether the broker accepts outcomes from this client, which updates `isAuthorizedToSendOutcomes`. Never rejects. */

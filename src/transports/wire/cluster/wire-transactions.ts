@@ -102,8 +102,9 @@ export class WireTransactions {
   /** Warns now, instead of at the first commit, if the broker will reject repeated outcomes. */
   checkOutcomeResendAllowed(participant: Participant): void {
     const { authentication, repeatTransactionOutcomes } = this.#context.options;
-    if (repeatTransactionOutcomes && authentication !== undefined)
+    if (repeatTransactionOutcomes && authentication !== undefined) {
       void this.#outcomeSender.probeAuthorization(participant);
+    }
   }
 
   /** Waits up to `operationTimeoutMs` for topics to confirm the commits and the second aborts, then ends the guards. */

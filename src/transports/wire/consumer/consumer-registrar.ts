@@ -189,8 +189,9 @@ export class ConsumerRegistrar {
     const connection = await this.location.connect();
     this.#checkOpen();
     // Opening fails; later the topic is suspended instead (K-50).
-    if (lacksRequiredOrderedNacks(spec, connection) && !this.#owner.maySuspend)
+    if (lacksRequiredOrderedNacks(spec, connection) && !this.#owner.maySuspend) {
       throw orderedNackUnsupportedError(topic, context.options.experimentalOrderedNegativeAck);
+    }
     const registration = this.#createRegistration(connection, this.#consumerId);
     registration.listen();
     try {
@@ -203,8 +204,9 @@ export class ConsumerRegistrar {
     // A registration that completes after `close()` must not hold messages.
     if (this.#closed) void registration.close();
     this.#checkOpen();
-    if (registration.isEnded || !connection.isOpen)
+    if (registration.isEnded || !connection.isOpen) {
       throw connectionLostError(`subscription on ${topic}: disconnected while registering with the broker`);
+    }
     this.#adopt(registration);
   }
 

@@ -301,8 +301,9 @@ export class ConsumerRegistration implements ConsumerListener {
   /** An empty subscription needs no second request for its backlog. */
   async #fetchLastMessageAndBacklog(): Promise<LastMessageIdResponse> {
     const response = await this.fetchLastMessage();
-    if (response.markDeletePosition !== undefined && markDeleteIfBacklogged(response) === undefined)
+    if (response.markDeletePosition !== undefined && markDeleteIfBacklogged(response) === undefined) {
       this.#recordBacklog(0, false);
+    }
     return response;
   }
 

@@ -52,8 +52,9 @@ export class FlowControl extends PermitFlow<TopicConsumer> implements PrefetchCo
   }
 
   override onMessagesQueued(messages: readonly ReceivedMessage[]): void {
-    if (this.#adaptivePrefetch !== undefined)
+    if (this.#adaptivePrefetch !== undefined) {
       for (const { payload } of messages) this.#adaptivePrefetch.recordMessageSize(payload?.length ?? 0);
+    }
     super.onMessagesQueued(messages);
   }
 

@@ -57,8 +57,13 @@ export class SurplusPrefetchMonitor implements PrefetchWorker {
     for (const consumer of consumers.all()) {
       const { queuedMessageCount } = consumer;
       const keep = isPaused() ? 0 : Math.max(prefetch, takenInInterval * CHECK_INTERVALS_OF_PREFETCH_TO_KEEP);
-      if (queuedMessageCount === 0 || queue.length - queuedMessageCount < keep || isNonPersistentTopic(consumer.topic))
+      if (
+        queuedMessageCount === 0 ||
+        queue.length - queuedMessageCount < keep ||
+        isNonPersistentTopic(consumer.topic)
+      ) {
         continue;
+      }
       const taken = consumedCount();
       if ((await consumer.fetchUnackedCount()) !== queuedMessageCount) continue;
       await replaceConsumer(consumer, () => {

@@ -252,8 +252,9 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
     const needsResubscribe = ids.some((id) => this.#entryAcks.chunkedAcks.get(id)?.isHeldByClosedConsumer);
     const entries = this.#prepareEntriesForRedelivery(ids);
     // Otherwise the chunks use up the permits of a read in progress, whose chunks the broker then skips. See `StalledChunks`.
-    if (this.#spec.type === 'shared' && entries.length > ids.length)
+    if (this.#spec.type === 'shared' && entries.length > ids.length) {
       registration.grantExtraPermits(registration.permits.reserveForRedelivery(entries.length, this.prefetchTarget));
+    }
     registration.redeliver(entries);
     if (needsResubscribe) this.#resubscribeForEntries();
     else registration.topUpPermits();
@@ -272,8 +273,9 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
     if (!usesOrderedNacks(this.#spec, connection)) return returned.length === 0 ? undefined : this.redeliver(returned);
     this.#pendingAcks.flush();
     const failed = this.#entryAcks.toNackIdData(nacked);
-    for (const command of buildOrderedNackCommands(consumerId, failed, this.#prepareEntriesForRedelivery(returned)))
+    for (const command of buildOrderedNackCommands(consumerId, failed, this.#prepareEntriesForRedelivery(returned))) {
       connection.send('NEGATIVE_ACK', command);
+    }
     registration.topUpPermits();
   }
 
@@ -403,8 +405,9 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
 
   #sendAcks(type: AckType, messageId: readonly MessageIdData[]): Promise<unknown> {
     const registration = this.#registrar.current;
-    if (registration === undefined)
+    if (registration === undefined) {
       return Promise.reject(connectionLostError(`cannot acknowledge on ${this.topic}: the connection was lost`));
+    }
     const { connection, consumerId } = registration;
     return connection.requestAck({ consumerId, ackType: ACK_TYPE_NUMBERS[type], messageId }, this.topic);
   }

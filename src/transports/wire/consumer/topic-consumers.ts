@@ -111,8 +111,9 @@ export class TopicConsumers {
     const obsolete = this.all().filter(({ topic }) => !wanted.has(topic));
     await Promise.all(obsolete.map((consumer) => this.#remove(consumer)));
     const added = [...wanted].filter((topic) => !this.#byTopic.has(topic));
-    if (added.length > 0 && this.#consecutiveFailureCount === 0 && !this.#closed)
+    if (added.length > 0 && this.#consecutiveFailureCount === 0 && !this.#closed) {
       this.#deps.stall.set(new Error(`${this.#deps.logLabel}: the broker has not accepted a consumer on a new topic`));
+    }
     const additions = added.map(async (topic) => {
       const consumer = await this.#add(topic, partitionOf(topic) >= 0 && subscribed.has(withoutPartition(topic)));
       if (consumer !== undefined) this.#deps.onAdded(consumer);
@@ -136,8 +137,13 @@ export class TopicConsumers {
       } catch (error) {
         this.#byTopic.delete(topic);
         await consumer.close();
-        if (this.#deps.skipsMissingTopics(topic) && error instanceof TransportError && error.code === 'TOPIC_NOT_FOUND')
+        if (
+          this.#deps.skipsMissingTopics(topic) &&
+          error instanceof TransportError &&
+          error.code === 'TOPIC_NOT_FOUND'
+        ) {
           return;
+        }
         throw error;
       }
     });

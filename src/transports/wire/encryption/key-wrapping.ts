@@ -32,8 +32,9 @@ export function unwrapKey(wrapped: Uint8Array, privateKey: KeyObject): Buffer {
   const point = wrapped.subarray(0, exchange.getPublicKey().length);
   const body = wrapped.subarray(point.length, -SHA1_BYTES);
   const { macKey, masked } = maskWithDerivedKey(body, point, exchange.computeSecret(point));
-  if (!timingSafeEqual(computeMacTag(body, macKey), wrapped.subarray(-SHA1_BYTES)))
+  if (!timingSafeEqual(computeMacTag(body, macKey), wrapped.subarray(-SHA1_BYTES))) {
     throw new Error('the key does not match');
+  }
   return masked;
 }
 

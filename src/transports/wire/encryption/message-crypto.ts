@@ -44,8 +44,9 @@ export class MessageCrypto {
     let current: DataKey | undefined;
     const recipients = [...this.#keyRing].filter(([name]) => names.includes(name));
     return (metadata, payload) => {
-      if (current === undefined || metadata.publishTime >= current.expiresMs)
+      if (current === undefined || metadata.publishTime >= current.expiresMs) {
         current = newDataKey(recipients, metadata.publishTime);
+      }
       const iv = randomBytes(IV_BYTES);
       const cipher = createCipheriv('aes-256-gcm', current.secret, iv);
       const uncompressedSize = metadata.uncompressedSize ?? metadata.totalChunkMsgSize ?? payload.length;

@@ -40,10 +40,12 @@ const TLS_MAJOR_VERSION = 3;
 
 /** Names the protocol of a server's first bytes, if it is a known one other than Pulsar's. */
 export function detectWrongProtocol(first: Buffer): string | undefined {
-  if (first.toString('latin1', 0, 4) === 'HTTP')
+  if (first.toString('latin1', 0, 4) === 'HTTP') {
     return 'this port speaks HTTP; use the broker port, usually 6650 (6651 with TLS)';
-  if (first[0] === TLS_ALERT_RECORD_TYPE && first[1] === TLS_MAJOR_VERSION)
+  }
+  if (first[0] === TLS_ALERT_RECORD_TYPE && first[1] === TLS_MAJOR_VERSION) {
     return 'this port speaks TLS; use pulsar+ssl://';
+  }
   return undefined;
 }
 
@@ -55,8 +57,9 @@ export function describeEarlyClose(usesTls: boolean): string {
 /** Like `socketError`, for an error during the TLS handshake. A plain broker port just closes the connection. */
 export function tlsHandshakeError(what: string, error: Error, tls: ResolvedTls | undefined): TransportError {
   const code = errorCode(error);
-  if (NOT_TLS_CODE_PATTERN.test(code))
+  if (NOT_TLS_CODE_PATTERN.test(code)) {
     return connectionLostError(`${what}: this port does not speak TLS; ${USE_PLAINTEXT_HINT}`, error);
+  }
   if (code !== 'ECONNRESET') return socketError(what, error, tls);
   return connectionLostError(
     `${what}: closed during the TLS handshake; if this port does not speak TLS, ${USE_PLAINTEXT_HINT}`,

@@ -289,8 +289,9 @@ export class Connection {
     for (const finish of this.#writeWaiters) finish();
     this.#requests.failAll(asTransient(reason));
     const tables = [this.producers, this.consumers, this.watchers, this.scalableWatches];
-    for (const listener of tables.flatMap((table) => Array.from<Pick<TopicListListener, 'detached'>>(table.values())))
+    for (const listener of tables.flatMap((table) => Array.from<Pick<TopicListListener, 'detached'>>(table.values()))) {
       listener.detached(reason);
+    }
     for (const table of tables) table.clear();
     this.#resolveClosed(reason);
   }

@@ -113,14 +113,17 @@ export class HttpDiscovery {
     if (this.#closeSignal.aborted) return alreadyClosedError('the wire client');
     if (error instanceof PulseworkError) return error;
     if (error.name === 'AbortError') return connectionLostError(`${what}: timed out after ${requestTimeoutMs} ms`);
-    if (!(error instanceof HttpStatusError))
+    if (!(error instanceof HttpStatusError)) {
       return (serviceUrl.tls ? tlsHandshakeError : socketError)(what, error, tls);
+    }
     const text = `${what}: HTTP ${error.status}`;
     const permanent = { retriable: false };
-    if (error.status === 401)
+    if (error.status === 401) {
       return new TransportError('AUTHENTICATION_FAILED', `${text}; check the credentials`, permanent);
-    if (error.status === 403)
+    }
+    if (error.status === 403) {
       return new TransportError('NOT_ALLOWED', `${text}; check the role's permissions`, permanent);
+    }
     if (error.status !== 404) return connectionLostError(text);
     return new TransportError('TOPIC_NOT_FOUND', `${text}; create the topic or use a pulsar:// URL`, permanent);
   }

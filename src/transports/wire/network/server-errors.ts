@@ -79,12 +79,13 @@ export function serverError(subject: string, number: number, message: string | u
 /** Brokers use NotAllowedError for unrelated conditions. All but these two concern the topic or a delivery time. */
 function notAllowedMapping(number: number, reason: string): ErrorMapping | undefined {
   if (number !== SERVER_ERROR_NUMBERS.notAllowed) return undefined;
-  if (reason.includes('Exceed maximum message size'))
+  if (reason.includes('Exceed maximum message size')) {
     return permanentMapping(
       'NotAllowedError',
       'MESSAGE_TOO_LARGE',
       "the topic's maxMessageSize policy is lower than the broker's limit",
     );
+  }
   return reason.includes('subscribe rate limit') ? retriableMapping('NotAllowedError') : undefined;
 }
 
@@ -95,8 +96,9 @@ function reclassifyServerError(number: number, reason: string, isForwarded: bool
     number === SERVER_ERROR_NUMBERS.serviceNotReady &&
     isForwarded &&
     /\b(namespace|topic)\b.* (not found|does not exist)/i.test(reason)
-  )
+  ) {
     return SERVER_ERROR_NUMBERS.topicNotFound;
+  }
   // A broker registers a schema with an invalid default, as the Python client can write it, but fails for its next producer.
   const isInvalidSchema =
     number === SERVER_ERROR_NUMBERS.unknown && reason.includes('org.apache.avro.AvroTypeException');

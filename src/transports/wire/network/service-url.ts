@@ -33,8 +33,9 @@ export function parsePulsarOrHttpUrl(url: unknown): ServiceUrl | string {
   const tls = match[1] === 'https';
   const hosts = (match[2] ?? '').split(',').map((text) => parseHost(text.trim(), tls ? 443 : 80));
   if (!hosts.every((host) => host !== undefined)) return 'has an invalid host or port';
-  if (hosts.some(({ port }) => port === PLAIN_PORT || port === TLS_PORT))
+  if (hosts.some(({ port }) => port === PLAIN_PORT || port === TLS_PORT)) {
     return 'must look like "pulsar://host:6650" or "pulsar+ssl://host:6651" when it names the binary port';
+  }
   return { tls, http: true, hosts };
 }
 

@@ -58,8 +58,9 @@ export function resolveTls(tls: unknown, check: OptionChecker): ResolvedTls | un
   checkOptions(TLS_OPTIONS, given, check, 'tls.');
   const options: TlsOptions = { ...given };
   for (const name of PEM_OPTIONS) {
-    if (options[name] !== undefined && options[`${name}File`] !== undefined)
+    if (options[name] !== undefined && options[`${name}File`] !== undefined) {
       check.problem(`set either "tls.${name}" or "tls.${name}File", not both`);
+    }
   }
   if (((options.cert ?? options.certFile) === undefined) !== ((options.key ?? options.keyFile) === undefined)) {
     check.problem('"tls.cert" and "tls.key" must be set together');

@@ -56,8 +56,9 @@ export class Batcher {
   add(message: PendingMessage): Promise<MessageId> {
     const options = this.#options;
     if (options === undefined || !this.#canBatch(message, options)) return this.#sendUnbatched(message);
-    if (this.#bufferedBytes + message.bytes > options.maxBytes || message.transaction !== this.#transaction)
+    if (this.#bufferedBytes + message.bytes > options.maxBytes || message.transaction !== this.#transaction) {
       this.flush();
+    }
     this.#transaction = message.transaction;
     const key = options.byKey ? batchKeyOf(message.message) : '';
     const batch = this.#openBatchByKey.get(key) ?? this.#createBatch();

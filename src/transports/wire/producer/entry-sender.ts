@@ -41,8 +41,9 @@ export class EntrySender {
     const { entries } = this.#deps;
     const connection = this.#deps.connection();
     const isPlainAndFirst = entry.transaction === undefined && entries.nextUnsent() === undefined;
-    if (isPlainAndFirst && connection !== undefined && !this.#mayOvertakeSentEntry(entry))
+    if (isPlainAndFirst && connection !== undefined && !this.#mayOvertakeSentEntry(entry)) {
       return this.#write(connection, entry);
+    }
     entries.push(entry);
     // A failed chunk takes the others with it, so they must all be queued first.
     if (isEndOfMessage(entry)) this.sendReady();

@@ -56,8 +56,9 @@ export class MessageRouting<P extends Partition> {
 
   #roundRobin(): number {
     if (this.#partitions[this.#currentPartition]?.batchesSent !== this.#batchCountAtLastSwitch) {
-      if (this.#batchCountAtLastSwitch >= 0)
+      if (this.#batchCountAtLastSwitch >= 0) {
         this.#currentPartition = (this.#currentPartition + 1) % this.#partitions.length;
+      }
       this.#batchCountAtLastSwitch = this.#partitions[this.#currentPartition]?.batchesSent ?? 0;
     }
     return this.#currentPartition;

@@ -30,8 +30,9 @@ class OutgoingChunks {
       this.#unconfirmedChunkCount > 0 ||
       this.#lastChunkPosition === undefined ||
       this.#firstChunkPosition === undefined
-    )
+    ) {
       return undefined;
+    }
     return chunkedMessagePosition(this.#lastChunkPosition, this.#firstChunkPosition);
   }
 }

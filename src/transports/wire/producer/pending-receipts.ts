@@ -43,8 +43,9 @@ export class PendingReceipts {
   resolveAll(place: StoredPosition): void {
     const { ledgerId, entryId, partition, topic } = place;
     const batchSize = this.count === 1 ? 0 : this.count;
-    if (place.firstChunk !== undefined)
+    if (place.firstChunk !== undefined) {
       return this.#settleResolverPromise(() => ({ ...place, batchIndex: -1, batchSize: 0 }));
+    }
     this.#settleResolverPromise((index) => {
       return { ledgerId, entryId, partition, batchIndex: batchSize === 0 ? -1 : index, batchSize, topic };
     });

@@ -194,8 +194,9 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
   if (options.batching !== false) checkBatching('batching', options.batching, check);
   checkChunking(topic, options, check);
   if (isScalableTopic(topic)) checkScalableTopicOptions(options, check);
-  if (options.chunking === true && options.batching !== false)
+  if (options.chunking === true && options.batching !== false) {
     check.problem('"chunking" needs "batching: false": a chunk is never part of a batch');
+  }
   check.throwIfAny();
   return {
     producerName: options.producerName,
@@ -218,8 +219,9 @@ export function resolvePublisherOptions(topic: string, options: WirePublisherOpt
 
 function checkScalableTopicOptions(options: WirePublisherOptions, check: OptionChecker): void {
   checkScalableProducer(options, check);
-  if (typeof options.routing === 'function')
+  if (typeof options.routing === 'function') {
     check.problem('a scalable topic routes keys by its own hash; remove "routing"');
+  }
 }
 
 function resolveBatching(options: BatchingOptions): ResolvedBatching {

@@ -314,11 +314,12 @@ export class SegmentRouter {
         pending.publishedAtMs <= overdueMs ? [this.#routeOf(keyHash)] : [],
       ),
     );
-    if (overdue.size > 0)
+    if (overdue.size > 0) {
       this.#failUnroutedMessages(
         ({ keyHash }) => overdue.has(this.#routeOf(keyHash)),
         sendTimeoutError(this.#topic, sendTimeoutMs, cause),
       );
+    }
   }
 
   #failUnroutedMessages(isAffected: (message: RoutedMessage) => boolean, error: Error): void {

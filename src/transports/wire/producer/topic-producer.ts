@@ -237,8 +237,9 @@ export class TopicProducer implements ProducerListener {
   #handleReceiptGap(sequenceId: number): void {
     // Already reconnecting after a SEND_ERROR, which named the affected entry.
     if (this.#connection === undefined) return;
-    for (const entry of this.#pendingEntries.sent())
+    for (const entry of this.#pendingEntries.sent()) {
       if (entry.sequenceId < sequenceId) entry.mayBeOvertakenByHigherSequenceId = true;
+    }
     this.#reregister();
   }
 
@@ -254,8 +255,9 @@ export class TopicProducer implements ProducerListener {
   #onEntryStored(entry: PendingEntry, place: StoredPosition): void {
     const { receipts, chunk } = entry;
     const { ledgerId, entryId } = place;
-    if (ledgerId < 0 && !this.#isDuplicateReceiptConclusive(entry))
+    if (ledgerId < 0 && !this.#isDuplicateReceiptConclusive(entry)) {
       return this.#removeAndFail(entry, ambiguousDuplicateError(this.topic));
+    }
     if (!Number.isSafeInteger(ledgerId) || !Number.isSafeInteger(entryId)) {
       return this.#removeAndFail(entry, messageIdOutOfRangeError(this.topic));
     }
@@ -300,8 +302,9 @@ export class TopicProducer implements ProducerListener {
   #onEntryRejected(entry: PendingEntry, error: TransportError): void {
     if (error.code !== 'MESSAGE_TOO_LARGE') return this.#removeAndFail(entry, error);
     this.#sizePolicy.recordRejected(entry);
-    if (entry.split === undefined || entry !== this.#pendingEntries.lastSent())
+    if (entry.split === undefined || entry !== this.#pendingEntries.lastSent()) {
       return this.#removeAndFail(entry, error);
+    }
     const parts = entry.split();
     for (const part of parts) {
       // The batches of other keys hold the sequence ids in between, and may be stored already.
@@ -315,13 +318,13 @@ export class TopicProducer implements ProducerListener {
   detached(reason: Error, assigned?: BrokerAddress): void {
     this.#connection = undefined;
     this.#location.onTopicUnloaded(reason, assigned);
-    if (this.#closing)
+    if (this.#closing) {
       this.#failAll(
         connectionLostError(
           `producer of ${this.topic}: the connection was lost while closing; pending messages may not be stored`,
         ),
       );
-    else this.#brokerAttachment.onDisconnected(reason);
+    } else this.#brokerAttachment.onDisconnected(reason);
   }
 
   migrated(cluster: readonly HostPort[]): void {
@@ -351,8 +354,9 @@ export class TopicProducer implements ProducerListener {
   async #connectAndRegister(): Promise<void> {
     const connection = await this.#location.connect();
     const isReconnectToPartition = this.#hasEverRegisteredWithBroker && partitionOf(this.topic) >= 0;
-    if (isReconnectToPartition && (await brokerReportsTopicNotFound(connection, this.topic)))
+    if (isReconnectToPartition && (await brokerReportsTopicNotFound(connection, this.topic))) {
       await this.#deletedPartitionGuard.checkMayRecreate();
+    }
     if (this.#fatalError !== undefined) throw this.#fatalError;
     connection.producers.set(this.#producerId, this);
     try {
@@ -418,8 +422,9 @@ export class TopicProducer implements ProducerListener {
     this.#epoch += 1;
     const request = connection.request('PRODUCER', body, this.topic, () => (this.#awaitsExclusiveAccess = true));
     const answer = await this.#location.rejectIfTopicUnloaded(request);
-    if (answer.name !== 'PRODUCER_SUCCESS')
+    if (answer.name !== 'PRODUCER_SUCCESS') {
       throw connectionLostError(`PRODUCER of ${this.topic}: unexpected response ${answer.name}`);
+    }
     const { producerName, topicEpoch, lastSequenceId = -1 } = answer.body;
     const unusable =
       this.#fatalError ??

@@ -12,8 +12,9 @@ const TRANSACTION_ENDED_PATTERN = /Transaction \[\((\d+,\d+)\)\] has been ended/
  */
 export function transactionBufferError(cause: Error, topic: string, id: TransactionId): TransportError | undefined {
   const ended = TRANSACTION_ENDED_PATTERN.exec(cause.message)?.[1];
-  if (ended === `${id.mostBits},${id.leastBits}`)
+  if (ended === `${id.mostBits},${id.leastBits}`) {
     return new TransportError('TRANSACTION_ENDED', cause.message, { retriable: false });
+  }
   if (ended === undefined && !cause.message.includes(SNAPSHOT_FAILED_TEXT)) return undefined;
   const advice = `upgrade the broker, or run "pulsar-admin topics unload ${topic}"`;
   const text = `${cause.message}; the topic's transaction buffer is stuck, a bug in Pulsar 4.0.7; ${advice}`;

@@ -98,8 +98,9 @@ export class WirePublisher implements Publisher {
 
   async #open(): Promise<void> {
     const { topic } = this;
-    if (mayHaveSegments(topic))
+    if (mayHaveSegments(topic)) {
       this.#segmentLayout = this.#context.layouts.watch(topic, true, () => this.#onLayoutChanged());
+    }
     await this.#segmentLayout?.opened;
     const isScalable = this.#segmentLayout?.segments() !== undefined;
     if (!isScalable) {
@@ -112,12 +113,13 @@ export class WirePublisher implements Publisher {
     if (this.#segmentRouter === undefined) return;
     await this.#segmentRouter.whenOpen();
     const { initialSubscription } = this.#deps.options;
-    if (initialSubscription !== undefined)
+    if (initialSubscription !== undefined) {
       this.#initialSubscriptionRegistration = new ScalableSubscriptionRegistration(
         this.#context,
         topic,
         initialSubscription,
       );
+    }
     await this.#initialSubscriptionRegistration?.open();
   }
 

@@ -83,8 +83,9 @@ export function decodeBatch(payload: Buffer, count: number, indexes?: readonly n
   const messages: BatchedMessage[] = [];
   let at = 0;
   for (let i = 0; i < expected; i++) {
-    if (at + SIZE_PREFIX_BYTES > payload.length)
+    if (at + SIZE_PREFIX_BYTES > payload.length) {
       throw new WireFormatError(`the batch is truncated before message ${i}`);
+    }
     const payloadAt = at + SIZE_PREFIX_BYTES + payload.readUInt32BE(at);
     if (payloadAt > payload.length) throw new WireFormatError(`message ${i} of a batch: its metadata is truncated`);
     const metadata = readSingleMessage(payload, at + SIZE_PREFIX_BYTES, payloadAt);
@@ -100,7 +101,8 @@ export function decodeBatch(payload: Buffer, count: number, indexes?: readonly n
     });
     at = end;
   }
-  if (at !== payload.length)
+  if (at !== payload.length) {
     throw new WireFormatError(`the batch has ${payload.length - at} unexpected trailing bytes`);
+  }
   return messages;
 }

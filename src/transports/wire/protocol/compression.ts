@@ -88,8 +88,9 @@ async function loadZstd(): Promise<CompressionCodec> {
       const frame = zstdContentSize(payload) === undefined ? withZstdContentSize(payload, size) : payload;
       const claimed = zstdContentSize(frame);
       if (claimed === undefined) throw new WireFormatError('the zstd frame header is invalid');
-      if (claimed > BigInt(size))
+      if (claimed > BigInt(size)) {
         throw new WireFormatError(`the zstd frame claims ${claimed} bytes, more than the producer declared`);
+      }
       return zstd.decompress(frame);
     },
   };
@@ -132,8 +133,9 @@ async function loadSnappy(): Promise<CompressionCodec> {
   return {
     compress: (payload) => snappy.compress(payload),
     decompress: (payload, size) => {
-      if (snappyOutputBytes(payload) !== size)
+      if (snappyOutputBytes(payload) !== size) {
         throw new WireFormatError(`the snappy block does not hold ${size} bytes`);
+      }
       return snappy.uncompress(payload, size);
     },
   };

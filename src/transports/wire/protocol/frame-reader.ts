@@ -24,9 +24,9 @@ export class FrameReader {
     let at = 0;
     while (at < chunk.length) {
       if (this.#partialFrame !== undefined) at = this.#appendToFrame(this.#partialFrame, chunk, at);
-      else if (this.#sizePrefixBytesRead > 0 || chunk.length - at < SIZE_PREFIX_BYTES)
+      else if (this.#sizePrefixBytesRead > 0 || chunk.length - at < SIZE_PREFIX_BYTES) {
         at = this.#readSizePrefix(chunk, at);
-      else at = this.#readWholeFrame(chunk, at);
+      } else at = this.#readWholeFrame(chunk, at);
     }
   }
 
@@ -45,8 +45,9 @@ export class FrameReader {
   #readSizePrefix(chunk: Buffer, at: number): number {
     const copied = chunk.copy(this.#sizePrefix, this.#sizePrefixBytesRead, at);
     this.#sizePrefixBytesRead += copied;
-    if (this.#sizePrefixBytesRead === SIZE_PREFIX_BYTES)
+    if (this.#sizePrefixBytesRead === SIZE_PREFIX_BYTES) {
       this.#startFrame(this.#checkFrameSize(this.#sizePrefix.readUInt32BE(0)));
+    }
     return at + copied;
   }
 

@@ -136,7 +136,8 @@ class BlockWriter {
   }
 
   #writeExtendedLength(length: number): void {
-    for (let rest = length - EXTENDED_LENGTH_MARKER; rest >= 0; rest -= 255)
+    for (let rest = length - EXTENDED_LENGTH_MARKER; rest >= 0; rest -= 255) {
       this.#block[this.#offset++] = Math.min(rest, 255);
+    }
   }
 }

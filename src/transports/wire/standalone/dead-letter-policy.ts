@@ -46,10 +46,11 @@ export function checkDeadLetterPolicy(
   checkOptions(DEAD_LETTER_POLICY_OPTIONS, policy, check, 'deadLetterPolicy.');
   const { deadLetterTopic } = policy;
   if (deadLetterTopic !== undefined) fullTopicName(deadLetterTopic);
-  if (!supportsIndividualRedelivery(type))
+  if (!supportsIndividualRedelivery(type)) {
     check.problem(
       '"deadLetterPolicy" needs the type "shared" or "key-shared", because other types do not count redeliveries',
     );
+  }
 }
 
 export interface DeadLetterRouterOptions {
@@ -102,8 +103,9 @@ export class DeadLetterRouter {
   }
 
   clear(topic: string | undefined): void {
-    for (const members of this.#messagesOnLastDelivery.values())
+    for (const members of this.#messagesOnLastDelivery.values()) {
       for (const { id } of members.values()) if (topic === undefined || id.topic === topic) this.forget(id);
+    }
   }
 
   /** Publishes the dead letter, waits for its receipt, and then acknowledges the message. */

@@ -15,8 +15,9 @@ export class InterruptedChunks {
   }
 
   recordLost(topic: string, connection: number, chunks: readonly EntryPosition[]): void {
-    for (const chunk of chunks)
+    for (const chunk of chunks) {
       this.#oldestByTopic.set(topic, { entry: this.resumePosition(topic, chunk), connection });
+    }
   }
 
   /** A new message from a later connection shows that the earlier chunks have arrived again. */
@@ -25,7 +26,8 @@ export class InterruptedChunks {
   }
 
   dropped(messages: readonly ReceivedMessage[]): void {
-    for (const { id, connection } of messages)
+    for (const { id, connection } of messages) {
       if (id.firstChunk !== undefined) this.recordLost(id.topic, connection, [id.firstChunk]);
+    }
   }
 }

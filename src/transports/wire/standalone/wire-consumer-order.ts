@@ -29,8 +29,9 @@ export class ConsumerKeyOrdering implements ReceiveQueueObserver {
   constructor(deps: ConsumerKeyOrderingDependencies) {
     this.#deps = deps;
     this.#keyGuards = new KeyGuards(deps.clock);
-    if (deps.hasAdmission)
+    if (deps.hasAdmission) {
       this.#orderedAdmission = new OrderedAdmission({ giveBack: ({ id }) => this.#requestRedelivery([id]) });
+    }
   }
 
   /** Whether there is no state for an acknowledgement to update. */

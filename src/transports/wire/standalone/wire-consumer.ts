@@ -193,8 +193,9 @@ export class WireConsumer implements Subscription {
   }
 
   #receiveNext(signal: AbortSignal): Promise<ReceivedMessage | undefined> {
-    if (this.#delayedMessages === undefined || invalidAbortSignalError(signal) !== undefined)
+    if (this.#delayedMessages === undefined || invalidAbortSignalError(signal) !== undefined) {
       return this.#subscription.receive(signal);
+    }
     return this.#delayedMessages.next((interruption) => this.#subscription.receive(interruption), signal);
   }
 

@@ -73,8 +73,9 @@ const READER_OPTIONS = {
 export function resolveReaderOptions(options: WireReaderOptions, random: () => number): ResolvedReaderOptions {
   assertValidOptions('reader', READER_OPTIONS, options);
   const topic = resolveTopic(options);
-  if (options.readCompacted === true && isNonPersistentTopic(topic))
+  if (options.readCompacted === true && isNonPersistentTopic(topic)) {
     throw new ConfigurationError([`reader: "readCompacted" needs a persistent topic, got ${topic}`]);
+  }
   const name = READER_SUBSCRIPTION_PREFIX + random().toString(36).slice(2, 12);
   const spec: Omit<SubscriptionSpec, 'schema'> = {
     topics: [topic],
@@ -100,8 +101,9 @@ export function resolveReaderOptions(options: WireReaderOptions, random: () => n
 function checkStartPosition(start: unknown, check: OptionChecker): void {
   if (start === undefined || start === 'earliest' || start === 'latest') return;
   if (start instanceof Date && !Number.isNaN(start.getTime())) return;
-  if (typeof start === 'object' && start !== null && !(start instanceof Date))
+  if (typeof start === 'object' && start !== null && !(start instanceof Date)) {
     return checkMessageId(start as MessageId);
+  }
   check.problem(`"start" must be earliest, latest, a message id or a valid Date, got ${describeValue(start)}`);
 }
 

@@ -70,8 +70,9 @@ export class ReusedResults implements EarlierRun {
     const isCertain =
       this.#matchesEarlierRun && this.origin.results.length - this.#undeliveredResults.length < this.origin.certain;
     // Only the path that followed the failure may have registered the handler of a later update or signal.
-    if (!('place' in next))
+    if (!('place' in next)) {
       return createNoteEntry(isCertain || this.#host.hasHandler(next) ? next : { kind: 'new-path' }, atMs);
+    }
     const command = this.current;
     if (command?.state === 'open') return next.entry && { ...next.entry, at: command.at, atMs };
     if (!isCertain) return createNoteEntry({ kind: 'new-path' }, atMs);
@@ -85,8 +86,9 @@ export class ReusedResults implements EarlierRun {
   applied(entry: JournalEntry): void {
     const noted = noteOf(entry)?.kind;
     const isCurrent = (entry.kind === 'completed' || entry.kind === 'failed') && entry.at === this.current?.at;
-    if (isCurrent || noted === 'update' || noted === 'signal')
+    if (isCurrent || noted === 'update' || noted === 'signal') {
       this.#expectedCommandPositions = this.#undeliveredResults.pop()?.issues.toReversed() ?? [];
+    }
     if (isCurrent && entry.kind === 'failed' && entry.keptMs === undefined) this.#markDiverged();
     else if (entry.kind === 'cancelled') this.#markDiverged(() => true);
     else if (noted === 'new-path') this.#markDiverged(() => this.current?.state !== 'open');

@@ -21,8 +21,9 @@ export async function planEndOfBlockedRun(
   const timeout = blocked.problem && timeoutEntry(blocked, nowMs);
   const isReadable = unreadableFormatOf(journal) === undefined;
   if (timeout?.graceMs === undefined || !isReadable || !blocked.has('boundsDeadlines')) return undefined;
-  if (!journal.filter(isCommandEntry).some(({ command }) => command === 'step' || command === 'child'))
+  if (!journal.filter(isCommandEntry).some(({ command }) => command === 'step' || command === 'child')) {
     return { kind: 'end' };
+  }
   const entry = { ...timeout, wasBlocked: true } as const;
   const execution = new Execution(blocked.workflow, blocked.record, deps);
   await execution.replay([...journal, entry]);

@@ -40,12 +40,13 @@ export async function checkEarlierChildren(
     const change = { status: 'running', waits: [{ command: 'sleep', name, isStartDelay: true }] } as const;
     return { change, wakeMs: Math.min(untilMs, nowMs + Math.ceil(delayMs)) };
   }
-  if (child !== undefined)
+  if (child !== undefined) {
     deps.logger.warn('workflow run begins although a child of the previous run has not finished its cleanup', {
       workflow: leased.record.name,
       id: leased.record.id,
       child: describeKey(child),
     });
+  }
   await endWait(leased, nowMs);
   return undefined;
 }
@@ -55,8 +56,9 @@ async function endWait(leased: LeasedWorkflow, nowMs: number): Promise<void> {
   const { definition: workflow, record, inbox, writer, timeoutExtensionMs } = leased;
   const totalMs = nowMs - record.runStartedMs;
   const run = workflow && { workflow, record, timeoutExtensionMs };
-  if (record.waits.length > 0 && totalMs > 0 && run !== undefined && workflowTimeoutMs(run) !== undefined)
+  if (record.waits.length > 0 && totalMs > 0 && run !== undefined && workflowTimeoutMs(run) !== undefined) {
     await leased.extendTimeout({ totalMs, countedUntilMs: nowMs, isHeld: false });
+  }
   writer.pending.consumedInboxSeqs.push(...inbox.removeAll('left-children'));
 }
 

@@ -60,8 +60,9 @@ export async function buildNewMessages(
       });
     }
   }
-  for (const child of execution.settler.childrenToCancel.splice(0))
+  for (const child of execution.settler.childrenToCancel.splice(0)) {
     outgoing.push(...childCancelRows(execution, child, rows));
+  }
   return { outboxRows: outgoing, immediateResultEntries: settled };
 }
 
@@ -83,8 +84,9 @@ export async function buildChildStart(
         messageId: execution.isRemoteChild(command.child.name) ? row.messageId : `${row.messageId}/${attempt}`,
       },
     ];
-    for (const signal of signalsToRepeat(execution, command))
+    for (const signal of signalsToRepeat(execution, command)) {
       outgoing.push(await buildOutboxRow(execution, signal, rows, deps));
+    }
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing };
   } catch (error) {
     return {
@@ -130,12 +132,13 @@ async function buildOutboxRow(
   const { child } = command;
   const { input, attributes } = child;
   const parent = parentReference(execution, at);
-  if (child.awaits === 'result')
+  if (child.awaits === 'result') {
     return rows.buildEventRow(
       child.name,
       { v: 1, id: child.id, kind: 'result', eventId: messageId, startId: child.startId, ...parent },
       messageId,
     );
+  }
   const local = deps.newest(child.name)?.options;
   // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
   const version = local && 'value' in (await validateStoredValue(local.input, input)) ? local.version : undefined;

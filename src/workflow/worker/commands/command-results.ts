@@ -70,11 +70,12 @@ export function expiredWaitEntry(
   deps: PublishOutages,
 ): JournalEntry {
   const { nowMs } = environment;
-  if (isStep(expired))
+  if (isStep(expired)) {
     return (
       extendedTimeoutEntry(expired, nowMs, deps) ??
       replyTimeoutEntry(expired, environment, stepGraceEndMs(execution, expired))
     );
+  }
   if (expired instanceof SleepCommand) return expired.firedEntry(nowMs);
   return { kind: 'completed', at: expired.at, atMs: nowMs, timedOut: true };
 }

@@ -12,8 +12,13 @@ const MAX_BACKOFF_WITH_SLOT_MS = seconds(5);
 export function freedSlotEntry(execution: Execution, atMs: number): JournalEntry | undefined {
   if (execution.maps.isEmpty || execution.isOver || !execution.has('recordsDecisions')) return undefined;
   for (const command of execution.open) {
-    if (!isStep(command) || command.attempt.kind !== 'backing-off' || command.nextMs <= atMs + MAX_BACKOFF_WITH_SLOT_MS)
+    if (
+      !isStep(command) ||
+      command.attempt.kind !== 'backing-off' ||
+      command.nextMs <= atMs + MAX_BACKOFF_WITH_SLOT_MS
+    ) {
       continue;
+    }
     const role = command.step.mapRole;
     if (role?.kind !== 'item' || command.stopReason !== undefined || !role.map.mayFreeSlot(role.index)) continue;
     if (!execution.acceptsUpdates || execution.resultsFromEarlierRun?.isActive === true) return undefined;

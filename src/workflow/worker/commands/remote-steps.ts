@@ -99,10 +99,11 @@ export async function effectOfReply(
   const done = readdressToKeptKey(reply, execution);
   const command = execution.commands[done.at];
   if (!isStep(command) || command.step.remote === undefined) return {};
-  if (done.hasBegun === true)
+  if (done.hasBegun === true) {
     return isNewReceipt(done, command, execution)
       ? { entry: receiptEntry({ at: done.at, attempt: done.attempt }, environment) }
       : {};
+  }
   if (done.isExpired === true) return needsRenewal(done, command, execution) ? { expiredStep: command } : {};
   if (!acceptsReply(done, execution)) return isRepeatedByRetry(done, command, execution) ? { lateStep: command } : {};
   if (command.state === 'open') return { entry: await replyEntry(done, command, execution, environment) };
@@ -143,10 +144,11 @@ async function replyEntry(
     if (isOverdue) return { ...overdueEndEntry(command, environment), ...lateResultOf(value, checked.parsed) };
     return { kind: 'completed', at, atMs: environment.nowMs, ...(value !== undefined && { value }), ...checked };
   }
-  if (!(command.isSent || isOverdue) || attempt !== command.attempts)
+  if (!(command.isSent || isOverdue) || attempt !== command.attempts) {
     return command.requests.begunAttempts.has(attempt)
       ? receiptEntry({ at, attempt, isAnswered: true }, environment)
       : undefined;
+  }
   if (isOverdue) return overdueEndEntry(command, environment);
   return checked === undefined
     ? failureEntry(command, done, environment)
@@ -219,10 +221,11 @@ export function extendedTimeoutEntry(
  */
 export function replyTimeoutEntry(command: StepCommand, environment: TimeAndRandom, graceEndMs: number): JournalEntry {
   const { at, attempt, hasBegun } = command;
-  if (attempt.kind === 'overdue')
+  if (attempt.kind === 'overdue') {
     return hasBegun && attempt.retryMs !== undefined && environment.nowMs < graceEndMs
       ? createMarker('repeatedRemoteRequest', environment.nowMs, { askingStep: at })
       : overdueEndEntry(command, environment);
+  }
   const entry = attemptFailedEntry(command, noReplyError(command), environment, undefined);
   if (entry.kind !== 'failed' || !command.compensatesLateReply) return entry;
   return createNoteEntry({ kind: 'overdue', subject: describeCommand(command), at }, environment.nowMs);

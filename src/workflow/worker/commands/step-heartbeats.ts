@@ -9,8 +9,9 @@ export class StepHeartbeats {
   hasUnsavedHeartbeat = false;
 
   restore(waits: readonly WorkflowWait[]): void {
-    for (const { command: kind, name, heartbeat } of waits)
+    for (const { command: kind, name, heartbeat } of waits) {
       if (heartbeat !== undefined) this.set({ kind, name }, heartbeat);
+    }
   }
 
   get({ at }: Command): StepHeartbeat | undefined {

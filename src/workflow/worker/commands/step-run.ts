@@ -81,10 +81,11 @@ export class StepRun {
     };
     this.#resetHeartbeatTimeout();
     const timeoutMs = this.command.step.timeoutMs;
-    if (timeoutMs !== undefined)
+    if (timeoutMs !== undefined) {
       this.#timeoutTimer = setRunTimeout(this.#clock, this, timeoutMs, () =>
         this.#timeOut(timeoutMs, 'timed out after'),
       );
+    }
     // The cancelled attempt was lost in a crash. Run the step again, so that it can still report a result.
     if (this.command.isCancelled) this.stop('cancellation', this.command.stopReason ?? workflowCancelledError());
     void this.#runAttempt(run, withSignal(context, readSignal));
@@ -92,8 +93,9 @@ export class StepRun {
 
   /** The first reason decides, except that a cancellation keeps the result that a shutdown would discard. */
   stop(reason: StopReason, error: Error): void {
-    if (this.#stopReason === undefined || (this.#stopReason === 'shutdown' && reason === 'cancellation'))
+    if (this.#stopReason === undefined || (this.#stopReason === 'shutdown' && reason === 'cancellation')) {
       this.#stopReason = reason;
+    }
     this.#abortController.abort(error);
   }
 

@@ -77,8 +77,9 @@ export class TransactionalStepRun {
     try {
       const next = release === undefined ? this.#endWithoutAnswer(undefined) : await this.#findResultOrBegin();
       if ('kind' in next) return next;
-      if (this.#host.deps.effectStores.blocksWorkflowStore(this.#store))
+      if (this.#host.deps.effectStores.blocksWorkflowStore(this.#store)) {
         resumeExpiry = this.#host.lease.suspendExpiry();
+      }
       const end = await this.#runInTransaction(next.transaction, args);
       const hasOwnCommit = await this.#host.deps.effectStores.wasCommittedByUser(this.#store, next.transaction);
       return hasOwnCommit ? this.#endAfterOwnCommit(end) : end;

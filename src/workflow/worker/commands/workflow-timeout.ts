@@ -100,8 +100,9 @@ export function nextDeadlineMs(execution: Execution): number {
 export function deadlineEntry(execution: Execution, atMs: number): JournalEntry | undefined {
   const timeout = timeoutEntry(execution, atMs);
   if (timeout?.graceMs !== undefined && isBounded(execution)) return timeout;
-  if (timeout !== undefined && execution.acceptsTimeout && (catchUpEndMs(execution) ?? atMs) <= atMs)
+  if (timeout !== undefined && execution.acceptsTimeout && (catchUpEndMs(execution) ?? atMs) <= atMs) {
     return { kind: 'cancelled', atMs, timeoutMs: timeout.timeoutMs };
+  }
   const timer = firstBoundedTimer(execution);
   if (timer !== undefined && timer.graceEndMs <= atMs) return timer.firedEntry(atMs);
   const step = askingSteps(execution).find((each) => stepGraceEndMs(execution, each) <= atMs);
@@ -133,15 +134,17 @@ function isBounded(execution: Execution): boolean {
 function firstBoundedTimer({ open, scopes, resultsFromEarlierRun }: Execution): SleepCommand | undefined {
   if (!scopes.wasUsed || resultsFromEarlierRun?.isActive === true) return undefined;
   let first: SleepCommand | undefined;
-  for (const command of open)
+  for (const command of open) {
     if (command instanceof SleepCommand && command.graceEndMs < (first?.graceEndMs ?? Infinity)) first = command;
+  }
   return first;
 }
 
 /** Finds the workflow or scope whose code first runs too long after a deadline that has no grace period. */
 function firstOverdue(execution: Execution): { readonly subject: string; readonly warnMs: number } | undefined {
-  if (execution.wasReportedOverdue || !isBounded(execution) || execution.resultsFromEarlierRun?.isActive === true)
+  if (execution.wasReportedOverdue || !isBounded(execution) || execution.resultsFromEarlierRun?.isActive === true) {
     return undefined;
+  }
   const found = execution.scopes.overdue.flatMap((scope) =>
     scope.timeout !== undefined && execution.open.some((each) => scope.contains(each.scope) && isCodeWork(each))
       ? {
@@ -152,8 +155,9 @@ function firstOverdue(execution: Execution): { readonly subject: string; readonl
   );
   const timeoutMs = workflowTimeoutMs(execution);
   const { graceMs } = execution.workflow.options;
-  if (timeoutMs !== undefined && graceMs === undefined && execution.isCancelled && execution.open.some(isCodeWork))
+  if (timeoutMs !== undefined && graceMs === undefined && execution.isCancelled && execution.open.some(isCodeWork)) {
     found.push({ subject: 'workflow', warnMs: warningAtMs(workflowDeadlineMs(execution) ?? 0, timeoutMs) });
+  }
   return found.toSorted((one, other) => one.warnMs - other.warnMs)[0];
 }
 

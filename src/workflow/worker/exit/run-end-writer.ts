@@ -129,8 +129,9 @@ export class RunEndWriter {
     if (!answer.released && unlessNewEvent) {
       this.#inbox.add(await lease.readInbox(lastSeenSeq));
       if (stateBeforeTimerFired === undefined) return undefined;
-      if (!itemsOfKind(this.#inbox.items, 'signal').some(({ name }) => stateBeforeTimerFired.signals.has(name)))
+      if (!itemsOfKind(this.#inbox.items, 'signal').some(({ name }) => stateBeforeTimerFired.signals.has(name))) {
         return undefined;
+      }
       // The signal was accepted before its timeout was stored, so the signal wins. A replay undoes the timeout.
       this.#writer.pending = stateBeforeTimerFired.before;
       return this.#releaseForNextActivation({ status: 'running', waits: lease.record.waits });
@@ -139,8 +140,9 @@ export class RunEndWriter {
     this.#logLostSignals([...signals, ...itemsOfKind(late, 'signal')], change);
     deps.onEnded(lease.key);
     await limiterClient?.afterWorkflowEnd(late);
-    for (const item of itemsOfKind([...items, ...late], 'child-ended'))
+    for (const item of itemsOfKind([...items, ...late], 'child-ended')) {
       await warnIfChildIsLate(lease.key, item.end, deps);
+    }
     return { kind: 'released', wakeMs: undefined };
   }
 
@@ -166,14 +168,16 @@ export class RunEndWriter {
     const deps = this.#deps;
     const { lease, rows, reporter } = this.#leased;
     const last = this.#writer.pending.copy();
-    if (signals.length > 0)
+    if (signals.length > 0) {
       last.add(createNoteEntry({ kind: 'unread', signals: signals.map(toNotedSignal) }, deps.clock.now()));
+    }
     const policy = this.#idReuse && {
       idReuse: this.#idReuse,
       ...(this.#mayCollectAgain && { collectsAgain: true as const }),
     };
-    for (const entry of entries)
+    for (const entry of entries) {
       last.add(entry.kind === 'ended' ? { ...entry, ...policy } : entry, reporter.progressFor(entry, undefined));
+    }
     last.outgoing.push(...outgoing);
     const mayHaveOptions = [lease.record, ...signals.map(({ start }) => start)].some((each) => hasStartOptions(each));
     if (this.#allowsReuseAfter(change)) last.outgoing.push(rows.buildRestartEventRow(lease.record, mayHaveOptions));
@@ -213,7 +217,8 @@ export class RunEndWriter {
     const signals = unusedTurns.flatMap(({ key, message }) => (message?.kind === 'signal' ? { ...message, key } : []));
     // A replay must reach the same end, or it could read a signal twice.
     if (signals.length > 0) await this.#writer.write({ status: 'running', waits: [] });
-    for (const { key, name, value } of signals)
+    for (const { key, name, value } of signals) {
       await this.#writer.appendToOwnInbox(createKeptSignalEvent(`${record.seed}/${key}`, name, value));
+    }
   }
 }

@@ -18,8 +18,9 @@ export class ConditionsFirst {
     if (execution.isOver || !execution.has('recordsDecisions')) return undefined;
     const earlierRun = execution.resultsFromEarlierRun;
     // A retry or fork repeats the order of the earlier run, instead of checking its conditions.
-    if (earlierRun?.isActive === true)
+    if (earlierRun?.isActive === true) {
       return earlierRun.current?.awaits === 'condition' ? earlierRun.nextEntry(atMs) : undefined;
+    }
     // A met condition often ends the run, which would cut off a handler that only has to publish and answer.
     if (execution.open.some(({ kind, isOfHandler }) => isOfHandler && kind === 'publish')) return undefined;
     this.#commandCount ??= execution.commands.length;

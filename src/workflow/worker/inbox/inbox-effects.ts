@@ -133,8 +133,9 @@ async function effectOfSignal(
   const { eventId, name, payload } = signal;
   if (execution.resultsFromEarlierRun?.isActive === true) return undefined;
   const waiting = execution.signalWait(name);
-  if (waiting === undefined && !(execution.signalHandlers.handlers.has(name) && execution.acceptsUpdates))
+  if (waiting === undefined && !(execution.signalHandlers.handlers.has(name) && execution.acceptsUpdates)) {
     return undefined;
+  }
   const schema = waiting === undefined ? execution.workflow.options.signals?.[name] : waiting.resultSchema;
   const checked = await parseSignal(signal, schema, execution);
   if ('problem' in checked) return { dropReason: checked.problem };
@@ -184,8 +185,9 @@ async function effectOfUpdate(
   const checked = Object.hasOwn(updates, name)
     ? await execution.parse(updates[name]?.input, value)
     : { problem: `version ${version} of the workflow does not declare it` };
-  if ('problem' in checked)
+  if ('problem' in checked) {
     return { rejection: { id, name, atMs, error: { name: 'Error', message: checked.problem }, rejected: true } };
+  }
   if (!execution.updates.handlers.has(name)) return undefined;
   const parsed = { ...update, ...checked };
   const verdict = await execution.validate(parsed, atMs);
@@ -207,11 +209,12 @@ async function effectOfCallbackAnswer(
   const wait = execution.open.filter(isOpenCallback).find(({ work }) => work.callback.answerName === name);
   if (wait === undefined || isLateAnswer(wait, execution, confirmedMs)) return reject('the callback is closed');
   const checked = await execution.parse(wait.resultSchema, value);
-  if ('problem' in checked)
+  if ('problem' in checked) {
     return reject(
       `callback ${JSON.stringify(wait.name)} rejected the answer: ${checked.problem}`,
       'WORKFLOW_VALUE_INVALID',
     );
+  }
   return {
     entry: { kind: 'completed', at: wait.at, atMs, eventId: id, ...(value !== undefined && { value }), ...checked },
   };

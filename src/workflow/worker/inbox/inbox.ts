@@ -192,8 +192,9 @@ export class Inbox {
   /** Code that waits after a cancellation may need a signal to end, or may never end, so nothing is withheld from it. */
   #signalsToWithhold(execution: Execution): ReadonlySet<InboxItem> | undefined {
     const { lastCancelSeq } = execution;
-    if (lastCancelSeq === undefined || execution.open.some(({ isWait, isDeadline }) => isWait && !isDeadline))
+    if (lastCancelSeq === undefined || execution.open.some(({ isWait, isDeadline }) => isWait && !isDeadline)) {
       return undefined;
+    }
     return this.signalsAfterRestart(lastCancelSeq);
   }
 

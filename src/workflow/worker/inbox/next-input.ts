@@ -62,10 +62,11 @@ export async function takeNextInput(
   const result = takesResult ? immediateResultEntry(execution, nowMs) : undefined;
   if (result !== undefined) return { kind: 'result', entry: await execution.values.parseKeptEntry(result) };
   if (execution.isOver) return undefined;
-  if (deadline !== undefined)
+  if (deadline !== undefined) {
     return wanted === 'stop' || hasKeptResults
       ? { kind: 'deadline', entry: deadline }
       : takeUpToDeadline(deadline, execution, inbox, environment);
+  }
   if (inbox.isEmpty) return undefined;
   const passedDeadlineMs = catchUpEndMs(execution) === undefined ? undefined : workflowDeadlineMs(execution);
   const isTooLate = (item: InboxItem): boolean =>

@@ -109,8 +109,9 @@ function needsEvent({ command, name, limiter, handover }: WorkflowWait, remoteSt
 
 function unansweredStepNames(journal: readonly JournalEntry[]): ReadonlySet<string> {
   const sent = new Set<number>();
-  for (const entry of journal)
+  for (const entry of journal) {
     if (entry.kind === 'attempt' && entry.sent === true) sent.add(entry.at);
     else if ('at' in entry) sent.delete(entry.at);
+  }
   return new Set(journal.flatMap((entry) => (entry.kind === 'command' && sent.has(entry.at) ? entry.name : [])));
 }

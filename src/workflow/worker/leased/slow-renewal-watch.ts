@@ -27,8 +27,9 @@ export class SlowRenewalWatch {
 
   /** A renewal that follows a failed one does not restart the watch. */
   start(remainingLeaseMs: number): void {
-    if (this.#timer === undefined && remainingLeaseMs > 0)
+    if (this.#timer === undefined && remainingLeaseMs > 0) {
       this.#setTimer((remainingLeaseMs * SLOW_AT_REMAINING_LEASE_RATIO) / TIMER_COUNT);
+    }
   }
 
   reset(): void {

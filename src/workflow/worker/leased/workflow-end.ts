@@ -95,9 +95,11 @@ async function versionOfNextRun(
   input: unknown,
   deps: Pick<RunEndDependencies, 'versions'>,
 ): Promise<number | { readonly problem: Error }> {
-  for (const { options } of deps.versions(record.name))
-    if (options.version > record.version && 'value' in (await validateStoredValue(options.input, input)))
+  for (const { options } of deps.versions(record.name)) {
+    if (options.version > record.version && 'value' in (await validateStoredValue(options.input, input))) {
       return options.version;
+    }
+  }
   const checked = await validateStoredValue(workflow.options.input, input);
   if ('value' in checked) return record.version;
   return {
@@ -111,12 +113,13 @@ export async function validateResult(
   value: unknown,
 ): Promise<{ readonly plain: unknown } | { readonly problem: Error }> {
   const checked = await validateValue(workflow.options.result, value);
-  if ('problem' in checked)
+  if ('problem' in checked) {
     return {
       problem: replayDivergedError(
         `the return value of the workflow does not match the "result" schema: ${checked.problem}`,
       ),
     };
+  }
   try {
     return { plain: toStoredValue(value, 'the result of the workflow') };
   } catch (error) {

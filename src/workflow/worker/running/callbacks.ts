@@ -45,13 +45,14 @@ export async function registerCallbacks(
     // A retry or fork has kept the result of this callback.
     if (resultsFromEarlierRun?.wasRunning(wait) === true) continue;
     const { token, key } = wait.work.callback;
-    if (key !== undefined)
+    if (key !== undefined) {
       hasEvents = (await withLog(wait, lease, (log, waiter) => log.addWaiter(waiter))) || hasEvents;
-    else if (workflowOfToken(token)?.id !== id)
+    } else if (workflowOfToken(token)?.id !== id) {
       deps.logger.warn(
         'workflow fork has copied the token of a callback, which answers only the original; fork again with "from" set to the callback',
         { workflow, id, callback: wait.name },
       );
+    }
   }
   return hasEvents;
 }
@@ -94,8 +95,9 @@ export async function warnOfLateAnswer(
   deps: CallbackDependencies,
 ): Promise<void> {
   const event = await records.callbackKeys.of(key.name, keyId).missedEvent();
-  if (event !== undefined)
+  if (event !== undefined) {
     deps.logger.warn(LATE_ANSWER_WARNING, { workflow: key.name, id: key.id, source: event.source });
+  }
 }
 
 function hasSchemaOfTopic({ name, resultSchema }: CallbackCommand, { workflow }: Execution): boolean {

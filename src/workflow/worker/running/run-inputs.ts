@@ -73,8 +73,9 @@ export class RunInputs {
     if (neverWaits && (await this.applyNext('stop'))) return true;
     const isLive = execution.resultsFromEarlierRun?.isActive !== true;
     const input = await takeNextInput(execution, this.#leased.inbox, this.#timeAndRandom, wanted);
-    if (wanted === 'any')
+    if (wanted === 'any') {
       this.#resultsWithoutWait = input?.kind === 'result' && isLive ? this.#resultsWithoutWait + 1 : 0;
+    }
     if (input === undefined) return execution.isOver;
     this.#isAheadOfDeadline = this.#goesBeforeDeadline(input, isLive);
     if (input.kind === 'event') await this.#applyEvent(input);
@@ -135,8 +136,9 @@ export class RunInputs {
     const execution = this.#execution;
     if (execution.isOver) return false;
     const nowMs = this.#deps.clock.now();
-    if (this.#resultsWithoutWait < MAX_RESULTS_WITHOUT_WAIT)
+    if (this.#resultsWithoutWait < MAX_RESULTS_WITHOUT_WAIT) {
       return !this.#isAheadOfDeadline && isBoundDue(execution, nowMs);
+    }
     return nextDeadlineMs(execution) <= nowMs || this.hasPendingCancellation;
   }
 
@@ -155,8 +157,9 @@ export class RunInputs {
     for (const later of applied.laterSeqs ?? []) writer.pending.consumedInboxSeqs.push(later);
     if (item.kind === 'barrier') this.#timers.barrier.onBarrierReceived(item.sentMs, item.deadlinesMs);
     if (item.kind === 'retry-now') this.#endBackoffs();
-    if (item.kind === 'step-done' && expiredStep?.step.remote !== undefined)
+    if (item.kind === 'step-done' && expiredStep?.step.remote !== undefined) {
       await this.#starter.sendRemoteStep(expiredStep, expiredStep.step.remote, item.reply.attempt);
+    }
     for (const child of commandsToResend) await this.#starter.startChild(child);
     if (entry !== undefined) await this.#recorder.record(entry);
   }
@@ -164,8 +167,9 @@ export class RunInputs {
   #checkUnusedResult(end: ChildResult): void {
     const command = this.#execution.commands[end.at];
     const { key, records } = this.#leased.lease;
-    if (isChild(command) && command.isCancelSent)
+    if (isChild(command) && command.isCancelSent) {
       void warnIfChildIsLate(key, end, { records, logger: this.#deps.logger });
+    }
   }
 
   #endBackoffs(): void {

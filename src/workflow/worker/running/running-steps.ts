@@ -177,8 +177,9 @@ export class RunningSteps {
 
   /** The workflow was cancelled or has timed out. Compensations keep running. */
   cancelAll(): void {
-    for (const command of this.#runs.keys())
+    for (const command of this.#runs.keys()) {
       if (command.kind === 'step') this.#cancel(command, workflowCancelledError());
+    }
   }
 
   /** Aborts a step that its scope or the end of the run has stopped, and forgets it if nothing awaits its result. */

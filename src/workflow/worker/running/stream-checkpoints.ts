@@ -35,7 +35,8 @@ export function recordCheckpoints(
   return () => {
     count += 1;
     const checkpoint = heartbeats.get(command)?.checkpoint;
-    if (checkpoint?.isLatestIn !== undefined)
+    if (checkpoint?.isLatestIn !== undefined) {
       heartbeats.setCheckpoint(command, { ...checkpoint, isLatestIn: undefined });
+    }
   };
 }

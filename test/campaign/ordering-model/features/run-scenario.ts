@@ -74,10 +74,12 @@ async function runScenario(scenario: Scenario): Promise<string[]> {
   if (!isComplete() || letters.some((n) => goodInputs.includes(n))) violations.push(`incomplete: ${outputs.join()}`);
   const excusedKeys = scenario.mode.type === 'key-shared' ? world.movedKeys.duringAnAbort : [];
   const isChecked = (n: number) => !scenario.mayReorder && !excusedKeys.includes(scenario.keyOf(Math.floor(n)));
-  if (!isInOrder(handled.filter(isChecked), (n) => scenario.queueOf(n)))
+  if (!isInOrder(handled.filter(isChecked), (n) => scenario.queueOf(n))) {
     violations.push(`call order: ${handled.join()}`);
-  if (!isInOrder(outputs.filter(isChecked), (n) => scenario.keyOf(Math.floor(n))))
+  }
+  if (!isInOrder(outputs.filter(isChecked), (n) => scenario.keyOf(Math.floor(n)))) {
     violations.push(`output order: ${outputs.join()}`);
+  }
   if (!scenario.mayDuplicate && outputs.length > expected.length) violations.push(`duplicates: ${outputs.join()}`);
   return violations.length === 0 ? [] : [...violations, story.join('; ')];
 }
@@ -137,8 +139,9 @@ async function follow(broker: EmbeddedBroker, name: string): Promise<number[]> {
   const values: number[] = [];
   const { signal } = new AbortController();
   const receiveAll = async () => {
-    for (let message; (message = await subscription.receive(signal));)
+    for (let message; (message = await subscription.receive(signal));) {
       values.push(Number(jsonCodec.decode(message.payload!)));
+    }
   };
   void receiveAll();
   return values;

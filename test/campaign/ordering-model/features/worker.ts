@@ -144,8 +144,9 @@ export class Worker {
       fairness: this.#when('fairness', { ratePerSecond: 8 }),
       deliveryPause: this.#when('breaker', { windowSize: 4, failureRatio: 0.5 }),
     };
-    if (!scenario.has('batch'))
+    if (!scenario.has('batch')) {
       return defineHandler({ ...options, handle: async (delivery) => (await this.#handle([delivery], forward))[0]! });
+    }
     const batch = { maxMessages: 5, maxWaitMs: 25, maxMessagesPerKey: this.#when('manyPerKey', 4) };
     return defineHandler({ ...options, batch, handle: (deliveries) => this.#handle(deliveries, forward) });
   }
@@ -158,9 +159,11 @@ export class Worker {
     const queues = inputs.map((n) => scenario.queueOf(n));
     this.world.note(`call ${inputs.map((n) => `${n}${scenario.keyOf(n)}`).join(' ')}`);
     if (queues.some((queue) => this.#busyQueues.has(queue))) violations.push(`overlap: ${inputs.join()}`);
-    for (const { payload: n, attempt } of deliveries)
-      if (attempt > 1 && !(['retry', 'throw', 'poison'] as const).some((fault) => scenario.strikes(fault, n)))
+    for (const { payload: n, attempt } of deliveries) {
+      if (attempt > 1 && !(['retry', 'throw', 'poison'] as const).some((fault) => scenario.strikes(fault, n))) {
         violations.push(`attempt: ${n} has not failed`);
+      }
+    }
     for (const queue of queues) this.#busyQueues.add(queue);
     await this.#delay('handler');
     for (const queue of queues) this.#busyQueues.delete(queue);
@@ -257,8 +260,9 @@ export class Worker {
             Object.defineProperty(transaction, 'state', { value: 'open' });
             throw new TransportError('TRANSACTION_OUTCOME_UNKNOWN', 'no answer', { retriable: false });
           }
-          if (aborts)
+          if (aborts) {
             throw new TransportError('TRANSACTION_ABORTED', 'the transaction timed out', { retriable: false });
+          }
         };
         return transaction;
       },

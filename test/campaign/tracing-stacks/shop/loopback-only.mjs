@@ -13,8 +13,9 @@ const connect = Reflect.get(net.Socket.prototype, 'connect');
 net.Socket.prototype.connect = function (...args) {
   const [first, second] = args.flat();
   const { host, port, path } = typeof first === 'object' ? first : { port: first, host: second };
-  if (!['127.0.0.1', 'localhost'].includes(host) || !allowedPorts.includes(String(port)))
+  if (!['127.0.0.1', 'localhost'].includes(host) || !allowedPorts.includes(String(port))) {
     block(path ?? `${host}:${port}`);
+  }
   return connect.apply(this, args);
 };
 dgram.Socket.prototype.send = () => block('a UDP port');

@@ -48,9 +48,10 @@ export class Lockstep {
     const { rows } = await pool.query<{ tablename: string }>('SELECT tablename FROM pg_tables WHERE schemaname = $1', [
       schema,
     ]);
-    for (const { tablename } of rows)
+    for (const { tablename } of rows) {
       await pool.query(`CREATE CONSTRAINT TRIGGER report AFTER INSERT OR UPDATE OR DELETE ON ${schema}.${tablename}
         INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION ${schema}.report()`);
+    }
   }
 
   /** Runs `act`, and the statements that it leaves behind. Time advances only while no statement waits. */
@@ -77,8 +78,9 @@ export class Lockstep {
         const answer = send();
         await Promise.allSettled([answer]);
         // A listener receives its notifications before the answer to its next statement.
-        if (this.#isCounting)
+        if (this.#isCounting) {
           for (const listener of this.#listeners) await listener.query('SELECT').catch(() => undefined);
+        }
         await this.#settle();
         resolve(answer);
       });

@@ -117,8 +117,9 @@ export class PostgresServer {
       stdio: ['pipe', 'pipe', 'ignore'],
     });
     const said = await Promise.race([once(child.stdout, 'data'), once(child, 'exit')]);
-    if (String(said[0]) !== 'ready\n')
+    if (String(said[0]) !== 'ready\n') {
       throw new Error(`PostgreSQL did not start; its log ended with:\n${String(said[0])}`);
+    }
     // Neither process nor pipes keep the test run from ending.
     child.unref();
     (child.stdin as { unref?: () => void } | null)?.unref?.();

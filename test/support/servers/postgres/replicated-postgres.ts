@@ -19,8 +19,9 @@ export class ReplicatedPostgres {
     await admin.connect();
     await admin.query(`ALTER SYSTEM SET synchronous_standby_names = '*'`);
     await admin.query('SELECT pg_reload_conf()');
-    while ((await admin.query(`SELECT FROM pg_stat_replication WHERE sync_state = 'sync'`)).rowCount === 0)
+    while ((await admin.query(`SELECT FROM pg_stat_replication WHERE sync_state = 'sync'`)).rowCount === 0) {
       await sleep(20);
+    }
     await admin.end();
     return new ReplicatedPostgres(primary, standby);
   }

@@ -28,8 +28,9 @@ export const test = base.extend<IntegrationFixtures>({
     await use(new SharedPulsar(address));
   },
   proxy: async ({ pulsar, skip }, use) => {
-    if (pulsar.address.proxies.length === 0)
+    if (pulsar.address.proxies.length === 0) {
       return skipped(skip, 'this broker has no place for a proxy: unset PULSAR_URL');
+    }
     // The proxy closes after the test's clients. Otherwise they would reconnect to a port that another test may have
     // taken.
     await use(closedAfterTest(await pulsar.proxy()));

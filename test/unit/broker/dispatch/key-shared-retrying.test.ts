@@ -372,8 +372,9 @@ describe('K-31: the keySharedMaxRetryingPositions limit on entries with an order
     for (const partition of [0, 1]) {
       const topic = `persistent://public/default/t-partition-${partition}`;
       const client = await test.connect('key-shared', 'c', { topic });
-      for (const text of ['1', '2'])
+      for (const text of ['1', '2']) {
         await test.broker.publish(topic, { payload: new TextEncoder().encode(text), properties: {}, key: 'A' });
+      }
       await settlePromises();
       await client.fail(['1', '2']);
     }

@@ -210,8 +210,9 @@ export class RetryingProgram {
 
   #fail(client: Client, failed: readonly StoredEntry[], returned: readonly StoredEntry[]): void {
     const firstIds = (entries: readonly StoredEntry[]): MessageId[] => entries.flatMap(({ ids }) => ids.slice(0, 1));
-    if (this.#namesFailed || returned.length > 0)
+    if (this.#namesFailed || returned.length > 0) {
       client.handle.negativeAcknowledgeOrdered(this.#namesFailed ? firstIds(failed) : [], firstIds(returned));
+    }
     if (this.#keepsOrder) for (const entry of failed) this.#failed.add(entry);
     for (const entry of returned) client.held.delete(entry);
   }
@@ -244,8 +245,9 @@ export class RetryingProgram {
     if (earliest === Infinity && this.#isFull) this.violations.push(`${position} was sent beyond the ceiling`);
     if (entry.open.size === 0) this.violations.push(`${position} was sent after it was acknowledged`);
     const others = this.#clients.filter((other) => other !== client);
-    if (others.some(({ held }) => [...held].some((other) => other.slot === slot)))
+    if (others.some(({ held }) => [...held].some((other) => other.slot === slot))) {
       this.violations.push(`${position} was sent while another consumer held its hash`);
+    }
     client.held.add(entry);
   }
 
@@ -279,8 +281,9 @@ export class RetryingProgram {
   async #drain(): Promise<void> {
     if (this.#clients.length === 0) this.#join();
     for (let rounds = 0; this.#stats().backlog > 0; rounds++) {
-      if (rounds > this.#entries.length * 2)
+      if (rounds > this.#entries.length * 2) {
         return void this.violations.push(`wedged: ${JSON.stringify(this.#stats())}`);
+      }
       for (const client of [...this.#clients]) this.#settleSome(client, rounds);
       await settlePromises();
     }

@@ -79,8 +79,9 @@ describe('Failover', () => {
     const test = new TestBroker();
     test.broker.createPartitionedTopic('p', 1);
     const topic = 'persistent://public/default/p-partition-0';
-    for (const text of ['1', '2'])
+    for (const text of ['1', '2']) {
       await test.broker.publish(topic, { payload: new TextEncoder().encode(text), properties: {} });
+    }
     const b = await test.connect('failover', 'b', { topic });
     await test.clock.advanceBy(1_000);
     await b.ack('1');

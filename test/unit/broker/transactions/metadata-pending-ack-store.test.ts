@@ -26,8 +26,9 @@ describe("the commit or abort outcome for a subscription's pending transactional
     const { acks, subscription } = await world.subscribed();
     await acks.acknowledge(A, places(1));
     await acks.acknowledge(B, places(2));
-    for (const each of [A, B])
+    for (const each of [A, B]) {
       await world.records.finalizeHeader((await world.records.readHeader(each))!, 'COMMITTED', 0);
+    }
     await world.records.publishSubscriptionEvent(
       subscription.topic,
       's',

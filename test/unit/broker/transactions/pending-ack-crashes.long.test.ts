@@ -78,8 +78,9 @@ class Run {
     this.#whenAnswered(UP_TO, acks.acknowledgeUpTo(UP_TO, places(1)));
     await settlePromises();
     // Who got no answer aborts.
-    for (const transaction of [A, UP_TO])
+    for (const transaction of [A, UP_TO]) {
       this.#ends.set(transaction, this.#answered.has(transaction) ? 'COMMITTED' : 'ABORTED');
+    }
     this.#ends.set(B, 'ABORTED');
     for (const [transaction, end] of this.#ends) void this.#home.decide(world, transaction, end);
     await settlePromises();

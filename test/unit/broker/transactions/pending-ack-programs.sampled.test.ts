@@ -61,8 +61,9 @@ class Model {
       const acked = messages.filter((message) => this.#acked.has(message));
       if (messages.some((message) => this.#pending.has(message)) || acked.length === messages.length) return false;
     }
-    for (const message of places.flatMap((each) => messagesOf(each)))
+    for (const message of places.flatMap((each) => messagesOf(each))) {
       if (!this.#acked.has(message)) this.#pending.set(message, transaction);
+    }
     return true;
   }
 

@@ -38,8 +38,9 @@ class World {
   }
 
   async publishIn(id: TransactionId, ...texts: readonly string[]): Promise<void> {
-    for (const text of texts)
+    for (const text of texts) {
       await this.#producer.publish(message(text), this.#sequenceId++, undefined, transactionKey(id));
+    }
     await settlePromises();
   }
 
@@ -88,8 +89,9 @@ describe("a topic's transaction buffer", () => {
     const committed = await world.begin();
     await world.end(committed, 'commit');
     const never = { mostBits: 0n, leastBits: 999n };
-    for (const id of [committed, never])
+    for (const id of [committed, never]) {
       await expect(world.publishIn(id, 'x')).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
+    }
     await world.publish('plain');
     expect(client.take()).toBe('plain');
     expect(await world.records.writesTo(TOPIC)).toEqual([]);

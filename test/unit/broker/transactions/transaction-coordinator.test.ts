@@ -191,8 +191,9 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
       ackOn('billing', 2),
       ackOn('audit'),
       { ...ackOn('billing'), segment: other },
-    ])
+    ]) {
       await world.records.appendOp(transactionKey(id), op);
+    }
     await coordinator.end(id, 'commit');
 
     const names = [SEGMENT, other].map(encodeURIComponent);

@@ -15,8 +15,9 @@ async function violationsOf(program: Program): Promise<readonly string[]> {
 it.each(SEEDS)(
   'transactions are atomic, durable and isolated and leave no metadata behind, for ten seeds from %i',
   async (first) => {
-    for (let seed = first; seed < first + 10; seed++)
+    for (let seed = first; seed < first + 10; seed++) {
       expect(await violationsOf(programOf(seed)), `seed ${seed}`).toEqual([]);
+    }
   },
 );
 

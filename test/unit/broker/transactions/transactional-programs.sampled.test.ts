@@ -102,10 +102,12 @@ class Program {
   #restart(): void {
     this.#broker.broker.restart();
     this.#clients.length = 0;
-    for (const batch of this.#batches)
+    for (const batch of this.#batches) {
       if (batch.some((text) => !this.#acked.has(text))) for (const text of batch) this.#acked.delete(text);
-    for (const { texts, recorded } of this.#open)
+    }
+    for (const { texts, recorded } of this.#open) {
       for (const text of recorded) if (!this.#acked.has(text)) texts.add(text);
+    }
   }
 
   async #asClient(kind: 'ackIn' | 'ack' | 'nack' | 'leave', pick: number): Promise<void> {

@@ -225,10 +225,11 @@ describe("K-53: the circuit breaker's failure counting", () => {
   );
 
   it('counts a poison message as a failure, whether it is skipped, blocks later messages or is dead-lettered', () => {
-    for (const deadLetter of ['skip', 'block', 'publish'] as const)
+    for (const deadLetter of ['skip', 'block', 'publish'] as const) {
       expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ deadLetterChoice: deadLetter })))).toBe(
         true,
       );
+    }
     expect(countsAsFailure(settlementFor(poison('bad'), settlementFacts({ blocksKeyOnFailure: true })))).toBe(true);
   });
 });

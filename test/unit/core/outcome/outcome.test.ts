@@ -126,8 +126,9 @@ describe('building a failure from a thrown value (failureOf)', () => {
 
   it.each([undefined, null, ''])('reports "no reason given" for %j', (reason) => {
     expect(failureOf(reason as never)).toEqual({ reason: 'no reason given' });
-    for (const outcome of [poison, skip, fatal].map((make) => make(reason as never)))
+    for (const outcome of [poison, skip, fatal].map((make) => make(reason as never))) {
       expect(outcome.failure).toEqual({ reason: 'no reason given' });
+    }
   });
 
   it.each([5, { message: 'like an error' }])(

@@ -176,8 +176,9 @@ it("under random operations, each key's messages reach the application in order 
       const world = new World(entries);
       for (const [step, key] of steps) world.step(step, key);
       const everything: readonly Step[] = ['send', 'arrive', 'ask', 'acknowledge', 'retry', 'command', 'command'];
-      for (let round = 0; round < 400; round++)
+      for (let round = 0; round < 400; round++) {
         for (const key of KEYS) for (const step of everything) world.step(step, key);
+      }
 
       expect(world.entries.filter(({ open }) => open.size > 0)).toEqual([]);
       if (!steps.some(([step]) => step === 'skip')) expect(world.admission.isEmpty).toBe(true);

@@ -51,8 +51,9 @@ class Bench {
           );
           return outcome;
         } catch (thrown) {
-          if (!String(thrown).includes('its batch is split'))
+          if (!String(thrown).includes('its batch is split')) {
             this.#resolvers.get(key)?.(`error: ${(thrown as Error).message}`);
+          }
           throw thrown;
         }
       },
@@ -134,8 +135,9 @@ describe('a call of a batch handler starts', () => {
       ['a', 4],
       ['b', 4],
       ['c', 4],
-    ] as const)
+    ] as const) {
       void bench.join(name, bytes);
+    }
     await bench.clock.advanceBy(200);
 
     expect(bench.batches).toEqual(['0: a b', '100: c']);

@@ -20,8 +20,9 @@ it.each([
     const hanging = new HangingMessages(clock);
     hanging.onSuccess(runOf('early', nowMs));
     // The first three messages pause the handler.
-    for (const each of ['a', 'b', 'c', 'd'])
+    for (const each of ['a', 'b', 'c', 'd']) {
       hanging.outcomeInsteadOfPause(runOf(each, nowMs - 1), dependencyDown('bank'));
+    }
 
     hanging.onSuccess(runOf('late', nowMs + successAfterMs));
 

@@ -10,8 +10,9 @@ const recordOf = (key: string | undefined, topic = 'orders') =>
 
 it.each(['key', 'partition'] as const)('a queue per %s is listed by name if messages wait behind its head', (by) => {
   const queues = new KeyQueues(by, 2);
-  for (const name of ['Bern', 'Zürich', 'Zürich', 'Zürich'])
+  for (const name of ['Bern', 'Zürich', 'Zürich', 'Zürich']) {
     queues.enqueue(by === 'key' ? recordOf(name) : recordOf('k', name));
+  }
 
   expect([...queues.nonEmptyQueues()].map(([name, { length }]) => [name, length])).toEqual([['Zürich', 2]]);
   expect(queues.keyWithFullQueue).toBe('Zürich');

@@ -43,8 +43,9 @@ const inBatch = (entryId: number, batchIndex: number, batchSize = 3): ReceivedMe
 
 function admitNew(arrived: ReceivedMessage): DeliveryRecord {
   const arrival = registry.admit(arrived);
-  if (!(arrival instanceof DeliveryRecord))
+  if (!(arrival instanceof DeliveryRecord)) {
     throw new Error(`expected a new record, got a copy of ${arrival.duplicateOf}`);
+  }
   return arrival;
 }
 
@@ -241,8 +242,9 @@ describe('nacks and duplicate detection for batched entries', () => {
 
 function aliveRecord(copy: ReceivedMessage): DeliveryRecord {
   const arrival = registry.admit(copy);
-  if (arrival instanceof DeliveryRecord || arrival.duplicateOf !== 'in-progress')
+  if (arrival instanceof DeliveryRecord || arrival.duplicateOf !== 'in-progress') {
     throw new Error('expected a copy of a live record');
+  }
   return arrival.record;
 }
 

@@ -207,8 +207,9 @@ describe('a model of the outbox locks', () => {
   });
 
   test('every writer notifies a leader of a release before 1.6', async () => {
-    for (const seed of SEEDS.slice(0, 20))
+    for (const seed of SEEDS.slice(0, 20)) {
       expect(await runModel(seed, 'before 1.6'), `seed ${seed}`).toMatchObject({ waitingRows: 0, silentCommits: 0 });
+    }
   });
 
   test.for([
@@ -275,8 +276,9 @@ describe('the leader of an outbox', () => {
   test('runs no extra statement while it sleeps, even if a writer holds an offer lock', async () => {
     const { claim } = await startLeader([OFFER_LOCKS[0]!]);
 
-    for (const skipsTopics of [false, true])
+    for (const skipsTopics of [false, true]) {
       expect(await claim({ rows: 5, skipsTopics })).toEqual({ isAsleep: true, isPolling: false, statements: [] });
+    }
   });
 
   test('takes the offer locks before it first sleeps, so that a burst can silence the writers', async () => {

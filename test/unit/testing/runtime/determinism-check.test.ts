@@ -11,8 +11,9 @@ it('the same call in several runs is one process warning', async () => {
   const check = new DeterminismCheck('testRuntime');
   const { logger } = check.adapt({ ...running(), logger: problemLog().logger }, false);
 
-  for (const reason of ['Date.now()', 'Date.now()', 'Math.random()'])
+  for (const reason of ['Date.now()', 'Date.now()', 'Math.random()']) {
     logger.warn(NONDETERMINISM_WARNING, { workflow: 'order', reason });
+  }
 
   expect(emitWarning.mock.calls.map(([text]) => text)).toEqual([
     'testRuntime: workflow order: Date.now()',

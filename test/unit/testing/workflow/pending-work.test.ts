@@ -81,8 +81,9 @@ it('a simulated process that has crashed does not continue when the clock stands
   const continued: string[] = [];
   crashed.crash();
 
-  for (const [name, clock] of Object.entries({ alive, crashed }))
+  for (const [name, clock] of Object.entries({ alive, crashed })) {
     void clock.waitUnlessStopped(deferred().promise).then(() => continued.push(name));
+  }
   await settlePromises();
 
   expect(continued).toEqual(['alive']);

@@ -66,8 +66,9 @@ it("the nack flush interval exceeds the official client's nack timer tick, and t
 it('nacks from one event loop turn reach the official client together, once per entry, and their promises then resolve', async () => {
   const { clock, queue, handedOver } = world();
   let handed = 0;
-  for (const entry of ['1:0', '1:1', '1:0'])
+  for (const entry of ['1:0', '1:1', '1:0']) {
     void queue.add(entry, idOf(Number(entry.slice(2)))).then(() => (handed += 1));
+  }
   expect(handedOver).toEqual([]);
   await clock.advanceBy(0);
   expect([handedOver, handed]).toEqual([['1:0', '1:1'], 3]);

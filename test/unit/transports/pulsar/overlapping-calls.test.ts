@@ -356,8 +356,9 @@ it('close ends a pending receive, drops later messages and rejects later calls (
   await closing;
   expect([await taking, await take(), consumer.acknowledged]).toEqual(['the end', 'the end', []]);
   const id = { ledgerId: 1, entryId: 1, partition: -1, batchIndex: -1, batchSize: 0, topic: TOPIC };
-  for (const call of [subscription.acknowledge([id]), subscription.redeliver([id]), subscription.seek('earliest')])
+  for (const call of [subscription.acknowledge([id]), subscription.redeliver([id]), subscription.seek('earliest')]) {
     await expect(call).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
+  }
 });
 
 it('a producer closes even if its flush fails (R1)', async () => {

@@ -37,8 +37,9 @@ it('a temporary loop of lookup redirects loses no messages', async () => {
   const during = await meanwhile;
   const { consumerId } = await server.command('SUBSCRIBE', subscribes + 1);
   await server.command('FLOW', 2);
-  for (let entryId = 0; entryId < 150; entryId++)
+  for (let entryId = 0; entryId < 150; entryId++) {
     server.peers.at(-1)?.raw(messageFrame({ consumerId, messageId: { ledgerId: 1, entryId } }, section(`m${entryId}`)));
+  }
 
   expect([...before, ...during].map(({ entryId }) => entryId)).toEqual(Array.from({ length: 150 }, (_, id) => id));
   expect([...new Set(stored)]).toEqual(Array.from({ length: 150 }, (_, id) => id));

@@ -147,8 +147,9 @@ it('a workflow that begins to wait after an event was taken does not receive it,
 
 it('the copies of a message for two versions are both stored', async () => {
   const { key, records } = await waiting();
-  for (const audience of [{ except: [2] }, { only: 2 }])
+  for (const audience of [{ except: [2] }, { only: 2 }]) {
     await records.callbackKeys.addEvent('job', 'k', { ...event('e'), audience });
+  }
 
   expect((await key.eventsFor(FIRST)).map(({ audience }) => audience)).toEqual([{ except: [2] }, { only: 2 }]);
 });

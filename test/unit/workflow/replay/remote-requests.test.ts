@@ -12,9 +12,10 @@ const refused = (atMs: number) => retried(0, { atMs, nextMs: atMs + 10 });
 
 function stepAfter(events: Event[], options: BuiltStep = {}) {
   const step = builtStep({ ...REMOTE, ...options });
-  for (const event of events)
+  for (const event of events) {
     if (event.kind === 'attempt') step.onAttemptStarted(event);
     else step.onAttemptFailed(event);
+  }
   return step;
 }
 

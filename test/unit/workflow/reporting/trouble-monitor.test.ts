@@ -48,8 +48,9 @@ it.each([
 ])('once %i failing steps have recovered, %i stalls are left until they expire', async (steps, count) => {
   const { clock, stalls, monitor } = monitored();
   const step = Object.assign(builtStep(), { failures: 4 });
-  for (const entry of [retried(0), completed(0)])
+  for (const entry of [retried(0), completed(0)]) {
     for (let n = 0; n < steps; n++) monitor.onStepEntry({ name: 'job', id: `${n}` }, step, entry);
+  }
   await clock.advanceBy(minutes(10));
   expect(stalls.size).toBe(count);
   await clock.advanceBy(minutes(1));

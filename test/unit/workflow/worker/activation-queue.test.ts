@@ -25,8 +25,9 @@ it.each([
 
 it('the type with the fewest active workflows goes next, and the first type wins a tie', () => {
   const queue = new ActivationQueue(100);
-  for (const [id, name] of Object.entries(['order', 'order', 'order', 'bill', 'bill']))
+  for (const [id, name] of Object.entries(['order', 'order', 'order', 'bill', 'bill'])) {
     queue.add(id, { name, id }, false);
+  }
 
   expect(Array.from({ length: 6 }, () => queue.take()?.key.name)).toEqual([
     'order',

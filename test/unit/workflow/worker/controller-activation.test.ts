@@ -44,11 +44,12 @@ it.each<[string, Pass, boolean]>([
   const fields = { ...KEY, seed: 'deletable controller', runStartedMs: 0, endedMs: undefined, ...pass.record };
   await store.restore!(builtRun('running', [], hasCommand ? [signalEvent('command')] : [], fields));
   const write = store.write.bind(store);
-  if (isCommandedMeanwhile)
+  if (isCommandedMeanwhile) {
     vi.spyOn(store, 'write').mockImplementationOnce(async (...call) => {
       await store.append(KEY, signalEvent('late command'), { nowMs: days(1), keepMs: 0 });
       return write(...call);
     });
+  }
   const deps = {
     ...workerParts(records, new FakeClock(days(1))),
     registered: [{ name: KEY.name, version: 1 }],

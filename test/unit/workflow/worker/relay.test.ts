@@ -191,8 +191,9 @@ describe('the workflow relay with a store that groups starts', () => {
         const group = [...messages].slice(0, 3);
         groups.push(String(group[0]?.message.properties['id']));
         let sentCount = 0;
-        while (sentCount < group.length && !failing.has('groups') && (await publish(group[sentCount]!)) === undefined)
+        while (sentCount < group.length && !failing.has('groups') && (await publish(group[sentCount]!)) === undefined) {
           sentCount += 1;
+        }
         return { size: group.length, sentCount };
       },
       stalls: {

@@ -8,8 +8,9 @@ import { IGNORED_STALLS, runnableWorkflow, workerParts } from '../../../support/
 /** The worker has version 2. Each version has one blocked workflow, with an id such as "v2". */
 async function monitorOf(...blockedVersions: number[]) {
   const { store, records } = await memoryRecords();
-  for (const version of blockedVersions)
+  for (const version of blockedVersions) {
     await store.restore!(builtRun('blocked', [], [], { id: `v${version}`, version, endedMs: undefined }));
+  }
   const wake = vi.fn();
   const monitor = new StrandedWorkflowMonitor(
     {

@@ -58,8 +58,9 @@ describe('a running step', () => {
     [111, 111],
   ])('that has written at 10 ms and at %i ms has the second chunk stored at %i ms', async (writtenMs, storedMs) => {
     const worker = await writing();
-    for (const ms of [10, writtenMs])
+    for (const ms of [10, writtenMs]) {
       await worker.advanceTo(ms).then(() => worker.step('write').write('log', String(ms)));
+    }
     expect([await storedBy(worker), Math.min(...worker.clock.pendingTimers)]).toEqual([['10'], storedMs - writtenMs]);
     worker.calls.length = 0;
 

@@ -110,8 +110,9 @@ export class BatchAcks {
    * acknowledged first, because a broker without batch index tracking ignores a partial acknowledgement.
    */
   acknowledgeThrough(id: MessageId): readonly AckItem[] {
-    for (const entry of this.#receivedBatches.values())
+    for (const entry of this.#receivedBatches.values()) {
       if (comparePositions(entry.position, id) < 0) this.#receivedBatches.delete(entry.position);
+    }
     if (id.batchIndex < 0) return [this.#wholeEntryId(id)];
     const entry = this.#findOrCreateBatch(id);
     entry.acknowledgeThrough(id.batchIndex);
@@ -148,14 +149,16 @@ export class BatchAcks {
     for (const { position, unackedIndexes } of [...this.#nackedBatches.values(), ...this.#receivedBatches.values()]) {
       const earlier = this.#ackSetsBeforeReconnect.get(positionKey(position));
       if (earlier !== undefined) earlier.intersect(unackedIndexes.words());
-      else if (unackedIndexes.count < unackedIndexes.size)
+      else if (unackedIndexes.count < unackedIndexes.size) {
         this.#ackSetsBeforeReconnect.set(positionKey(position), unackedIndexes);
+      }
     }
     evictOldest(this.#ackSetsBeforeReconnect, MAX_REMEMBERED_NACKED_BATCHES);
     this.#receivedBatches.clear();
     this.#nackedBatches.clear();
-    if (this.#seekTarget !== undefined)
+    if (this.#seekTarget !== undefined) {
       this.#findOrCreateBatch(this.#seekTarget).acknowledgeThrough(this.#seekTarget.batchIndex - 1);
+    }
     this.#seekTarget = undefined;
   }
 
@@ -167,8 +170,9 @@ export class BatchAcks {
     const earlier = this.#ackSetsBeforeReconnect.get(positionKey(position));
     this.#ackSetsBeforeReconnect.delete(positionKey(position));
     if (earlier?.size !== unackedIndexes.size) return;
-    for (let index = 0; index < unackedIndexes.size; index++)
+    for (let index = 0; index < unackedIndexes.size; index++) {
       if (!earlier.has(index) && !deliverableIndexes.has(index)) unackedIndexes.clear(index);
+    }
   }
 
   #findBatch(position: EntryPosition): BatchAckState | undefined {
@@ -200,7 +204,8 @@ export class BatchAcks {
   #removeBatch(entry: BatchAckState): void {
     if (this.#receivedBatches.get(entry.position) === entry) this.#receivedBatches.delete(entry.position);
     if (this.#nackedBatches.size === 0) return;
-    if (this.#nackedBatches.get(positionKey(entry.position)) === entry)
+    if (this.#nackedBatches.get(positionKey(entry.position)) === entry) {
       this.#nackedBatches.delete(positionKey(entry.position));
+    }
   }
 }

@@ -58,8 +58,9 @@ export class PartialBatchCompleter {
     const { topic, subscription, connection } = this.#deps;
     // The name of the log may contain the subscription in URL encoding.
     const encoded = new URLSearchParams({ s: subscription }).toString().slice('s='.length);
-    for (const name of new Set([subscription, encoded]))
+    for (const name of new Set([subscription, encoded])) {
       if (!(await brokerReportsTopicNotFound(connection, `${topic}-${name}${PENDING_ACK_TOPIC_SUFFIX}`))) return false;
+    }
     return true;
   }
 

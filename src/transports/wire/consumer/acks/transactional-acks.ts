@@ -75,9 +75,9 @@ export class TransactionalAcks {
       buildMessageIds: () => [this.#toCumulativeAckIdData(id)],
       onCommitted: (hasDisconnected) => {
         // Only this consumer may know that the rest of the batch is acknowledged.
-        if (hasDisconnected || id.batchIndex >= 0)
+        if (hasDisconnected || id.batchIndex >= 0) {
           this.#repeatUntilConfirmed(() => this.#consumer.acknowledgeCumulative(id));
-        else this.#deps.entryAcks.acknowledgeThrough(id);
+        } else this.#deps.entryAcks.acknowledgeThrough(id);
       },
     });
   }
@@ -151,8 +151,9 @@ export class TransactionalAcks {
     for (const id of ids) {
       const entries = chunkedAcks.get(id)?.entries;
       if (entries !== undefined || id.batchIndex < 0) {
-        for (const { ledgerId, entryId } of entries ?? [id])
+        for (const { ledgerId, entryId } of entries ?? [id]) {
           wholeEntries.set(entryKey({ ledgerId, entryId }), { ledgerId, entryId });
+        }
         continue;
       }
       const key = entryKey(id);

@@ -107,8 +107,9 @@ export class UnackedLimitMonitor {
     this.#mayHoldUnacked = true;
     this.#receivedEntryCount += 1;
     if (this.#newestPosition === undefined || comparePositions(position, this.#newestPosition) > 0) {
-      if (this.#newestPosition?.ledgerId === position.ledgerId)
+      if (this.#newestPosition?.ledgerId === position.ledgerId) {
         this.#averageEntryIdGap.add(position.entryId - this.#newestPosition.entryId);
+      }
       this.#newestPosition = position;
       this.#hasNewEntrySinceLastCheck = true;
     }
@@ -160,8 +161,9 @@ export class UnackedLimitMonitor {
     if (stats === undefined || stats.errorCode !== undefined) return undefined;
     const { blockedConsumerOnUnackedMsgs, unackedMessages: unacked = 0, msgBacklog: backlog = 0 } = stats;
     const trend = this.#recordTrend(backlog, unacked > 0 || arrivals !== this.#receivedEntryCount, pauseMs);
-    if (blockedConsumerOnUnackedMsgs === true)
+    if (blockedConsumerOnUnackedMsgs === true) {
       return unackedLimitError('consumer', topic, 'maxUnackedMessagesPerConsumer');
+    }
     if (arrivals === this.#receivedEntryCount) this.#applyConsumerStats(unacked, stats.availablePermits);
     return backlog === 0 ? undefined : this.#examineBacklog(backlog, unacked, trend);
   }
@@ -187,8 +189,9 @@ export class UnackedLimitMonitor {
   #applyConsumerStats(unacked: number, permits: number | undefined): void {
     // Only another arrival can take the consumer to its own limit.
     if (unacked < SUSPECTED_BLOCK_THRESHOLDS.unacked) this.#mayHoldUnacked = false;
-    if (permits !== undefined && permits <= 0 && !this.#closed && this.#deps.isStarved())
+    if (permits !== undefined && permits <= 0 && !this.#closed && this.#deps.isStarved()) {
       this.#deps.onPermitsLost(permits);
+    }
   }
 
   /** Undefined if the admin API is not configured or fails, and for a segment. */
@@ -214,8 +217,9 @@ export class UnackedLimitMonitor {
     this.#suspectedBlockCount = isSuspect ? this.#suspectedBlockCount + 1 : 0;
     if (!isSuspect) return undefined;
     const text = `no new messages arrive from ${this.#deps.topic} although its backlog is ${backlog} entries and this consumer holds ${unacked} unacknowledged messages; the subscription may have reached maxUnackedMessagesPerSubscription (set "adminUrl" for an exact check)`;
-    if (backlog >= LIKELY_BLOCK_THRESHOLDS.backlog && unacked >= LIKELY_BLOCK_THRESHOLDS.unacked)
+    if (backlog >= LIKELY_BLOCK_THRESHOLDS.backlog && unacked >= LIKELY_BLOCK_THRESHOLDS.unacked) {
       return new TransportError('BROKER_ERROR', text, { retriable: true });
+    }
     if (this.#suspectedBlockCount >= SUSPECTED_BLOCK_THRESHOLDS.checks) this.#warn(text);
     return undefined;
   }

@@ -57,9 +57,11 @@ export class EntryDecodeQueue {
       maxChunkedMessageBytes,
       encryption,
     };
-    if (this.#undecodedEntries.size === 0 && this.#canDecode)
+    if (this.#undecodedEntries.size === 0 && this.#canDecode) {
       this.#decode({ position, messageCommand: message, entryBytes: section, context });
-    else this.#undecodedEntries.push({ position, messageCommand: message, entryBytes: Buffer.from(section), context });
+    } else {
+      this.#undecodedEntries.push({ position, messageCommand: message, entryBytes: Buffer.from(section), context });
+    }
   }
 
   /** The receive queue holds no more messages of this topic. */

@@ -120,8 +120,9 @@ export function toUnreadableMessage(
   reason: string,
 ): ReceivedMessage {
   const entry = decodeEntry(entryBytes, false);
-  if (!('reason' in entry))
+  if (!('reason' in entry)) {
     return toUnreadableWithRawPayload({ entry, messageCommand, context }, Buffer.from(entry.payload), reason);
+  }
   const bare = { metadata: { producerName: '', sequenceId: 0, publishTime: 0 }, payload: entryBytes };
   return markUnreadable(toUnbatchedMessage({ entry: bare, messageCommand, context }, entryBytes), reason, {
     [ENTRY_METADATA_PROPERTY]: 'null',
@@ -201,7 +202,7 @@ function decodeReadableEntry(whole: ReadableEntry): DecodedEntry {
   }
   try {
     const payload = codec === undefined ? entry.payload : decompress(codec, entry.payload, size);
-    if (deliverableIndexes === undefined)
+    if (deliverableIndexes === undefined) {
       return {
         kind: 'messages',
         messages: [toUnbatchedMessage(whole, payload)],
@@ -209,6 +210,7 @@ function decodeReadableEntry(whole: ReadableEntry): DecodedEntry {
         deliverableIndexes,
         compactedIndexes: undefined,
       };
+    }
     return {
       kind: 'messages',
       ...decodeBatchMessages(whole, payload, deliverableIndexes),
@@ -302,8 +304,9 @@ function decodeBatchMessages(
   for (const member of decodeBatch(payload, deliverable.size, compactedBatchIndexes)) {
     if (member.metadata.compactedOut === true) continue;
     compactedIndexes.clear(member.index);
-    if (deliverable.has(member.index))
+    if (deliverable.has(member.index)) {
       messages.push(toBatchedMessage(whole, member, deliverable.size, copier, schemaVersion));
+    }
   }
   deliverable.subtract(compactedIndexes);
   return { messages, compactedIndexes: compactedIndexes.isEmpty ? undefined : compactedIndexes };

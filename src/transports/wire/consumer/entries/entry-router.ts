@@ -133,19 +133,22 @@ export class EntryRouter {
   }
 
   #deliver(position: EntryPosition, entry: Extract<DecodedEntry, { kind: 'messages' }>): EntryAction {
-    if (entry.deliverableIndexes === undefined || !this.#tracksBatches)
+    if (entry.deliverableIndexes === undefined || !this.#tracksBatches) {
       return { kind: 'deliver', messages: entry.messages };
+    }
     const batch = this.#deps.acks.batchAcks.recordReceivedBatch(
       position,
       entry.deliverableIndexes,
       entry.compactedIndexes,
     );
     const { deliverableIndexes, unackedIndexes } = batch;
-    if (unackedIndexes.count > deliverableIndexes.count && this.#deps.spec.transactionalAcks === false)
+    if (unackedIndexes.count > deliverableIndexes.count && this.#deps.spec.transactionalAcks === false) {
       this.#deps.onPartlyAckedBatch(batch);
+    }
     // Every message is already acknowledged or compacted. Acknowledge the entry, or it stays in the backlog.
-    if (unackedIndexes.isEmpty || (deliverableIndexes.isEmpty && entry.compactedIndexes !== undefined))
+    if (unackedIndexes.isEmpty || (deliverableIndexes.isEmpty && entry.compactedIndexes !== undefined)) {
       return { kind: 'discard', entries: [position] };
+    }
     if (deliverableIndexes.count === entry.messages.length) return { kind: 'deliver', messages: entry.messages };
     return { kind: 'deliver', messages: entry.messages.filter(({ id }) => deliverableIndexes.has(id.batchIndex)) };
   }
@@ -197,8 +200,9 @@ export class EntryRouter {
 
   #handleUnreadableEntry(arrival: ReceivedEntry, reason: string): EntryAction {
     if (this.#deliversUnreadableEntries) {
-      if (describeUnsafeIntegerId(arrival.messageCommand) === undefined)
+      if (describeUnsafeIntegerId(arrival.messageCommand) === undefined) {
         return { kind: 'deliver', messages: [toUnreadableMessage(arrival, reason)] };
+      }
       const text = `${this.#unreadableEntries.describeEntry(arrival.position)} cannot be acknowledged by this client: ${reason}; consume or skip it with another client, then unload the topic`;
       this.#unreadableEntryStall.set(new PulseworkError('MESSAGE_ID_INVALID', text));
     }

@@ -30,8 +30,9 @@ export async function buildCorpus(): Promise<Corpus> {
     await runTool('python3', ['-m', 'zipfile', '-e', runtime, join(folder, 'include')]);
     const outputs = [`--java_out=${folder}`, `--descriptor_set_out=${descriptors}`, '--include_imports'];
     await runTool(protoc, [`-I${HERE}`, `-I${join(folder, 'include')}`, ...outputs, ...PROTO_FILES]);
-    for (const name of await readdir(HERE))
+    for (const name of await readdir(HERE)) {
       if (name.endsWith('.java')) await copyFile(join(HERE, name), join(folder, name));
+    }
     const libraries = [...jars, ...connect].join(delimiter);
     const classPath = [await javaPrograms(libraries, folder), libraries].join(delimiter);
     return { classPath, descriptors: await readFile(descriptors) };

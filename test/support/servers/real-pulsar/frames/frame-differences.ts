@@ -25,8 +25,9 @@ export function frameDifferences(first: Recording, second: Recording): string[] 
   const [left, right] = [commandsOf(first), commandsOf(second)];
   return keysOfBoth(left, right).flatMap((name) => {
     const [some, others] = [left.get(name) ?? [], right.get(name) ?? []];
-    if (some.length !== others.length)
+    if (some.length !== others.length) {
       return TIMED_COMMANDS.has(name) ? [] : [`${name} frames: ${some.length} / ${others.length}`];
+    }
     return some.flatMap((fields, at) =>
       keysOfBoth(fields, others[at]!)
         .filter((path) => fields.get(path) !== others[at]!.get(path))
@@ -47,8 +48,9 @@ function commandsOf({ frames, topic }: Recording): Map<string, Map<string, strin
   for (const frame of frames) {
     const [name, body] = decodeWhole(frame);
     const earlier = commands.get(name) ?? [];
-    if (earlier.length === 0 || COUNTED_COMMANDS.has(name))
+    if (earlier.length === 0 || COUNTED_COMMANDS.has(name)) {
       commands.set(name, [...earlier, new Map(flatten(name, body, topic))]);
+    }
   }
   return commands;
 }
@@ -58,14 +60,16 @@ function decodeWhole(frame: Buffer): [string, object] {
   const { command, payload: section } = decodeFrame(frame);
   if (command === undefined) return ['UNKNOWN', {}];
   const unknownBytes = (encoded: Buffer): number => 4 + frame.length - encoded.length;
-  if (command.name !== 'SEND')
+  if (command.name !== 'SEND') {
     return [command.name, { ...command.body, unknownBytes: unknownBytes(encodeCommand(command.name, command.body)) }];
+  }
   const entry = decodeEntry(section);
   if ('reason' in entry) throw new Error(entry.reason);
   const { metadata, payload } = entry;
   const common = { ...command.body, metadata, unknownBytes: unknownBytes(encodeSend(command.body, metadata, payload)) };
-  if (metadata.compression !== undefined)
+  if (metadata.compression !== undefined) {
     return ['SEND', { ...common, payload: inflateSync(payload, { finishFlush: constants.Z_SYNC_FLUSH }) }];
+  }
   if (metadata.numMessagesInBatch === undefined) return ['SEND', { ...common, payload }];
   const batch = decodeBatch(payload, metadata.numMessagesInBatch).map((member) => ({
     ...member.metadata,
@@ -79,8 +83,9 @@ function flatten(path: string, value: unknown, topic: string): [string, string][
   if (ARBITRARY_FIELDS.test(path) || value === topic) return [[path, 'set']];
   if (path.endsWith('.ledgerId') && Number.isSafeInteger(value) && value !== -1) return [[path, 'set']];
   if (value instanceof Uint8Array) return [[path, `0x${Buffer.from(value).toString('hex')}`]];
-  if (typeof value === 'object')
+  if (typeof value === 'object') {
     return Object.entries(value!).flatMap(([key, part]) => flatten(`${path}.${key}`, part, topic));
+  }
   const text = typeof value === 'bigint' ? String(value) : JSON.stringify(value);
   return [[path, text.replace(/(reader|p-0)-\w+/, '$1-RANDOM')]];
 }

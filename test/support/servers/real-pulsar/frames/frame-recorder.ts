@@ -40,8 +40,9 @@ export async function startFrameRecorder(brokerUrl: string) {
 
 function redirect(frame: Buffer, brokerServiceUrl: string): Buffer {
   const { command } = decodeFrame(frame);
-  if (command?.name === 'LOOKUP_RESPONSE')
+  if (command?.name === 'LOOKUP_RESPONSE') {
     return encodeCommand('LOOKUP_RESPONSE', { ...command.body, brokerServiceUrl, proxyThroughServiceUrl: false });
+  }
   const size = Buffer.alloc(4);
   size.writeUInt32BE(frame.length);
   return Buffer.concat([size, frame]);

@@ -158,9 +158,9 @@ describe('a pooled buffer for outgoing frames', () => {
       {
         SEND: ({ producerId, sequenceId }, peer) => {
           sends += 1;
-          if (sends === 1)
+          if (sends === 1) {
             peer.send('SEND_ERROR', { producerId, sequenceId, error: SERVER_ERROR_NUMBERS.notAllowed, message: '' });
-          else peer.send('SEND_RECEIPT', { producerId, sequenceId, messageId: { ledgerId: 1, entryId: sequenceId } });
+          } else peer.send('SEND_RECEIPT', { producerId, sequenceId, messageId: { ledgerId: 1, entryId: sequenceId } });
         },
       },
       { batching: false },
