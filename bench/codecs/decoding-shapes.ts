@@ -14,7 +14,9 @@ interface Shape {
   build(size: number): Uint8Array;
 }
 
-const [LONG, MANY, DEEP] = [100_000, 500, 30];
+const LONG = 100_000;
+const MANY = 500;
+const DEEP = 30;
 /** The Protobuf library rejects more than 100 nested messages, and each level here has two. */
 const PROTOBUF_DEEP = 4;
 const auto = autoCodec(avroFormat, protobufFormat);

@@ -104,7 +104,8 @@ const measuring = load.then((rate) => (callsPerMs = rate));
 const isMeasuring = (): boolean => callsPerMs === undefined;
 
 await pause(clock, timing.warmUpMs);
-const [beganMs, relayedBefore] = [clock.elapsedMs(), relayedCount()];
+const beganMs = clock.elapsedMs();
+const relayedBefore = relayedCount();
 const roundTrips = { count: 0, totalMs: 0 };
 while (isMeasuring()) {
   const sentMs = clock.elapsedMs();

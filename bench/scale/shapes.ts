@@ -199,7 +199,8 @@ async function startOutbox(host: Host): Promise<Call> {
 /** A call ends when a handler has committed a row and an outbox message, and its input is settled. */
 async function startEffects(host: Host): Promise<Call> {
   const { api, clock } = host;
-  const [orders, receipts] = [topicOf(host, 'orders'), topicOf(host, 'receipts')];
+  const orders = topicOf(host, 'orders');
+  const receipts = topicOf(host, 'receipts');
   const pool = await host.openPool(HANDLER_CONCURRENCY + 4);
   const outbox = api.postgresOutbox({ pool, clock });
   const store = api.postgresEffects({ pool, clock });

@@ -26,7 +26,8 @@ export class ClientWithoutServerTimeouts extends pg.Client {
   constructor(config?: pg.ClientConfig) {
     super(config);
     const { connection } = this;
-    const [query, parse] = [connection.query.bind(connection), connection.parse.bind(connection)];
+    const query = connection.query.bind(connection);
+    const parse = connection.parse.bind(connection);
     const rename = (sql: string): string => sql.replace(SERVER_TIMEOUTS, 'unused.$&');
     connection.query = (text) => query(rename(text));
     connection.parse = (statement, more) => parse({ ...statement, text: rename(statement.text) }, more);

@@ -44,7 +44,8 @@ async function measure(build: Build, transactional: Transactional): Promise<Meas
   const { Runtime, defineHandler, success, topic } = await loadEntryPoint('index', build);
   const { wire } = await loadEntryPoint('wire', build);
   const serviceUrl = serviceUrlOf(0, { transactions: transactional !== false });
-  const [input, output] = [topic<number>(newTopic()), topic<number>(newTopic())];
+  const input = topic<number>(newTopic());
+  const output = topic<number>(newTopic());
   const latenciesUs: number[] = [];
   const timer = defineHandler({
     name: 'timer',

@@ -25,7 +25,8 @@ async function measure(): Promise<Measurement> {
   const handlers = Array.from({ length: HANDLERS }, (_, n) =>
     defineHandler({ name: `handler-${n}`, source: 'orders', subscription: `s-${n}`, handle: () => success() }),
   );
-  const [transport, plugin] = [embedded(), dashboard({ port: 0, token: false })];
+  const transport = embedded();
+  const plugin = dashboard({ port: 0, token: false });
   const runtime = await Runtime.start({ transport, handlers, plugins: [plugin], status: true, logger: SILENT });
   const countWorkers = async (): Promise<number | undefined> =>
     ((await (await fetch(`${plugin.url}api/overview`)).json()) as Overview).handlers[0]?.worker?.workers;

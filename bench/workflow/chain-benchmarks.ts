@@ -105,7 +105,8 @@ function againstRestate(
   load: Load,
   wrap = (start: StartFleet): StartFleet => start,
 ): readonly Variant[] {
-  const [baseline, own] = [`${title}, Restate`, `${title}, Pulsework`];
+  const baseline = `${title}, Restate`;
+  const own = `${title}, Pulsework`;
   return [
     { ...variant(baseline, restateClient, load), unavailable: restateProblem },
     variant(own, wrap(pulseworkClient), load, baseline),

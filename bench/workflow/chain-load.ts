@@ -18,7 +18,8 @@ export interface LoadResult {
 
 export async function runLoad(engine: Engine, { chain, inFlight, durationMs, idleMs }: Load): Promise<LoadResult> {
   const latenciesMs: number[] = [];
-  const [endMs, cpu] = [performance.now() + durationMs, process.cpuUsage()];
+  const endMs = performance.now() + durationMs;
+  const cpu = process.cpuUsage();
   const caller = async (): Promise<void> => {
     while (performance.now() < endMs) {
       if (idleMs !== undefined) await sleep(idleMs);

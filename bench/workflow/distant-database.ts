@@ -3,7 +3,8 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import { relay } from '../harness/delayed-relay.js';
 
 process.on('disconnect', () => process.exit());
-const [url, delayMs] = [new URL(process.argv[2] ?? ''), Number(process.argv[3])];
+const url = new URL(process.argv[2] ?? '');
+const delayMs = Number(process.argv[3]);
 const target = { host: url.hostname, port: Number(url.port || 5432), noDelay: true };
 const server = createServer({ noDelay: true }, (client) => {
   const database = client.pipe(connect(target));

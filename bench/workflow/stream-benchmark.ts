@@ -41,7 +41,8 @@ async function measure({ store, location = '' }: WorkflowPlace): Promise<Measure
   try {
     await nextMessage(reader);
     await run('warm-up', WARM_UP_CHUNKS);
-    const [startedMs, cpuBeforeMs] = [monotonicMs(), cpuMs()];
+    const startedMs = monotonicMs();
+    const cpuBeforeMs = cpuMs();
     const { delaysMs, cpuMs: readerCpuMs } = await run('measured', CHUNKS);
     const tookMs = monotonicMs() - startedMs;
     return {

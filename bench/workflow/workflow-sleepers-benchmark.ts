@@ -58,11 +58,15 @@ async function measureSleepers(place: PlaceName): Promise<Measurement> {
       await untilAsleep(async () => runtime.health().every(({ backlog }) => backlog === 0));
     };
     await sleep(0, WARM_UP);
-    const [heapBefore, timersBefore, storedBefore] = [await usedBytes(), clock.pendingTimers, await bytes()];
+    const heapBefore = await usedBytes();
+    const timersBefore = clock.pendingTimers;
+    const storedBefore = await bytes();
     const startedMs = performance.now();
     await sleep(WARM_UP, SLEEPERS);
     const tookMs = performance.now() - startedMs;
-    const [heap, timers, stored] = [await usedBytes(), clock.pendingTimers, await bytes()];
+    const heap = await usedBytes();
+    const timers = clock.pendingTimers;
+    const stored = await bytes();
     await runtime.close();
     return {
       'bytes/workflow': (heap - heapBefore) / SLEEPERS,

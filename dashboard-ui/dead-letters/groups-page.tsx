@@ -14,7 +14,8 @@ import { HandlerName } from '../frame/handler-name.js';
 
 export function GroupsPage({ query }: PageProps): VNode {
   const place = { path: ['dead-letters'], query };
-  const [handler, search] = [query.get('handler') || undefined, query.get('search') || undefined];
+  const handler = query.get('handler') || undefined;
+  const search = query.get('search') || undefined;
   const groups = usePage<GroupPage>('dead-letters/groups', { handler }, place);
   const found = usePage<LettersResponse>(search && 'dead-letters/letters', { handler, search }, place);
   const handlers = new Set([...(groups.data?.handlers ?? []), ...(handler === undefined ? [] : [handler])]);

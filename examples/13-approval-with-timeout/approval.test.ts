@@ -100,7 +100,8 @@ function changed(approval: WorkflowDefinition, isPatched: boolean): WorkflowDefi
 
 it('an incompatible code change is detected in replay and at runtime, and a patched change is accepted', async () => {
   const { log, approval } = office();
-  const [incompatible, patched] = [changed(approval, false), changed(approval, true)];
+  const incompatible = changed(approval, false);
+  const patched = changed(approval, true);
   const differs = /the history has step "hold", but the code requested step "check budget" \(command 0\)/;
   await using test = await testWorkflow(approval);
   await test.start(approval, START);

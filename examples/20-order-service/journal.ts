@@ -67,6 +67,7 @@ export class Journal implements Plugin {
 }
 
 function earlier(known: Journey | undefined, added: Journey): Journey {
-  const [a, b] = [known?.[0], added[0]];
+  const a = known?.[0];
+  const b = added[0];
   return known !== undefined && a !== undefined && b !== undefined && compareMessageIds(a.id, b.id) < 0 ? known : added;
 }

@@ -122,7 +122,8 @@ class AsyncApiBuilder {
 
   /** Records that `topic` carries the messages of `source`. */
   addSourceMessagesToChannel(source: string, topic: string): void {
-    const [id, message] = [this.#channelId(topic), this.#channelId(source)];
+    const id = this.#channelId(topic);
+    const message = this.#channelId(source);
     const channel: Channel = this.channels.get(id) ?? { ...channelAddressFields(topic), messages: {} };
     channel.messages[message] = { $ref: `#/components/messages/${message}` };
     this.channels.set(id, channel);
@@ -154,7 +155,8 @@ class AsyncApiBuilder {
   #uniqueId(subject: string, wanted: string): string {
     const known = this.#idBySubject.get(subject);
     if (known !== undefined) return known;
-    const [base, taken] = [wanted.replace(/[^\w.-]+/g, '_'), new Set(this.#idBySubject.values())];
+    const base = wanted.replace(/[^\w.-]+/g, '_');
+    const taken = new Set(this.#idBySubject.values());
     let id = base;
     for (let count = 2; taken.has(id); count++) id = `${base}_${count}`;
     this.#idBySubject.set(subject, id);

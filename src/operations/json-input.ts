@@ -124,7 +124,8 @@ class JsonRecordSplitter {
    * at the next line that is indented no further than the skipped record.
    */
   finishRecord(): JsonRecord[] {
-    const [text, line] = [this.#recordText.trimEnd(), this.#recordStartLine];
+    const text = this.#recordText.trimEnd();
+    const line = this.#recordStartLine;
     const lines = this.isInSkippedRecord && !isJson(text) ? this.#recordText.split('\n').slice(1, -1) : [];
     [this.#recordText, this.#bracketDepth] = ['', 0];
     if (this.recordsToSkip === 0) return [{ text, line }];

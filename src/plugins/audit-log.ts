@@ -121,7 +121,8 @@ class QueuedAuditLog implements AuditLog {
   }
 
   get counts(): AuditCounts {
-    const [failed, lost] = [this.#writeFailureCounter.count, this.#droppedRecordCounter.count];
+    const failed = this.#writeFailureCounter.count;
+    const lost = this.#droppedRecordCounter.count;
     return { written: this.#writtenCount, failed, lost, queued: this.#unwrittenCount };
   }
 

@@ -43,7 +43,8 @@ export type OutcomeRewrite = (outcome: RecordedOutcome, key: string) => Recorded
 
 /** @returns a function that lists the keys and prefixes which select a record. It needs one lookup for each length of prefix. */
 export function createRecordMatcher(match: RecordMatch): (key: string) => readonly string[] {
-  const [keys, prefixes] = [new Set(match.keys), new Set(match.prefixes)];
+  const keys = new Set(match.keys);
+  const prefixes = new Set(match.prefixes);
   const lengths = [...new Set(match.prefixes.map(({ length }) => length))];
   return (key) => {
     const matching = lengths.map((length) => key.slice(0, length)).filter((start) => prefixes.has(start));

@@ -157,7 +157,8 @@ export class PrefetchLimiter implements PrefetchWorker {
 
   async #checkPrefetch(): Promise<void> {
     const { gate, pauses, wake } = this.#options;
-    const [timer, arrivals] = [this.#checkTimer, this.#arrivalCount];
+    const timer = this.#checkTimer;
+    const arrivals = this.#arrivalCount;
     const finished = this.#runsFinishedSinceCheck;
     this.#runsFinishedSinceCheck = 0;
     this.#shouldReturnOnArrival = false;

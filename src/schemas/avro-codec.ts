@@ -51,7 +51,8 @@ export function avroCodec<T = unknown>(definition: AvroDefinition, options: Avro
 // This overload is separate and last, because `definitions.map(avroCodec)` passes an index.
 export function avroCodec<T = unknown>(definition: AvroDefinition): SchemaCodec<T>;
 export function avroCodec(source: unknown, options?: Partial<DeriveOptions> & AvroOptions): SchemaCodec {
-  const [namedUnions, isDerived] = [options?.namedUnions, '~standard' in Object(source)];
+  const namedUnions = options?.namedUnions;
+  const isDerived = '~standard' in Object(source);
   const check = new OptionChecker('avroCodec');
   checkKnownOptionValues(AVRO_OPTIONS, { namedUnions }, check);
   if (isDerived && namedUnions === true) {

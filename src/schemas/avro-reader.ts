@@ -158,7 +158,8 @@ class SchemaResolver {
 
   #resolveField(from: AvroRecord, field: AvroField): FieldReader {
     const index = writerFieldIndex(from, field);
-    const [written, member] = [from.fields[index], generatedMemberName(index)];
+    const written = from.fields[index];
+    const member = generatedMemberName(index);
     try {
       if (written !== undefined) return { field, writerFieldKey: member, read: this.resolve(written.type, field.type) };
       if (field.default === undefined) throw new TypeError("is missing from the writer's schema and has no default");
@@ -212,7 +213,8 @@ function knownLogicalTypeOf({ logicalType = '' }: AvroType): string | undefined 
 }
 
 function createScalarReader(from: AvroType, to: AvroType): ValueReader {
-  const [written, wanted] = [knownLogicalTypeOf(from), knownLogicalTypeOf(to)];
+  const written = knownLogicalTypeOf(from);
+  const wanted = knownLogicalTypeOf(to);
   // Brokers ignore logical types, but microseconds that are read as milliseconds are wrong.
   if (written !== undefined && wanted !== undefined && written !== wanted) {
     throw new TypeError(`is written as ${written}, which cannot be read as ${wanted}`);

@@ -25,7 +25,8 @@ export function isUnchanged(shown: unknown, edited: unknown): boolean {
 
 function hasUnchangedFields(shown: Fields, edited: unknown): boolean {
   if (!isLiteralOrInstance(edited)) return false;
-  const [before, after] = [definedEntries(shown), new Map(definedEntries(edited))];
+  const before = definedEntries(shown);
+  const after = new Map(definedEntries(edited));
   return (
     before.length === after.size &&
     before.every(([name, field]) => after.has(name) && isUnchanged(field, after.get(name)))

@@ -52,7 +52,8 @@ function applyEdit(
   if (!Array.isArray(edited) || (type === undefined && !Array.isArray(shown))) {
     return convertEditedScalar(stored, edited, declared);
   }
-  const [storedItems, shownItems] = [asArrayOrEmpty(stored), asArrayOrEmpty(shown)];
+  const storedItems = asArrayOrEmpty(stored);
+  const shownItems = asArrayOrEmpty(shown);
   const item: JsonEditSchema = { type: fieldOrItemType(type, ''), fillsMissingFields };
   return findOriginalItemIndexes(shownItems, edited).map((from, to) =>
     withFieldNameInErrors(to, () => applyEdit(storedItems[from], shownItems[from], edited[to], item)),
@@ -67,7 +68,8 @@ function applyEditToObject(
 ): Fields {
   const fields = new Map<string, unknown>();
   for (const [key, part] of definedEntries(edited)) {
-    const [before, definition] = [ownProperty(stored, key), { type: fieldOrItemType(type, key), fillsMissingFields }];
+    const before = ownProperty(stored, key);
+    const definition = { type: fieldOrItemType(type, key), fillsMissingFields };
     if (type === undefined || before !== undefined || definition.type !== undefined) {
       fields.set(
         key,

@@ -59,7 +59,8 @@ export function createKeyValueCodec<K, V>(
   const decoderFor = memoizePerSchema((writer): SchemaDecoder<KeyValue<K, V>> => {
     requireWriterSchemaType(writer, 'key-value');
     const parts = splitKeyValueSchema(writer);
-    const [readKey, readValue] = [decoderOf(key, parts.key), decoderOf(value, parts.value)];
+    const readKey = decoderOf(key, parts.key);
+    const readValue = decoderOf(value, parts.value);
     return (payload, messageKey) => {
       if (parts.isSeparated) return { key: readKey(keyBytesOf(messageKey)), value: readValue(payload) };
       if (payload === null) return null;

@@ -57,7 +57,9 @@ export function decodeJson(
 
 /** Turns all numbers of valid JSON into strings, except short integers. */
 function quoteInexactNumbers(text: string): string {
-  let [quoted, copied, isInString] = ['', 0, false];
+  let quoted = '';
+  let copied = 0;
+  let isInString = false;
   for (const { 0: token, index } of text.matchAll(/"|\\.|-?(?:\d{16}|\d{1,15}[.e])[\d.e+-]*/gi)) {
     if (token === '"') isInString = !isInString;
     else if (!isInString) {

@@ -142,7 +142,8 @@ export function editMessage(
   }
   const before = reflect(type, stored);
   const isReused = (field: DescField): boolean => {
-    const [was, is] = [shown[field.jsonName], edited[field.jsonName]];
+    const was = shown[field.jsonName];
+    const is = edited[field.jsonName];
     if (!before.isSet(field) || is === undefined || is === null) return before.isSet(field) && was === is;
     const hasMessages =
       field.fieldKind === 'message' || (field.fieldKind === 'list' && field.message !== undefined && Array.isArray(is));
@@ -155,7 +156,9 @@ export function editMessage(
     if (field.oneof !== undefined && after.oneofCase(field.oneof) !== undefined) {
       throw new TypeError(`only one field of ${field.oneof.name} can be set`);
     }
-    const [value, was, is] = [before.get(field) as unknown, shown[field.jsonName], edited[field.jsonName]];
+    const value = before.get(field) as unknown;
+    const was = shown[field.jsonName];
+    const is = edited[field.jsonName];
     const edit = (item: unknown, shownItem: unknown, editedItem: unknown): unknown => {
       const itemType = field.message as DescMessage;
       const result = isReflectMessage(item)
@@ -167,7 +170,8 @@ export function editMessage(
       if (isUnchanged(was, is)) after.set(field, value);
       else if (field.fieldKind !== 'list' || !isReflectList(value)) after.set(field, edit(value, was, is));
       else {
-        const [shownItems, items] = [was as unknown[], is as unknown[]];
+        const shownItems = was as unknown[];
+        const items = is as unknown[];
         for (const [to, from] of findOriginalItemIndexes(shownItems, items).entries()) {
           after.get(field).add(edit(value.get(from), shownItems[from], items[to]));
         }

@@ -46,9 +46,11 @@ export function readContainerUse(): MemoryUse {
 
 /** @returns a function that gives the CPU time since its previous call, as far as one thread can have used it */
 export function startCpuMeter(): () => number {
-  let [lastCpu, lastUptime] = [process.cpuUsage().user, process.uptime()];
+  let lastCpu = process.cpuUsage().user;
+  let lastUptime = process.uptime();
   return () => {
-    const [cpu, uptime] = [process.cpuUsage().user, process.uptime()];
+    const cpu = process.cpuUsage().user;
+    const uptime = process.uptime();
     const usedMs = Math.min((cpu - lastCpu) / 1_000, (uptime - lastUptime) * 1_000);
     [lastCpu, lastUptime] = [cpu, uptime];
     return usedMs;

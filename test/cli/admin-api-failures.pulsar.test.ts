@@ -28,7 +28,8 @@ async function application({ admin, serviceUrl, address }: SharedPulsar, subscri
     const proxy = createServer((request, response) => {
       const { method = 'GET', url } = request;
       const forward = async (): Promise<void> => {
-        const [body, failure] = [await text(request), fault(`${method} ${url}`)];
+        const body = await text(request);
+        const failure = fault(`${method} ${url}`);
         if (failure !== undefined) return void response.writeHead(failure).end();
         const headers = { 'content-type': 'application/json' };
         const answer = await fetch(`${address.adminUrl}${url}`, { method, headers, body: body || null });

@@ -12,7 +12,8 @@ import { ROOT } from '../support/repository-root.js';
 import { startDevBroker } from '../support/servers/dev-broker.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'pulsework-company-'));
-const [platform, service] = [join(folder, 'platform'), join(folder, 'service')];
+const platform = join(folder, 'platform');
+const service = join(folder, 'service');
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc');
 
 const GUARDED = ['batch', 'configured', 'inherited', 'overridden', 'refund', 'wrapped'];

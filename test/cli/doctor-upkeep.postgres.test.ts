@@ -78,7 +78,8 @@ test('doctor names each sequence that a copy has left behind', async ({ postgres
 test("doctor notes the oldest transaction that holds back vacuum, also for a worker's role", async ({ postgres }) => {
   const { worker } = await migrateForWorker(postgres);
   const connect = (name: string) => postgres.newPool({ application_name: `${postgres.schema} ${name}` }).connect();
-  const [dump, report] = [await connect('dump'), await connect('report')];
+  const dump = await connect('dump');
+  const report = await connect('report');
   await dump.query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
   expect(await findings(postgres, worker, 'vacuum')).toEqual([]);
   await commitTransactions(postgres, 1);

@@ -8,7 +8,8 @@ import { z } from 'zod';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
 
-const [orders, bills] = [topic<string>('orders'), topic<string>('bills')];
+const orders = topic<string>('orders');
+const bills = topic<string>('bills');
 // The commands reject a store that is called "memory".
 const shared = <T extends object>(store: T): T => Object.assign(store, { name: 'shared' });
 const pricing = defineHandler({

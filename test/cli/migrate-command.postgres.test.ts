@@ -65,7 +65,8 @@ test.for(['applied', 'printed'])(
     else expect(stdout).toBe(`postgres ${postgres.schema}: migrated; granted access to ${role}\n`);
 
     const options = { pool: postgres.newPool({ connectionString: url }), schema: postgres.schema };
-    const [attempts, workflows] = [postgresAttemptStore(options), postgresWorkflowStore(options)];
+    const attempts = postgresAttemptStore(options);
+    const workflows = postgresWorkflowStore(options);
     await Promise.all([attempts.open(), workflows.open()]);
     await attempts.begin('key', { attempt: 1, alone: false });
     const workflow = { version: 1, input: null, seed: 's', attributes: {} };
@@ -120,7 +121,8 @@ test('migrate succeeds with a note if the application has no PostgreSQL store', 
 });
 
 test('`migrate --grant` fails if its role may use the tables but not grant them', async ({ postgres }) => {
-  const [deploy, worker] = [await postgres.newRole(), await postgres.newRole()];
+  const deploy = await postgres.newRole();
+  const worker = await postgres.newRole();
   await runCli(['migrate', '--grant', deploy.role], { config: twoStores(postgres) });
   const config = twoStores({ pool: postgres.newPool({ connectionString: deploy.url }), schema: postgres.schema });
 

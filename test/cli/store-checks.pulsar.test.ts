@@ -100,7 +100,8 @@ it('`doctor --strict` does not require the checks of the producer limit and the 
   const doctor = (config: PulseworkConfig) =>
     runCli(['doctor', '--strict', '--json'], { config, env: { PULSAR_URL: serviceUrl } });
 
-  const [relay, workflows] = [await doctor({ logger, outbox }), await doctor(encryptedWorkflows(store))];
+  const relay = await doctor({ logger, outbox });
+  const workflows = await doctor(encryptedWorkflows(store));
 
   const skipped = (text: string) => ({
     findings: expect.arrayContaining([

@@ -14,7 +14,8 @@ it.each(RELEASES)(
     const current = (listed ??= apiMembers(ROOT));
 
     const breaks = Object.entries(released).flatMap(([name, members]) => {
-      const [before, now] = [members.split(' ').filter(Boolean), current[name]?.split(' ')];
+      const before = members.split(' ').filter(Boolean);
+      const now = current[name]?.split(' ');
       if (now === undefined) return [`${name} is missing`];
       const required = name.includes(' type ') ? now.filter((member) => /[^?]$/.test(member)) : [];
       return [

@@ -67,7 +67,8 @@ function extendSqliteOutcomes(dir: string): void {
 }
 
 async function restoreDump(dir: string, postgres: PostgresPlace): Promise<void> {
-  const [pool, schema] = [postgres.newPool(), postgres.schema];
+  const pool = postgres.newPool();
+  const schema = postgres.schema;
   await pool.query(readFileSync(join(dir, DUMP_FILE), 'utf8').replaceAll(DUMP_SCHEMA, schema));
   await pool.query(
     `UPDATE ${schema}.idempotency SET until = until + interval '${OUTCOME_EXTENSION_MS / 1_000} seconds' WHERE outcome IS NOT NULL`,

@@ -44,10 +44,8 @@ export const idempotencyStoreCases: readonly IdempotencyStoreCase[] = [
     title: 'rewrites only the matching outcomes, and keeps their expiry',
     run: async (store) => {
       const long = 'é'.repeat(1_024);
-      const [matching, others] = [
-        ['k%', 'k%/😀', long],
-        ['k%1', 'k1/a', 'K%/a'],
-      ];
+      const matching = ['k%', 'k%/😀', long];
+      const others = ['k%1', 'k1/a', 'K%/a'];
       const erased = { version: 1, kind: 'success', messages: [] } as const;
       for (const key of [...matching, ...others, 'k%/claimed']) await store.claim(key, 'one', { nowMs: 0, ...LEASE });
       for (const key of [...matching, ...others]) await store.record(key, 'one', SKIPPED, { nowMs: 0, ...TTL });

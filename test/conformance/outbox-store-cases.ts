@@ -102,7 +102,8 @@ export const OUTBOX_STORE_CASES: readonly OutboxStoreCase[] = [
     run: async (place) => {
       await add(place, ['t'], ['t'], ['t']);
       const lead = await leadOf(place);
-      const [first, second] = [await claim(lead, { limit: 2 }), await claim(lead)];
+      const first = await claim(lead, { limit: 2 });
+      const second = await claim(lead);
       expect([first.length, second.length, (await claim(lead)).length]).toEqual([2, 1, 0]);
       const numbers = [...first, ...second].map(({ number }) => number);
       expect(isRising(numbers)).toBe(true);

@@ -263,7 +263,8 @@ class WorkflowStoreWalk {
 export async function expectSameAnswersAsMemory(store: Port.WorkflowStore, seed: number) {
   const model = memoryWorkflowStore();
   await Promise.all([model.open(), store.open()]);
-  const [expected, actual] = [new WorkflowStoreWalk(model, seed), new WorkflowStoreWalk(store, seed)];
+  const expected = new WorkflowStoreWalk(model, seed);
+  const actual = new WorkflowStoreWalk(store, seed);
   try {
     for (let round = 1; round <= 300; round++) {
       expect(await actual.next(), `round ${round}`).toEqual(await expected.next());

@@ -79,7 +79,8 @@ it('the filter for failing steps omits deferred and recovered steps, pages, and 
   });
   expect((await runCli(['workflows', 'list', '--oldest'], { config })).stdout).toContain(detail);
 
-  const [operations, search] = [new WorkflowOperations(runtime), { hasFailingStep: true, limit: 5 }];
+  const operations = new WorkflowOperations(runtime);
+  const search = { hasFailingStep: true, limit: 5 };
   const first = await operations.search(search, 100);
   expect([first, await operations.search({ ...search, after: first.stoppedAt }, 100)]).toMatchObject([
     { records: [], hasMore: true },
@@ -163,7 +164,8 @@ function cipher(stored: string[]): Plugin {
 
 it.each(['a worker', '`pulsework dashboard`'])('the publish form of %s goes through the plugins', async (host) => {
   const { env, transport } = await startBroker();
-  const [stored, received]: [string[], unknown[]] = [[], []];
+  const stored: string[] = [];
+  const received: unknown[] = [];
   const handler = defineHandler({
     ...{ name: 'charge', source: 'orders', subscription: 'billing' },
     handle: ({ payload, properties }) => (received.push([payload, properties['tenant']]), success()),

@@ -98,7 +98,9 @@ it('the dashboard stops listing a dead letter that was purged elsewhere, even if
 
 it("a redrive uses the worker's plugin instances and neither restarts nor closes them", async () => {
   const hooks = () => ({ onStart: vi.fn(), onSettled: vi.fn(), onDrain: vi.fn(), onClose: vi.fn() });
-  const [shared, attached, telemetry] = [hooks(), hooks(), hooks()];
+  const shared = hooks();
+  const attached = hooks();
+  const telemetry = hooks();
   @Handler({ subscription: 'billing', plugins: [{ name: 'attached', ...attached }] })
   class Billing {
     @Subscribe('orders')

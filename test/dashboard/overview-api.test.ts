@@ -95,12 +95,14 @@ it("the handler view separates one worker's counts from those of the whole parti
   const world = new World();
   world.broker.createPartitionedTopic('orders-eu', 3);
   const handler = defineHandler({ ...base, source: { pattern: /orders-.*/ } });
-  const [first, second] = [await start(handler, world), await start(handler, world)];
+  const first = await start(handler, world);
+  const second = await start(handler, world);
   expect((await first.detail()).subscription?.publishedPerSecond).toBeUndefined();
   for (let n = 0; n < 300; n++) await world.publish('orders-eu', n);
   await world.clock.advanceBy(5_000);
 
-  const [a, b] = [await first.detail(), await second.detail()];
+  const a = await first.detail();
+  const b = await second.detail();
   expect(a.subscription).toMatchObject({
     backlog: 0,
     publishedPerSecond: 60,

@@ -71,7 +71,8 @@ test("`pulsework dashboard` shows a handler's message rates and connected consum
 
   await page.getByText('/orders|refunds/', { exact: true }).waitFor();
 
-  const [first, second] = [await worker(), await worker()];
+  const first = await worker();
+  const second = await worker();
   for (const order of ['invalid', 'busy']) await first.orders.publish(order);
   const consumers = [{ partitions: 3 }, { partitions: 3 }];
   const flowing = { publishedPerSecond: POSITIVE, deliveredPerSecond: POSITIVE, consumers };
@@ -99,7 +100,8 @@ test("`pulsework dashboard` shows a handler's message rates and connected consum
 
 test('a worker reports the backlog of all partitions, with or without the admin API', async ({ pulsar }) => {
   const { worker, command } = await application(pulsar);
-  const [plain, withAdmin] = [await worker(), await worker(pulsar.address.adminUrl)];
+  const plain = await worker();
+  const withAdmin = await worker(pulsar.address.adminUrl);
   for (const { plugin } of [plain, withAdmin]) await callApi(plugin, 'handler/pause', { handler: 'charge' });
   await Promise.all(Array.from({ length: 30 }, (_, n) => plain.orders.publish('valid', { key: `key-${n}` })));
 

@@ -116,7 +116,10 @@ async function outputOf(failures: readonly unknown[]): Promise<Record<string, un
       run,
     }),
   );
-  const [log, audit, sdk, transport] = [[] as string[], [] as unknown[], new OtelSdk(), embedded()];
+  const log = [] as string[];
+  const audit = [] as unknown[];
+  const sdk = new OtelSdk();
+  const transport = embedded();
   // A random token is logged, and can contain a part of a secret by chance.
   const board = dashboard({ port: 0, token: 'the-token-of-this-dashboard' });
   const runtime = await Runtime.start({

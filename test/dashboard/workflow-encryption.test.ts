@@ -24,7 +24,8 @@ test('the CLI and the dashboard encode and decode workflow payloads with the con
   const broker = await startDevBroker();
   onTestFinished(() => broker.close());
   const { serviceUrl } = broker;
-  const [store, workflowCodec] = [storeWith(memoryWorkflowStore(), { name: 'shared' }), testCodec()];
+  const store = storeWith(memoryWorkflowStore(), { name: 'shared' });
+  const workflowCodec = testCodec();
   const logger = consoleLogger({ level: 'silent' });
   const runtime = await Runtime.start({ transport: wire({ serviceUrl }), handlers: [], logger, workflowCodec });
   onTestFinished(async () => void (await runtime.close()));

@@ -297,7 +297,8 @@ test('each dialog that retries or forks names the finished work that it repeats'
     await page.keyboard.press('Escape');
     await dialog.waitFor({ state: 'detached' });
   };
-  const [later, all] = ['(1): step "pay Bob"', '(2): step "plan", step "pay Bob"'];
+  const later = '(1): step "pay Bob"';
+  const all = '(2): step "plan", step "pay Bob"';
 
   await expectWarning('Retry all matches', later);
   await page.getByLabel('Select this page').check();

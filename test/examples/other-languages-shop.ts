@@ -53,7 +53,10 @@ export async function openShop(pulsar: SharedPulsar, connectionString: string, l
   ]);
   await pulsar.admin.createSubscription(`persistent://${namespace}/payments`, 'payments');
 
-  const [requests, events, shipments, deadLetters]: [Delivery[], Delivery[], Delivery[], Delivery[]] = [[], [], [], []];
+  const requests: Delivery[] = [];
+  const events: Delivery[] = [];
+  const shipments: Delivery[] = [];
+  const deadLetters: Delivery[] = [];
   const handlers = [
     tap('payments', requests),
     tap('pulsework-workflow-order', events),

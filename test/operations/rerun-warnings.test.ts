@@ -17,7 +17,8 @@ const NO_RISK: RerunPreview = {
     hasCancelledScope: false,
   },
 };
-const [RETRY, FORK] = [{ kind: 'retry' }, { kind: 'fork' }] as const;
+const RETRY = { kind: 'retry' } as const;
+const FORK = { kind: 'fork' } as const;
 const fork = (id: string) => ({ id, status: 'running' }) as const;
 const signals = (count: number) => Array.from({ length: count }, (_, index) => `s${index + 1}`);
 

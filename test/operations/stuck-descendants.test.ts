@@ -40,7 +40,8 @@ async function grow(flow: ExtendedFlow, input: unknown): Promise<unknown> {
 }
 
 async function withTree(tree: Tree) {
-  const [store, node] = [Object.assign(memoryWorkflowStore(), { name: 'shared' }), define('node', grow)];
+  const store = Object.assign(memoryWorkflowStore(), { name: 'shared' });
+  const node = define('node', grow);
   const fleet = await startFleet(running(node), { workers: 1, workflowStore: store });
   await fleet.workflows.start('node', { id: 'r', input: tree });
   await fleet.advanceBy(seconds(10));
@@ -131,7 +132,8 @@ it.each<{ shape: string; tree: Tree }>([
   { shape: 'wide', tree: [Array.from({ length: 150 }, () => 'waiting' as const)] },
 ])('limits its reads of a $shape family, and says so', async ({ tree }) => {
   const { store, show } = await withTree(tree);
-  const [histories, records] = [vi.spyOn(store, 'read'), vi.spyOn(store, 'get')];
+  const histories = vi.spyOn(store, 'read');
+  const records = vi.spyOn(store, 'get');
 
   expect((await show()).stdout).toContain('\nnot all descendants were checked');
   expect(histories.mock.calls.length).toBeLessThan(25);

@@ -66,7 +66,8 @@ describe('a store of delivery attempt counts shared by several processes', () =>
   test('other processes read the attempt count of a message that a live process is handling, and do not suspect it of a crash', async ({
     live,
   }) => {
-    const [one, other] = [await live('one'), await live('other')];
+    const one = await live('one');
+    const other = await live('other');
     await one.store.begin(A, { attempt: 3, alone: true });
 
     expect(await other.store.find(A)).toEqual({ attempts: 2, notBeforeMs: undefined, suspect: false, deaths: 0 });
@@ -77,7 +78,8 @@ describe('a store of delivery attempt counts shared by several processes', () =>
   test('when a process dies, live processes immediately mark the messages it was handling as possible causes of the crash', async ({
     live,
   }) => {
-    const [one, other] = [await live('one'), await live('other')];
+    const one = await live('one');
+    const other = await live('other');
     await one.store.begin(A, { attempt: 3, alone: true });
     await one.store.begin(B, { attempt: 1, alone: false });
     await other.store.begin('lives', { attempt: 1, alone: true });
@@ -104,7 +106,8 @@ describe('a store of delivery attempt counts shared by several processes', () =>
     live,
     postgres: { pool, schema },
   }) => {
-    const [one, other] = [await live('one'), await live('other')];
+    const one = await live('one');
+    const other = await live('other');
     await one.store.begin(A, { attempt: 1, alone: true });
     await one.process.die();
     const judging = await pool.connect();
@@ -142,7 +145,8 @@ describe('a store of delivery attempt counts shared by several processes', () =>
   test('a crash recorded for a process that only lost its connection is reverted when that process reconnects', async ({
     live,
   }) => {
-    const [one, other] = [await live('one'), await live('other')];
+    const one = await live('one');
+    const other = await live('other');
     await one.store.begin(A, { attempt: 2, alone: true });
     await one.process.cutOff({ rejectsNewConnections: true });
     expect(await other.store.find(A)).toMatchObject({ attempts: 2, suspect: true, deaths: 1 });
@@ -153,7 +157,8 @@ describe('a store of delivery attempt counts shared by several processes', () =>
   });
 
   test('the in-flight messages of a process that closes the store are not suspected of a crash', async ({ live }) => {
-    const [one, other] = [await live('one'), await live('other')];
+    const one = await live('one');
+    const other = await live('other');
     await one.store.begin(A, { attempt: 2, alone: true });
     await one.store.close();
 

@@ -55,7 +55,8 @@ test('a role without DDL rights can still use the tables of 1.0.0', async ({ pos
 
 test("serializable effects handlers do not conflict over Pulsework's rows", async ({ postgres }) => {
   const options = { pool: postgres.newPool({ max: 20 }), schema: postgres.schema };
-  const [orders, receipts] = [topic('orders'), topic('receipts')];
+  const orders = topic('orders');
+  const receipts = topic('receipts');
   const outbox = postgresOutbox(options);
   const inbox = effects(orders, { store: postgresEffects(options), ttlMs: 60_000 });
   const levels: unknown[] = [];

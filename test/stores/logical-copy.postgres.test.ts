@@ -153,7 +153,8 @@ function partsOf(id: string): string[] {
 test("the guide's logical copy loses, repeats and blocks nothing that is in flight", async (context) => {
   const [OLD, NEW] = await Promise.all([startServer(context), startServer(context, NEW_BIN)]);
   const shop = new Shop();
-  const [old, next] = [shop.connect(await createWorkerRole(OLD)), shop.connect(await createWorkerRole(NEW))];
+  const old = shop.connect(await createWorkerRole(OLD));
+  const next = shop.connect(await createWorkerRole(NEW));
   const before = await shop.startWorker(old);
   const begin = async ({ workflows }: typeof before, id: string) => workflows.start(shop.order, { id, input: id });
   const send = ({ workflows }: typeof before, id: string, part: number) =>
@@ -241,7 +242,8 @@ test("the guide's repair continues the workflows and the outbox of a copy withou
 test('a worker that was forgotten in the move takes no work away from the new server', async (context) => {
   const [OLD, NEW] = await Promise.all([startServer(context), startServer(context, NEW_BIN)]);
   const shop = new Shop();
-  const [old, next] = [shop.connect(await createWorkerRole(OLD)), shop.connect(await createWorkerRole(NEW))];
+  const old = shop.connect(await createWorkerRole(OLD));
+  const next = shop.connect(await createWorkerRole(NEW));
   const forgotten = await shop.startWorker(old);
   await runCommands(COPY + SWITCH, { OLD, NEW });
 

@@ -162,8 +162,10 @@ describe('a worker whose PostgreSQL connection goes silent without closing', () 
   });
 
   test("makes another worker's start() of the workflow it has locked fail with STORE_LOCKED", async ({ postgres }) => {
-    const [lost, healthy] = [await proxied(postgres), await proxied(postgres)];
-    const [first, second] = [postgresWorkflowStore(lost.options), postgresWorkflowStore(healthy.options)];
+    const lost = await proxied(postgres);
+    const healthy = await proxied(postgres);
+    const first = postgresWorkflowStore(lost.options);
+    const second = postgresWorkflowStore(healthy.options);
     for (const store of [first, second]) await store.open();
     lost.proxy.onRequest = (text) => {
       if (text.includes('pg_advisory_xact_lock')) lost.proxy.silence();

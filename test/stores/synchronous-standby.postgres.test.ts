@@ -327,7 +327,8 @@ test("wake-ups use one connection while another application's commit blocks NOTI
   const { schema } = postgres;
   const worker = await openWorkflowStore({ pool: postgres.newPool(), schema });
   onTestFinished(wakeUpChannelByStore.get(worker)!.receive([KEY.name], () => undefined));
-  const [pool, clock] = [postgres.newPool(), new FakeClock()];
+  const pool = postgres.newPool();
+  const clock = new FakeClock();
   const channel = wakeUpChannelByStore.get(await openWorkflowStore({ pool, schema, clock }))!;
   const wake = async (id: string): Promise<string> => {
     let route = 'NOTIFY';

@@ -167,7 +167,8 @@ describe.each([
     const name = pulsar.newTopic();
     const owner = (start: number, end: number) =>
       worker(connect(), name, { type: 'key-shared', consumer: { stickyRanges: [{ start, end }] } });
-    const [low, high] = [await owner(0, 9_999), await owner(10_000, 65_535)];
+    const low = await owner(0, 9_999);
+    const high = await owner(10_000, 65_535);
     const jobs = await publisher(connect(), name);
     await Promise.all(numbers(50).map((key) => jobs.publish(key, { key })));
 

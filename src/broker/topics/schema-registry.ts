@@ -79,7 +79,8 @@ export class SchemaRegistry {
   }
 
   #add(topic: string, schema: SchemaInfo): void {
-    const [base, versions] = [withoutPartition(topic), [...this.versions(topic), schema]];
+    const base = withoutPartition(topic);
+    const versions = [...this.versions(topic), schema];
     this.#schemaVersionsByTopic.set(base, versions);
     if (!isNonPersistentName(base)) this.#deps.records?.save(base, versions);
   }

@@ -39,7 +39,8 @@ const MAX_UINT64 = 2n ** 64n - 1n;
 /** The inverse of `transactionKey`. @throws PulseworkError STORE_FORMAT_UNKNOWN for a malformed key. */
 export function parseTransactionKey(key: string): TransactionId {
   const match = /^(0|[1-9]\d*)_(0|[1-9]\d*)$/.exec(key);
-  const [mostBits, leastBits] = [BigInt(match?.[1] ?? -1), BigInt(match?.[2] ?? -1)];
+  const mostBits = BigInt(match?.[1] ?? -1);
+  const leastBits = BigInt(match?.[2] ?? -1);
   if (match === null || mostBits > MAX_UINT64 || leastBits > MAX_UINT64) {
     throw new PulseworkError(
       'STORE_FORMAT_UNKNOWN',

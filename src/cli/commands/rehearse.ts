@@ -101,7 +101,8 @@ async function rehearseForParent(
     const { rehearseSupervised } = await import('../../operations/rehearse/rehearse.js');
     const onProgress = (progress: RehearsalProgress): void => void send({ progress });
     const options = { sample, since, accept, strict, onProgress };
-    const [config, transport] = [await cli.loadApplication(), await cli.transport()];
+    const config = await cli.loadApplication();
+    const transport = await cli.transport();
     await send({
       rehearsal: await rehearseSupervised(config, transport, options, reportReplaysTo(parent, resumeFrom)),
     });

@@ -43,7 +43,8 @@ async function tail(cli: Cli, name: string, options: Options): Promise<void> {
   });
   const { interruptSignal, out } = cli;
   const onOpen = follow ? (): void => out.printToStderr(`Reading ${topic}. Press Ctrl+C to stop.`) : undefined;
-  let [read, printed] = [0, 0];
+  let read = 0;
+  let printed = 0;
   for await (const message of tailTopic({
     transport,
     topic,

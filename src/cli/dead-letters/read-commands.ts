@@ -70,7 +70,8 @@ async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
 }
 
 async function show(cli: Cli, id: string, flags: SelectionFlags): Promise<void> {
-  const [letters, query] = [await openDeadLetters(cli), queryFromFlags(cli, flags)];
+  const letters = await openDeadLetters(cli);
+  const query = queryFromFlags(cli, flags);
   let isFound = false;
   for await (const letter of letters.list({ ...query, ids: await letters.resolveIds([id], query) })) {
     if (isFound && !cli.isJsonOutput) cli.out.printLine();

@@ -110,7 +110,8 @@ function resolveReference(type: unknown, namespace: string, named: ReadonlyMap<s
 
 /** Some tools write a decimal's numbers as strings. As in Avro, an invalid logical type is ignored. */
 function parseAnnotations(declared: RawAvroDeclaration): Omit<AvroAnnotations, 'name'> {
-  const [scale, precision] = [Number(declared.scale ?? 0), Number(declared.precision ?? Infinity)];
+  const scale = Number(declared.scale ?? 0);
+  const precision = Number(declared.precision ?? Infinity);
   const isValid = declared.logicalType !== 'decimal' || (Number.isInteger(scale) && scale >= 0);
   return {
     ...(isValid && { logicalType: declared.logicalType, scale, precision }),

@@ -5,7 +5,8 @@ import type { SchemaInfo } from './schema-info.js';
 /** The path of the first such field. */
 export function findEnumChangedToString(registered: SchemaInfo, next: SchemaInfo): string | undefined {
   try {
-    const [before, after] = [parseAvro(JSON.parse(registered.definition)), parseAvro(JSON.parse(next.definition))];
+    const before = parseAvro(JSON.parse(registered.definition));
+    const after = parseAvro(JSON.parse(next.definition));
     return changedPaths(before, after, shortName(after.name), new Set())[0];
   } catch {
     // The schema has no Avro definition.

@@ -21,7 +21,8 @@ export function schemaIncompatibilities(latest: SchemaInfo, next: SchemaInfo, ru
   if (latest.type !== next.type) return [`the type is ${latest.type}, not ${next.type}`];
   if (strategy === 'ALWAYS_INCOMPATIBLE') return ['the topic accepts no new version'];
   if (next.type === 'key-value') {
-    const [before, after] = [splitKeyValueSchema(latest), splitKeyValueSchema(next)];
+    const before = splitKeyValueSchema(latest);
+    const after = splitKeyValueSchema(next);
     return (['key', 'value'] as const).flatMap((part) => schemaIncompatibilities(before[part], after[part], rule));
   }
   try {
@@ -29,7 +30,8 @@ export function schemaIncompatibilities(latest: SchemaInfo, next: SchemaInfo, ru
       return rootMessageOf(latest) === rootMessageOf(next) ? [] : [`the message type is ${rootMessageOf(latest)}`];
     }
     if (!['avro', 'json', 'protobuf'].includes(next.type)) return [];
-    const [before, after] = [parseAvro(JSON.parse(latest.definition)), parseAvro(JSON.parse(next.definition))];
+    const before = parseAvro(JSON.parse(latest.definition));
+    const after = parseAvro(JSON.parse(next.definition));
     const direction = isConsumer && strategy !== 'FULL_TRANSITIVE' ? 'BACKWARD' : strategy;
     return [
       ...(direction.startsWith('FORWARD') ? [] : resolutionProblems(before, after)),

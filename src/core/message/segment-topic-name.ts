@@ -48,11 +48,9 @@ export function parseSegmentTopicName(name: string): SegmentTopicName {
 
 function parseDescriptor(descriptor: string): Pick<SegmentTopicName, 'hashStart' | 'hashEnd' | 'segmentId'> {
   const match = /^([0-9a-f]{1,4})-([0-9a-f]{1,4})-(\d+)$/i.exec(descriptor);
-  const [hashStart, hashEnd, segmentId] = [
-    parseInt(match?.[1] ?? '', 16),
-    parseInt(match?.[2] ?? '', 16),
-    Number(match?.[3]),
-  ];
+  const hashStart = parseInt(match?.[1] ?? '', 16);
+  const hashEnd = parseInt(match?.[2] ?? '', 16);
+  const segmentId = Number(match?.[3]);
   if (match === null || hashStart > hashEnd || !Number.isSafeInteger(segmentId)) {
     throw invalidSegmentNameError(
       `Invalid segment descriptor: expected '<hexStart>-<hexEnd>-<segmentId>', got: '${descriptor}'`,

@@ -28,7 +28,8 @@ export function redactorFor(error: unknown, redact: Redact | undefined): (text: 
   const thrown = typeof root === 'string' || typeof root === 'symbol' ? String(root) : '';
   const redacted = thrown && redactText(thrown, redact);
   if (redacted === thrown) return (text) => redactText(text, redact);
-  const [described, replacement] = [describeValue(root), describeValue(redacted)];
+  const described = describeValue(root);
+  const replacement = describeValue(redacted);
   return (text) =>
     text
       .split(described)

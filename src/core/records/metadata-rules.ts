@@ -53,7 +53,8 @@ export function compareMetadataNames(a: string, b: string): number {
   if (!HIGH_CODE_UNIT_PATTERN.test(a) || !HIGH_CODE_UNIT_PATTERN.test(b)) return a < b ? -1 : 1;
   const length = Math.min(a.length, b.length);
   for (let at = 0; at < length; at++) {
-    const [left, right] = [a.charCodeAt(at), b.charCodeAt(at)];
+    const left = a.charCodeAt(at);
+    const right = b.charCodeAt(at);
     if (left !== right) return codePointRank(left) - codePointRank(right);
   }
   return a.length - b.length;

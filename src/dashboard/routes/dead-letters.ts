@@ -120,7 +120,8 @@ function requireDeadLetterService(context: DashboardContext): DeadLetterService 
 }
 
 function pageRangeOf(request: RouteRequest): [offset: number, limit: number] {
-  const [offset = 0, limit = MAX_PAGE_SIZE] = [request.optionalNumber('offset'), request.optionalNumber('limit')];
+  const offset = request.optionalNumber('offset') ?? 0;
+  const limit = request.optionalNumber('limit') ?? MAX_PAGE_SIZE;
   if ([offset, limit].every((value) => Number.isSafeInteger(value) && value >= 0)) {
     return [offset, Math.min(limit, MAX_PAGE_SIZE)];
   }

@@ -42,7 +42,9 @@ export async function runFactsOf(operations: WorkflowOperations, record: Workflo
 /** A query runs the application's code, whose answer may contain a callback token. It is therefore treated as a change. */
 export function queryRoute(operations: WorkflowOperations): Route {
   return postRoute('workflows/query', 'query workflow', async (request) => {
-    const [name, id, query] = [request.text('name'), request.text('id'), request.text('query')];
+    const name = request.text('name');
+    const id = request.text('id');
+    const query = request.text('query');
     request.addLogFields({ query });
     const input = parseJsonValue(request, 'input');
     const answer = await operations.clientFor(name).query(name, id, query, input, { timeoutMs: QUERY_TIMEOUT_MS });

@@ -23,7 +23,8 @@ const ACTION_PARSER_BY_KIND: Readonly<Record<WorkflowAction['kind'], (request: R
     attributes: parseAttributes(request),
   }),
   signal: (request) => {
-    const [signal, eventId] = [request.text('signal'), request.optionalText('eventId') || undefined];
+    const signal = request.text('signal');
+    const eventId = request.optionalText('eventId') || undefined;
     request.addLogFields({ signal });
     return { kind: 'signal', signal, eventId, payload: parseJsonValue(request, 'payload') };
   },

@@ -136,7 +136,8 @@ export class ChunkJoiner {
 
   /** Returns the chunk with the key under which its message is tracked. */
   #attribute(entry: EntryPosition, chunk: Chunk): Chunk {
-    const [incomplete, abandoned] = [this.#incompleteMessages, this.#abandonedMessages];
+    const incomplete = this.#incompleteMessages;
+    const abandoned = this.#abandonedMessages;
     if (incomplete.has(chunk.key) || abandoned.has(chunk.key) || this.#deps.acks.isResent(chunk.key, entry)) {
       return chunk;
     }

@@ -87,7 +87,8 @@ export class IncompleteMessage {
   /** Returns undefined if chunks are missing or `isTruncated` is true. */
   assemble(): JoinedChunks | undefined {
     const { count, totalBytes } = this.#latestChunk;
-    const [first, last] = [this.#chunksByIndex.get(0), this.#chunksByIndex.get(count - 1)];
+    const first = this.#chunksByIndex.get(0);
+    const last = this.#chunksByIndex.get(count - 1);
     if (
       this.#chunksByIndex.size < count ||
       this.#bufferedBytes < totalBytes ||

@@ -29,7 +29,8 @@ export async function packEdit(
   if (hooks === undefined) return edited;
   const { plugins, host, restore } = hooks;
 
-  const [received, original] = [await restore(edited), await restore({ ...edited, payload: stored.payload })];
+  const received = await restore(edited);
+  const original = await restore({ ...edited, payload: stored.payload });
   if (isSamePayload(received, edited.payload)) return edited;
   // The operator has edited the stored form, such as an envelope or the reference of a claim check.
   const isRestoredEdit = !isError(received) && !isSamePayload(received, original);

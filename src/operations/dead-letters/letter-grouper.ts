@@ -20,7 +20,8 @@ export class LetterGrouper {
       group.firstFailedAtMs = Math.min(group.firstFailedAtMs, failedAtMs);
       group.lastFailedAtMs = Math.max(group.lastFailedAtMs, failedAtMs);
     } else if (this.#groups.size < MAX_GROUPS) {
-      const [reason, exampleId] = [letter.reason && truncateErrorText(letter.reason), letter.id];
+      const reason = letter.reason && truncateErrorText(letter.reason);
+      const exampleId = letter.id;
       const times = { firstFailedAtMs: failedAtMs, lastFailedAtMs: failedAtMs };
       this.#groups.set(key, { topic, handler, cause, fingerprint, count: 1, ...times, reason, exampleId });
     } else this.#ungroupedCount += 1;

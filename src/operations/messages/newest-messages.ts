@@ -13,7 +13,8 @@ export async function rangeOfNewest(
   inspection: Inspection,
 ): Promise<TimeRange> {
   const { untilMs } = range;
-  let [tooEarlyMs, tooLateMs] = [range.sinceMs, untilMs];
+  let tooEarlyMs = range.sinceMs;
+  let tooLateMs = untilMs;
   for (let { sinceMs } = range; tooLateMs - tooEarlyMs > 1;) {
     const times: number[] = [];
     for await (const { publishTimeMs } of readRange(partition, { ...range, sinceMs }, inspection)) {

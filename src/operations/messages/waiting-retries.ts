@@ -116,7 +116,8 @@ async function advanceLetters(
   count: (added: number) => void,
 ): Promise<void> {
   const { transport, clock, start } = inspection;
-  const [copies, schemas] = [new MessageCopyPublisher(transport), new WriterSchemas(transport)];
+  const copies = new MessageCopyPublisher(transport);
+  const schemas = new WriterSchemas(transport);
   const { subscription } = plan.spec;
   // A consumer without permits receives nothing, but may acknowledge.
   const spec = {

@@ -24,7 +24,8 @@ export function reportedBacklogHistory(
 }
 
 export function trendOf(history: readonly SubscriptionSample[]): BacklogTrend | undefined {
-  const [first, last] = [history[0], history.at(-1)];
+  const first = history[0];
+  const last = history.at(-1);
   if (first?.backlog === undefined || last?.backlog === undefined || first.atMs === last.atMs) return undefined;
   return { change: last.backlog - first.backlog, overMs: last.atMs - first.atMs };
 }

@@ -39,7 +39,8 @@ interface FailureReasons {
 }
 
 export function computeHandlerStatus(facts: StatusInputs): HandlerStatus {
-  const [status, risk] = [statusWithoutBacklogRisk(facts), detectBacklogRisk(facts)];
+  const status = statusWithoutBacklogRisk(facts);
+  const risk = detectBacklogRisk(facts);
   if (risk === undefined) return status;
   // The risk is greatest while the handler is stopped, so no other condition may hide it.
   return status.level === 'ok' || status.level === 'unknown'

@@ -123,7 +123,8 @@ export class WorkerReportCollector {
     if (this.#watch === undefined || clock.elapsedMs() - this.#lastUsedMs > IDLE_TIMEOUT_MS) {
       return this.#stopWatching();
     }
-    const [atMs, reportsOf] = [clock.now(), groupReportsByHandler(this.#listApplicationWorkers(this.#watch))];
+    const atMs = clock.now();
+    const reportsOf = groupReportsByHandler(this.#listApplicationWorkers(this.#watch));
     for (const plan of this.#getHandlerPlans()) {
       const figures = mergeReportFigures(reportsOf(handlerIdentityOf(plan)));
       if (figures === undefined) continue;

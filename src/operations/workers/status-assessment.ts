@@ -39,7 +39,8 @@ export function assessStatus<Row extends HandlerRow>(rows: readonly Row[], input
   const reportsOf = groupReportsByHandler(workers);
   const reports = workers.filter(({ isMissing }) => !isMissing).map(({ report }) => report);
   const assessed = rows.map((row) => {
-    const [name, plan] = [distinctNameOf(row, rows), findPlan(plans, row)];
+    const name = distinctNameOf(row, rows);
+    const plan = findPlan(plans, row);
     const label = plan !== undefined && name === plan.name ? handlerLabelOf(plan) : name;
     const subscription = plan && subscriptions.get(plan.name);
     const { status, ...backlog } = assessHandler(row, reportsOf(row), subscription);

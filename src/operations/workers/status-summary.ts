@@ -34,7 +34,8 @@ export function buildStatusSummary(watch: WorkerStatusWatcher, expected: readonl
   const handlers = distinctHandlers(all).map((identity): HandlerRow => {
     const { handler, subscription } = identity;
     const sources = reportsOf(identity);
-    const [figures, pause] = [mergeReportFigures(sources), watch.pauses.findPause(identity)];
+    const figures = mergeReportFigures(sources);
+    const pause = watch.pauses.findPause(identity);
     const facts = { sources, worker: figures, pause, subscription: undefined, history: [] };
     const status = computeHandlerStatus({ ...facts, workerScope: 'workers', knowsAllWorkers: true });
     return { handler, subscription, sources: identity.sources, status, pause, figures, ...mergeReportLists(sources) };

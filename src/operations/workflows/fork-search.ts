@@ -39,7 +39,8 @@ export async function findForks(
     for (const id of createdMsById.keys()) {
       inputHashes.add(inputHashOf(await operations.clientFor(name).describeOrOutline(name, id)));
     }
-    let [recordsLeft, historiesLeft] = [maxRecords, createdMsById.size + MAX_EXTRA_HISTORIES];
+    let recordsLeft = maxRecords;
+    let historiesLeft = createdMsById.size + MAX_EXTRA_HISTORIES;
     for await (const record of recordsSince(operations, name, Math.min(...createdMsById.values()))) {
       const isCandidate = mayBeActiveFork(record, createdMsById.has(record.id)) && inputHashes.has(inputHashOf(record));
       if (--recordsLeft < 0 || (isCandidate && --historiesLeft < 0)) {

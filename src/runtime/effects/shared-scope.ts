@@ -12,7 +12,8 @@ export function withEventType(outcome: RecordedOutcome, delivery: object, scope:
 
 /** Call when `recorded` replaces the run of `delivery`. */
 export function warnOfOtherEventType(recorded: RecordedOutcome, delivery: Delivery, logger: Logger): void {
-  const [eventType, recordedEventType] = [eventTypeOf(delivery), recorded.eventType];
+  const eventType = eventTypeOf(delivery);
+  const recordedEventType = recorded.eventType;
   if (eventType === undefined || recordedEventType === undefined || eventType === recordedEventType) return;
   const { handler, topic, originId: messageId } = delivery;
   logger.warn(

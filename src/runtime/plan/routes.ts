@@ -118,13 +118,15 @@ export function planRouting({ routes = [] }: HandlerDefinition): RoutingPlan | u
 function checkMatches(routes: readonly RouteDefinition[], check: OptionChecker): void {
   const earlier: (RouteMatch & { readonly label: string })[] = [];
   for (const route of routes) {
-    const [label, match] = [labelOf(route, routes), readMatch(route)];
+    const label = labelOf(route, routes);
+    const match = readMatch(route);
     if (typeof match === 'string') {
       check.problem(`${label}: ${match}`);
       continue;
     }
     for (const other of earlier) {
-      const [own, others] = [describeTypeLocation(match), describeTypeLocation(other)];
+      const own = describeTypeLocation(match);
+      const others = describeTypeLocation(other);
       const common = match.types.filter((type) => other.types.includes(type));
       if (match.by !== other.by || !isSameValue(match.path, other.path)) {
         check.problem(
@@ -174,7 +176,8 @@ function differingOptions(a: HandlerDefinition, b: HandlerDefinition): string[] 
     ...options,
     publishes: undefined,
   });
-  const [one, other] = [settingsOf(a), settingsOf(b)];
+  const one = settingsOf(a);
+  const other = settingsOf(b);
   return Object.keys({ ...one, ...other }).filter((name) => !isSameValue(one[name], other[name]));
 }
 

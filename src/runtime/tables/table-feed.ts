@@ -53,7 +53,8 @@ export class TableFeed {
     else clock.nextTurn(check);
     this.#ended ??= this.#run().catch(this.#options.onFailed);
     try {
-      let [count, idleSinceMs] = [this.#appliedCount, clock.elapsedMs()];
+      let count = this.#appliedCount;
+      let idleSinceMs = clock.elapsedMs();
       while (!(await endsWithin(clock, done.promise, IDLE_CHECK_INTERVAL_MS))) {
         if (count !== this.#appliedCount) [count, idleSinceMs] = [this.#appliedCount, clock.elapsedMs()];
         else if (await this.#hasAppliedAll()) break;

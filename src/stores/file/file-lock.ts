@@ -73,7 +73,8 @@ function describeLockHolder(
   takeOverFromOtherHosts: boolean,
 ): string | undefined {
   const match = /^(.*)-(\d+)$/.exec(lock.slice(`${path}.lock-`.length));
-  const [host, processId] = [match?.[1] ?? 'unknown', Number(match?.[2] ?? 0)];
+  const host = match?.[1] ?? 'unknown';
+  const processId = Number(match?.[2] ?? 0);
   if (host === processes.host) {
     return processes.isAlive(processId)
       ? `process ${processId} has the store open; close the store in that process first`

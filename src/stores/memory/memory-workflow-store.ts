@@ -445,7 +445,8 @@ function excerptOf(stored: StoredWorkflow, matching: readonly TextMatch[]): Work
     );
   };
   const { input: _input, result: _result, ...record } = toWorkflowRecord(stored);
-  const [journal, inbox] = [stored.journal.filter(matches), stored.inbox.filter(matches)];
+  const journal = stored.journal.filter(matches);
+  const inbox = stored.inbox.filter(matches);
   return cloneData({ record: { ...record, waits: [] }, journal, inbox });
 }
 

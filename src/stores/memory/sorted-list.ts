@@ -73,7 +73,8 @@ export class SortedList<T> {
 
 /** Binary search. Returns `items.length` if nothing matches. */
 function binarySearchFirstIndex<T>(items: readonly T[], isReached: (item: T) => boolean): number {
-  let [low, high] = [0, items.length];
+  let low = 0;
+  let high = items.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (isReached(items[middle] as T)) high = middle;

@@ -59,7 +59,8 @@ export function toRecorded(value: unknown, nowMs: number, earlier?: unknown): un
 export function findDifferences(before: unknown, after: unknown, path: readonly string[] = []): Difference[] {
   if (before === after || TYPE_BY_PLACEHOLDER.get(before)?.(after) === true) return [];
   if (!isRecord(before) || !isRecord(after) || lengthOf(before) !== lengthOf(after)) return [{ path, before, after }];
-  const [oldParts, newParts] = [new Map(Object.entries(before)), new Map(Object.entries(after))];
+  const oldParts = new Map(Object.entries(before));
+  const newParts = new Map(Object.entries(after));
   const inner = [...new Set([...oldParts.keys(), ...newParts.keys()])].flatMap((name) =>
     findDifferences(oldParts.get(name), newParts.get(name), [...path, name]),
   );

@@ -12,7 +12,8 @@ export class UnmatchedTerminations {
   readonly #callIdsByWorkflow: Map<string, readonly string[]> = new Map();
 
   add(key: WorkflowKey, callId: string): void {
-    const [calls, text] = [this.#callIdsByWorkflow, workflowKeyString(key)];
+    const calls = this.#callIdsByWorkflow;
+    const text = workflowKeyString(key);
     calls.set(text, [...(calls.get(text) ?? []), callId].slice(-MAX_CALLS_PER_WORKFLOW));
     const [oldest = text] = calls.keys();
     if (calls.size > MAX_WORKFLOWS) calls.delete(oldest);

@@ -161,7 +161,8 @@ export class DirectEventWriter {
 
   async #relayEvent(pending: PendingPublish, original: AddressedEvent): Promise<PublishFailure | undefined> {
     const { event } = original;
-    const [bytes, maxBytes] = [estimateMessageBytes(pending.message), this.#deps.outgoing.maxMessageBytes()];
+    const bytes = estimateMessageBytes(pending.message);
+    const maxBytes = this.#deps.outgoing.maxMessageBytes();
     let isTooLarge = false as boolean;
     const failure = await this.#publishers.deliverOrPublish(pending, async (request) => {
       const addressed = this.hasPlugins ? this.#parseParentOrChildEvent(request) : original;

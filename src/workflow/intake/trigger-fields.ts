@@ -106,7 +106,8 @@ async function findLossOfNewRun(
   deps: IntakeDependencies,
 ): Promise<LostField | undefined> {
   for (const event of events) {
-    const [{ id }, field] = [event, lostField(event)];
+    const { id } = event;
+    const field = lostField(event);
     if (field !== undefined && (await versionOfRun({ name, id }, deps)) === undefined) return { id, field };
   }
   return undefined;

@@ -87,7 +87,8 @@ export class TriggerLagTracker {
 
   /** Returns the lags of all workers. @throws store errors */
   async readLags(): Promise<readonly TriggerLag[]> {
-    const [sinceMs, expiresAtMs] = [this.#startedMs, this.#startedMs + QUIET_TIME_UNTIL_CAUGHT_UP_MS];
+    const sinceMs = this.#startedMs;
+    const expiresAtMs = this.#startedMs + QUIET_TIME_UNTIL_CAUGHT_UP_MS;
     if (this.#deps.clock.now() < expiresAtMs) return [{ reason: 'starting', publishedMs: 0, sinceMs, expiresAtMs }];
     const others = await readOthersLags(this.#deps.records.quiet, this.#owner);
     const lags = [...others, ...this.#ownLags()];

@@ -318,7 +318,8 @@ class LimiterPass {
   }
 
   async #shrinkState(deliveredCount: number): Promise<void> {
-    const [state, deps] = [this.#state, this.#deps];
+    const state = this.#state;
+    const deps = this.#deps;
     const keepsHolders = this.#nowMs < (state.countedMs ?? -Infinity) + HOLDER_MEMORY_MS;
     compactState(state, this.#limit, keepsHolders, this.#nowMs);
     for (const queue of state.queues) await moveTailToPage(queue, state.usedPages, this.#pages);

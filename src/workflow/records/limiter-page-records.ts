@@ -42,7 +42,8 @@ export class LimiterPageRecords {
 
   #change(id: string, change: WorkflowChange, { owner, leaseMs }: PageWriter): Promise<void> {
     return this.#calls.write('storing queued workflows', async ({ store, plain, now }) => {
-      const [key, nowMs] = [keyOf(id), now()];
+      const key = keyOf(id);
+      const nowMs = now();
       const held = await plain.acquire(key, { owner, leaseMs, nowMs });
       if (held !== undefined) await store.write(key, createRecordWrite(held, nowMs, { change, release: { seen: 0 } }));
     });

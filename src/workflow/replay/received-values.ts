@@ -97,7 +97,8 @@ export class ReceivedValues {
 
   /** The input is parsed when the code first receives it. */
   async readInput(journal: readonly JournalEntry[]): Promise<ValidationResult> {
-    const [schema, stored] = [this.#host.workflow.options.input, this.#host.record.input];
+    const schema = this.#host.workflow.options.input;
+    const stored = this.#host.record.input;
     if (!this.#isRecorded) return validateStoredValue(schema, stored);
     const recorded = findInputEntry(journal);
     const hasRun = journal.some((entry) => isCommandEntry(entry) || entry.kind === 'ended');

@@ -183,7 +183,8 @@ export class Schedules {
   }
 
   async #sendCommand(key: WorkflowKey, action: ScheduleAction): Promise<void> {
-    const [command, unique] = [{ ...action, atMs: this.#deps.now() }, this.#deps.newId()];
+    const command = { ...action, atMs: this.#deps.now() };
+    const unique = this.#deps.newId();
     await sendScheduleCommand(this.#deps.records, key, command, unique);
     this.#deps.wake(key);
   }

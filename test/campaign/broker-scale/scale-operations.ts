@@ -237,7 +237,8 @@ const perCall: Readonly<Record<string, ScaleOperation['run']>> = {
     // Small ledgers at every size, because a seek to another ledger costs a constant number of extra steps.
     const world = new ScaleWorld({ maxLedgerEntries: 100 });
     await world.publish(messages);
-    const [a] = [await world.connect('shared', 'a'), await world.connect('shared', 'b')];
+    const a = await world.connect('shared', 'a');
+    await world.connect('shared', 'b');
     const id = a.ids[Math.floor(a.ids.length / 2)]!;
     steps();
     a.handle.seek(id);

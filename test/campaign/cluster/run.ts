@@ -133,7 +133,8 @@ class Run {
 
   /** Waits until a burst of new inputs has all its results and every worker is healthy. */
   async #recovers(): Promise<boolean> {
-    const [first, sinceMs] = [this.#auditor.sent, Date.now()];
+    const first = this.#auditor.sent;
+    const sinceMs = Date.now();
     await this.#auditor.send(BURST);
     return eventually(async () => {
       await this.#operator.unloadStuckPartitions(this.#workers.unloadAdvised);

@@ -122,7 +122,8 @@ async function serve(namespace: Namespace, stop: AbortSignal): Promise<void> {
 
   while (!stop.aborted) {
     const { port } = endpoint.address!;
-    const [ready, live] = [await probe(port, 'readyz'), await probe(port, 'livez')];
+    const ready = await probe(port, 'readyz');
+    const live = await probe(port, 'livez');
     const degraded =
       runtime.health().some(({ state }) => state === 'degraded') || runtime.outboxHealth()?.reason !== undefined;
     const sample: HealthSample = {

@@ -67,7 +67,9 @@ export const databaseCrashesCampaign: Campaign = {
 
 /** A forgotten lease would give its epoch to a second worker. */
 async function checkLease({ newStore, crash }: World): Promise<string[]> {
-  const [store, key, nowMs] = [newStore(), { name: 'leased', id: 'a' }, Date.now()];
+  const store = newStore();
+  const key = { name: 'leased', id: 'a' };
+  const nowMs = Date.now();
   const acquire = (owner: string) => whenReachable(() => store.acquire(key, { owner, nowMs, leaseMs: 60_000 }));
   await store.open();
   await store.start(key, { version: 1, input: null, seed: 's', attributes: {} }, nowMs);

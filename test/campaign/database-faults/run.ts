@@ -46,7 +46,8 @@ export async function runFaults(settings: RunSettings, totals: Totals): Promise<
 
   /** What `expected` and the fleet have yet to do for orders and ticks that come after this call. */
   const progressOf = (expected: readonly Worker[]): (() => string[]) => {
-    const [first, sinceMs] = [shop.placed, trueTime()];
+    const first = shop.placed;
+    const sinceMs = trueTime();
     return () => [
       ...expected.flatMap(({ name, newest, exitStatus }) => [
         ...(exitStatus === null ? [] : [`${name} exited with ${exitStatus}`]),

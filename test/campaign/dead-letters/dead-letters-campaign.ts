@@ -64,7 +64,8 @@ class DeadLettersCampaign implements Campaign {
   }
 
   async #speed(incident: Incident, count: number): Promise<void> {
-    let [bareMs, groupsMs] = [0, 0];
+    let bareMs = 0;
+    let groupsMs = 0;
     for (let round = 0; round < SPEED_ROUNDS; round++) {
       bareMs += (await incident.run('bare', String(count))).durationMs;
       groupsMs += (await incident.run('groups')).durationMs;

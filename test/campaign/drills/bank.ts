@@ -12,7 +12,8 @@ export class Bank {
   readonly stepKeysBySubject: Map<string, Set<string>> = new Map();
   readonly #server = createServer((request, response) => {
     const call = new URL(request.url ?? '', this.url).searchParams;
-    const [subject, stepKey] = [call.get('subject')!, call.get('idempotencyKey')!];
+    const subject = call.get('subject')!;
+    const stepKey = call.get('idempotencyKey')!;
     this.subjectByKey.set(call.get('key')!, subject);
     this.subjectByStepKey.set(stepKey, subject);
     this.stepKeysBySubject.set(subject, new Set(this.stepKeysBySubject.get(subject)).add(stepKey));

@@ -78,7 +78,8 @@ function isDroppedOrFilled(
 function isSameScalar(given: unknown, arrived: unknown, tolerance: Tolerance, types: readonly Declared[]): boolean {
   if (isDeepStrictEqual(given, arrived)) return true;
   if (!tolerance.allowsOtherForm) return false;
-  const [before, after] = [numberOf(given), numberOf(arrived)];
+  const before = numberOf(given);
+  const after = numberOf(arrived);
   if (tolerance.isValid && before !== undefined && after !== undefined && before !== after) return false;
   // A number in JSON text has no JavaScript type of its own.
   if (given instanceof Digits && typeof arrived !== 'object' && before === after) return true;

@@ -107,7 +107,8 @@ export const failingDependencyCampaign: Campaign = {
   async run(seed) {
     const shape = SHAPES[seed % SHAPES.length]!;
     const random = scattered(seed);
-    const [bank, store] = [new Bank(random), memoryIdempotencyStore()];
+    const bank = new Bank(random);
+    const store = memoryIdempotencyStore();
     const fleet = await testFleet((worker) => ({ status: false, handlers: [billing(shape, bank, store, worker)] }));
     try {
       const firstOrderOfOutage = Math.floor(random() * KEY_COUNT);

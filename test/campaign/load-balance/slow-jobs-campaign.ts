@@ -131,7 +131,8 @@ class SlowJobsCampaign implements Campaign {
 
   async run(): Promise<readonly string[]> {
     const serviceUrl = this.#broker?.address?.serviceUrl ?? '';
-    const [scaling, deploying] = [new Fleet(serviceUrl), new Fleet(serviceUrl)];
+    const scaling = new Fleet(serviceUrl);
+    const deploying = new Fleet(serviceUrl);
     const ratio = await scaleOut(scaling);
     const violations = [...(await scaling.close())];
     const [usualMs, deployMs] = await rollingDeploy(deploying);

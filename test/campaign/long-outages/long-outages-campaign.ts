@@ -47,7 +47,9 @@ class OutageRun {
     await this.#startWorkers(this.#pick([1, 2, 3]));
     await this.#runLoad(seconds(5));
     for (let outage = 0; outage < 2; outage++) {
-      const [kind, scope, durationMs] = [this.#pick(OUTAGE_KINDS), this.#pick(SCOPES), this.#pick(OUTAGE_MS)];
+      const kind = this.#pick(OUTAGE_KINDS);
+      const scope = this.#pick(SCOPES);
+      const durationMs = this.#pick(OUTAGE_MS);
       this.#phase = `${kind} on ${String(scope)} for ${durationMs} ms`;
       this.#warned.clear();
       this.#network.begin(kind, scope);

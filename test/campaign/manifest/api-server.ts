@@ -22,7 +22,9 @@ export class ApiServer {
 
   async start(): Promise<void> {
     const [clientPort, peerPort, port] = await freePorts(3);
-    const [etcd, peer, token] = [`http://127.0.0.1:${clientPort}`, `http://127.0.0.1:${peerPort}`, randomUUID()];
+    const etcd = `http://127.0.0.1:${clientPort}`;
+    const peer = `http://127.0.0.1:${peerPort}`;
+    const token = randomUUID();
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 });
     this.#write('key.pem', privateKey.export({ type: 'pkcs1', format: 'pem' }).toString());
     this.#write('tokens.csv', `${token},admin,admin,system:masters\n`);

@@ -13,7 +13,8 @@ const LETTERS = 'orders-billing-DLQ';
 
 /** Returns the problems that remain once the workers have had time to finish. @param regions those that hold the topics */
 export async function audit(site: Site, regions: readonly Region[]): Promise<string[]> {
-  const [startMs, endMs] = [Date.now(), Date.now() + minutes(4)];
+  const startMs = Date.now();
+  const endMs = Date.now() + minutes(4);
   for (;;) {
     const problems = [...(await orderProblems(site)), ...tickProblems(site.bank, startMs)];
     const isOver = Date.now() > endMs;
@@ -55,7 +56,8 @@ async function topicProblems({ tenant, traffic, fullName }: Site, regions: reado
     const messages = await Promise.all(regions.map((region) => readTopic(region, topic)));
     return new Set(messages.flat().map(({ orderId }) => orderId));
   };
-  const [receipts, letters] = [await ordersOn(fullName('receipts')), await ordersOn(fullName(LETTERS))];
+  const receipts = await ordersOn(fullName('receipts'));
+  const letters = await ordersOn(fullName(LETTERS));
   const problems = [
     ...listed('orders have no receipt', traffic.confirmedOrders, (id) => !isStolen(id) && !receipts.has(id)),
     ...listed(

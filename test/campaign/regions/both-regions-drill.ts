@@ -41,7 +41,8 @@ export async function bothRegionsDrill(regions: Regions): Promise<DrillResult> {
     );
     const retriesIn = async (region: Region) =>
       (await region.broker.admin.stats(`persistent://${tenant}/local/sales-retries`)).msgInCounter;
-    const [inEast, inWest] = [await retriesIn(east), await retriesIn(west)];
+    const inEast = await retriesIn(east);
+    const inWest = await retriesIn(west);
     const problems = [
       ...notOnce('sales were not counted once in east', SALES, counted.east),
       ...notOnce('sales were not counted once in west', SALES, counted.west),

@@ -66,7 +66,8 @@ export async function createTopicWithSameIds({ east, west }: Regions, topic: str
   };
   // The brokers also take ledgers in the background.
   for (;;) {
-    let [inEast, inWest] = [await takeLedger(east), await takeLedger(west)];
+    let inEast = await takeLedger(east);
+    let inWest = await takeLedger(west);
     while (inEast !== inWest) {
       if (inEast < inWest) inEast = await takeLedger(east);
       else inWest = await takeLedger(west);

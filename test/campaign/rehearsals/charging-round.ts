@@ -180,7 +180,9 @@ export const chargingRound: Round = {
   outputs: ['roaming-records'],
   deploys,
   act(fleet, client, number, age) {
-    const [sessionId, stationId, faultId] = [`S-${number}`, `ST-${number % 5}`, `F-${number}`];
+    const sessionId = `S-${number}`;
+    const stationId = `ST-${number % 5}`;
+    const faultId = `F-${number}`;
     const driver = { token: `card-${number % 6}`, country: number % 3 === 0 ? 'DE' : 'NL' };
     const byKey = { key: sessionId };
     if (age === 0) return fleet.publish('plugged', { sessionId, stationId, connector: 1, driver }, byKey);

@@ -152,7 +152,8 @@ export const insurerRound: Round = {
   outputs: ['claims-settled'],
   deploys,
   act(fleet, client, number, age) {
-    const [claimId, policyId] = [`C-${number}`, `P-${number}`];
+    const claimId = `C-${number}`;
+    const policyId = `P-${number}`;
     const hasDocuments = number % 7 !== 0;
     if (age === 0) {
       // The last claim is for travel, so that a worker of the new release gets one whichever workers were replaced first.

@@ -18,7 +18,8 @@ export async function forwardToThisCheckout(release: string): Promise<ReadonlySe
   const [released, current] = await Promise.all([exportsByModule(release), exportsByModule(ROOT)]);
   const entries = entryPointsOf(release);
   for (const [path, names] of released) {
-    const [kept, source] = [current.get(path), readFileSync(join(release, path), 'utf8')];
+    const kept = current.get(path);
+    const source = readFileSync(join(release, path), 'utf8');
     // A missing export of an entry point is a break, so its tests must fail.
     const missing = entries.includes(path) ? [] : names.filter((name) => kept?.includes(name) !== true);
     const lines = missing.map((name) => {

@@ -82,7 +82,8 @@ function extractRelease(): string {
 
 /** The release runs the long and server tests of some folders only on its package, which has none of this checkout's internals. */
 function runAllOnSource(config: string): void {
-  const [text, exclusion] = [readFileSync(config, 'utf8'), '[`${PACKED}/**`]'];
+  const text = readFileSync(config, 'utf8');
+  const exclusion = '[`${PACKED}/**`]';
   if (!text.includes(exclusion)) throw new Error(`the release's Vitest config no longer contains ${exclusion}`);
   writeFileSync(config, text.replaceAll(exclusion, '[]'));
 }

@@ -14,7 +14,8 @@ const PATIENCE_MS = seconds(50);
 /** Returns the problems that remain once the workers make no more progress. */
 export async function audit(site: Site): Promise<string[]> {
   const startMs = Date.now();
-  let [last, changedMs] = ['', startMs];
+  let last = '';
+  let changedMs = startMs;
   for (;;) {
     // A repeat could still be in a backlog, so the backlogs are read first.
     const problems = await backlogProblems(site.cluster, site.namespace);
@@ -42,7 +43,8 @@ export async function idsIn({ database }: Site, table: string): Promise<string[]
 
 async function orderProblems(site: Site): Promise<string[]> {
   const orders = [...site.traffic.placedMsByOrder.keys()];
-  const [rows, completed] = [await idsIn(site, 'orders'), await completedOrders(site)];
+  const rows = await idsIn(site, 'orders');
+  const completed = await completedOrders(site);
   const cancelled = await cancelledOrders(site);
   const kept = orders.filter((id) => !isBackOrder(id));
   const centsOwed = (id: string): number => (isBackOrder(id) ? 0 : PRICE_CENTS);

@@ -57,7 +57,9 @@ export class Traffic extends Customers {
 
   protected async orderAndPay(number: number): Promise<void> {
     const id = `${KINDS[Math.floor(this.random() * KINDS.length)]}-${number}`;
-    const [placedMs, payAfterMs, order] = [Date.now(), 3_000 * this.random(), { orderId: id }];
+    const placedMs = Date.now();
+    const payAfterMs = 3_000 * this.random();
+    const order = { orderId: id };
     const send = (event: object): Promise<void> => this.publish(EVENTS, id, { v: 1, id, ...event });
     if (isFromPartner(id)) await send({ kind: 'start', input: order, pulseworkCause: randomUUID() });
     else if (!isFromApi(id)) await this.publish('orders', id, order);

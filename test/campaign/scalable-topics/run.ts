@@ -56,7 +56,8 @@ export async function runSplitsAndMerges(options: RunOptions): Promise<RunResult
   const { cluster, java, isTransactional, folder } = options;
   const create = (name: string): Promise<ScalableTopic> =>
     new ScalableTopic(() => cluster.admin, `public/default/${name}-${randomUUID()}`).create();
-  const [input, output] = [await create('input'), await create('output')];
+  const input = await create('input');
+  const output = await create('output');
   const program = await bundledProgram(fileURLToPath(new URL('worker.ts', import.meta.url)));
   const workers = new WorkerPool(program, folder);
   const settings = { serviceUrl: cluster.serviceUrl, input: input.name, output: output.name, isTransactional };

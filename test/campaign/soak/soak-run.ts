@@ -146,7 +146,8 @@ class SoakRun {
   #judgeHeap(): void {
     const { growth, grownBytes, isFlat } = this.#heap;
     if (isFlat) return;
-    const [share, mebibytes] = [(growth * 100).toFixed(1), (grownBytes / 2 ** 20).toFixed(1)];
+    const share = (growth * 100).toFixed(1);
+    const mebibytes = (grownBytes / 2 ** 20).toFixed(1);
     this.#violated([`the heap grew by ${share} % (${mebibytes} MiB) after warm-up`]);
   }
 

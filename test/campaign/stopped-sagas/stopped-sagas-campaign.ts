@@ -152,7 +152,8 @@ async function play(
       at(second, () => act({ client, repairs }, script, action, index + 1));
     }
   }
-  const [faultSecond, faultMs] = [below(30), seconds(2 + below(40))];
+  const faultSecond = below(30);
+  const faultMs = seconds(2 + below(40));
   at(faultSecond, () => sleep(fleet.clock, faultMs).then(beginFault(fleet, FAULTS[seed % FAULTS.length]!)));
   for (const script of scripts.filter(({ actions }) => actions.some(({ action }) => action === 'pause'))) {
     at(LAST_SECOND, () => act({ client, repairs }, script, 'resume', 0));

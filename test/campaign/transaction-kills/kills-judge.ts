@@ -21,8 +21,10 @@ export function judged(told: readonly (readonly string[])[]): Judgement {
       .map((line) => splitAt(line, ' '))
       .map(([tx, items]) => [tx, itemsOf(tx, items)]),
   );
-  const [committed, aborted] = [after(all, 'committed '), after(all, 'aborted ')];
-  const [seen, there] = [after(all, 'saw '), after(last, 'saw ')];
+  const committed = after(all, 'committed ');
+  const aborted = after(all, 'aborted ');
+  const seen = after(all, 'saw ');
+  const there = after(last, 'saw ');
   const ended = new Set([...committed, ...aborted, ...after(all, 'failed ').map((line) => splitAt(line, ' ')[0])]);
   const whole = new Set(there.map(txOf));
   return {

@@ -45,7 +45,8 @@ export const waitingCampaign: Campaign = {
   setUp: async () => prometheusMissing() ?? startServers(),
   async run() {
     const [behindPort = 0, ...calmPorts] = await freePorts(3);
-    const [behind, calm] = [new Service(await createPlace(), BEHIND), new Service(await createPlace(), CALM)];
+    const behind = new Service(await createPlace(), BEHIND);
+    const calm = new Service(await createPlace(), CALM);
     const targets = { behind: [`127.0.0.1:${behindPort}`], calm: calmPorts.map((port) => `127.0.0.1:${port}`) };
     const prometheus = await Prometheus.start(targets, RULES);
     try {

@@ -46,7 +46,8 @@ export const waitingCostCampaign: Campaign = {
       const stores = { PostgreSQL: await fillPostgres(place), SQLite: await fillSqlite(join(folder, 'workflows.db')) };
       for (const [storeName, store] of Object.entries(stores)) {
         for (const [command, output] of Object.entries(OUTPUT_BY_COMMAND)) {
-          const [before, after]: [number[], number[]] = [[], []];
+          const before: number[] = [];
+          const after: number[] = [];
           for (let round = 0; round < ROUNDS; round++) {
             before.push(await timeCommand(resolve(release), { command, store, place, folder }, /./));
             after.push(await timeCommand(ROOT, { command, store, place, folder }, output));
@@ -100,7 +101,8 @@ async function timeCommand(checkout: string, { command, store, place, folder }: 
 
 /** The other workflows are earlier copies of this one. */
 async function storeQueuedWorkflow(store: WorkflowStore): Promise<void> {
-  const [key, nowMs] = [{ name: 'scan', id: 'last' }, Date.now()];
+  const key = { name: 'scan', id: 'last' };
+  const nowMs = Date.now();
   await store.open();
   await store.start(key, { version: 1, seed: 'seed', attributes: {}, input: { text: 'x'.repeat(200) } }, nowMs);
   const { epoch, writeVersion } = (await store.acquire(key, { owner: 'campaign', nowMs, leaseMs: 1 }))!;

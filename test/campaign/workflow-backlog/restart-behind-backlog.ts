@@ -40,8 +40,10 @@ export async function restartBehindBacklog({ overdue, imported, backlogMs }: Res
     },
   });
   const store = memoryWorkflowStore();
-  const [start, acquire] = [store.start.bind(store), store.acquire.bind(store)];
-  let [freeMs, leases] = [0, 0];
+  const start = store.start.bind(store);
+  const acquire = store.acquire.bind(store);
+  let freeMs = 0;
+  let leases = 0;
   store.start = async (key, ...rest) => {
     if (key.id.startsWith('imported')) {
       freeMs = Math.max(freeMs, fleet.clock.now()) + backlogMs / imported;

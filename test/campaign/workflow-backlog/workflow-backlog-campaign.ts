@@ -49,7 +49,8 @@ export async function checkTimersBehindBacklog(customers: number, eventsEach: nu
   });
   const store = memoryWorkflowStore();
   const append = store.append.bind(store);
-  let [freeMs, storedCount] = [0, 0];
+  let freeMs = 0;
+  let storedCount = 0;
   store.append = async (key, event, options) => {
     if (event.name === 'viewed') {
       freeMs = Math.max(freeMs, fleet.clock.now()) + DRAIN_MS / (customers * eventsEach);

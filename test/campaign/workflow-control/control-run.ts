@@ -131,7 +131,8 @@ class ControlWorld implements WorkerPlace {
 
   /** A crashed worker may still hold outgoing messages, so the store must stay idle for longer than their lease. */
   async #untilIdle(): Promise<void> {
-    for (let [checks, idleChecks] = [0, 0]; checks < 120 && idleChecks < (this.#hasFaults ? 8 : 1); checks++) {
+    let idleChecks = 0;
+    for (let checks = 0; checks < 120 && idleChecks < (this.#hasFaults ? 8 : 1); checks++) {
       await this.clock.advanceBy(seconds(10));
       idleChecks = (await this.store.count(NAMES)).some(({ status }) => status === 'running') ? 0 : idleChecks + 1;
     }

@@ -106,7 +106,8 @@ class ControlRun {
   }
 
   async run({ body, runs, handlerMs }: ControlProgram): Promise<unknown> {
-    const [flow, state] = [this.#flow, this.#state];
+    const flow = this.#flow;
+    const state = this.#state;
     flow.query('state', () => state);
     flow.onSignal('item', async (id) => {
       await this.#step(plainStep(`handle ${String(id)}`, handlerMs), TOP, true);

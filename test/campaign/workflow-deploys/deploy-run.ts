@@ -87,7 +87,8 @@ function checkEffects(effects: readonly Effect[], orders: readonly string[], end
   const centsOf = (id: string, step: string) =>
     effects.filter((each) => each.id === id && each.step === step).map(({ cents }) => cents);
   const violations = orders.flatMap((id) => {
-    const [quoted, charged] = [centsOf(id, 'quote'), centsOf(id, 'charge')];
+    const quoted = centsOf(id, 'quote');
+    const charged = centsOf(id, 'charge');
     return quoted.length === 1 && quoted.join() === charged.join()
       ? []
       : `${id} was quoted [${quoted.join()}] and charged [${charged.join()}]`;

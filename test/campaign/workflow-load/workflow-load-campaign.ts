@@ -46,11 +46,13 @@ async function walPerWorkflow(url: string, holders: number) {
 /** Each case returns whether it passed, and its figures. */
 const CASES: Record<string, (url: string, starts: number) => Promise<readonly [boolean, string]>> = {
   async timers(url) {
-    const [few, many] = [await statementsPerTimer(url, 2), await statementsPerTimer(url, 20)];
+    const few = await statementsPerTimer(url, 2);
+    const many = await statementsPerTimer(url, 20);
     return [many <= 2 * few, `${few} statements per timer with 2 workers, and ${many} with 20`];
   },
   async holders(url) {
-    const [few, many] = [await walPerWorkflow(url, 200), await walPerWorkflow(url, 2_000)];
+    const few = await walPerWorkflow(url, 200);
+    const many = await walPerWorkflow(url, 2_000);
     return [many <= 2 * few, `${few} bytes of WAL per workflow with 200 holders, and ${many} with 2,000`];
   },
   async map(url) {
@@ -87,7 +89,8 @@ const CASES: Record<string, (url: string, starts: number) => Promise<readonly [b
     await inParallel(starts, 50, (n) => workflows.start(job, { id: `${n}`, input: 0 }));
     const otherMs = Date.now();
     await (await workflows.start(job, { id: 'other', input: 1 })).result();
-    const [waitedMs, left] = [Date.now() - otherMs, starts - done];
+    const waitedMs = Date.now() - otherMs;
+    const left = starts - done;
     await until(() => done >= starts);
     return [
       left > 100,

@@ -151,7 +151,9 @@ export function changingWorkflows(program: ChangesProgram, ledger: ChangesLedger
 
   async function runLanes(flow: FullFlow, inputFacts: Facts): Promise<Outcome> {
     const { deploy } = ledger;
-    const [signals, updates, facts]: [number[], number[], Facts] = [[], [], {}];
+    const signals: number[] = [];
+    const updates: number[] = [];
+    const facts: Facts = {};
     const validate = ({ n }: { n: number }): boolean => (n + deploy) % 3 !== 0;
     flow.onSignal('pay', (given) => {
       const { n, reference: value } = payload.parse(given);

@@ -71,7 +71,8 @@ function releaseOf(program: Program, hasNewPatches: boolean, onExecution: (passe
       version: 1,
       input: z.null(),
       async run(flow: ExtendedFlow) {
-        const [answers, passed] = [{} as Record<string, boolean>, new Set<string>()];
+        const answers = {} as Record<string, boolean>;
+        const passed = new Set<string>();
         onExecution(passed);
         // The last turn of a lane issues no command, because this wait is open already.
         const closed = flow.signal('close');

@@ -72,7 +72,8 @@ export async function runSaga(saga: Saga, seed: number): Promise<SagaReport> {
   }
 
   async function beforeWrite({ change, entries }: Write): Promise<void> {
-    const [number, ends] = [writes++, ENDS.includes(change.status)];
+    const number = writes++;
+    const ends = ENDS.includes(change.status);
     const due = waiting.filter(
       ({ write }) => write === number || (write === 'last' && (ends || change.status === 'continued')),
     );

@@ -74,7 +74,8 @@ class SagaRun {
   }
 
   async run({ body, runs, drains, updateMs }: Saga): Promise<void> {
-    const [flow, state] = [this.#flow, this.#state];
+    const flow = this.#flow;
+    const state = this.#state;
     flow.query('state', () => state);
     flow.onUpdate('deposit', async (id) => {
       const check = { kind: 'step', name: 'check', outcome: 'ok', ms: updateMs, honoursAbort: false } as const;

@@ -61,7 +61,8 @@ it('an outgoing message whose validator is slow is not overtaken', async () => {
 
 it.for(['find', 'begin'] as const)('a message whose attempt store call "%s" is slow is not overtaken', async (slow) => {
   const attemptStore: AttemptStore = memoryAttemptStore();
-  const [find, begin] = [attemptStore.find.bind(attemptStore), attemptStore.begin.bind(attemptStore)];
+  const find = attemptStore.find.bind(attemptStore);
+  const begin = attemptStore.begin.bind(attemptStore);
   let calls = 0;
   const latency = (call: typeof slow): Promise<void> => world.wait(call === slow && calls++ === 0 ? 5 : 0);
   attemptStore.find = (key) => latency('find').then(() => find(key));
@@ -88,7 +89,8 @@ it('a message whose attempt cannot be recorded at first still runs, as do the ot
 /** An `idempotent` option whose store takes `delayMs` for the first call of `method`. */
 function idempotentWithSlow(method: 'claim' | 'record', delayMs: number) {
   const store = memoryIdempotencyStore();
-  const [claim, record] = [store.claim.bind(store), store.record.bind(store)];
+  const claim = store.claim.bind(store);
+  const record = store.record.bind(store);
   let calls = 0;
   const latency = (call: typeof method): Promise<void> => world.wait(call === method && calls++ === 0 ? delayMs : 0);
   store.claim = (...args) => latency('claim').then(() => claim(...args));

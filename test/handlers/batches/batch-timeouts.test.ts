@@ -191,7 +191,8 @@ describe.each(['drain', 'close'] as const)('runtime.%s() with a batch handler th
   async function restart(slowCall?: 'find' | 'begin') {
     const memory = new AttemptMemory();
     const attemptStore = memoryAttemptStore({ memory });
-    const [find, begin] = [attemptStore.find.bind(attemptStore), attemptStore.begin.bind(attemptStore)];
+    const find = attemptStore.find.bind(attemptStore);
+    const begin = attemptStore.begin.bind(attemptStore);
     let calls = 0;
     const latency = (call: typeof slowCall) => world.wait(call === slowCall && ++calls === 1 ? seconds(2) : 0);
     attemptStore.find = (key) => latency('find').then(() => find(key));

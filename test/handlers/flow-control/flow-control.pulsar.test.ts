@@ -59,7 +59,8 @@ test('a worker busy with long jobs returns its prefetched batches to the broker,
   pulsar,
 }) => {
   const name = pulsar.newTopic();
-  const [first, second] = [recorder(), recorder()];
+  const first = recorder();
+  const second = recorder();
   await startWorker(pulsar, name, first.handle, { concurrency: 4 });
   await publish(pulsar, name, 'quick', 500, 100);
   await vi.waitFor(() => expect(first.runs).toHaveLength(500), PATIENCE);
@@ -77,7 +78,8 @@ test('a worker whose handler becomes slow returns prefetched unbatched messages 
   pulsar,
 }) => {
   const name = pulsar.newTopic();
-  const [first, second] = [recorder(), recorder()];
+  const first = recorder();
+  const second = recorder();
   const handleSlowly = async (delivery: Delivery<string>): Promise<Outcome> => {
     if (delivery.payload.startsWith('slow')) await sleep(3_000);
     return first.handle(delivery);
@@ -96,7 +98,8 @@ test('a paused worker returns its prefetched messages to the broker, and another
   pulsar,
 }) => {
   const name = pulsar.newTopic();
-  const [first, second] = [recorder(), recorder()];
+  const first = recorder();
+  const second = recorder();
   const { runtime } = await startWorker(pulsar, name, first.handle);
   await publish(pulsar, name, 'quick', 1);
   await vi.waitFor(() => expect(first.runs).toHaveLength(1), PATIENCE);

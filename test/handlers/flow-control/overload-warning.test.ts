@@ -3,7 +3,9 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { defineHandler, minutes, success } from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
-const [QUICK_MS, TIMEOUT_MS, LATE_MS] = [900, 1_000, 1_100];
+const QUICK_MS = 900;
+const TIMEOUT_MS = 1_000;
+const LATE_MS = 1_100;
 
 let world: World;
 beforeEach(() => void (world = new World()));

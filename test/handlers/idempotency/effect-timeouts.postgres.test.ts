@@ -20,7 +20,8 @@ test.for(['a call', 'a statement'])(
     await store.open();
     await pool.query(`CREATE TABLE ${schema}.line (line text PRIMARY KEY)`);
     const inbox = effects(orders, { store, ttlMs: 60_000 });
-    const [answer, late] = [deferred(), deferred<string>()];
+    const answer = deferred();
+    const late = deferred<string>();
     const handler = defineHandler({
       ...HANDLER,
       abandonAfterMs: 100,

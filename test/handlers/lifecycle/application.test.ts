@@ -277,7 +277,8 @@ describe('a dead letter redrive', () => {
   it("from the CLI runs the config's onStart and onStop, and its handler can start a workflow", async () => {
     const { serviceUrl } = closedAfterTest(await startDevBroker());
     const env = { PULSAR_URL: serviceUrl, PULSEWORK_LOG_LEVEL: 'warn' };
-    const [worker, command] = [createShop(), createShop()];
+    const worker = createShop();
+    const command = createShop();
     worker.shop.isBroken = true;
     const running = startCli(['run', '--no-health'], { env, config: worker.config });
     await runCli(['publish', 'orders', '-d', '"A-1"'], { env });

@@ -36,7 +36,9 @@ function startWorkflowOn(source: own.Topic<never>, runtime: own.Runtime): Promis
 }
 
 it('a runtime warns once about all topics from another copy, and still handles their messages', async () => {
-  const [orders, refunds, receipts] = [other.topic('orders'), other.topic('refunds'), other.topic('receipts')];
+  const orders = other.topic('orders');
+  const refunds = other.topic('refunds');
+  const receipts = other.topic('receipts');
   const handled: unknown[] = [];
   @Handler({ subscription: 'billing' })
   class Billing {

@@ -16,7 +16,8 @@ async function busyWorker(silent: readonly (typeof PARTS)[number][]) {
   world.endsEarly = true;
   const transport = embedded({ broker: world.broker });
   const destroy = vi.spyOn(transport, 'destroy');
-  const [attemptStore, store] = [memoryAttemptStore(), memoryWorkflowStore()];
+  const attemptStore = memoryAttemptStore();
+  const store = memoryWorkflowStore();
   const outbox = memoryOutbox({ clock: world.clock });
   const onClose = vi.fn<() => void>();
   const plugins = [

@@ -106,7 +106,8 @@ describe('startup', () => {
   });
 
   it('lets each route list its own outputs', async () => {
-    const [emails, receipts] = [topic('emails'), topic('receipts')];
+    const emails = topic('emails');
+    const receipts = topic('receipts');
     const handlers = [
       route({ ...created, publishes: [emails], handle: () => success(emails.message(1)) }),
       route({ ...paid, publishes: [receipts, emails], handle: () => success(receipts.message(1)) }),
@@ -213,13 +214,12 @@ describe.each([
       }),
   ],
 ])('one key for several event types, with %s', (option, create) => {
-  const [created, paid] = [
-    { type: 'created', sku: 'a' },
-    { type: 'paid', cents: 1 },
-  ];
+  const created = { type: 'created', sku: 'a' };
+  const paid = { type: 'paid', cents: 1 };
 
   async function run(scope: string | undefined, payloads: { type: string }[]) {
-    const [ran, warnings]: [string[], unknown[]] = [[], []];
+    const ran: string[] = [];
+    const warnings: unknown[] = [];
     const guard = { [option]: create({ scope }) };
     const handlers = ['created', 'paid'].map((type) =>
       route({ ...guard, when: { type }, handle: () => (ran.push(type), success()) }),

@@ -57,7 +57,8 @@ function bank(afterAbort: () => Outcome) {
 }
 
 async function start(afterAbort: () => Outcome, options: HandlerOptions = {}) {
-  const [world, state] = [new World(), bank(afterAbort)];
+  const world = new World();
+  const state = bank(afterAbort);
   const handle = (delivery: Delivery) => state.charge([delivery]);
   await world.start({ handlers: [defineHandler({ ...COMMON, ...options, handle })] });
   return { world, state };
@@ -90,7 +91,8 @@ describe.each(REPORTS)('a handler that %s after its timeout', (_, report) => {
   });
 
   it('splits its batch first, and reports the outage only for a message that ran alone', async () => {
-    const [world, state] = [new World(), bank(report)];
+    const world = new World();
+    const state = bank(report);
     const batch = { maxMessages: 4 };
     await world.start({ handlers: [defineHandler({ ...COMMON, batch, concurrency: 1, handle: state.charge })] });
     for (const order of ['a', 'b', 'c', 'd']) await world.publish('orders', order);

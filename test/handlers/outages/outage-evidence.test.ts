@@ -95,7 +95,8 @@ describe.each([
 });
 
 it('a suppressed probe costs the waiting messages no attempts', async () => {
-  const [bank, store] = [createBank(), memoryIdempotencyStore()];
+  const bank = createBank();
+  const store = memoryIdempotencyStore();
   const fleet = await startWithPaidOrders(billing(bank.charge, once(store)));
   vi.spyOn(store, 'claim').mockRejectedValueOnce(new Error('connection reset'));
   bank.isDown = true;

@@ -12,7 +12,8 @@ it('an outbox message continues the trace of the request or handler that added i
   onTestFinished(() => OtelSdk.unregister());
   const world = new World();
   onTestFinished(() => world.end());
-  const [orders, mails] = [topic('orders'), topic('mails')];
+  const orders = topic('orders');
+  const mails = topic('mails');
   const outbox = memoryOutbox({ clock: world.clock });
   const once = effects(orders, { store: outbox.effects(), ttlMs: days(1) });
   const charge = defineHandler({

@@ -231,7 +231,8 @@ it('sendTimeoutMs ends the wait for a producer to open, and the messages are not
 it('sendTimeoutMs does not end the wait for exclusive access', async () => {
   const { world, numbers } = worldWithOutbox();
   const exclusive = topic('out', { producer: { accessMode: 'wait-for-exclusive', sendTimeoutMs: seconds(3) } });
-  const [active, standby] = [await world.start({ handlers: [] }), await world.start({ handlers: [] })];
+  const active = await world.start({ handlers: [] });
+  const standby = await world.start({ handlers: [] });
   await active.publisher(exclusive).publish(1);
   const published = Promise.allSettled([standby.publisher(exclusive).publish(2)]);
   await world.clock.advanceBy(seconds(10));

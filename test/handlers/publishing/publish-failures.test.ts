@@ -298,10 +298,8 @@ describe('a publish failure that is specific to one message', () => {
 
 it('the runtime warns at start about non-persistent dead letter and retry topics', async () => {
   const service = new Service();
-  const [deadLetterTopic, retryTopic] = [
-    'non-persistent://public/default/dead',
-    'non-persistent://public/default/retry',
-  ];
+  const deadLetterTopic = 'non-persistent://public/default/dead';
+  const retryTopic = 'non-persistent://public/default/retry';
   await service.start(forward, { deadLetterTopic, retryTopic });
 
   const warnings = service.world.log.filter(({ level }) => level === 'warn');

@@ -63,7 +63,8 @@ it('a later plugin that runs one publish at a time causes no delay', async () =>
 
 it('a hook that holds a lock gives way to an earlier message that needs it', async () => {
   const world = new World();
-  const [slow, locked] = [upload(world, [300, 200, 100]), oneAtATime()];
+  const slow = upload(world, [300, 200, 100]);
+  const locked = oneAtATime();
   const both: Plugin = {
     name: 'both',
     aroundPublish: (request, next) => slow.aroundPublish!(request, (uploaded) => locked(uploaded, next)),
@@ -90,7 +91,8 @@ async function commitThrough(world: World, plugin: Plugin, inputs: number, count
 
 it.each([0, 100])('concurrent transactions commit if their hooks work for %i ms under one lock', async (lockedMs) => {
   const world = new TransactionalWorld();
-  const [slow, locked] = [upload(world, [300, 200, 100]), oneAtATime()];
+  const slow = upload(world, [300, 200, 100]);
+  const locked = oneAtATime();
   const both: Plugin = {
     name: 'both',
     aroundPublish: (request, next) =>
@@ -177,7 +179,8 @@ it('slow hooks run together for two attempts, and then one at a time', async () 
   const slowFirst: Plugin = {
     name: 'slow-first',
     async aroundPublish(request, next) {
-      const [n, second] = [numberOf(request), Math.floor((world.clock.now() - startMs) / 1_000)];
+      const n = numberOf(request);
+      const second = Math.floor((world.clock.now() - startMs) / 1_000);
       starts.push(`${n} at ${second}`);
       // The oldest unsent message is the slow one of each try.
       if (second === 6 * n) await sleep(world.clock, seconds(n < 2 ? 6 : 1));

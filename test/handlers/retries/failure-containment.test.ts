@@ -257,7 +257,8 @@ it("one worker's open circuit breaker does not pause another worker", async () =
   const world = newWorld();
   const start = (outcome: Outcome) =>
     world.start({ handlers: [handler(() => outcome, { deliveryPause: { windowSize: 2 } })] });
-  const [failing, healthy] = [await start(retry()), await start(success())];
+  const failing = await start(retry());
+  const healthy = await start(success());
   for (let i = 0; i < 10; i++) await world.publish('t', i);
   await world.clock.advanceBy(100);
 

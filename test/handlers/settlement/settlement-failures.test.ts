@@ -24,7 +24,8 @@ import { embedded } from '../../../src/embedded.js';
 import { AttemptMemory, memoryAttemptStore } from '../../../src/testing.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
-const [out, audit] = [topic('out'), topic('audit')];
+const out = topic('out');
+const audit = topic('audit');
 let world: World;
 let attempts: number[];
 beforeEach(() => void ([world, attempts] = [new World(), []]));
@@ -116,7 +117,8 @@ describe('an attempt store', () => {
   it.each(['the receipts of their outgoing messages', 'a store that cannot record their end'])(
     'retries messages one at a time after a crash if they were waiting for %s',
     async (waitingFor) => {
-      const [memory, transport] = [new AttemptMemory(), embedded({ broker: world.broker })];
+      const memory = new AttemptMemory();
+      const transport = embedded({ broker: world.broker });
       const attemptStore = memoryAttemptStore({ memory });
       const failsEnd = waitingFor.includes('store');
       if (failsEnd) attemptStore.end = () => Promise.reject(new Error('disk full'));

@@ -43,7 +43,8 @@ describe.each([
 
 it('the test kit starts a table and a typed handler of one topic without a warning', async () => {
   const { logger, problems } = problemLog();
-  const [stock, payloads] = [table(typedStock), [] as unknown[]];
+  const stock = table(typedStock);
+  const payloads = [] as unknown[];
   const kit = closedAfterTest(await testRuntime({ tables: [stock], handlers: [typedHandler(payloads)], logger }));
 
   await kit.publish(typedStock, { count: 3 }, { key: 'tea' });

@@ -26,7 +26,8 @@ describe.each(CLIENTS)('$client', ({ connect }) => {
     "leaves the replicator's position out of a dead letter and of forwarded properties",
     async ({ pulsar, java, module }) => {
       const transport = connect(pulsar.serviceUrl, module);
-      const [source, output] = [pulsar.newTopic(), pulsar.newTopic()];
+      const source = pulsar.newTopic();
+      const output = pulsar.newTopic();
       await pulsar.admin.createSubscription(output, 'billing');
       const positions: (string | undefined)[] = [];
       const forward = defineHandler({

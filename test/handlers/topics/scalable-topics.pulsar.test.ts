@@ -597,7 +597,8 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     'receives each output of a transactional handler exactly once while segments split, with %o',
     async (transactional, context) => {
       const [input, output] = await Promise.all([newTopic().create(), newTopic().create()]);
-      const [inputs, outputs] = [topic<number>(input.name), topic<number>(output.name)];
+      const inputs = topic<number>(input.name);
+      const outputs = topic<number>(output.name);
       const copies: number[] = [];
       const failed = new Set<number>();
       const copy = defineHandler({

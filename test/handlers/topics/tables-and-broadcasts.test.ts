@@ -121,7 +121,8 @@ it('the provisioning script compacts the topic of a table and creates no subscri
 });
 
 it('the dashboard, the spans and the gauges show a broadcast and a table with an invalid value', async () => {
-  const [plugin, sdk] = [dashboard({ port: 0 }), new OtelSdk()];
+  const plugin = dashboard({ port: 0 });
+  const sdk = new OtelSdk();
   const kit = await start({
     handlers: [evict({ tables: [table(priceChanges, { maxBytes: 250 })] })],
     plugins: [plugin],

@@ -62,7 +62,8 @@ test.for([
     const writeSome = () => {
       const write = writers[below(2)]!;
       const writes = Array.from({ length: 1 + below(40) }, () => {
-        const [key, value] = [`key-${below(60)}`, below(3) === 0 ? null : ++version];
+        const key = `key-${below(60)}`;
+        const value = below(3) === 0 ? null : ++version;
         if (value === null) expected.delete(key);
         else expected.set(key, value);
         return write(key, value);

@@ -72,7 +72,8 @@ test.for([false, true])(
   'a second worker does not republish the output of a batched message whose transaction the first worker committed (topic unload: %s)',
   LIMIT,
   async (unload, { broker }) => {
-    const [input, output] = [`batch-${unload}`, `batch-output-${unload}`];
+    const input = `batch-${unload}`;
+    const output = `batch-output-${unload}`;
     await broker.admin.createSubscription(output, 'reader');
     const client = closedAfterTest(new WireClient({ serviceUrl: broker.serviceUrl }));
     const start = async (hangsOn?: number): Promise<Runtime> => {

@@ -25,8 +25,10 @@ const message = (text: string) => ({ payload: Buffer.from(text), properties: {} 
 async function worker({ serviceUrl }: RealPulsar, name: string, options: Partial<WireOptions>) {
   const client = closedAfterTest(new WireClient({ serviceUrl, operationTimeoutMs: WAIT_MS, ...options }));
   const subscribe = (topic: string) => client.subscribe({ topics: [topic], subscription: 's', type: 'shared' });
-  const [inputs, outputs] = [await subscribe(`${name}-in`), await subscribe(`${name}-out`)];
-  const [toInput, toOutput] = [await client.publisher(`${name}-in`), await client.publisher(`${name}-out`)];
+  const inputs = await subscribe(`${name}-in`);
+  const outputs = await subscribe(`${name}-out`);
+  const toInput = await client.publisher(`${name}-in`);
+  const toOutput = await client.publisher(`${name}-out`);
   const move = async (text: string): Promise<void> => {
     await toInput.publish(message(text));
     const [input] = await receive(inputs, 1, WAIT_MS);

@@ -58,7 +58,8 @@ async function run(shape: Shape, options: HandlerOptions, cut: Cut) {
   await world.pass(minutes(2));
   const read = async (name: string): Promise<string[]> => (await world.read(name)).map(payloadOf) as string[];
   const letters = (await world.read('jobs-workers-DLQ')).map((letter) => (payloadOf(letter) as { id: string }).id);
-  const [made, written] = [await read('results'), await read('journal')];
+  const made = await read('results');
+  const written = await read('journal');
   const end = {
     results: made,
     journal: written,

@@ -198,13 +198,15 @@ describe('Pulsar transactions on a real broker', PATIENT, () => {
     await using world = await connected(broker);
     await using raw = await coordinatorsOf(broker);
     // Milliseconds: were they seconds, the one would outlast this test by far.
-    const [short, long] = [await raw.begin(1_500), await raw.begin(60_000)];
+    const short = await raw.begin(1_500);
+    const long = await raw.begin(60_000);
     const { client, read } = world;
     const consumer = await read('twice', { type: 'shared' });
     const publisher = await client.publisher('twice');
     await publisher.publish(message('a'));
     const [a] = await receive(consumer, 1);
-    const [one, other] = [await client.newTransaction(), await client.newTransaction()];
+    const one = await client.newTransaction();
+    const other = await client.newTransaction();
     await consumer.acknowledge([a!.id], { transaction: one });
 
     const acknowledging = consumer.acknowledge([a!.id], { transaction: other });
@@ -258,7 +260,8 @@ describe("a transactional handler interrupted partway through a Java producer's 
     'commits each message once and empties the backlog after %s',
     async (event, { broker, java }) => {
       const { serviceUrl, admin } = broker;
-      const [source, output] = [`batch-${event}`, `batch-${event}-output`];
+      const source = `batch-${event}`;
+      const output = `batch-${event}-output`;
       const values = Array.from({ length: 8 }, (_, n) => String(n));
       let interruption: Promise<unknown> | undefined;
       const handler = defineHandler({
@@ -360,7 +363,8 @@ test.for([
 describe('a transactional handler with partition ordering', PATIENT, () => {
   /** Publishes the numbers 0 to 5 for workers that forward them. */
   async function pipeline(broker: RealPulsar, name: string, maxMessages: number) {
-    const [source, out] = [topic<number>(name), topic<number>(`${name}-out`)];
+    const source = topic<number>(name);
+    const out = topic<number>(`${name}-out`);
     const world = await connected(broker);
     const results = await world.read(out.name);
     await (await world.read(name, { type: 'exclusive' })).close();
@@ -423,7 +427,8 @@ describe('a transactional handler with partition ordering', PATIENT, () => {
 
 test('a key continues, without a second run, after a commit with an unknown result', PATIENT, async ({ broker }) => {
   await using world = await connected(broker);
-  const [source, out] = [topic<number>('unknown-result'), topic<number>('unknown-result-out')];
+  const source = topic<number>('unknown-result');
+  const out = topic<number>('unknown-result-out');
   const results = await world.read(out.name);
   await (await world.read(source.name, { type: 'exclusive' })).close();
   // The broker tracks a single message in its cursor, and a part of a producer batch elsewhere.

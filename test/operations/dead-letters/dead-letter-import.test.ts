@@ -50,7 +50,8 @@ it('an import restores purged dead letters with their ids and schema, and they c
   const handlers = [world.handler({ source })];
   const letters = world.letters(handlers);
   await world.fail(handlers, 3, source);
-  const [before, text] = [await listAll(letters), await exportAll(letters)];
+  const before = await listAll(letters);
+  const text = await exportAll(letters);
   await letters.purge();
 
   expect(await importText(text, letters)).toEqual({ imported: 3, existing: 0, failure: undefined });

@@ -31,7 +31,8 @@ it('parseLossless rejects a long string that is not closed', () => {
 });
 
 it('a deeply nested dead letter can be printed, opened, exported and imported', async () => {
-  const [world, deep] = [newWorld(), '['.repeat(50_000) + ']'.repeat(50_000)];
+  const world = newWorld();
+  const deep = '['.repeat(50_000) + ']'.repeat(50_000);
   const handlers = [world.handler({ redact: [/secret/] })];
   const letters = world.letters(handlers);
   await storeLetter(world, 'deep', deep);

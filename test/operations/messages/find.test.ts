@@ -6,7 +6,9 @@ import { z } from 'zod';
 import { running } from '../../stories/support/story.js';
 import { messagesOf, texts } from './messages-kit.js';
 
-const [orders, refunds, bills] = [topic<string>('orders'), topic<string>('refunds'), topic<string>('bills')];
+const orders = topic<string>('orders');
+const refunds = topic<string>('refunds');
+const bills = topic<string>('bills');
 
 async function shop(idReuse?: 'after-end') {
   const handlers = [orders, refunds].map((source) =>

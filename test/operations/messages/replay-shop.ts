@@ -7,7 +7,8 @@ import { running } from '../../stories/support/story.js';
 import { messagesOf } from './messages-kit.js';
 
 export const Bill = z.object({ id: z.string(), cents: z.number() });
-export const [orders, bills] = [topic<string>('orders'), topic('bills', { payload: Bill })];
+export const orders = topic<string>('orders');
+export const bills = topic('bills', { payload: Bill });
 export const payments = topic('payments', { payload: Bill });
 export const PRICING = { handler: 'pricing', again: true, replayId: 'fix' };
 export const STARTS = { handler: 'pulsework-workflow-pay:bills', again: true, newest: true, replayId: 'fix' };

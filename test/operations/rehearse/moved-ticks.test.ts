@@ -6,7 +6,8 @@ import { scheduleChangeFindings } from '../../../src/operations/rehearse/workflo
 
 const at = (time: string) => Date.parse(`2030-03-10T${time}Z`);
 const CREATED_MS = Date.parse('2030-01-01T00:00Z');
-const [TWICE, SKIP] = ['would tick twice in one period', 'would skip a period'];
+const TWICE = 'would tick twice in one period';
+const SKIP = 'would skip a period';
 
 test.each([
   ['0 6 * * *', '0 8 * * *', '07:00', TWICE],

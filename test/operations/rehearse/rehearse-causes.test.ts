@@ -201,7 +201,8 @@ test.each<[string, unknown, (fee: { cents?: number; plan?: string }) => boolean]
       await flow.signal('passed');
       if (shouldCharge(fee)) await flow.step('charge', () => null);
     });
-  const [always, never] = [billing(() => true), billing(() => false)];
+  const always = billing(() => true);
+  const never = billing(() => false);
   const fleet = await busySchool(always);
   expect(await verdictOf(fleet, billing(isDue))).toMatchObject(passes(new RegExp(`the code reads "${field}"`)));
   expect(await verdictOf(fleet, never)).toMatchObject(passes());

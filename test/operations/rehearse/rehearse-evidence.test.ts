@@ -70,7 +70,8 @@ describe('triggers', () => {
   });
 
   test.each([true, false])('a trigger can be removed through a new version, with status: %s', async (status) => {
-    const [first, second] = [workflow({ triggers: [startOn(orders, byId), paid] }), withTriggers(2)];
+    const first = workflow({ triggers: [startOn(orders, byId), paid] });
+    const second = withTriggers(2);
     const fleet = await startFleet({ ...running(first), status });
     await fleet.publish('orders', { id: 'a' });
     expect(await verdictOf(fleet, running(first, second))).toMatchObject({ ok: true });
@@ -92,7 +93,8 @@ describe('retired patches', () => {
         return price;
       }),
     );
-  const [current, retired] = [{ current: ['price'] }, { retired: ['price'] }];
+  const current = { current: ['price'] };
+  const retired = { retired: ['price'] };
 
   async function fleetWithOldRun(isLate: boolean) {
     const fleet = await startFleet(priced(undefined, isLate));

@@ -19,7 +19,8 @@ import { running } from '../../stories/support/story.js';
 import { expectToFailUntilAccepted, fails, passes, rehearsalOf, startFleet, verdictOf } from './verdicts.js';
 
 const Loan = z.object({ id: z.string(), branch: z.string().optional() });
-const [lent, returned] = [topic('lent', { payload: Loan }), topic('returned', { payload: Loan })];
+const lent = topic('lent', { payload: Loan });
+const returned = topic('returned', { payload: Loan });
 type Identify = (id: string) => string | undefined;
 const same: Identify = (id) => id;
 const prefixed: Identify = (id) => `north/${id}`;
@@ -49,7 +50,8 @@ describe('triggers', () => {
   }
 
   test('a trigger whose signals go to other ids fails, and leaves a run waiting as predicted', async () => {
-    const [fleet, after] = [await library(), running(loan(same, prefixed))];
+    const fleet = await library();
+    const after = running(loan(same, prefixed));
     await expectToFailUntilAccepted(
       fleet,
       after,

@@ -9,7 +9,8 @@ import { expectFindings, startFleet } from './verdicts.js';
 
 type Identify = (id: string) => string | undefined;
 
-const [lent, returned] = [topic<string>('lent'), topic<string>('returned')];
+const lent = topic<string>('lent');
+const returned = topic<string>('returned');
 const NO_WORKER = /^warning: found no running worker/;
 const same: Identify = (id) => id;
 const prefixed: Identify = (id) => `north/${id}`;

@@ -452,7 +452,8 @@ describe('durations', () => {
 describe('schemas', () => {
   const run = afterGo(() => undefined);
   const Lines = (line: z.ZodRawShape) => z.object({ lines: z.array(z.object(line)) });
-  const [tax, tip] = [z.number().default(19), z.number().default(0)];
+  const tax = z.number().default(19);
+  const tip = z.number().default(0);
   const defaults = { before: { run, input: Lines({ tip, tax }) }, input: { lines: [{}] } };
 
   deploys({

@@ -8,7 +8,8 @@ import { define } from '../../support/workflow/fleet-tools.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { passes, startFleet, verdictOf } from './verdicts.js';
 
-const [report, cleanup] = [define('report', async () => undefined), define('cleanup', async () => undefined)];
+const report = define('report', async () => undefined);
+const cleanup = define('cleanup', async () => undefined);
 
 test.each([
   ['run the workflow', running(report), false, 'unchecked', 'the workers use another store'],

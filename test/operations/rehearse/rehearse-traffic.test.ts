@@ -7,7 +7,9 @@ import { z } from 'zod';
 import { running } from '../../stories/support/story.js';
 import { expectFindings, rehearsalOf, startFleet } from './verdicts.js';
 
-const [pages, html, markup] = [topic<number>('pages'), topic<number>('html'), topic<number>('markup')];
+const pages = topic<number>('pages');
+const html = topic<number>('html');
+const markup = topic<number>('markup');
 const idle = (name: string, source: string, settings: object = {}) =>
   defineHandler({ name, subscription: name, source: topic(source), handle: () => success(), ...settings });
 const rendering = (to: typeof html, settings: object = {}) =>

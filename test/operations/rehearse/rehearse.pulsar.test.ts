@@ -57,7 +57,9 @@ test('a rehearsal reports messages, schemas and handlers, and changes nothing', 
     .toMatchObject([{ waiting: 1, recent: 3, hasMoreWaiting: false }]);
   const before = await stateOfBroker();
 
-  const [same, strict, renamed] = [release(Order), release(Strict), release(Order, 'billing-v2')];
+  const same = release(Order);
+  const strict = release(Strict);
+  const renamed = release(Order, 'billing-v2');
   expect(await rehearse(same, connect())).toMatchObject({ ok: true, findings: [] });
   expect((await rehearse(release(Order, 'billing', 'key-shared'), connect())).findings).toMatchObject([
     { status: 'warning', message: expect.stringContaining('changes its type from shared to key-shared') },

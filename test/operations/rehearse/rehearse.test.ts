@@ -187,7 +187,8 @@ test('runs are grouped by cause across pages, with redacted ids and causes', asy
 test('a schedule starts no run once its input is rejected, as predicted', async () => {
   const report = (version: number, input: z.ZodType) =>
     running(defineWorkflow({ name: 'ship', version, input, run: async () => 1 }));
-  const [before, after] = [report(1, z.string()), report(2, z.number())];
+  const before = report(1, z.string());
+  const after = report(2, z.number());
   const fleet = await startFleet(before);
   await fleet.workflows.schedules.set('ship', 'often', { everyMs: minutes(5), input: 'eu' });
   await expectOnlyNewReleaseFails(fleet, before, after, /1 schedule of workflow "ship" could start no run/);
@@ -307,7 +308,8 @@ describe('handlers', () => {
     'a handler finishes a removed custom retry topic only if it was recorded (%s), as predicted',
     async (isRecorded) => {
       const { release, handled } = shop();
-      const [before, after] = [release({ retryTopic: 'later' }), release()];
+      const before = release({ retryTopic: 'later' });
+      const after = release();
       const fleet = await startFleet(before);
       await fleet.publish('orders', { id: 'retried' });
       await fleet.settled();

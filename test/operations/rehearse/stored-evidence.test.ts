@@ -60,7 +60,8 @@ async function storedWorkflows(methods: Partial<WorkflowStore> = {}, versions: D
 }
 
 describe('the idempotency records of finished messages', () => {
-  const [NOW_MS, TTL_MS] = [100_000, 1_000];
+  const NOW_MS = 100_000;
+  const TTL_MS = 1_000;
   interface Situation {
     /** The key of each message, and its age. */
     readonly messages: readonly (readonly [string | undefined, number])[];

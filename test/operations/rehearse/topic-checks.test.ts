@@ -141,7 +141,8 @@ test.each<[string, Cluster['live'], RegExp[]]>([
 
 describe('a busy topic that loses its consumer', () => {
   const moved = releaseOf(handler('index', 'articles'));
-  const [consumed, idle] = [subscribed('pages', 'index', 'index'), subscribed('pages', 'index')];
+  const consumed = subscribed('pages', 'index', 'index');
+  const idle = subscribed('pages', 'index');
   const broadcast = subscribed('pages', BROADCASTS, 'cache');
   const move = {
     status: 'error',

@@ -14,7 +14,9 @@ interface Cluster {
   readonly rejects?: (request: AdminRequest) => number | false;
 }
 
-const [INACTIVITY, THRESHOLD, QUOTAS] = ['inactiveTopicPolicies', 'compactionThreshold', 'backlogQuotaMap'];
+const INACTIVITY = 'inactiveTopicPolicies';
+const THRESHOLD = 'compactionThreshold';
+const QUOTAS = 'backlogQuotaMap';
 const NO_QUOTA = { limitSize: -1, limitTime: -1, policy: 'producer_request_hold' };
 const DEFAULTS = {
   [INACTIVITY]: expect.objectContaining({ deleteWhileInactive: false }),
@@ -66,7 +68,7 @@ it("provision protects a table's topic, and a second run changes nothing", async
   expect(policies).toEqual(DEFAULTS);
 });
 
-it.each([INACTIVITY, THRESHOLD, QUOTAS])('provision waits until the broker has applied %s', async (name) => {
+it.each([INACTIVITY, THRESHOLD, QUOTAS] as const)('provision waits until the broker has applied %s', async (name) => {
   const { [name]: _, ...own } = { ...DEFAULTS, [INACTIVITY]: { deleteWhileInactive: false } };
   const reads: string[] = [];
   const rejects = ({ method, path }: AdminRequest) => {

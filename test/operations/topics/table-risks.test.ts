@@ -2,7 +2,8 @@
 import { expect, it } from 'vitest';
 import { findTableRisks } from '../../../src/operations/doctor/table-risks.js';
 
-const [HOLD, EVICT] = ['producer_request_hold', 'consumer_backlog_eviction'];
+const HOLD = 'producer_request_hold';
+const EVICT = 'consumer_backlog_eviction';
 const NO_QUOTA = { limitSize: -1, limitTime: -1, policy: EVICT };
 const quotas = (size: object = {}, age: object = {}) => ({
   quotas: { destination_storage: { ...NO_QUOTA, ...size }, message_age: { ...NO_QUOTA, ...age } },

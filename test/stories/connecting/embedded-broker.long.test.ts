@@ -68,7 +68,8 @@ const ENDINGS: [string, (service: Service) => Promise<string>][] = [
 
 it.each(ENDINGS)('finished orders, waiting retries and dead letters keep their state through %s', async (_, end) => {
   const charged: string[] = [];
-  const [done, waiting] = [ORDERS.slice(0, 3), ORDERS.slice(3, 6)];
+  const done = ORDERS.slice(0, 3);
+  const waiting = ORDERS.slice(3, 6);
   const before = await startService(
     billing(
       (delivery) => {

@@ -16,7 +16,8 @@ it.each<[string, HandlerOptions, HandlerOptions]>([
 ])(
   'two redrives after a release that %s charge each order once, and reach no other subscription',
   async (_, before, after) => {
-    const [charged, audited]: [string[], string[]] = [[], []];
+    const charged: string[] = [];
+    const audited: string[] = [];
     const fleet = await startFleet(billing(reject, before));
     await fleet.startService(reader(orders, audited));
     await placeOrders(fleet);

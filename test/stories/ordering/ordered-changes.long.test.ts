@@ -7,7 +7,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { textOf } from '../../architecture/source-files.js';
 import { ids, startFleet } from '../support/story.js';
 
-const [bookings, entries] = [topic<number>('bookings'), topic<number>('entries')];
+const bookings = topic<number>('bookings');
+const entries = topic<number>('entries');
 const ACCOUNTS = ids('account', 8);
 const ORDERED = { name: 'book', subscription: 'ledger', type: 'key-shared', ordering: 'key' } as const;
 

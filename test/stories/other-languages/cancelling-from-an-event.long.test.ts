@@ -31,7 +31,8 @@ const plain = defineWorkflow({
 
 async function openShop(release: FleetRelease = running(recipe)) {
   const fleet = await startFleet(release);
-  const [charged, refunded] = [[] as string[], [] as string[]];
+  const charged = [] as string[];
+  const refunded = [] as string[];
   const pay = defineHandler({
     name: 'pay',
     subscription: 'payments',

@@ -59,7 +59,8 @@ export async function openShop({ run = (flow, shop) => shop.checkOut(flow), hasT
 }
 
 async function createShop() {
-  let [live, backup] = [memoryWorkflowStore(), memoryWorkflowStore()];
+  let live = memoryWorkflowStore();
+  let backup = memoryWorkflowStore();
   const fleet = await startFleet({ handlers: [] }, { workflowStore: forwardingTo(() => live) });
   const bank = new UnreliableBank(fleet.clock);
   const state = { canShip: true, isRestored: false };

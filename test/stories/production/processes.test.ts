@@ -196,7 +196,8 @@ it.each<[string, string[] | undefined, string[], boolean]>([
 it.each([true, false])('a rehearsal reports the removal of a handler that runs alone (status: %s)', async (status) => {
   const handler = (name: string, source: string) =>
     defineHandler({ name, source, subscription: name, handle: () => success() });
-  const [charge, mail] = [handler('charge', 'orders'), handler('mail', 'mails')];
+  const charge = handler('charge', 'orders');
+  const mail = handler('mail', 'mails');
   const fleet = await startFleet({ handlers: [charge, mail], only: ['charge'], status });
   await fleet.startService({ handlers: [charge, mail], only: ['mail'], status });
   // Another application has the same names, on other topics.

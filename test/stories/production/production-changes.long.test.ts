@@ -164,7 +164,8 @@ describe('a cursor is reset after a restore', () => {
   }
 
   it.each(['backup', 'oldest unfinished order'])('to just before the %s, at which orders waited', async (moment) => {
-    const [lost, restored] = [database(), database()];
+    const lost = database();
+    const restored = database();
     const fleet = await startFleet(
       lost.release(({ attempt }) => (attempt === 1 ? retryAfter(hours(2)) : undefined), { retryTopic: true }),
     );

@@ -271,7 +271,8 @@ describe('move a workflow type to another database', () => {
     });
 
   it('old children finish in the old store and new ones in the new store, also after a halted rollout', async () => {
-    const [here, there]: [string[], string[]] = [[], []];
+    const here: string[] = [];
+    const there: string[] = [];
     const local = shipping('shipping', here);
     const before = running(
       local,
@@ -297,7 +298,8 @@ describe('move a workflow type to another database', () => {
   });
 
   it('triggers that share a cutover rule ship each order once, also if its payment comes after the cutover', async () => {
-    const [here, there]: [string[], string[]] = [[], []];
+    const here: string[] = [];
+    const there: string[] = [];
     const triggered = (name: string, shipped: string[], isOwn: (id: string) => boolean) => {
       const id = ({ payload }: Delivery<string>) => (isOwn(payload) ? payload : undefined);
       return running(

@@ -408,7 +408,8 @@ describe('a trigger', () => {
         version: number,
         triggers: [signalOn(payments, { signal, id: ({ payload }) => payload })],
       });
-    const [first, second] = [version(1, 'paid'), version(2, 'settled')];
+    const first = version(1, 'paid');
+    const second = version(2, 'settled');
     const fleet = await startFleet(running(first, second), { workers: 1 });
     await start(fleet);
     await fleet.deploy(running(first));
@@ -454,7 +455,8 @@ describe('versions', () => {
     order((flow) => flow.signal('packed').then(() => flow.step('ship', () => carrier)), { version });
 
   it('old code under a higher version takes new runs, finishes stranded ones, and spares a terminated one', async () => {
-    const [post, courier] = [shipBy('post', 1), shipBy('courier', 2)];
+    const post = shipBy('post', 1);
+    const courier = shipBy('courier', 2);
     const fleet = await startFleet(running(post, courier));
     for (const id of ['stranded', 'terminated']) await start(fleet, id);
     await fleet.deploy(running(post));
@@ -470,7 +472,8 @@ describe('versions', () => {
   });
 
   it("an old client's start waits while its version is missing, and finishes once it is back", async () => {
-    const [post, courier] = [shipBy('post', 1), shipBy('courier', 2)];
+    const post = shipBy('post', 1);
+    const courier = shipBy('courier', 2);
     const fleet = await startFleet(running(courier));
     const client = await fleet.connectClient([post]);
     await client.signalWithStart(post, { id: 'A-1', input: null, signal: 'packed', payload: true });

@@ -27,8 +27,10 @@ const paymentOf = (id: string): Payment => ({ orderId: id, paymentId: id });
 
 /** Each order is charged through `effects`. A second handler turns it into a deposit, which signals a wallet. */
 function shop() {
-  const [charged, booked]: [string[], string[]] = [[], []];
-  const [effectStore, store] = [memoryOutbox().effects(), memoryWorkflowStore()];
+  const charged: string[] = [];
+  const booked: string[] = [];
+  const effectStore = memoryOutbox().effects();
+  const store = memoryWorkflowStore();
   function release({ key, eventId }: Identities): PulseworkConfig {
     const inbox = effects(orders, { store: effectStore, scope: 'charges', ttlMs: days(30), key });
     const charge = defineHandler({
@@ -89,7 +91,9 @@ describe('another cluster with the same database', () => {
 });
 
 describe('change to business ids', () => {
-  const [OLD, MIXED, NEW] = [ids('a', 4), ids('b', 4), ids('c', 4)];
+  const OLD = ids('a', 4);
+  const MIXED = ids('b', 4);
+  const NEW = ids('c', 4);
 
   async function publishAll(fleet: TestFleet, orderIds: readonly string[]) {
     for (const id of orderIds) await fleet.publish(orders, paymentOf(id));

@@ -122,7 +122,8 @@ it('a bad release outlasts the circuit breaker within two hours, and a redrive r
 });
 
 it('two services whose derived topic names clash each get their own retries, once one has other names', async () => {
-  const [inEurope, elsewhere]: [string[], string[]] = [[], []];
+  const inEurope: string[] = [];
+  const elsewhere: string[] = [];
   const service = (source: string, subscription: string, list: string[], options: object) => {
     const handle = (order: Delivery<string>) => (order.attempt === 1 ? retryAfter(1_000) : collectInto(list)(order));
     return {
@@ -142,7 +143,8 @@ it('two services whose derived topic names clash each get their own retries, onc
 });
 
 it.each(HANDLER_EVENTS)('"idempotent" keeps a failed transaction from charging again, through %s', async (_, event) => {
-  const [charged, read]: [string[], string[]] = [[], []];
+  const charged: string[] = [];
+  const read: string[] = [];
   const fleet = await startFleet(
     billing(({ payload }) => (charged.push(payload), success(receipts.message(payload))), {
       transactional: { group: true },

@@ -173,7 +173,8 @@ it.each(['hangs', 'refuses'])("the guide's webhook handler serves others while a
     const { Webhooks } = loadRecipe('outages', 'webhooks.ts', { callWebhook }) as { Webhooks: new () => object };
     return { status: false, handlers: [Webhooks] };
   });
-  const [bad, good] = [ids('bad', 30), ids('good', 30)];
+  const bad = ids('bad', 30);
+  const good = ids('good', 30);
   for (const event of bad) await fleet.publish(events, event, { properties: { tenant: 'bad' } });
   for (const event of good) await fleet.publish(events, event, { properties: { tenant: event } });
   await fleet.advanceBy(seconds(1));

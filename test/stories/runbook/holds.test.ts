@@ -192,7 +192,8 @@ it('the fork of a paused workflow runs, and the original stays paused', async ()
 });
 
 it('a paused type keeps the limit and the order of its queue', async () => {
-  let [active, peak] = [0, 0];
+  let active = 0;
+  let peak = 0;
   const { fleet, state } = await start(
     (flow, { ran, sleep }) =>
       flow.step('ship', async () => {

@@ -314,7 +314,8 @@ it.each([
 });
 
 it.each([true, false])('the flood recipe is taken back (the overflow handler stays: %s)', async (keepsOverflow) => {
-  const [mails, overflow] = [topic<string>('mails'), topic<string>('mails-overflow')];
+  const mails = topic<string>('mails');
+  const overflow = topic<string>('mails-overflow');
   const sent: string[] = [];
   const sender =
     ({ sleep }: FleetProcess) =>

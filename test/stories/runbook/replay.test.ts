@@ -142,9 +142,10 @@ it('a handler that publishes to its own source replays only the messages that ex
 });
 
 it('a replay reaches no other subscription', async () => {
-  const [charged, audited]: unknown[][] = [[], []];
-  const audit = defineHandler({ name: 'audit', subscription: 'audit', source: orders, handle: collectInto(audited!) });
-  const fleet = await startFleet({ handlers: [...billing(collectInto(charged!)).handlers, audit] });
+  const charged: unknown[] = [];
+  const audited: unknown[] = [];
+  const audit = defineHandler({ name: 'audit', subscription: 'audit', source: orders, handle: collectInto(audited) });
+  const fleet = await startFleet({ handlers: [...billing(collectInto(charged)).handlers, audit] });
   await placeOrders(fleet);
   await replay(fleet);
 

@@ -414,7 +414,10 @@ async function deployWrongQuotes(site: Site, expect: TestContext['expect']) {
   const approve = (ids: string[]) =>
     Promise.all(ids.map((id) => runtime.publisher(approvals).publish(id, { key: id })));
   const completed = () => workflows.list({ name: 'quote', status: 'completed' });
-  const [wrongOpen, wrong, right, rightOpen] = [range(1, 8), range(9, 20), range(21, 25), range(26, 30)];
+  const wrongOpen = range(1, 8);
+  const wrong = range(9, 20);
+  const right = range(21, 25);
+  const rightOpen = range(26, 30);
   bugs.mispricedIds = new Set([...wrong, ...wrongOpen]);
   await Promise.all(
     range(1, 30).map((id) => runtime.publisher(sessions).publish({ id, customer: '7', cents: 100 }, { key: id })),
@@ -510,7 +513,8 @@ incident(
       (await workflows.list({ name: 'checkout', status: 'running' })).filter(
         ({ input, waits }) => (input as { cents: number }).cents === price && waits[0]?.name === 'paid',
       );
-    const [paidEarlier, unpaid] = [range(21, 25), range(1, 20)];
+    const paidEarlier = range(21, 25);
+    const unpaid = range(1, 20);
     site.env['SINCE'] = new Date(Date.now() - 1_000).toISOString();
     bugs.mispricedIds = new Set(range(1, 25));
     await Promise.all(
@@ -586,7 +590,8 @@ incident(
       Promise.all(ids.map((id) => workflows.signalWithStart('ingest', { id, input: id, signal: 'reviewed' })));
     const completed = () => workflows.list({ name: 'ingest', status: 'completed' });
     const ids = Array.from({ length: 25 }, (_, at) => `doc-${at}`);
-    const [wrong, right] = [ids.slice(0, 20), ids.slice(20)];
+    const wrong = ids.slice(0, 20);
+    const right = ids.slice(20);
     await upload(wrong);
     await expect.poll(completed, WAIT).toHaveLength(20);
     text = 'right';

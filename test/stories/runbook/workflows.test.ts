@@ -81,7 +81,9 @@ it('a hanging step and the queue behind it are reported', async () => {
 it('a retry of a pool gives no item the result of another, and names the repeated work', async () => {
   let isBroken = true;
   const { fleet, client, later } = await start(async (flow, sleep) => {
-    const [queue, results, errors] = [[0, 1, 2, 3, 4, 5], [] as unknown[], [] as unknown[]];
+    const queue = [0, 1, 2, 3, 4, 5];
+    const results = [] as unknown[];
+    const errors = [] as unknown[];
     const print = (n: number) =>
       flow.step('print', () => sleep(1_000 + n).then(() => (n === 0 && isBroken ? poison('jam') : n)));
     const lane = async () => {

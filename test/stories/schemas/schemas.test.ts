@@ -57,7 +57,8 @@ describe.each([
 });
 
 it('old workers and an autoCodec reader accept an enum value that a producer adds during their restart', async () => {
-  const [read, archived]: [unknown[], unknown[]] = [[], []];
+  const read: unknown[] = [];
+  const archived: unknown[] = [];
   const version = (status: z.ZodType<string>) => {
     const payload = z.object({ status });
     return topic('orders', { payload, codec: avroCodec(payload, { name: 'com.acme.Order' }) });

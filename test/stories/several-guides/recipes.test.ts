@@ -66,7 +66,8 @@ it('a Failover handler keeps one rate limit for three workers, also after the ac
 });
 
 it('an urgent message overtakes a bulk backlog, which still finishes after a rolling restart', async () => {
-  const [urgent, bulk] = [topic<string>('mails-urgent'), topic<string>('mails-bulk')];
+  const urgent = topic<string>('mails-urgent');
+  const bulk = topic<string>('mails-bulk');
   const sent: string[] = [];
   const fleet = await startFleet(({ sleep }) => {
     @Handler({ subscription: 'mailer' })
@@ -92,7 +93,8 @@ it('an urgent message overtakes a bulk backlog, which still finishes after a rol
 });
 
 it('each API process gets the replies to its requests, although the replying service was down', async () => {
-  const [requests, replies] = [topic<{ id: string }>('requests'), topic<{ id: string; text: string }>('replies')];
+  const requests = topic<{ id: string }>('requests');
+  const replies = topic<{ id: string; text: string }>('replies');
   const answersByProcess = new Map<string, EventEmitter>();
   const fleet = await startFleet(({ name }) => {
     const answers = new EventEmitter();

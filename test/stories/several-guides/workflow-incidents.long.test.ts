@@ -265,7 +265,8 @@ it.each(['cancel', 'terminate'] as const)('a payment event after %s() is logged 
 });
 
 describe('a remote charge', () => {
-  const [charges, refunds] = [topic<string>('charges'), topic('refunds')];
+  const charges = topic<string>('charges');
+  const refunds = topic('refunds');
   const common = { subscription: 'payments', publishes: [workflowEvents('order')] };
   const keyOf = (delivery: Delivery) => remoteStep(delivery)!.idempotencyKey;
 

@@ -39,7 +39,8 @@ test.each([
 );
 
 test('the retry of a run that was terminated while it was failing refunds every charge', async () => {
-  const [charged, refunded] = [new Set<string>(), new Set<string>()];
+  const charged = new Set<string>();
+  const refunded = new Set<string>();
   const fleet = await startFleet(
     ({ sleep }) =>
       running(

@@ -24,7 +24,8 @@ import { z } from 'zod';
 import { readFormatVersion } from '../../../src/core/records/workflow-journal.js';
 import { running, startFleet } from '../support/story.js';
 
-const [charges, refunds] = [topic<string>('charges'), topic('refunds')];
+const charges = topic<string>('charges');
+const refunds = topic('refunds');
 const publishes = [workflowEvents('order')];
 const compensate = { topic: refunds, input: (key: unknown) => key };
 
@@ -46,7 +47,9 @@ interface Shop {
 
 /** Starts an order, and lets the service begin its charge. */
 async function shop({ run = charge, limits, kind = 'plain', firstReplyAfterMs, declines, bank }: Shop = {}) {
-  const [attempts, charged, refunded] = [[] as number[], new Set<string>(), [] as unknown[]];
+  const attempts = [] as number[];
+  const charged = new Set<string>();
+  const refunded = [] as unknown[];
   const definition = defineWorkflow({ name: 'order', version: 1, input: z.null(), ...limits, run });
   const fleet = await startFleet(running(definition), { workers: 1 });
   const service = await fleet.startService((process) => {

@@ -13,10 +13,13 @@ import { z } from 'zod';
 import { running, startFleet } from '../support/story.js';
 
 describe('an order whose payment service is down', () => {
-  const [charges, refunds] = [topic<string>('charges'), topic('refunds')];
+  const charges = topic<string>('charges');
+  const refunds = topic('refunds');
 
   async function shop({ listsTopic = true, firstTimeoutMs = minutes(3), reruns = false } = {}) {
-    const [charged, refunded, audited] = [new Set<unknown>(), [] as unknown[], [] as string[]];
+    const charged = new Set<unknown>();
+    const refunded = [] as unknown[];
+    const audited = [] as string[];
     const order = (timeoutMs: number) =>
       defineWorkflow({
         name: 'order',

@@ -43,7 +43,8 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
 
   /** Stops a job that books 100 seats, when it has booked about ten. */
   async function book(kind: Kind, reason: keyof typeof STOPS) {
-    const [worked, released]: [number[], unknown[]] = [[], []];
+    const worked: number[] = [];
+    const released: unknown[] = [];
     const fleet = await startFleet((process) => {
       async function work(context: { readonly signal: AbortSignal }) {
         const signal = manner === 'heeds' ? context.signal : undefined;
@@ -269,7 +270,8 @@ describe('clean up after a cancellation', () => {
     ['second cancellation', 0],
     ['timeout', 2],
   ])('ends a loop that swallowed a cancellation at a %s', async (stop, expected) => {
-    let [refunds, charges] = [0, 0];
+    let refunds = 0;
+    let charges = 0;
     const fleet = await startJob(
       async (flow, process) => {
         await flow.signal('welcome').catch(() => undefined);

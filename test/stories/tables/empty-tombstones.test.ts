@@ -16,7 +16,8 @@ it.each([
   { name: 'is dead-lettered by default', codec: jsonCodec, handled: [{ cents: 250 }], letters: 1 },
 ])('an empty payload $name', async ({ codec, handled, letters }) => {
   const source = topic('prices', { codec, payload: z.object({ cents: z.int() }), tombstones: true });
-  const [prices, payloads] = [table(source), [] as unknown[]];
+  const prices = table(source);
+  const payloads = [] as unknown[];
   const handler = defineHandler({
     name: 'index',
     source,

@@ -20,9 +20,11 @@ const order = defineWorkflow({
 
 /** Returns once a request is waiting for the result of its workflow. */
 async function startRequest() {
-  const [broker, store] = [new EmbeddedBroker({ clock: systemClock }), memoryWorkflowStore()];
+  const broker = new EmbeddedBroker({ clock: systemClock });
+  const store = memoryWorkflowStore();
   const connect = () => Runtime.start({ transport: embedded({ broker }), handlers: [], logger });
-  const [workerRuntime, runtime] = [await connect(), await connect()];
+  const workerRuntime = await connect();
+  const runtime = await connect();
   const worker = await Workflows.start({ runtime: workerRuntime, store, definitions: [order] });
   const client = await WorkflowClient.connect({ runtime, store, contracts: [order] });
   const server = createServer((_, response) => {
@@ -116,7 +118,8 @@ async function serveTokens(runtime: Runtime, client: WorkflowClient) {
 }
 
 it('an open stream holds the shutdown until its deadline, and continues in another process', async () => {
-  const [broker, store] = [new EmbeddedBroker({ clock: systemClock }), memoryWorkflowStore()];
+  const broker = new EmbeddedBroker({ clock: systemClock });
+  const store = memoryWorkflowStore();
   async function connect() {
     const runtime = await Runtime.start({ transport: embedded({ broker }), handlers: [], logger });
     onTestFinished(async () => void (await runtime.close()));
@@ -126,7 +129,8 @@ it('an open stream holds the shutdown until its deadline, and continues in anoth
     serveTokens(runtime, await WorkflowClient.connect({ runtime, store, contracts: [chat] }));
   const worker = await Workflows.start({ runtime: await connect(), store, definitions: [chat] });
   const oldRuntime = await connect();
-  const [old, next] = [await serve(oldRuntime), await serve(await connect())];
+  const old = await serve(oldRuntime);
+  const next = await serve(await connect());
   await worker.start(chat, { id: 'chat', input: null });
   const reader = (await fetch(old.url)).body!.pipeThrough(new TextDecoderStream()).getReader();
   const { value: firstEvent = '' } = await reader.read();

@@ -229,7 +229,9 @@ it.each([
   ['just after the outage', minutes(5) + 100, minutes(10), /^send d at 10$/],
 ])('only the last replacement of a database outage runs, if the others are due %s', async (_, dueMs, lastMs, sent) => {
   const { fleet, effects, replace } = await reminders();
-  const [startAt, last, recovery] = [at(fleet, dueMs), at(fleet, lastMs), at(fleet, minutes(5))];
+  const startAt = at(fleet, dueMs);
+  const last = at(fleet, lastMs);
+  const recovery = at(fleet, minutes(5));
   await replace('a', { startAt });
   await fleet.advanceBy(seconds(1));
   const end = fleet.isolateDatabase();

@@ -25,7 +25,8 @@ async function failAndRetry(broken: readonly number[], lane: (job: Job, index: n
         version: 1,
         input: z.null(),
         async run(flow) {
-          const [results, errors] = [[] as unknown[], [] as unknown[]];
+          const results = [] as unknown[];
+          const errors = [] as unknown[];
           const print = async (item: number): Promise<boolean> => {
             try {
               results[item] = await flow.step('print', async () => {

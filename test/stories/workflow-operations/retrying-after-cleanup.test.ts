@@ -10,7 +10,8 @@ import { running, startFleet } from '../support/story.js';
 
 async function retryRender(end: 'failure' | 'cancellation' | 'later failure', from?: string) {
   const effects: string[] = [];
-  let [servers, isFixed] = [0, false];
+  let servers = 0;
+  let isFixed = false;
   const video = defineWorkflow({
     name: 'video',
     version: 1,
@@ -71,7 +72,8 @@ test('the preview and the log warn of a kept cleanup that follows a compensated 
 });
 
 test("a plain retry of the guide's cleanup sample neither uses a deleted server nor leaks one", async () => {
-  const [servers, rendered] = [new Set<string>(), new Set<string>()];
+  const servers = new Set<string>();
+  const rendered = new Set<string>();
   let isFixed = false;
   const fleet = await startFleet(({ sleep }) =>
     running(

@@ -112,7 +112,8 @@ describe('retry or cancel many workflows', () => {
     const fleet = await startFleet(release(() => poison('bug')));
     await startOrders(fleet, 'order');
     await fleet.deploy(release((id) => shipped.push(id)));
-    const [first, second] = [await select(fleet, 'retry'), await select(fleet, 'retry')];
+    const first = await select(fleet, 'retry');
+    const second = await select(fleet, 'retry');
     expect(await first()).toMatchObject({ completed: ORDERS.length });
     await event(fleet);
     expect(await second()).toMatchObject({ completed: 0 });

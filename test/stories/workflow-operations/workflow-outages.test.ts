@@ -91,7 +91,8 @@ describe('a remote step', () => {
     running(defineWorkflow({ name: 'order', version: 1, input: z.null(), run }));
 
   async function shop(options: Parameters<FullFlow['step']>[2], repliesTo = ['order']) {
-    const [charged, audited]: [string[], string[]] = [[], []];
+    const charged: string[] = [];
+    const audited: string[] = [];
     const fleet = await startFleet(order((flow) => flow.step('charge', { topic: charges, input: flow.id }, options)));
     const service = await fleet.startService((process: FleetProcess) => ({
       handlers: [

@@ -75,7 +75,8 @@ it.each([0, 20, 45, 70, 100])('a rollback %i s into the interval loses no tick',
 
 it('a rollback returns to the old version and timing, and the next rollout to the new ones', async () => {
   const { ticks, release } = reports();
-  const [old, next] = [release('old'), release('new', { everyMs: minutes(3) }, [1, 2])];
+  const old = release('old');
+  const next = release('new', { everyMs: minutes(3) }, [1, 2]);
   const fleet = await startFleet(old);
   for (const each of [next, old]) {
     await fleet.deploy(each, { pauseMs: 0 });

@@ -30,7 +30,8 @@ it('an urgent video passes the queue of bulk videos during a deploy', async () =
         }),
       );
   const fleet = await startFleet(release());
-  const [bulk, urgent] = [ids('bulk', 14), ids('urgent', 5)];
+  const bulk = ids('bulk', 14);
+  const urgent = ids('urgent', 5);
   for (const id of bulk) await fleet.workflows.start('render', { id, input: { videoId: id, isBulk: true } });
   await fleet.deploy(release(), { workers: 1 });
   for (const id of urgent) await fleet.workflows.start('render', { id, input: { videoId: id, isBulk: false } });

@@ -29,7 +29,8 @@ async function startDraft(idReuse: 'after-end' | 'after-failure' = 'after-end', 
       }),
     ),
   );
-  const [api, otherApi] = [await fleet.connectClient([draft]), await fleet.connectClient([draft])];
+  const api = await fleet.connectClient([draft]);
+  const otherApi = await fleet.connectClient([draft]);
   const start = (input: string, ifRunning: 'keep' | 'replace') => api.start(draft, { id: 'T-1', input, ifRunning });
   const first = await start('formal', 'keep');
   await fleet.advanceBy(seconds(1));

@@ -269,7 +269,8 @@ it.each([
   const second = { input: 'second', ifRunning };
   const started = await client.start(chat, { ...second, id: 'started' });
   const signalled = await client.signalWithStart(chat, { ...second, id: 'signalled', signal: 'nudge', payload: null });
-  const [one, other] = [started.stream('tokens'), signalled.stream('tokens')];
+  const one = started.stream('tokens');
+  const other = signalled.stream('tokens');
   const [firstOfOne, firstOfOther] = await Promise.all([readEvents(one, 1), readEvents(other, 1)]);
   expect(shownChunks([...firstOfOne, ...firstOfOther])).toEqual([text[0], text[0]]);
   expect(shownChunks([...firstOfOne, ...(await readEvents(one))])).toEqual(text);

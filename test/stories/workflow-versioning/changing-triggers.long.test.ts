@@ -162,7 +162,8 @@ test('a long rollback keeps a limited amount of payments in the store, and loses
   const workflowStore = Object.assign(memoryWorkflowStore(), { name: 'shared' });
   const both = running(first, order(2, { triggers: [paidAs('settled')] }));
   const fleet = await startFleet(both, { workflowStore, workers: 1 });
-  const [stranded, handled] = [ids('new', 10), ids('old', 40)];
+  const stranded = ids('new', 10);
+  const handled = ids('old', 40);
   for (const id of stranded) await fleet.workflows.start('order', { id, input: null });
   await fleet.deploy(running(first));
   for (const id of handled) await fleet.workflows.start('order', { id, input: null });

@@ -121,7 +121,8 @@ describe('a step that calls flow', () => {
   });
 
   it('does not keep the step beside it from being refunded after a cancellation', async () => {
-    const [charged, refunded] = [new Set<string>(), [] as unknown[]];
+    const charged = new Set<string>();
+    const refunded = [] as unknown[];
     const order = (isFixed: boolean) =>
       job((flow) =>
         Promise.all([

@@ -36,7 +36,8 @@ test.each([
   'the server closes the connection that sends %s, and keeps serving other connections',
   async (title, frame, reason) => {
     const topic = title.replaceAll(' ', '-');
-    const [good, bad] = [await open(), await open()];
+    const good = await open();
+    const bad = await open();
     await good.ask('PRODUCER', { topic, producerId: 1, requestId: 1 });
     await bad.ask('SUBSCRIBE', subscribe(topic));
     bad.send('FLOW', { consumerId: 1, messagePermits: 1 });

@@ -104,7 +104,8 @@ describe.each(CLIENTS)('on the development broker, the $client client', ({ test 
   });
 
   test('dead-letters a message', async ({ peer }) => {
-    const [topic, letters] = [newTopic(), newTopic()];
+    const topic = newTopic();
+    const letters = newTopic();
     await peer.produce(dev.serviceUrl, topic, [{ value: 'bad' }]);
     const consumer = await peer.subscribe(dev.serviceUrl, topic, {
       subscription: 's',
@@ -162,7 +163,8 @@ test.for(TYPES)(
     const producer = closedAfterTest(await client.createProducer({ topic }));
     for (const name of names(2)) await producer.send({ data: Buffer.from(name), partitionKey: 'k' });
 
-    const [first, second] = [await consumer.receive(WAIT_MS), await consumer.receive(WAIT_MS)];
+    const first = await consumer.receive(WAIT_MS);
+    const second = await consumer.receive(WAIT_MS);
     await consumer.acknowledge(first);
     await expectBacklog(topic, 1);
     consumer.negativeAcknowledge(second);

@@ -216,7 +216,8 @@ describe('a subscription that reassembles chunks', () => {
   it('reassembles the interleaved chunks of two producers, even with a prefetch of 1', async () => {
     const world = new World();
     const { take } = await world.subscribe({ prefetch: 1 });
-    const [p, q] = [world.producer('p'), world.producer('q')];
+    const p = world.producer('p');
+    const q = world.producer('q');
     await p('a', 0, 1);
     await q('a', 0);
     await p('a', 2);
@@ -395,7 +396,8 @@ describe('a subscription that reassembles chunks', () => {
     const publisher = await world.publisher({ maxChunkBytes: 1_024 });
     await publisher.publish({ payload: large(3_000), key: 'k', properties: {} }, 0);
     await publisher.publish({ payload: large(2_000), key: 'k', properties: {} }, 1);
-    const [first, second] = [(await take())!, (await take())!];
+    const first = (await take())!;
+    const second = (await take())!;
     subscription.negativeAcknowledgeOrdered([first.id], [second.id]);
     const returned = await take();
 

@@ -13,8 +13,10 @@ const SHARED = {
 const message = { payload: new Uint8Array(1), properties: {} };
 
 it('publish and acknowledge reject a transaction from another broker, even if a local one has the same id', async () => {
-  const [one, two] = [embedded(), embedded()];
-  const [foreign, own] = [await one.newTransaction(), await two.newTransaction()];
+  const one = embedded();
+  const two = embedded();
+  const foreign = await one.newTransaction();
+  const own = await two.newTransaction();
   expect(foreign.id).toEqual(own.id);
   const publisher = await two.publisher('orders');
   const orders = await two.subscribe({ topics: ['orders'], ...SHARED });

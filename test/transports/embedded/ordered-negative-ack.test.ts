@@ -32,7 +32,8 @@ describe('K-27: ordered nacks (a nack blocks its key) on the embedded transport'
     const test = new TestTransport();
     const subscription = await subscribed(test, { prefetch: 4 });
     await published(test, 'A1', 'A2', 'A3', 'A4', 'B1', 'B2', 'B3', 'B4');
-    const [first, second] = [await next(subscription), await next(subscription)];
+    const first = await next(subscription);
+    const second = await next(subscription);
     // A3 and A4 lie here: their ids are known by what the broker sent.
     const queued = [2, 3].map((entryId) => ({ ...first.id, entryId }));
     subscription.negativeAcknowledgeOrdered([first.id], [second.id, ...queued]);

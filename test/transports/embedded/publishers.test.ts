@@ -29,7 +29,8 @@ describe('a publisher of the embedded transport', () => {
 
   it('S-45: has a unique generated name, or a requested name that no other producer may use', async () => {
     const test = new TestTransport();
-    const [one, other] = [await open(test), await open(test)];
+    const one = await open(test);
+    const other = await open(test);
     expect(one.producerName).not.toBe(other.producerName);
     const named = await open(test, { producerName: 'n' });
     await expect(open(test, { producerName: 'n' })).rejects.toMatchObject(busy);

@@ -81,8 +81,10 @@ describe.each<SubscriptionType>(['shared', 'key-shared'])('transactional acks on
     const { test, begin } = world();
     const subscription = await test.subscribe({ type });
     await test.publish(['a', 'b']);
-    const [a, b] = [await next(subscription), await next(subscription)];
-    const [committed, aborted] = [await begin(), await begin()];
+    const a = await next(subscription);
+    const b = await next(subscription);
+    const committed = await begin();
+    const aborted = await begin();
     await subscription.acknowledge([a.id], { transaction: committed });
     await subscription.acknowledge([b.id], { transaction: aborted });
     await committed.commit();
@@ -98,7 +100,8 @@ describe.each<SubscriptionType>(['exclusive', 'failover'])('transactional acks o
     const subscription = await test.subscribe({ type });
     await test.clock.advanceBy(2_000);
     await test.publish(['a', 'b']);
-    const [a] = [await next(subscription), await next(subscription)];
+    const a = await next(subscription);
+    await next(subscription);
     const transaction = await begin();
     await subscription.acknowledge([a.id], { transaction });
     await transaction.abort();

@@ -298,7 +298,8 @@ async function partitionedTopic(pulsar: SharedPulsar): Promise<string> {
 
 describe('partition routing by key in the wire client', () => {
   test('a key goes to the partition that Java chooses', async ({ pulsar, java }) => {
-    const [topic, other] = [await partitionedTopic(pulsar), await partitionedTopic(pulsar)];
+    const topic = await partitionedTopic(pulsar);
+    const other = await partitionedTopic(pulsar);
     const keys = ['', ...KEYS];
 
     const here = await publishAll(await publisherOf(pulsar, topic), keyed(keys));
@@ -308,7 +309,8 @@ describe('partition routing by key in the wire client', () => {
   });
 
   test('a key goes to the partition that Python chooses with a Java-compatible router', async ({ pulsar, python }) => {
-    const [topic, other] = [await partitionedTopic(pulsar), await partitionedTopic(pulsar)];
+    const topic = await partitionedTopic(pulsar);
+    const other = await partitionedTopic(pulsar);
 
     const here = await publishAll(await publisherOf(pulsar, topic), keyed(KEYS));
 
@@ -340,7 +342,8 @@ const asJson = (value: unknown) => ({ payload: Buffer.from(JSON.stringify(value)
 describe('a topic with a schema', () => {
   test('Java decodes JSON and strings with the schema that the wire client registered', async ({ pulsar, java }) => {
     const client = openClient(pulsar.serviceUrl);
-    const [jsonTopic, textTopic] = [pulsar.newTopic(), pulsar.newTopic()];
+    const jsonTopic = pulsar.newTopic();
+    const textTopic = pulsar.newTopic();
     const orders = Array.from({ length: 5 }, (_, index) => ({ id: `order ${index}`, amount: index }));
     for (const batching of [{}, false] as const) {
       const publisher = await client.publisher(jsonTopic, { schema: ORDERS, batching });
@@ -357,7 +360,8 @@ describe('a topic with a schema', () => {
 
   test('the wire client reads JSON and strings that Java wrote with a schema', async ({ pulsar, java }) => {
     const client = openClient(pulsar.serviceUrl);
-    const [jsonTopic, textTopic] = [pulsar.newTopic(), pulsar.newTopic()];
+    const jsonTopic = pulsar.newTopic();
+    const textTopic = pulsar.newTopic();
     const payloads = [JSON.stringify({ id: 'a', amount: 1 }), JSON.stringify({ id: 'b', amount: 2 })];
     await java.produce(
       pulsar.serviceUrl,

@@ -20,7 +20,9 @@ test('Python sends a credit and a debit through a handler and a workflow, and re
   const prefix = await pulsar.admin.newTopicWithPolicy('schemaValidationEnforced', true);
   const codec = avroCodec(ENTRY_DEFINITION, { namedUnions: true });
   const stage = (name: string) => topic(`${prefix}-${name}`, { payload: Entry, codec });
-  const [source, checked, booked] = [stage('entries'), stage('checked'), stage('booked')];
+  const source = stage('entries');
+  const checked = stage('checked');
+  const booked = stage('booked');
   const check = defineHandler({
     name: 'check',
     source,

@@ -50,7 +50,8 @@ for (const { client, test } of CLIENTS) {
       peer,
     }) => {
       const sdk = registered();
-      const [name, answers] = [pulsar.newTopic('asked'), pulsar.newTopic('answered')];
+      const name = pulsar.newTopic('asked');
+      const answers = pulsar.newTopic('answered');
       const answering = topic(answers, { codec: bytesCodec });
       const handler = defineHandler({
         name: 'answer',

@@ -162,7 +162,8 @@ test('a handler retries and finishes chunked messages that a producer name publi
     await publisher.publish({ payload: Buffer.alloc(60_000, run), properties: {} });
     await publisher.close();
   }
-  const [failed, done] = [new Set<number>(), new Set<number>()];
+  const failed = new Set<number>();
+  const done = new Set<number>();
   const handler = defineHandler({
     name: 'import',
     source: topic(name, { codec: bytesCodec }),

@@ -36,7 +36,8 @@ describe('a connection', () => {
   });
 
   test('is closed after a first command that is not CONNECT, and after a second CONNECT', async ({ pulsar }) => {
-    const [first, second] = [await open(pulsar, false), await open(pulsar)];
+    const first = await open(pulsar, false);
+    const second = await open(pulsar);
     first.send('LOOKUP', { topic: fullTopicName('any'), requestId: 1 });
     second.send('CONNECT', { clientVersion: 'raw', protocolVersion: 20 });
     await Promise.all([first.closed, second.closed]);
@@ -65,7 +66,8 @@ describe('a connection', () => {
 describe('a topic', () => {
   test('reports its partition count, and a missing topic or partition is not auto-created', async ({ pulsar }) => {
     const raw = await open(pulsar);
-    const [missing, parts] = [fullTopicName(pulsar.newTopic()), fullTopicName(pulsar.newTopic())];
+    const missing = fullTopicName(pulsar.newTopic());
+    const parts = fullTopicName(pulsar.newTopic());
     await pulsar.admin.createPartitionedTopic(parts, 3);
     const onlyAsk = { metadataAutoCreationEnabled: false };
 
@@ -111,7 +113,8 @@ describe('a topic', () => {
   });
 
   test('accepts a producer name on one connection at a time', async ({ pulsar }) => {
-    const [one, other] = [await open(pulsar), await open(pulsar)];
+    const one = await open(pulsar);
+    const other = await open(pulsar);
     const topic = fullTopicName(pulsar.newTopic());
     await one.ask('LOOKUP', { topic, requestId: 1 });
     const producer = { topic, producerId: 1, producerName: 'known', userProvidedProducerName: true, requestId: 2 };
@@ -186,7 +189,8 @@ describe('a subscription', () => {
 
   test('can be unsubscribed only by its last consumer', async ({ pulsar }) => {
     const topic = pulsar.newTopic();
-    const [one, other] = [await open(pulsar), await open(pulsar)];
+    const one = await open(pulsar);
+    const other = await open(pulsar);
     await subscribe(one, topic);
     await subscribe(other, topic);
 

@@ -24,7 +24,8 @@ async function startTlsProxy(pulsar: SharedPulsar) {
   const host = HAS_OWN_ADDRESS ? `127.66.${randomInt(256)}.${randomInt(1, 255)}` : '127.0.0.1';
   const [freePort = 0, webServicePortTls = 0] = await freePorts(2);
   const servicePortTls = HAS_OWN_ADDRESS ? 6651 : freePort;
-  const [authority, folder] = [new TestAuthority(), mkdtempSync(join(tmpdir(), 'pulsework-proxy-'))];
+  const authority = new TestAuthority();
+  const folder = mkdtempSync(join(tmpdir(), 'pulsework-proxy-'));
   const files = { ...authority.issue({ alternativeName: `IP:${host}` }), ca: authority.ca };
   authority.remove();
   for (const [name, pem] of Object.entries(files)) writeFileSync(join(folder, name), pem);

@@ -49,9 +49,11 @@ describe('transactions of a durable broker', () => {
 
   it('lose the records of deleted topics and subscriptions at the next start', async () => {
     const folder = new BrokerFolder();
-    const [before, after] = [folder.newStore(), folder.newStore()];
+    const before = folder.newStore();
+    const after = folder.newStore();
     (await folder.start({ store: before })).broker.createSubscription(TOPIC, 's');
-    const [gone, entry] = [`${TOPIC}-gone`, { ledgerId: 0, entryId: 0 }];
+    const gone = `${TOPIC}-gone`;
+    const entry = { ledgerId: 0, entryId: 0 };
     const written = new TxnMetadataStore(before.metadata);
     for (const topic of [TOPIC, gone]) await written.writeWatermark(topic, entry);
     const ack = { kind: 'ACK', segment: TOPIC, subscription: 'gone: 1', cumulative: null, batch: null } as const;
@@ -196,7 +198,8 @@ describe('the schemas of a durable broker', () => {
     type: 'json',
     definition: JSON.stringify({ type: 'record', name: 'Order', fields: [{ name: 'id', type }, ...more] }),
   });
-  const [first, second] = [record('string'), record('string', { name: 'n', type: 'int', default: 0 })];
+  const first = record('string');
+  const second = record('string', { name: 'n', type: 'int', default: 0 });
 
   it('survive restarts in their order, without any message', async () => {
     const folder = new BrokerFolder();

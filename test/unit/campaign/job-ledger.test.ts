@@ -66,7 +66,8 @@ describe("the soak test's tracker of lost and reordered jobs (JobLedger)", () =>
 
   it("reports no violation when a key's jobs run in order, even if some run again", () => {
     const ledger = new JobLedger();
-    const [first, second] = [job(1, 'plain', { key: 'k', place: 1 }), job(2, 'plain', { key: 'k', place: 2 })];
+    const first = job(1, 'plain', { key: 'k', place: 1 });
+    const second = job(2, 'plain', { key: 'k', place: 2 });
     for (const each of [first, first, second, first]) {
       ledger.runs(each);
       ledger.succeeded(each);

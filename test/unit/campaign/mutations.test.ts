@@ -32,7 +32,9 @@ it('draws the same mutants for a seed, and only mutants that can be applied toge
 
 describe('the search for survivors', () => {
   const mutantOf = (path: string): Mutant => mutantsOf(path, 'if (a) f();')[0]!;
-  const [cli, otherCli, lint] = [mutantOf('src/cli/a.ts'), mutantOf('src/cli/b.ts'), mutantOf('src/lint/c.ts')];
+  const cli = mutantOf('src/cli/a.ts');
+  const otherCli = mutantOf('src/cli/b.ts');
+  const lint = mutantOf('src/lint/c.ts');
   const postgres = mutantOf('src/stores/postgres/d.ts');
 
   async function search(mutants: Mutant[], failsByFile: Record<string, (mutants: readonly Mutant[]) => boolean>) {

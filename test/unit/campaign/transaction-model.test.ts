@@ -36,7 +36,8 @@ describe('a randomly generated scenario for the transaction test', () => {
     expect(new Set(programs.map(({ setting }) => setting.notices)).size).toBe(NOTICES.length);
     const calm = programs.filter(isCalm).length;
     expect([calm > 60, calm < 240]).toEqual([true, true]);
-    const [first, second] = [await runModel(programOf(7)), await runModel(programOf(7))];
+    const first = await runModel(programOf(7));
+    const second = await runModel(programOf(7));
     expect(second.story).toEqual(first.story);
   });
 

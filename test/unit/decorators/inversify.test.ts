@@ -193,8 +193,10 @@ it("closing inversifyResolver neither unbinds the user's bindings nor deactivate
 
 it('two resolvers on one container each create their own instance', async () => {
   const container = containerWithGateway();
-  const [one, two] = [resolverFor(container), resolverFor(container)];
-  const [first, second] = [await one.resolve(Billing), await two.resolve(Billing)];
+  const one = resolverFor(container);
+  const two = resolverFor(container);
+  const first = await one.resolve(Billing);
+  const second = await two.resolve(Billing);
 
   await one.close();
 

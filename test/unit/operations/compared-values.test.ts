@@ -126,7 +126,8 @@ describe('a watched value', () => {
   });
 
   test('is copied without its boxes, also if it contains itself', () => {
-    const [wildcard, plain] = [createWildcard(), () => 1];
+    const wildcard = createWildcard();
+    const plain = () => 1;
     const fee = watchValue(30, { boxes: true, onMissing: () => false });
     const value: Record<string, unknown> = { fees: [fee], at: new Date(0), wildcard, plain };
     value['self'] = value;

@@ -94,7 +94,8 @@ describe('the input of a start, compared with that of its run', () => {
 });
 
 it('the start that is read last is the newest if two partitions have one with the same time and position', () => {
-  const [starts, start] = [new NewestStarts(), startOf(1)];
+  const starts = new NewestStarts();
+  const start = startOf(1);
   const messages = ['north', 'south'].map((topic) =>
     receivedMessage({ id: messageIdWith({ topic }), publishTimeMs: 5 }),
   );
@@ -213,7 +214,8 @@ it('a replay skips a message whose schema version was deleted', async () => {
 });
 
 it('a replay counts every replaced run, but lists only as many as it can compare', () => {
-  const [tally, run] = [new WorkflowTally(), { name: 'pay', id: 'a' }];
+  const tally = new WorkflowTally();
+  const run = { name: 'pay', id: 'a' };
   for (let n = 0; n <= MAX_WORKFLOW_IDS; n++) tally.add('replaced', run);
 
   expect([tally.counts.runsReplaced, tally.replacedRuns.length]).toEqual([MAX_WORKFLOW_IDS + 1, MAX_WORKFLOW_IDS]);

@@ -328,7 +328,8 @@ describe('the failed child of an order', () => {
 
   it('is not called damaged if a retry lacks its key', async () => {
     const { fleet, store } = await withFailedChild();
-    const [read, error] = [store.read.bind(store), new PulseworkError('STORE_FORMAT_UNKNOWN', 'no key')];
+    const read = store.read.bind(store);
+    const error = new PulseworkError('STORE_FORMAT_UNKNOWN', 'no key');
     vi.spyOn(store, 'read').mockImplementation((key, limits) =>
       key.id === 'p' ? Promise.reject(error) : read(key, limits),
     );

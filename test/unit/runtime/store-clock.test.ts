@@ -81,7 +81,8 @@ it("when the store's clock is set back, the worker's time never decreases and la
 });
 
 it("a configured clock overrides the store's clock, and the system clock is used if the store has none", async () => {
-  const [virtual, logger] = [new FakeClock(), consoleLogger()];
+  const virtual = new FakeClock();
+  const logger = consoleLogger();
 
   expect(await createStoreSyncedClock({ name: 'db', now: async () => 0 }, virtual, logger)).toBe(virtual);
   expect(await createStoreSyncedClock({ name: 'own' }, systemClock, logger)).toBe(systemClock);

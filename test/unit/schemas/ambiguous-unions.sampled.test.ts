@@ -32,7 +32,8 @@ function changedFields(sent: unknown, returned: unknown, field: string): string[
 it.each([undefined, true])('no branch changes without a warning, with namedUnions: %s', (namedUnions) => {
   const definitions = sampleSize(150, 3_000);
   const failures: string[] = [];
-  let [changes, quietDefinitions] = [0, 0];
+  let changes = 0;
+  let quietDefinitions = 0;
   for (let seed = 1; seed <= definitions; seed++) {
     const { definition, sample } = new RandomDefinitions(seed).union(seed % 3);
     const peer = avsc.Type.forSchema(record('Root', { a: definition }) as avsc.Schema, { wrapUnions: true });

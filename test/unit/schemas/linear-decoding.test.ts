@@ -116,7 +116,8 @@ it('an object that a union contains twice gets a generated default each time', (
       .default(() => ++created),
   });
   const Order = z.object({ event: z.union([z.object({ lines: z.array(Line) }), z.object({ note: z.string() })]) });
-  const [codec, line] = [avroCodec(Order, { name: 'Order' }), {}];
+  const codec = avroCodec(Order, { name: 'Order' });
+  const line = {};
 
   const bytes = codec.encode({ event: { lines: [line, line] } });
 
@@ -164,7 +165,8 @@ describe('text with U+FFFD', () => {
     const random = scattered(1);
     const text = (length: number) => Array.from({ length }, () => 'ab\uFFFD'[Math.floor(random() * 3)]).join('');
     for (let round = 0; round < 500; round++) {
-      const [whole, patterns] = [text(60), [3, 1, 4, 2, 3, 5].map(text)];
+      const whole = text(60);
+      const patterns = [3, 1, 4, 2, 3, 5].map(text);
 
       expect(findMissingPattern(Buffer.from(whole), patterns)).toBe(patterns.find((one) => !whole.includes(one)));
     }

@@ -162,7 +162,8 @@ describe('the warning', () => {
   });
 
   it('is given once for a schema that autoCodec meets', () => {
-    const [auto, { schema }] = [autoCodec(avroFormat), named(TWINS).pulsar];
+    const auto = autoCodec(avroFormat);
+    const { schema } = named(TWINS).pulsar;
 
     for (const copy of [schema, { ...schema }]) auto.pulsar.decoderFor(copy)(DEBIT_BYTES);
 

@@ -61,7 +61,8 @@ export class RandomValidators {
     if (kind === 'leaf') return this.#leaf();
     if (kind === 'object') return this.object(depth);
     if (kind === 'variants') {
-      const [x, y] = [this.object(depth, 'x'), this.object(depth, 'y')];
+      const x = this.object(depth, 'x');
+      const y = this.object(depth, 'y');
       const validator = z.discriminatedUnion('kind', [x.validator as z.ZodObject, y.validator as z.ZodObject]);
       return { validator, sample: () => this.#pick([x, y]).sample() };
     }

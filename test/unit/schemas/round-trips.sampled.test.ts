@@ -43,7 +43,8 @@ it.each([
       trips++;
       warn.mockClear();
       try {
-        const [wanted, got] = [validator.parse(value), validator.parse(codec.decode(codec.encode(value)))];
+        const wanted = validator.parse(value);
+        const got = validator.parse(codec.decode(codec.encode(value)));
         if (validators.hasOneWayTransform && warn.mock.lastCall?.[0] === 'PULSEWORK_DEFAULT_NOT_WRITTEN') continue;
         if (!isSame(wanted, got, format === 'Avro')) throw new Error(inspect({ value, wanted, got }, { depth: 9 }));
       } catch (error) {

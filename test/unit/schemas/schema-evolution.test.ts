@@ -36,13 +36,15 @@ describe.each([
   });
 
   it('keeps the fields of reordered variants that have no tag', () => {
-    const [first, second] = [z.strictObject(note), z.strictObject({ count: z.int().optional() })];
+    const first = z.strictObject(note);
+    const second = z.strictObject({ count: z.int().optional() });
 
     expect(read(z.union([first, second]), z.union([second, first]), { count: 2 })).toEqual({ count: 2 });
   });
 
   it('lets catch() replace an enum symbol that a newer producer added', () => {
-    const [older, newer] = [z.enum(['UNKNOWN', 'PAID']), z.enum(['UNKNOWN', 'PAID', 'REFUNDED'])];
+    const older = z.enum(['UNKNOWN', 'PAID']);
+    const newer = z.enum(['UNKNOWN', 'PAID', 'REFUNDED']);
 
     expect(read(newer, older.catch('UNKNOWN'), 'REFUNDED')).toBe('UNKNOWN');
     expect(read(newer, older.nullable().catch(null), 'REFUNDED')).toBeNull();

@@ -33,7 +33,9 @@ function loader(installed: Readonly<Record<string, unknown>>): (name: string) =>
 }
 
 it('findSqliteDriver prefers better-sqlite3, then libsql, then node:sqlite', async () => {
-  const [first, second, third] = [class extends Works {}, class extends Works {}, class extends Works {}];
+  const first = class extends Works {};
+  const second = class extends Works {};
+  const third = class extends Works {};
   const all = {
     'better-sqlite3': { default: first },
     libsql: { default: second },

@@ -77,7 +77,8 @@ describe.each(Object.entries(sqliteDrivers))('a metadata store in SQLite (%s)', 
   });
 
   it("reads entries written by another store on the same file, and notifies watchers of that store's appends", async () => {
-    const [one, other] = [await opened({ path, driver, pollIntervalMs: 1 }), await opened({ path, driver })];
+    const one = await opened({ path, driver, pollIntervalMs: 1 });
+    const other = await opened({ path, driver });
     let calls = 0;
     let hear: () => void = () => undefined;
     const heard = new Promise<void>((resolve) => (hear = resolve));

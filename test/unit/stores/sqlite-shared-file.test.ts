@@ -85,7 +85,8 @@ it.for(Object.entries(sqliteDrivers))(
   'a workflow is read in one state while another connection commits a change to it (%s)',
   async ([, Database]) => {
     const folder = mkdtempSync(join(tmpdir(), 'pulsework-shared-'));
-    const [database, other] = [new Database(join(folder, 'app.db')), new Database(join(folder, 'app.db'))];
+    const database = new Database(join(folder, 'app.db'));
+    const other = new Database(join(folder, 'app.db'));
     onTestFinished(() => {
       for (const each of [database, other]) each.close();
       rmSync(folder, { recursive: true });

@@ -95,7 +95,8 @@ it('a SQLite scan for no workflow names finds nothing due', async () => {
 });
 
 describe('a SQLite workflow whose id was reused', () => {
-  const [first, other] = [storedRecord('order', 1), storedRecord('order', 2)];
+  const first = storedRecord('order', 1);
+  const other = storedRecord('order', 2);
   const reused = { ...first, seed: 'next', run: 2, runOffset: 1, createdMs: FIRST_MS + 10 };
 
   async function storeWithReusedId() {

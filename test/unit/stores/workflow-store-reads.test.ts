@@ -85,7 +85,8 @@ describe.each([
   });
 
   it('reports an expired signal under its own id, even if that begins with a quote', async () => {
-    const [store, key] = [await open(), { name: 'job', id: '"a"' }];
+    const store = await open();
+    const key = { name: 'job', id: '"a"' };
     await store.append(key, signal('e'), { nowMs: 0, keepMs: 1 });
 
     expect(await store.takeExpiredSignals?.(1, 10)).toMatchObject([{ key }]);

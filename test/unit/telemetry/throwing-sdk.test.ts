@@ -39,7 +39,9 @@ function playAll(telemetry: Telemetry): void {
   };
   contained(() => publish()?.done(runStart().id));
   contained(() => publish()?.failed(new Error('lost')));
-  const [first, second, third] = [startRun(telemetry), startRun(telemetry), startRun(telemetry)];
+  const first = startRun(telemetry);
+  const second = startRun(telemetry);
+  const third = startRun(telemetry);
   contained(() => first.settled(settled()));
   contained(() => second.settlementFailed('acknowledging', new Error('lost'), settled()));
   contained(() => third.dropped());
@@ -57,7 +59,8 @@ const ALL = { sent: 2, runs: 2, dropped: 1 };
 
 it.each(['onStart', 'onEnd'] as const)('a span processor that throws in %s does not affect metrics', async (hook) => {
   const processor = { onStart: () => undefined, onEnd: () => undefined, [hook]: fail };
-  const [forceFlush, shutdown] = [async (): Promise<void> => undefined, async (): Promise<void> => undefined];
+  const forceFlush = async (): Promise<void> => undefined;
+  const shutdown = async (): Promise<void> => undefined;
   // Its probe at start is not sampled: only what follows throws.
   playAll(
     started({ tracerProvider: new TracerProvider({ spanProcessors: [{ ...processor, forceFlush, shutdown }] }) }),
@@ -66,7 +69,8 @@ it.each(['onStart', 'onEnd'] as const)('a span processor that throws in %s does 
 });
 
 it('closing the telemetry ends every open span even if the span processor throws in onEnd, and then reports the failures', async () => {
-  let [begun, ended] = [0, 0];
+  let begun = 0;
+  let ended = 0;
   const onEnd = (): void => {
     ended += 1;
     fail();

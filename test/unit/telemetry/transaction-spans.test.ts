@@ -42,7 +42,8 @@ it("the commit span of a transaction shared by several messages is a child of th
   sdk.register();
   const telemetry = openTelemetry();
   telemetry.onStart?.(new RuntimeStub());
-  const [first, ...others] = [startRun(telemetry), startRun(telemetry), startRun(telemetry)];
+  const first = startRun(telemetry);
+  const others = [startRun(telemetry), startRun(telemetry)];
   first.startTransaction?.('commit', others)?.done();
   for (const run of [first, ...others]) run.settled(settled());
 

@@ -201,7 +201,8 @@ describe('testFleet', () => {
   });
 
   it('leaves out the plugins that listen on a fixed port', async () => {
-    const [board, probes] = [dashboard({ readOnly: true }), healthEndpoint({ port: 8080 })];
+    const board = dashboard({ readOnly: true });
+    const probes = healthEndpoint({ port: 8080 });
     const fleet = await startFleet({ handlers: [], plugins: [board, probes] });
     await fleet.restart();
     expect([board.url, probes.address]).toEqual([undefined, undefined]);

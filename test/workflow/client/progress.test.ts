@@ -184,7 +184,8 @@ it("handle.events() yields a workflow's events from start to end, including thos
 it('handle.events() waits for its workflow to start, and finishes when its AbortSignal aborts or the runtime closes', async () => {
   const test = await testWorkflow(trial);
   const controller = new AbortController();
-  const [first, second]: [WorkflowProgress[], WorkflowProgress[]] = [[], []];
+  const first: WorkflowProgress[] = [];
+  const second: WorkflowProgress[] = [];
   const handle = test.workflows.handle(trial, 'later');
   const aborted = follow(handle.events({ signal: controller.signal }), first);
   const closed = follow(handle.events(), second);

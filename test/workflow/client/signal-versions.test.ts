@@ -5,7 +5,8 @@ import { main } from '../../support/workflow/deploys.js';
 import { oneWorker } from '../../support/workflow/one-worker.js';
 
 const taking = (version: number, go: z.ZodType) => main((flow) => flow.signal('go'), { version, signals: { go } });
-const [OLD, NEW] = [taking(1, z.number()), taking(2, z.string())];
+const OLD = taking(1, z.number());
+const NEW = taking(2, z.string());
 
 it.each([
   ["is received if it fits that version's schema", 7, 'completed'],

@@ -77,7 +77,8 @@ test('a schema hands over constants and services, and keeps the fields of a serv
     apiKey = 'test-key';
     calls = 0;
   }
-  const [pro, gateway] = [{ cents: 900 }, new Gateway()];
+  const pro = { cents: 900 };
+  const gateway = new Gateway();
   const fleet = await started(
     running(
       defineWorkflow({

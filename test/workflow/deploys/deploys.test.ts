@@ -92,11 +92,9 @@ it('continueAsNew uses the newest version whose schema accepts the input', async
         return flow.continueAsNew({ n: 1 });
       },
     });
-  const [one, two, three] = [
-    loop(1, z.object({ n: z.number() })),
-    loop(2, z.any()),
-    loop(3, z.object({ text: z.string() })),
-  ];
+  const one = loop(1, z.object({ n: z.number() }));
+  const two = loop(2, z.any());
+  const three = loop(3, z.object({ text: z.string() }));
   await using test = await testWorkflow(one);
   await test.start(one, { id: '1', input: { n: 0 } });
   await test.advanceBy(minutes(1));

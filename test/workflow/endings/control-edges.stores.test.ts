@@ -58,7 +58,8 @@ for (const [reason, message, status] of [
     const store = fleet.newStore();
     const handle = await (await fleet.worker([waiting], { store })).start(waiting, START);
     await fleet.advanceBy(100);
-    const [key, nowMs] = [{ name: 'waiting', id: 'A' }, fleet.clock.now()];
+    const key = { name: 'waiting', id: 'A' };
+    const nowMs = fleet.clock.now();
     const { epoch, writeVersion } = (await store.acquire(key, { owner: 'older', nowMs, leaseMs: seconds(30) }))!;
     const change = { status: 'blocked', waits: [], error: { name: 'WorkflowError', message } } as const;
     const nothing = { entries: [], consumed: [], outgoing: [] };

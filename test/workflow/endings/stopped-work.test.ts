@@ -18,7 +18,8 @@ async function remoteCharge(
   options: StepOptions<unknown>,
   lingers = false,
 ) {
-  const [requests, refunds]: [number[], unknown[]] = [[], []];
+  const requests: number[] = [];
+  const refunds: unknown[] = [];
   const payments = defineHandler({
     name: 'payments',
     source: charges,

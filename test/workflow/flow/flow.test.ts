@@ -142,7 +142,8 @@ describe.each<[string, (flow: FullFlow) => Promise<unknown>]>([
 ])('%s that lost a flow.race', (_what, create) => {
   it.each(['raced', 'awaited'])('ends on time when it is %s again', async (how) => {
     const run = async (flow: FullFlow) => {
-      const [startedMs, wait] = [flow.now(), create(flow)];
+      const startedMs = flow.now();
+      const wait = create(flow);
       while ((await flow.race({ wait, nap: flow.sleep('nap', minutes(1)) })).winner === 'nap') {
         if (how === 'awaited') await wait;
       }

@@ -50,7 +50,8 @@ describe.each([
     const fleet = await startFleet({ ...running(list), status: false }, { workers: 2 });
     const clients = [await fleet.connectClient([list]), await fleet.connectClient([list]), fleet.workflows];
     const models = ['a', 'b', 'c', 'd'].map((id) => ({ id, model: new Model() }));
-    let [count, isStoreDown] = [0, false];
+    let count = 0;
+    let isStoreDown = false;
 
     async function makeCall(client = pick(clients), call = pick(CALLS), { id, model } = pick(models)) {
       const value = ++count;

@@ -14,7 +14,8 @@ interface Story {
 
 const EVENTS = 'pulsework-workflow-order';
 const ORDERS = ids('order', 12);
-const [CANCELLED, KEPT] = [ORDERS.slice(0, 10), ORDERS.slice(10)];
+const CANCELLED = ORDERS.slice(0, 10);
+const KEPT = ORDERS.slice(10);
 const coolOff = (flow: ExtendedFlow) => flow.sleep('cool off', minutes(10));
 const cancelOnTopic = (fleet: TestFleet, id: string) =>
   fleet.publish(topic(EVENTS), { v: 1, id, kind: 'cancel', eventId: 'c-1' }, { key: id });

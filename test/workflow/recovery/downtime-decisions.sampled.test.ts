@@ -18,7 +18,8 @@ import {
 
 const SEED = 1;
 const PROGRAM_COUNT = sampleSize(12, 60);
-const [FROM_MS, TO_MS] = [minutes(10), minutes(25)];
+const FROM_MS = minutes(10);
+const TO_MS = minutes(25);
 /** Each program has ended by then, even if the downtime delayed it. */
 const END_MS = minutes(110);
 

@@ -50,7 +50,9 @@ export function generateProgram(id: string, random: () => number): Program {
   const decisions: Decision[] = [];
   let nowMs = startMs;
   const waits = NAMES.slice(0, pick([2, 3, 4])).map((name): Wait => {
-    const [kind, wrapper, ms] = [pick(WAITS), pick(WRAPPERS), between(minutes(4), minutes(10))];
+    const kind = pick(WAITS);
+    const wrapper = pick(WRAPPERS);
+    const ms = between(minutes(4), minutes(10));
     const timing = kind === 'sleep' ? 'never' : kind === 'collect' ? 'in time' : pick(['in time', 'late', 'never']);
     const atMs = nowMs + between(minutes(1), ms - minutes(1)) + (timing === 'late' ? ms : 0);
     const route = kind === 'message' || kind === 'callback' ? kind : 'signal';

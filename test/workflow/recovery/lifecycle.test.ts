@@ -65,7 +65,8 @@ async function setUp(options: Partial<RuntimeOptions> = {}) {
 describe('concurrent Workflows.start calls', () => {
   it('both register their handlers with the runtime and can run workflows', async () => {
     const { clock, runtime, start, run } = await setUp();
-    const [slow, orders] = [start(['slow']), start(['orders'])];
+    const slow = start(['slow']);
+    const orders = start(['orders']);
     await clock.advanceBy(1_000);
 
     expect([runtime.topology.length, runtime.health().length]).toEqual([2, 2]);
@@ -74,7 +75,8 @@ describe('concurrent Workflows.start calls', () => {
 
   it("are independent: a failed call closes only its own subscriptions, and the other call's workflows still run", async () => {
     const { clock, runtime, closed, start, run } = await setUp();
-    const [failing, orders] = [start(['billing', 'denied']), start(['orders'])];
+    const failing = start(['billing', 'denied']);
+    const orders = start(['orders']);
     await clock.advanceBy(1_000);
 
     await expect(failing).rejects.toMatchObject({ code: 'START_FAILED' });
@@ -86,7 +88,8 @@ describe('concurrent Workflows.start calls', () => {
   it('cannot register the same workflow twice', async () => {
     const { start, run } = await setUp();
     const store = memoryWorkflowStore();
-    const [first, second] = [start(['orders'], { store }), start(['orders'], { store })];
+    const first = start(['orders'], { store });
+    const second = start(['orders'], { store });
 
     await expect(second).rejects.toThrow(/must be unique/);
     expect(await run(await first, 'orders')).toBe('done');

@@ -112,7 +112,8 @@ inVirtualTime(
 for (const code of ['CALL_TIMED_OUT', 'ILLEGAL_STATE']) {
   inVirtualTime(`a store that does not open fails the start with ${code}`, async (fleet) => {
     const runtime = await fleet.runtime();
-    const [opening, closing] = [gate(), gate()];
+    const opening = gate();
+    const closing = gate();
     const store = storeWith(fleet.newStore(), { open: () => opening.opened, close: async () => closing.open() });
     const started = fleet.worker([order], { runtime, store }).catch((error: unknown) => error);
     await fleet.advanceBy(seconds(1));

@@ -85,7 +85,8 @@ it('two workers share many workflows, and each step runs once', async () => {
         return 'done';
       },
     });
-  const [one, two] = [await office.worker('one', define), await office.worker('two', define)];
+  const one = await office.worker('one', define);
+  const two = await office.worker('two', define);
   const ids = Array.from({ length: 40 }, (_, n) => `w${n}`);
   const started = Promise.all(ids.map((id) => one.workflows.start('job', { id, input: null })));
   await office.clock.advanceBy(minutes(1));

@@ -9,7 +9,8 @@ const charges = topic<string>('charges');
 
 /** The step makes five attempts of a minute, 30 seconds apart. */
 async function startShop(onCancel: 'stop' | 'finish' = 'stop') {
-  const [charged, refunded] = [new Set<unknown>(), new Set<unknown>()];
+  const charged = new Set<unknown>();
+  const refunded = new Set<unknown>();
   const options = {
     timeoutMs: minutes(1),
     redelivery: { maxDeliveries: 5, backoff: fixedBackoff(seconds(30)) },

@@ -76,7 +76,8 @@ for (const heldMs of [seconds(1), seconds(12)]) {
     async (fleet) => {
       const child = define('child', (flow) => flow.step('work', () => fleet.pause(500).then(() => 'done')));
       const parent = define('parent', async (flow) => (await flow.all([flow.child(child, null), call(flow)]))[0]);
-      const [inner, relay] = [fleet.newStore(), gate()];
+      const inner = fleet.newStore();
+      const relay = gate();
       const takeOutgoing: WorkflowStore['takeOutgoing'] = (request) =>
         relay.opened.then(() => inner.takeOutgoing(request));
       const workflows = await fleet.worker([parent, child], { ...NO_SCANS, store: storeWith(inner, { takeOutgoing }) });

@@ -245,7 +245,8 @@ for (const failingRound of [1, 2]) {
   inVirtualTime(
     `a parent that is retried in round ${failingRound} does not restart the child of round 1`,
     async (fleet) => {
-      let [payouts, isDown] = [0, true];
+      let payouts = 0;
+      let isDown = true;
       const payout = define('payout', (flow) => flow.step('pay', () => ++payouts));
       const code = main(async (flow, round: number) => {
         await flow.step('load', () => (isDown && round === failingRound ? poison('down') : undefined));
@@ -355,7 +356,8 @@ inVirtualTime(
 );
 
 inVirtualTime('a patch does not make a retry start a child from its beginning', async (fleet) => {
-  let [invoices, isDown] = [0, true];
+  let invoices = 0;
+  let isDown = true;
   const billing = define('billing', async (flow) => {
     await flow.step('invoice', () => ++invoices);
     return flow.step('send', () => (isDown ? poison('down') : invoices));

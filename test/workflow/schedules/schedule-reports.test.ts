@@ -4,7 +4,8 @@ import { expect, it } from 'vitest';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { oneWorker } from '../../support/workflow/one-worker.js';
 
-const [report, backup] = [define('report', (flow) => flow.signal('never')), define('backup', async () => 1)];
+const report = define('report', (flow) => flow.signal('never'));
+const backup = define('backup', async () => 1);
 
 it('the list of one workflow leaves out the schedules of the others', async () => {
   const { workflows, outcomeOf } = await oneWorker([report, backup]);

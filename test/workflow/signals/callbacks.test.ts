@@ -45,7 +45,8 @@ describe('a token', () => {
       await ask(`${await flow.step('key', ({ idempotencyKey }) => idempotencyKey)} ${flow.uuid()} ${flow.random()}`);
       return askOnce(flow, ask);
     };
-    const [one, other] = [await started(run), await started(run)];
+    const one = await started(run);
+    const other = await started(run);
     expect(one.tokens[0]).toBe(other.tokens[0]);
     expect(await one.test.resolve(other.tokens[1]!, 1)).toBe('gone');
     expect(await one.test.resolve(one.tokens[1]!, 1)).toBe('accepted');

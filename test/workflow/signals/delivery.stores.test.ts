@@ -22,7 +22,8 @@ const cart = define('cart', async (flow) => {
 });
 
 onEveryStore('a query sees the start and the signals that preceded it, on any worker', async (fleet) => {
-  const [one, other] = [await fleet.worker([cart]), await fleet.worker([cart])];
+  const one = await fleet.worker([cart]);
+  const other = await fleet.worker([cart]);
   for (const id of IDS) {
     const handle = await one.workflows.start(cart, { id, input: 0 });
     expect(await other.workflows.query(cart, id, 'items')).toEqual([]);
@@ -68,7 +69,8 @@ onEveryStore('terminate() reaches a step on another worker without a lease renew
       ({ signal }) => new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve())),
     ),
   );
-  const [runner, caller] = [await fleet.worker([slow], NO_SCANS), await fleet.worker([slow], NO_SCANS)];
+  const runner = await fleet.worker([slow], NO_SCANS);
+  const caller = await fleet.worker([slow], NO_SCANS);
   const handle = await runner.workflows.start(slow, { id: 'a', input: 0 });
   await fleet.waitsFor(handle, 'work');
   await caller.workflows.terminate(slow, 'a');
@@ -90,7 +92,8 @@ onEveryStore('a signal that is still on the topic wins against an expired timer'
     if (flow.id !== 'race') return (await flow.signal('go', { timeoutMs: 20 })) ?? 'refunded';
     return (await flow.race({ shipped: flow.signal('go'), refunded: flow.sleep('limit', 20) })).winner;
   });
-  const [backlog, inner] = [gate(), fleet.newStore()];
+  const backlog = gate();
+  const inner = fleet.newStore();
   const store = storeWith(inner, { append: (...args) => backlog.opened.then(() => inner.append(...args)) });
   const { workflows } = await fleet.worker([order], { store });
   for (const id of ['timeout', 'race']) await publishEvent(fleet.broker, 'order', { id, payload: 'shipped' });
@@ -210,7 +213,9 @@ onEveryStore('slow steps in every slot block neither other workflow types nor te
 });
 
 onEveryStore('a drain that waits for one step does not poll for a step that it will not start', async (fleet) => {
-  const [long, short, inner] = [gate(), gate(), fleet.newStore()];
+  const long = gate();
+  const short = gate();
+  const inner = fleet.newStore();
   const calls = { inbox: 0, renew: 0 };
   const store = storeWith(inner, {
     inbox: (...args) => (calls.inbox++, inner.inbox(...args)),

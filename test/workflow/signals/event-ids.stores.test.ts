@@ -18,7 +18,8 @@ for (const first of ['topic', 'client']) {
     async (fleet) => {
       const paid: unknown[] = [];
       const pay = define('pay', (flow, cents) => flow.step('pay', () => void paid.push(cents)));
-      const [runtime, outage] = [await fleet.runtime(), withOutage(fleet.newStore())];
+      const runtime = await fleet.runtime();
+      const outage = withOutage(fleet.newStore());
       const workflows = await fleet.worker([pay], { runtime, store: outage.store });
       const events = runtime.subscription('pulsework-workflows', 'pulsework-workflow-pay');
       events.pause();
@@ -199,7 +200,8 @@ inVirtualTime('events that differ in their name or kind do not share an id', asy
 });
 
 inVirtualTime('an early cancellation applies to the start, and early events are logged', async (fleet) => {
-  const [steps, lines] = [[] as string[], [] as unknown[]];
+  const steps = [] as string[];
+  const lines = [] as unknown[];
   const info = (message: string, fields?: object) => void (message.includes('buffered') && lines.push(fields));
   const logger = { debug: () => undefined, info, warn: () => undefined, error: () => undefined };
   const runtime = await Runtime.start({ transport: embedded({ broker: fleet.broker }), handlers: [], logger });
@@ -284,10 +286,8 @@ for (const change of ['continueAsNew', 'retry']) {
     const workflows = await fleet.worker([job], { ...NO_SCANS, store });
     const handle = await settled(fleet, workflows.start('job', { id: '1', input: null }));
     await settled(fleet, handle.signal('paid', null, { eventId: 'payment' }));
-    const [key, times] = [
-      { name: 'job', id: '1' },
-      { nowMs: 0, keepMs: 0 },
-    ];
+    const key = { name: 'job', id: '1' };
+    const times = { nowMs: 0, keepMs: 0 };
     const marker = { kind: 'child-ended', payload: { run: 0, at: 0, sentMs: 0 } } as const;
     const forms = [
       '/marker/1',

@@ -128,7 +128,8 @@ inVirtualTime('a worker without the key of a workflow stores its termination', a
       logger: consoleLogger({ level: 'silent' }),
       workflowCodec: testCodec(key),
     });
-  const [first, second] = [await runtimeWith('k1'), await runtimeWith('k2')];
+  const first = await runtimeWith('k1');
+  const second = await runtimeWith('k2');
   const store = fleet.newStore();
   await settled(fleet, (await fleet.worker([wait], { ...NO_SCANS, runtime: first })).start(wait, START));
   await settled(fleet, first.close());

@@ -69,7 +69,8 @@ it('the current run answers a query if the next one must run a step before it re
 
 it('a query sees a condition that is met only during a publish', async () => {
   const announcing = tally(async (flow) => {
-    let [sum, pending] = [0, 0];
+    let sum = 0;
+    let pending = 0;
     flow.query('sum', () => sum);
     void flow.condition('has an amount', () => pending > 0).then(() => (sum += pending));
     pending = await flow.signal('add', { payload: z.number() });

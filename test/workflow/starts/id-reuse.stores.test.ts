@@ -11,7 +11,8 @@ import { onEveryStore } from '../../support/workflow/every-store.js';
 
 for (const removal of ['delete', 'purge']) {
   onEveryStore(`a lease from before a ${removal} is rejected after the id is reused`, async (fleet) => {
-    const [old, store] = [fleet.newStore(), fleet.newStore()];
+    const old = fleet.newStore();
+    const store = fleet.newStore();
     await old.open();
     const stalled = await startAndAcquireLease(old);
     const last = (await old.acquire(WORKFLOW_KEY, { ...LEASE_REQUEST, nowMs: 2_000 }))!;

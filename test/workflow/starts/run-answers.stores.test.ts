@@ -38,7 +38,8 @@ for (const [ids, idOf] of [
 
 for (const sender of ['stepResult', 'another language']) {
   inVirtualTime(`a remote reply from ${sender} completes only the run that asked`, async (fleet) => {
-    const [jobs, requests] = [topic<string>('jobs'), [] as Delivery<string>[]];
+    const jobs = topic<string>('jobs');
+    const requests = [] as Delivery<string>[];
     const handle = (request: Delivery<string>) => (requests.push(request), success());
     const runtime = await fleet.runtime([defineHandler({ name: 'jobs', source: jobs, subscription: 'jobs', handle })]);
     const order = define('order', (flow, job) => flow.step('work', { topic: jobs, input: job as string }));
@@ -97,7 +98,8 @@ async function startQuotes(fleet: VirtualFleet, idReuse?: IdReusePolicy) {
 inVirtualTime('the handle of a signal that was left unread belongs to the run that reads it', async (fleet) => {
   const { ask, price } = await startQuotes(fleet);
   await ask('ann');
-  const [bob, cy] = [await ask('bob'), await ask('cy')];
+  const bob = await ask('bob');
+  const cy = await ask('cy');
   const results = [bob, cy].map((handle) => handle.result().catch(codeOf));
   await price();
   await price('continue');

@@ -88,7 +88,8 @@ it.each(range(sampleSize(4, 40)))(
     const broken = new Set(range(2).map(() => Math.floor(random() * 30)));
     const done: number[] = [];
     const compensate = seed % 2 === 0 ? undefined : (n: number) => done.splice(done.indexOf(n), 1);
-    let [active, peak] = [0, 0];
+    let active = 0;
+    let peak = 0;
     const release: FleetRelease = ({ sleep }) => {
       const send = async (n: number) => {
         peak = Math.max(peak, ++active);

@@ -63,7 +63,9 @@ describe('on PostgreSQL', () => {
   test('a worker that has lost its lease commits nothing beside its successor', async ({ postgres }) => {
     const { fleet, read, insert } = await openLedger(postgres);
     const effects = postgresEffects({ pool: postgres.pool, schema: postgres.schema });
-    const [written, goOn, ended] = [deferred(), deferred(), deferred()];
+    const written = deferred();
+    const goOn = deferred();
+    const ended = deferred();
     const pay = workflowOf((flow) =>
       flow.step(
         'debit',
@@ -150,7 +152,8 @@ test.for(['connection', 'file'])('SQLite: a rollback spares the workflow store i
   database.exec('CREATE TABLE ledger (entry TEXT)');
   const effects = sqliteEffects({ database });
   const write = (entry: string) => database.exec(`INSERT INTO ledger VALUES ('${entry}')`);
-  const [written, goOn] = [deferred(), deferred()];
+  const written = deferred();
+  const goOn = deferred();
   const pay = workflowOf(async (flow) => {
     await flow.step('debit', () => write(`debit ${flow.id}`), { effects, compensate: () => write('refund') });
     await flow.step(

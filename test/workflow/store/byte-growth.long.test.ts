@@ -177,8 +177,10 @@ async function measure(feature: Feature, size: number) {
 }
 
 it.for(Object.entries(FEATURES))('the bytes of %s grow in proportion', async ([, feature], { annotate }) => {
-  const [small, large] = [await measure(feature, SIZE), await measure(feature, 10 * SIZE)];
-  const [read, held] = [large.read / small.read, large.held / small.held];
+  const small = await measure(feature, SIZE);
+  const large = await measure(feature, 10 * SIZE);
+  const read = large.read / small.read;
+  const held = large.held / small.held;
   await annotate(`read ${read.toFixed(1)}x (${large.read} bytes), held ${held.toFixed(1)}x (${large.held} bytes)`);
   expect(Math.max(read, held)).toBeLessThanOrEqual(15);
 });

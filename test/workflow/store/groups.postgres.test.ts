@@ -11,7 +11,9 @@ import { test } from '../../support/servers/postgres/postgres-test.js';
 import { gate } from '../../support/workflow/fleet-tools.js';
 
 const keyOf = (id: number | string): WorkflowKey => ({ name: 'job', id: String(id) });
-const [A, B, C] = [keyOf('a'), keyOf('b'), keyOf('c')];
+const A = keyOf('a');
+const B = keyOf('b');
+const C = keyOf('c');
 const NEW = { version: 1, input: null, seed: 's', attributes: {} };
 const LEASE = { owner: 'one', nowMs: 0, leaseMs: 1_000 };
 const TIMES = { nowMs: 0, keepMs: 1_000 };
@@ -171,11 +173,9 @@ test('the workflow store prepares its statements, and its calls still succeed af
 });
 
 test('a cached query plan stops using a sequential scan after the workflow table grows', async ({ postgres }) => {
-  const [pool, clock, table] = [
-    postgres.newPool({ max: 1, idleTimeoutMillis: 0 }),
-    new FakeClock(),
-    `${postgres.schema}.workflow`,
-  ];
+  const pool = postgres.newPool({ max: 1, idleTimeoutMillis: 0 });
+  const clock = new FakeClock();
+  const table = `${postgres.schema}.workflow`;
   const store = await leased(pool, postgres.schema, clock);
   await pool.query(`ALTER TABLE ${table} SET (autovacuum_enabled = off); ANALYZE ${table}`);
   const cachedPlan = async (): Promise<string> => {
@@ -227,7 +227,9 @@ test('ten lease renewals run alone, and further ones share a commit but keep the
 test('the renewals of a hung group run alone in time, and its late arrival shortens no lease', async ({ postgres }) => {
   const { pool, schema } = postgres;
   const clock = new FakeClock();
-  const [sent, network, arrived] = [deferred(), deferred(), deferred()];
+  const sent = deferred();
+  const network = deferred();
+  const arrived = deferred();
   const connect: PostgresPool['connect'] = async () => {
     const client = await pool.connect();
     const query: PostgresPool['query'] = async (text, values) => {

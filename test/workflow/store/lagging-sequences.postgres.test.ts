@@ -127,7 +127,8 @@ test('the error names the cache of a sequence, and its remedy lets the write suc
   };
   const setCache = (size: number) =>
     postgres.pool.query(`ALTER TABLE ${schema}.workflow_entry ALTER seq SET CACHE ${size}`);
-  const [first, second] = [await connect(), await connect()];
+  const first = await connect();
+  const second = await connect();
   await setCache(100);
   const { epoch, writeVersion } = await startAndAcquireLease(first);
   const write = (store: WorkflowStore, n: number) =>

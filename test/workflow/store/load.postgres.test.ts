@@ -35,7 +35,8 @@ test('a lease is renewed while other queries fill the pool, on a connection with
 });
 
 test('an announcement reaches a watcher of another store', async ({ postgres }) => {
-  const [worker, client] = [await open(postgres), await open(postgres)];
+  const worker = await open(postgres);
+  const client = await open(postgres);
   const listener = vi.fn<() => void>();
   // The workflow does not exist, so polling reports nothing.
   onTestFinished(client.changes!.watch(KEY, 0, listener));

@@ -72,7 +72,8 @@ describe.each(POSTGRES_SETUPS)('a workflow store ($setup)', ({ test: inSetup }) 
 });
 
 test('a lease is not released when an event arrives while the release waits for a row lock', async ({ postgres }) => {
-  const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
+  const one = await storeOf(postgres);
+  const other = await storeOf(postgres);
   const held = await begunIn(one);
   const goOn = await holdRows(postgres);
   const appended = other.append(KEY, signal('e'), TIMES);
@@ -87,7 +88,8 @@ test('a lease is not released when an event arrives while the release waits for 
 });
 
 test('a lease renewal reports a signal that arrived while the renewal waited for a row lock', async ({ postgres }) => {
-  const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
+  const one = await storeOf(postgres);
+  const other = await storeOf(postgres);
   const held = await begunIn(one);
   const goOn = await holdRows(postgres);
   const appended = other.append(KEY, signal('e'), TIMES);
@@ -102,7 +104,8 @@ test('a lease renewal reports a signal that arrived while the renewal waited for
 });
 
 test('a new lease owner sees writes that committed while it waited for a row lock', async ({ postgres }) => {
-  const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
+  const one = await storeOf(postgres);
+  const other = await storeOf(postgres);
   const held = await begunIn(one);
   const goOn = await holdRows(postgres);
   const written = one.write(KEY, writeOf(held, { entries: [ENTRY], release: { seen: 0 } }));
@@ -118,7 +121,8 @@ test('a new lease owner sees writes that committed while it waited for a row loc
 test.for([true, false])(
   'a new lease owner that waited for a row lock gets only the parts it asked for (journal: %s)',
   async (wantsJournal, { postgres }) => {
-    const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
+    const one = await storeOf(postgres);
+    const other = await storeOf(postgres);
     const held = await begunIn(one);
     await one.append(KEY, { eventId: 'e', kind: 'signal', name: 'paid' }, { nowMs: 0, keepMs: 1_000 });
     const goOn = await holdRows(postgres);
@@ -139,7 +143,8 @@ test.for([true, false])(
 test('a workflow write fails with WORKFLOW_LEASE_LOST and stores nothing if another worker takes the lease while it waits', async ({
   postgres,
 }) => {
-  const [one, other] = [await storeOf(postgres), await storeOf(postgres)];
+  const one = await storeOf(postgres);
+  const other = await storeOf(postgres);
   const held = await begunIn(one);
   const goOn = await holdRows(postgres);
   const taken = other.acquire(KEY, { owner: 'other', nowMs: 1_000, leaseMs: 1_000 });

@@ -252,7 +252,8 @@ if (!isPostgresRun()) {
 
 inVirtualTime('a record can be removed while a worker holds its lease', async (fleet) => {
   const store = await openStore(fleet);
-  const [key, nowMs] = [{ name: 'pulsework/schedule/payment', id: 'held' }, fleet.clock.now()];
+  const key = { name: 'pulsework/schedule/payment', id: 'held' };
+  const nowMs = fleet.clock.now();
   const schedules = WorkflowRecords.of(store, { clock: fleet.clock }).controllers('schedule');
   await schedules.send(key, { eventId: 'first', command: {}, nowMs }, {});
   await store.acquire(key, { owner: 'worker', nowMs, leaseMs: hours(1) });

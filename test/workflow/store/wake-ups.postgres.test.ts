@@ -41,7 +41,8 @@ function createFleet(postgres: PostgresPlace) {
   const runtimes: Runtime[] = [];
   let startCount = 0;
   async function startProcess({ release = CURRENT, url = postgres.url, isOffBroker = false }: ProcessOptions) {
-    const [pool, clock] = [postgres.newPool({ connectionString: url, max: 1 }), new FakeClock()];
+    const pool = postgres.newPool({ connectionString: url, max: 1 });
+    const clock = new FakeClock();
     const transport = embedded({ broker });
     const runtime = await release.Runtime.start({
       transport,

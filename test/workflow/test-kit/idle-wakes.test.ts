@@ -52,7 +52,8 @@ type Worker = Awaited<ReturnType<typeof startWorker>>;
 async function watch(prepare: (worker: Worker, testClock: FakeClock) => unknown) {
   const warn = vi.spyOn(process, 'emitWarning').mockReturnValue().mockClear();
   onTestFinished(() => warn.mockRestore());
-  const [worker, clock] = [await startWorker(), new FakeClock()];
+  const worker = await startWorker();
+  const clock = new FakeClock();
   const { store, fleet, declared: workflows } = worker;
   const record = await worker.start('approval', 'A-1');
   await prepare(worker, clock);

@@ -125,7 +125,9 @@ async function watchTopic(broker: EmbeddedBroker, topic: string, seen: string[])
 /** Runs a worker, a client and a remote step service. Returns all that reached the store and the workflow topics. */
 async function plantSecrets(newStore: () => WorkflowStore, workflowCodec: WorkflowCodec | undefined) {
   const broker = new EmbeddedBroker({ clock: systemClock });
-  const [stored, onTopics, shipments]: [string[], string[], string[]] = [[], [], []];
+  const stored: string[] = [];
+  const onTopics: string[] = [];
+  const shipments: string[] = [];
   const events = 'pulsework-workflow-order';
   for (const topic of [events, `${events}-pulsework-workflows-DLQ`, 'pulsework-workflow-child']) {
     await watchTopic(broker, topic, onTopics);

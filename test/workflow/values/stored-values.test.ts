@@ -123,7 +123,8 @@ it('start() and signal() send their values as they were at the call, although th
     run: async (flow, input) => [input, await flow.signal('next')],
   });
   await using test = await testWorkflow(echo);
-  const [value, attributes] = [{ count: 1 }, { region: 'eu' }];
+  const value = { count: 1 };
+  const attributes = { region: 'eu' };
   const starting = test.workflows.start(echo, { id: 'a', input: value, attributes });
   [value.count, attributes.region] = [2, 'us'];
   const signalling = test.workflows.signal(echo, 'a', 'next', value);
@@ -153,7 +154,9 @@ it.each(['never', 'after-end'] as const)(
     });
     await using test = await testWorkflow(echo);
     const handle = await test.start(echo, { id: 'a', input: null });
-    const [input, update, fork] = [{ count: 0 }, { updateId: '' }, { id: '' }];
+    const input = { count: 0 };
+    const update = { updateId: '' };
+    const fork = { id: '' };
     const calls = [1, 2].flatMap((count) => {
       [input.count, update.updateId, fork.id] = [count, `update-${count}`, `fork-${count}`];
       const forking = handle.fork(fork).then(({ id }) => id);

@@ -66,7 +66,8 @@ export class LetterIndex {
   /** @returns whether this index lists the letter */
   #trackStanding({ standing, ownerPlan, queue, message: { id: position } }: StoredLetter): boolean {
     if (ownerPlan !== undefined || queue.plans.length <= 1 || standing === 'foreign') return standing === 'own';
-    const [key, isSpare] = [formatMessageId(position), standing === 'spare'];
+    const key = formatMessageId(position);
+    const isSpare = standing === 'spare';
     if (isSpare) this.spareCount += 1;
     if (this.knowsAllOwnerless) this.ownerless.set(key, { position, isSpare });
     return !isSpare || this.adopted.has(key);

@@ -41,7 +41,8 @@ export class LetterRows {
   ): Promise<{ rows: IndexedRow[]; total: number }> {
     const matches = createRowMatcher(filter);
     const counts = this.#blockMatchCountsFor(filter);
-    const [blocks, tail] = [[...this.#compressedBlocks], this.#uncompressedRows.filter(matches)];
+    const blocks = [...this.#compressedBlocks];
+    const tail = this.#uncompressedRows.filter(matches);
     const rows: IndexedRow[] = [];
     let total = 0;
     const take = (found: readonly IndexedRow[]): number => {

@@ -41,7 +41,8 @@ export class MessageDecoder {
   /** @param message a result of `withSchema` */
   async decode(message: ReceivedMessage): Promise<DecodedMessage> {
     const letter = { ...originOf(message), attempts: 0, republished: 0, dueMs: 0 };
-    const [record, run] = [new DeliveryRecord({ ...message, letter }, NO_FAILURES), new HandlerRun()];
+    const record = new DeliveryRecord({ ...message, letter }, NO_FAILURES);
+    const run = new HandlerRun();
     try {
       const payload = await this.#decoder.decode(record, run);
       if (payload instanceof SkippedMessage) return { isUnmatched: true };

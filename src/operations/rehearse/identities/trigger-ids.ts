@@ -87,7 +87,8 @@ async function startFindings(messages: readonly MappedMessage[], context: Trigge
   );
   const latest = latestOf(starts);
   const missing = await withoutRun(latest, context);
-  const [newest, oldest] = [missing[0], missing.at(-1)];
+  const newest = missing[0];
+  const oldest = missing.at(-1);
   const [definition] = stored.versions(name);
   if (newest === undefined || oldest === undefined || definition === undefined) return [];
   const filter = {

@@ -64,12 +64,14 @@ export function differsGreatly(oneMs: number, otherMs: number): boolean {
 
 function timersOf({ run: { record, journal }, execution: { commands } }: ReplayedHistory): Timer[] {
   const recorded = journal.filter(isCommandEntry);
-  const [keys, issued] = [keysOfCommands(recorded), keysOfCommands(commands)];
+  const keys = keysOfCommands(recorded);
+  const issued = keysOfCommands(commands);
   return recorded.flatMap(({ at, atMs, dueMs }, index): Timer | [] => {
     const command = dueMs === undefined ? undefined : commands[issued.indexOf(keys[index] ?? '')];
     const newDueMs = command?.isWait === true ? command.entryFields(atMs)?.dueMs : undefined;
     if (command === undefined || dueMs === undefined || newDueMs === undefined) return [];
-    const [beforeMs, afterMs] = [Math.max(0, dueMs - atMs), Math.max(0, newDueMs - atMs)];
+    const beforeMs = Math.max(0, dueMs - atMs);
+    const afterMs = Math.max(0, newDueMs - atMs);
     const isTooShort =
       command.kind === 'signal' &&
       afterMs < beforeMs &&

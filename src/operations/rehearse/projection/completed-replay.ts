@@ -148,7 +148,8 @@ async function compareRun(run: WorkflowSnapshot, context: ReplayContext): Promis
   };
   const harm = await findHarm(projection, search);
   const changes = harm === undefined ? await findChangesOnSamePath(run, { at, matching, earlier }, context) : [];
-  const [key, entry] = [keys[at], recorded[at]];
+  const key = keys[at];
+  const entry = recorded[at];
   const replay = { run, projection, search, outputs: outputsOf(projection.execution, versions), harm };
   if (!isDifferent || key === undefined || entry === undefined) return { ...replay, changes, divergence: undefined };
   const skipsRecorded = !keysOfCommands(projection.execution.commands).includes(key);

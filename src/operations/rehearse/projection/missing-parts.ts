@@ -55,7 +55,8 @@ export class MissingPartSearch {
     const future = parts.filter(({ source }) => !stored.has(source));
     for (const filled of [future, ...future.map((part) => [part])]) if (await this.#fixes(filled)) return 'future';
     // The code ignores most empty results, and a wildcard in their place changes nothing.
-    const [read, empty] = [past.filter(({ path }) => path !== ''), past.filter(({ path }) => path === '')];
+    const read = past.filter(({ path }) => path !== '');
+    const empty = past.filter(({ path }) => path === '');
     for (const part of [...read, ...empty]) {
       if ((await this.#fixes([part])) || (await this.#fixes([part, ...future]))) return part;
     }

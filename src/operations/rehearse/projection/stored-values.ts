@@ -39,7 +39,8 @@ function valuesInEntry(entry: JournalEntry, execution: Execution): StoredValue[]
   const command = entry.kind === 'completed' ? execution.commands[entry.at] : undefined;
   const schema = schemaOfEvent(entry, execution, command);
   if (schema === undefined) return [];
-  const [message, holder] = [messageOf(entry), valueHolderOf(entry)];
+  const message = messageOf(entry);
+  const holder = valueHolderOf(entry);
   const source = command === undefined ? `${message?.kind} ${JSON.stringify(message?.name)}` : labelOf(command);
   return [{ source, schema, value: holder?.value, parsed: holder?.parsed?.value }];
 }

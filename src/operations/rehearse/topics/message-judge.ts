@@ -54,7 +54,8 @@ export function createMessageJudge(
     const schema = needsSchema ? await schemas.schemaOfMessage(received) : received.schema;
     if (schema === 'deleted') return { kind: 'rejected', cause: 'its schema version was deleted from the registry' };
     const message = { ...received, schema };
-    const [record, run] = [new DeliveryRecord(message, NO_FAILURES), new HandlerRun()];
+    const record = new DeliveryRecord(message, NO_FAILURES);
+    const run = new HandlerRun();
     let payload: unknown;
     try {
       payload = await decoder.decode(record, run);

@@ -36,7 +36,8 @@ export async function judgeController(
   const kind = recordKindOf(record);
   if (kind === 'schedule') return judgeSchedule(record, stored);
   if (kind !== 'triggers') return undefined;
-  const [name, { version }] = [workflowOfRecord(record), record];
+  const name = workflowOfRecord(record);
+  const { version } = record;
   const versions = stored.versions(name);
   if (versions.length === 0) return undefined;
   if (findVersion(versions, version) !== undefined) {

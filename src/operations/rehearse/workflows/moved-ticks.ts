@@ -30,7 +30,8 @@ export function describeMovedTick(
   after: ScheduleTiming,
   nowMs: number,
 ): string | undefined {
-  const [nextOld, nextNew] = [createNextTickFunction(before), createNextTickFunction(after)];
+  const nextOld = createNextTickFunction(before);
+  const nextNew = createNextTickFunction(after);
   for (const deployMs of [nowMs, nextOld(nowMs), nextNew(nowMs)]) {
     if (deployMs === undefined || deployMs > nowMs + DEPLOY_WITHIN_MS) continue;
     const old = gapAround(deployMs, nextOld, before.createdMs);
@@ -46,7 +47,8 @@ export function describeMovedTick(
 }
 
 function gapAround(atMs: number, next: NextTick, sinceMs: number): Gap | undefined {
-  const [firstMs, nextMs] = [next(sinceMs), next(atMs)];
+  const firstMs = next(sinceMs);
+  const nextMs = next(atMs);
   if (firstMs === undefined || firstMs > atMs || nextMs === undefined) return undefined;
   return { lastMs: findLastTickUpTo(next, firstMs, atMs), nextMs };
 }

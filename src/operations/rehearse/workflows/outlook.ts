@@ -43,7 +43,8 @@ export interface OutlookContext extends ReplayContext {
 export async function lookAhead(usage: VersionUsage, sample: RunSample, context: OutlookContext): Promise<Outlook> {
   const { replayer, redact, signal } = context;
   const { waiting } = sample;
-  const [plain, withDefaults]: [CompletedReplay[], CompletedReplay[]] = [[], []];
+  const plain: CompletedReplay[] = [];
+  const withDefaults: CompletedReplay[] = [];
   const patched: CompletedReplay[] = [];
   for (const run of withoutRetiredPaths(sample, replayer.workflow.options.patches?.retired ?? [])) {
     signal?.throwIfAborted();

@@ -37,7 +37,8 @@ export function scheduleChangeFindings(
       identity: [before.workflow, before.id, fix, after?.options.cron, after?.options.everyMs],
     });
     if (after !== undefined) {
-      const [beforeMs, afterMs] = [averageGapOf(before, nowMs), averageGapOf(after.options, nowMs)];
+      const beforeMs = averageGapOf(before, nowMs);
+      const afterMs = averageGapOf(after.options, nowMs);
       if (beforeMs === undefined || afterMs === undefined || !differsGreatly(beforeMs, afterMs)) {
         const moved = describeMovedTick(before, after.options, nowMs);
         return moved === undefined ? [] : warning(moved, 'deploy outside that time, unless this is harmless');

@@ -229,7 +229,8 @@ export function migrationScript(schema: string, role: string | undefined): strin
   UPDATE format SET ${column} = ${applied + 1};
 END IF;`,
     );
-  const [name, text] = [quoteIdentifier(schema), quoteLiteral(schema)];
+  const name = quoteIdentifier(schema);
+  const text = quoteLiteral(schema);
   return `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;
 SET LOCAL lock_timeout = '${MIGRATION_LOCK_TIMEOUT}';
 SET LOCAL search_path = ${name};

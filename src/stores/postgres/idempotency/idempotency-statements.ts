@@ -116,7 +116,8 @@ export class IdempotencyStatements {
       prefixes.map(toStorableText),
     ]);
     for (const row of rows) {
-      const [key, text] = [String(row['key']), String(row['outcome'])];
+      const key = String(row['key']);
+      const text = String(row['outcome']);
       const outcome = rewrite(JSON.parse(text) as RecordedOutcome, keyByStored.get(key) ?? key);
       if (outcome !== undefined) {
         await database.query('rewriting an outcome', this.#sql.rewrite, [key, text, JSON.stringify(outcome)]);

@@ -231,7 +231,8 @@ export class PostgresWorkflowStore implements WorkflowStore {
     const doing = 'acquiring a workflow';
     const [row] = await this.#runBatched('acquire', buildAcquireLeaseCall(key, lease));
     if (row === undefined) return undefined;
-    const [epoch, writeVersion] = [Number(row['epoch']), Number(row['write_version'])];
+    const epoch = Number(row['epoch']);
+    const writeVersion = Number(row['write_version']);
     const record = toWorkflowRecord(row);
     const takeover = row['was_taken_over'] === true && { wasTakenOver: true };
     if (row['is_current'] === true) return { epoch, writeVersion, ...takeover, ...toWorkflowSnapshot(record, row) };
@@ -457,7 +458,8 @@ async function queryRows(client: PostgresQuerier, { text, values }: Statement): 
 }
 
 function toWriteAnswer(write: WorkflowWrite, row: PostgresRow): WriteAnswer {
-  const [writeVersion, released] = [write.expectedVersion + 1, row['was_released'] === true];
+  const writeVersion = write.expectedVersion + 1;
+  const released = row['was_released'] === true;
   return {
     writeVersion,
     released,

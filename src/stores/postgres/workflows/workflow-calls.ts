@@ -146,7 +146,8 @@ function changedColumns(change: WorkflowChange, nowMs: number): object {
     const run = { run_started_ms: String(nowMs), input: toJsonOrNull(input), seed: toJsonOrNull(seed), version };
     return { status: 'running', waits: '[]', ...run };
   }
-  const [status, error] = [change.status, toJsonOrNull(change.error)];
+  const status = change.status;
+  const error = toJsonOrNull(change.error);
   if ('waits' in change) return { status, error, waits: JSON.stringify(change.waits) };
   return { status, error, waits: '[]', result: toJsonOrNull(change.result), ended_ms: String(nowMs) };
 }

@@ -407,7 +407,8 @@ export class WorkflowStatements {
 
   /** Counts one page of the running workflows that were created from `fromMs` on, with their waits. */
   countWaiting(name: string, nowMs: number, fromMs: number): CountedPage {
-    const [running, storedName] = ["pulsework_workflow WHERE status = 'running' AND name = ?", toStorableText(name)];
+    const running = "pulsework_workflow WHERE status = 'running' AND name = ?";
+    const storedName = toStorableText(name);
     const nextSql = `SELECT created_ms FROM ${running} AND created_ms > ? ORDER BY created_ms LIMIT 1 OFFSET ${COUNT_PAGE_SIZE}`;
     const nextMs = this.#prepareCached(nextSql).get(storedName, fromMs)?.['created_ms'] as number | undefined;
     // GROUP BY would sort the rows. Without the LIMIT, SQLite would examine each state once for each aggregate.
@@ -417,7 +418,8 @@ export class WorkflowStatements {
         FROM ${running} AND created_ms >= ? AND created_ms < ? LIMIT -1)`;
     const row = this.#prepareCached(sql).get(nowMs, nowMs, storedName, fromMs, nextMs ?? Number.MAX_VALUE);
     const groups = [...WAIT_REASONS, undefined].map((reason): CountedGroup => {
-      const [count, sinceMs] = [row?.[`${reason ?? 'other'}_count`], row?.[`${reason ?? 'other'}_ms`]];
+      const count = row?.[`${reason ?? 'other'}_count`];
+      const sinceMs = row?.[`${reason ?? 'other'}_ms`];
       return { name, status: 'running', reason, count: Number(count), sinceMs: Number(sinceMs ?? nowMs) };
     });
     return { groups: groups.filter(({ count }) => count > 0), nextMs };
@@ -427,7 +429,8 @@ export class WorkflowStatements {
     const sql = `SELECT count(*) AS count FROM pulsework_workflow WHERE status = 'running' AND name = ? AND instr(state, ?)
       AND (CASE WHEN json_valid(state) THEN json_extract(state, '$.runStartedMs') END, number)
         < (?, (SELECT number FROM pulsework_workflow WHERE name = ? AND id = ?))`;
-    const [storedName, firstWait] = [toStorableText(name), `"waits":[${JSON.stringify(wait)}`];
+    const storedName = toStorableText(name);
+    const firstWait = `"waits":[${JSON.stringify(wait)}`;
     const row = this.#prepareCached(sql).get(storedName, firstWait, runStartedMs, storedName, toStorableText(id));
     return Number(row?.['count']);
   }

@@ -92,7 +92,8 @@ export class CursorState {
     if (cumulative || this.#isAtOrBeforeMarkDelete(ledgerId, entryId)) {
       return { kind: 'cursor', row: this, isNewAck: this.#advanceMarkDelete(ledgerId, entryId) };
     }
-    const [number, index] = [Math.floor(entryId / ENTRIES_PER_BITMAP_PAGE), entryId % ENTRIES_PER_BITMAP_PAGE];
+    const number = Math.floor(entryId / ENTRIES_PER_BITMAP_PAGE);
+    const index = entryId % ENTRIES_PER_BITMAP_PAGE;
     const page =
       this.#entryAckBitmaps.get(ledgerId, number) ??
       this.#entryAckBitmaps.add(this.#createBitmap(ledgerId, number, ENTRIES_PER_BITMAP_PAGE / 8));

@@ -38,7 +38,9 @@ export class EntryWriter {
 
   add(entry: StoredEntry): void {
     const { chunk, transaction, batchSize, messages } = entry;
-    const [isBatch, isChunk, isInTransaction] = [batchSize > 0, chunk !== undefined, transaction !== undefined];
+    const isBatch = batchSize > 0;
+    const isChunk = chunk !== undefined;
+    const isInTransaction = transaction !== undefined;
     this.#writeByte((isBatch ? BATCH_FLAG : 0) | (isChunk ? CHUNK_FLAG : 0) | (isInTransaction ? TRANSACTION_FLAG : 0));
     this.#writeDouble(entry.publishTimeMs);
     this.#writeDouble(entry.sequenceId);

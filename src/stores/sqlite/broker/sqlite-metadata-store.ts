@@ -60,7 +60,8 @@ export class SqliteMetadataStore implements MetadataStore {
     this.#file.checkOpen();
     const { expectedVersion } = options;
     checkMetadataWrite(path, value, options.indexes);
-    const [bytes, indexes] = [new Uint8Array(value), distinctIndexKeys(options.indexes)];
+    const bytes = new Uint8Array(value);
+    const indexes = distinctIndexKeys(options.indexes);
     return this.#file.write(() => {
       const found = this.#statements.versionOf(path);
       checkExpectedVersion(path, expectedVersion, found);
@@ -89,7 +90,8 @@ export class SqliteMetadataStore implements MetadataStore {
   ): Promise<{ readonly path: string; readonly version: number }> {
     this.#file.checkOpen();
     checkMetadataWrite(prefix, value, options.indexes);
-    const [bytes, indexes] = [new Uint8Array(value), distinctIndexKeys(options.indexes)];
+    const bytes = new Uint8Array(value);
+    const indexes = distinctIndexKeys(options.indexes);
     const appended = await this.#file.write(() => {
       const version = this.#allocateSequenceNumber(prefix);
       const path = formatSequentialPath(prefix, version);

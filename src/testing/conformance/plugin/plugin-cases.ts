@@ -107,7 +107,8 @@ export const pluginCases: readonly PluginCase[] = [
   {
     title: 'a handler with concurrency 4 runs four messages at once',
     async run(world) {
-      let [inside, most] = [0, 0];
+      let inside = 0;
+      let most = 0;
       const handle = async (): Promise<Outcome> => {
         most = Math.max(most, (inside += 1));
         for (let waited = 0; waited < 20 && most < 4; waited += 1) await world.advanceTime(1_000);

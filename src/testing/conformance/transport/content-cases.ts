@@ -264,7 +264,8 @@ const receiptCases: readonly TransportCase[] = [
     rules: [],
     async run(world) {
       const publisher = await world.publisher(await world.newTopic());
-      const [first, second] = [publisher.nextSequenceId(), publisher.nextSequenceId()];
+      const first = publisher.nextSequenceId();
+      const second = publisher.nextSequenceId();
       expectTrue(second > first && first >= 0, `sequence ids must rise from 0, got ${first} and ${second}`);
       const message = { payload: bytes(1), properties: {} };
       for (const wrong of [-1, 0.5, NaN]) {

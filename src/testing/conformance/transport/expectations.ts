@@ -14,7 +14,8 @@ export function expectTrue(condition: boolean, message: string): asserts conditi
 
 /** Asserts deep equality of numbers, strings, bytes, arrays and objects. @param what Names the value in the error. */
 export function expectEqual(actual: unknown, expected: unknown, what: string): void {
-  const [shown, wanted] = [formatValue(actual), formatValue(expected)];
+  const shown = formatValue(actual);
+  const wanted = formatValue(expected);
   if (shown !== wanted) throw new ConformanceFailure(`${what}: expected ${wanted}, got ${shown}`);
 }
 

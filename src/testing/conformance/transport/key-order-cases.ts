@@ -83,7 +83,8 @@ export const keyOrderCases: readonly TransportCase[] = [
       const full = await world.subscribe(topic, { type: 'key-shared', consumerName: 'c1', prefetch: 1 });
       const free = await openKeySharedConsumer(world, topic, 'c2');
       // `C` belongs to c1, `A` to c2.
-      const [early, late] = [{ key: 'A' }, { key: 'A', properties: { late: 'yes' } }];
+      const early = { key: 'A' };
+      const late = { key: 'A', properties: { late: 'yes' } };
       const aside = { key: 'C' };
       await world.publish(topic, ...new Array<typeof aside>(1_000).fill(aside), early);
       await free.takeOne();
@@ -112,10 +113,8 @@ export const keyOrderCases: readonly TransportCase[] = [
       await publishPerKeyInRounds(world, topic, KEYS_MOVED_TO_NEW_CONSUMER, [0]);
       const held = await c1.take(KEYS_MOVED_TO_NEW_CONSUMER.length);
       const c2 = await openKeySharedConsumer(world, topic, 'c2');
-      const [early, late] = [
-        range(1, 150),
-        range(151, Math.ceil(COUNT_ABOVE_LOOK_AHEAD_LIMIT / KEYS_MOVED_TO_NEW_CONSUMER.length)),
-      ];
+      const early = range(1, 150);
+      const late = range(151, Math.ceil(COUNT_ABOVE_LOOK_AHEAD_LIMIT / KEYS_MOVED_TO_NEW_CONSUMER.length));
 
       await publishPerKeyInRounds(world, topic, KEYS_MOVED_TO_NEW_CONSUMER, early);
       await publishPerKeyInRounds(world, topic, ['C'], [0]);

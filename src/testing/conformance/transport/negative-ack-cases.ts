@@ -46,10 +46,8 @@ const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
       );
       await world.publish(topic, jsonMessage('a'));
       await handler.drainAfterRuns('a3');
-      const [first, second] = [
-        handler.runStartMsOf('a2') - handler.runStartMsOf('a1'),
-        handler.runStartMsOf('a3') - handler.runStartMsOf('a2'),
-      ];
+      const first = handler.runStartMsOf('a2') - handler.runStartMsOf('a1');
+      const second = handler.runStartMsOf('a3') - handler.runStartMsOf('a2');
       expectTrue(first >= 200, `the first wait must be 200 ms, was ${first}`);
       expectTrue(second >= 2_000, `the second wait must be 2,000 ms, was ${second}`);
       await expectNoUnackedMessages(world, topic, { type });

@@ -120,9 +120,11 @@ const transactionCases: readonly TransportCase[] = [
     run: withNewTopic(async (world, input) => {
       await world.publish(input, 'order');
       const output = await world.newTopic();
-      const [subscription, outputs] = [await world.subscribe(input), await world.subscribe(output)];
+      const subscription = await world.subscribe(input);
+      const outputs = await world.subscribe(output);
       const { id } = await subscription.takeOne();
-      const [publisher, transaction] = [await world.publisher(output), await world.begin()];
+      const publisher = await world.publisher(output);
+      const transaction = await world.begin();
       await world.until({ publisher, subscription }[closed].close(), 'a close');
       const calls = Promise.allSettled([
         publisher.publish(toEncodedMessage('invoice'), publisher.nextSequenceId(), { transaction }),
@@ -141,7 +143,8 @@ const transactionCases: readonly TransportCase[] = [
     needs: ['transactions'],
     run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
-      const [publisher, transaction] = [await world.publisher(topic), await world.begin()];
+      const publisher = await world.publisher(topic);
+      const transaction = await world.begin();
       const texts = ['0', '1', '2', '3', '4', '5'];
       const receipts = texts.map((text, index) =>
         publisher.publish(

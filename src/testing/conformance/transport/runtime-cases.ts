@@ -116,7 +116,8 @@ const generalRuntimeCases: readonly TransportCase[] = [
     releasedTitle: 'runtime: what follows from a message is published with an id that is the same on each repeat',
     rules: [],
     async run(world) {
-      const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
+      const orders = await world.newTopic();
+      const receipts = await world.newTopic();
       const receipt = declareTopic(receipts);
       const [id] = await world.publish(orders, jsonMessage('a'));
       let runs = 0;

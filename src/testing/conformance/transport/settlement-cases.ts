@@ -54,7 +54,8 @@ const handlerResultCases: readonly TransportCase[] = forSubscriptionTypes(
       'G-16: a message is acknowledged after its publishes succeed; a transient publish failure is retried without rerunning the handler',
     ],
     async run(world) {
-      const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
+      const orders = await world.newTopic();
+      const receipts = await world.newTopic();
       const watched = new TransportSpy(await world.newTransport(), receipts);
       watched.shouldFailPublishes = true;
       const receipt = declareTopic(receipts);
@@ -123,7 +124,8 @@ const idempotencyCases: readonly TransportCase[] = [
     releasedTitle: 'runtime: a repeat of what was done is not run again, and what followed from it is published again',
     rules: ['G-22: a repeated idempotency key skips the handler and republishes the recorded outgoing messages'],
     async run(world) {
-      const [orders, receipts] = [await world.newTopic(), await world.newTopic()];
+      const orders = await world.newTopic();
+      const receipts = await world.newTopic();
       const receipt = declareTopic(receipts);
       const guard = idempotent({
         key: ({ payload }) => String(payload),

@@ -123,7 +123,8 @@ async function openFailoverPair(
 ): Promise<{ active: TestSubscription; standby: TestSubscription }> {
   const open = async (): Promise<TestSubscription> =>
     world.subscribe(topic, { type: 'failover', transport: await world.newTransport() });
-  const [one, two] = [await open(), await open()];
+  const one = await open();
+  const two = await open();
   // The second consumer may become active, which takes one second.
   await world.elapse(1_500);
   return (await findActiveConsumer(world, topic, [one, two])) === 0

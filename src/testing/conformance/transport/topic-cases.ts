@@ -145,7 +145,8 @@ const multiTopicCases: readonly TransportCase[] = [
     description: 'a subscription on several topics gets the messages of all, each with its topic',
     rules: ['S-42: order is kept per topic only'],
     async run(world) {
-      const [one, two] = [await world.newTopic(), await world.newTopic(2)];
+      const one = await world.newTopic();
+      const two = await world.newTopic(2);
       const subscription = await world.subscribe([one, two]);
       await world.publish(one, 'one');
       await world.publish(two, keyedMessage('a'));
@@ -182,7 +183,8 @@ const multiTopicCases: readonly TransportCase[] = [
     description: 'a subscription opens on all topics or on none',
     rules: [],
     async run(world) {
-      const [free, taken] = [await world.newTopic(), await world.newTopic()];
+      const free = await world.newTopic();
+      const taken = await world.newTopic();
       const transport = await world.newTransport();
       const holder = await world.subscribe(taken, { type: 'exclusive' });
       await expectRejectedWithCode(

@@ -68,7 +68,8 @@ const visibilityCases: readonly TransportCase[] = [
     needs: REQUIRED_FEATURES,
     run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
-      const [earlier, later] = [await world.begin(), await world.begin()];
+      const earlier = await world.begin();
+      const later = await world.begin();
       await world.publishIn(earlier, topic, 'earlier');
       await world.publishIn(later, topic, 'later');
       await world.commit(later);
@@ -82,10 +83,12 @@ const visibilityCases: readonly TransportCase[] = [
     rules: ['T-07: an open transaction holds back each topic separately'],
     needs: REQUIRED_FEATURES,
     async run(world) {
-      const [partitioned, single] = [await world.newTopic(3), await world.newTopic()];
+      const partitioned = await world.newTopic(3);
+      const single = await world.newTopic();
       const subscription = await world.subscribe([partitioned, single]);
       const keyed = ['0', '1', '2', '3', '4', '5'].map((key) => ({ key, payload: new TextEncoder().encode(key) }));
-      const [aborted, committed] = [await world.begin(), await world.begin()];
+      const aborted = await world.begin();
+      const committed = await world.begin();
       await world.publishIn(aborted, partitioned, ...keyed);
       await world.publishIn(aborted, single, 'no');
       await world.abort(aborted);
@@ -151,7 +154,8 @@ const visibilityCases: readonly TransportCase[] = [
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const later = await world.subscribe(topic, { subscription: 'later' });
       await later.close();
-      const [committed, aborted] = [await world.begin(), await world.begin()];
+      const committed = await world.begin();
+      const aborted = await world.begin();
       await world.publishIn(committed, topic, 'a');
       await world.publishIn(aborted, topic, 'no');
       await world.publish(topic, 'behind');
@@ -214,7 +218,8 @@ const completionCases: readonly TransportCase[] = [
     needs: REQUIRED_FEATURES,
     run: withNewTopic(async (world, topic) => {
       const subscription = await world.subscribe(topic);
-      const [committed, aborted] = [await world.begin(), await world.begin()];
+      const committed = await world.begin();
+      const aborted = await world.begin();
       await world.publishIn(committed, topic, 'a');
       await world.commit(committed);
       await world.abort(aborted);

@@ -104,9 +104,11 @@ const atomicityCases: readonly TransportCase[] = [
     ],
     needs: [...REQUIRED_FEATURES, 'statistics'],
     async run(world) {
-      const [input, output] = [await world.newTopic(), await world.newTopic()];
+      const input = await world.newTopic();
+      const output = await world.newTopic();
       await world.publish(input, 'order');
-      const [orders, invoices] = [await world.subscribe(input), await world.subscribe(output)];
+      const orders = await world.subscribe(input);
+      const invoices = await world.subscribe(output);
       const [order] = await orders.take(1);
       const aborted = await world.begin();
       await world.publishIn(aborted, output, 'no invoice');
@@ -155,7 +157,8 @@ const conflictCases: readonly TransportCase[] = [
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
-      const [one, other] = [await world.begin(), await world.begin()];
+      const one = await world.begin();
+      const other = await world.begin();
       await subscription.acknowledgeIn(one, a);
       await subscription.acknowledgeIn(other, b);
       await expectConflict(subscription.acknowledgeIn(other, a), 'acknowledging in a second transaction');
@@ -175,7 +178,8 @@ const conflictCases: readonly TransportCase[] = [
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
-      const [one, other] = [await world.begin(), await world.begin()];
+      const one = await world.begin();
+      const other = await world.begin();
       await subscription.acknowledgeIn(one, a);
       await expectConflict(subscription.acknowledgeIn(one, a), 'acknowledging twice in one transaction');
       await subscription.acknowledge(b);
@@ -194,7 +198,9 @@ const conflictCases: readonly TransportCase[] = [
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
-      const [one, list, third] = [await world.begin(), await world.begin(), await world.begin()];
+      const one = await world.begin();
+      const list = await world.begin();
+      const third = await world.begin();
       await subscription.acknowledgeIn(one, b);
       await expectConflict(subscription.acknowledgeIn(list, a, b), 'acknowledging a list with a conflicting id');
       await world.abort(list);
@@ -233,7 +239,9 @@ const conflictCases: readonly TransportCase[] = [
       await world.publishBatch(topic, '0', '1', '2', '3');
       const subscription = await world.subscribe(topic);
       const [zero, one, two, three] = await subscription.expectTexts('0', '1', '2', '3');
-      const [committed, aborted, refused] = [await world.begin(), await world.begin(), await world.begin()];
+      const committed = await world.begin();
+      const aborted = await world.begin();
+      const refused = await world.begin();
       await subscription.acknowledgeIn(committed, zero, two);
       await subscription.acknowledgeIn(aborted, one);
       await expectConflict(subscription.acknowledgeIn(refused, two), 'an index that overlaps');
@@ -264,7 +272,9 @@ const rejectionCases: readonly TransportCase[] = [
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(2);
-      const [ended, open, other] = [await world.begin(), await world.begin(), await world.begin()];
+      const ended = await world.begin();
+      const open = await world.begin();
+      const other = await world.begin();
       await world.abort(ended);
       const late = await expectRejectedWithCode(
         subscription.acknowledgeIn(ended, a),
@@ -302,7 +312,8 @@ const unloadAndChunkCases: readonly TransportCase[] = [
       await world.publish(topic, 'a', 'b', 'c');
       const subscription = await world.subscribe(topic);
       const [a, b] = await subscription.take(3);
-      const [committed, aborted] = [await world.begin(), await world.begin()];
+      const committed = await world.begin();
+      const aborted = await world.begin();
       await subscription.acknowledgeIn(committed, a);
       await subscription.acknowledgeIn(aborted, b);
       await world.unload(topic);

@@ -42,7 +42,8 @@ export const transactionalCumulativeCases: readonly TransportCase[] = [
       await world.publish(topic, 'a', 'b');
       const subscription = await world.subscribe(topic, { type: 'exclusive' });
       const [a, b] = await subscription.take(2);
-      const [first, second] = [await world.begin(), await world.begin()];
+      const first = await world.begin();
+      const second = await world.begin();
       await subscription.acknowledgeCumulativeIn(first, a);
       const conflicting = subscription.acknowledgeCumulativeIn(second, b);
       await expectRejectedWithCode(conflicting, 'TRANSACTION_CONFLICT', 'the second cumulative acknowledgement');

@@ -52,7 +52,8 @@ async function expectGroupedTransactionResults(
   { type, transport }: { readonly type: SubscriptionType; readonly transport: Transport },
   expected: { readonly results: readonly string[]; readonly runs: readonly string[] },
 ): Promise<void> {
-  const [input, output] = [await world.newTopic(), await world.newTopic()];
+  const input = await world.newTopic();
+  const output = await world.newTopic();
   const results = topic(output);
   const reader = await world.subscribe(output);
   await world.publish(input, ...['a', 'b', 'c'].map((key) => jsonMessage(key, { key })));
@@ -109,7 +110,8 @@ const abortCases: readonly TransportCase[] = forSubscriptionTypes(SUBSCRIPTION_T
   rules: ['T-17: an abort redelivers the messages that the transaction acknowledged'],
   needs: ['transactions', 'statistics'],
   async run(world) {
-    const [input, output] = [await world.newTopic(), await world.newTopic()];
+    const input = await world.newTopic();
+    const output = await world.newTopic();
     const results = topic(output);
     const reader = await world.subscribe(output);
     await world.publish(input, ...['b', 'c', 'a'].map((key) => jsonMessage(key, { key })));

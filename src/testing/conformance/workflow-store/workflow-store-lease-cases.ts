@@ -184,7 +184,9 @@ export const LEASE_CASES: readonly StoreCase[] = [
     description: 'takeOutgoing skips the messages of excluded workflows and returns all others',
     releasedTitle: 'no messages are taken of workflows that are to be left out, and all those of others are',
     run: async (store) => {
-      const [first, second, third] = [WORKFLOW_KEY, { name: 'fulfil', id: '"A-2"' }, { name: 'fulfil,A', id: '1' }];
+      const first = WORKFLOW_KEY;
+      const second = { name: 'fulfil', id: '"A-2"' };
+      const third = { name: 'fulfil,A', id: '1' };
       for (const key of [first, second, third]) {
         const outgoing = [1, 2].map((n) => ({ messageId: `${key.id}/${n}`, message: outgoingMessage }));
         await store.write(key, createWorkflowWrite(await startAndAcquireLease(store, key), { outgoing }));

@@ -201,7 +201,8 @@ export class Worker {
 
   #attemptStore(): AttemptStore {
     const store: AttemptStore = memoryAttemptStore({ memory: this.attempts });
-    const [find, begin] = [store.find.bind(store), store.begin.bind(store)];
+    const find = store.find.bind(store);
+    const begin = store.begin.bind(store);
     store.find = (key) => this.#inLine('attemptStore', key, () => find(key));
     store.begin = (key, start) => this.#inLine('attemptStore', key, () => begin(key, start));
     return store;

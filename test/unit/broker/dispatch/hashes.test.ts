@@ -74,7 +74,9 @@ describe('K-05: the consistent hash ring', () => {
 
   it('restores the earlier assignment when a new consumer leaves', () => {
     const ring = new HashRing<{ name: string }>();
-    const [one, two, three] = [{ name: 'c1' }, { name: 'c2' }, { name: 'c1' }];
+    const one = { name: 'c1' };
+    const two = { name: 'c2' };
+    const three = { name: 'c1' };
     const slots = Array.from({ length: 2_000 }, (_, i) => slotOf(murmur3(`key-${i}`)));
     ring.add(one);
     ring.add(two);
@@ -86,7 +88,8 @@ describe('K-05: the consistent hash ring', () => {
 
   it('gives keys to both of two consumers with the same name', () => {
     const ring = new HashRing<{ name: string }>();
-    const [one, two] = [{ name: 'c' }, { name: 'c' }];
+    const one = { name: 'c' };
+    const two = { name: 'c' };
     ring.add(one);
     ring.add(two);
     const found = new Set(Array.from({ length: 200 }, (_, i) => ring.select(slotOf(murmur3(`key-${i}`)))));

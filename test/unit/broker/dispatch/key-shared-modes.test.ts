@@ -51,7 +51,8 @@ describe('K-06: with auto-split Key_Shared hash ranges', () => {
 
   it('the ranges decide which consumer gets each key when `keySharedConsistentHashing` is false', async () => {
     const test = new TestBroker({ keySharedConsistentHashing: false });
-    const [upper, lower] = [await test.connect('key-shared', 'x'), await test.connect('key-shared', 'y')];
+    const upper = await test.connect('key-shared', 'x');
+    const lower = await test.connect('key-shared', 'y');
     await test.publish('1@A', '2@B', '3@key1', '4@C');
     expect([upper.take(), lower.take()]).toEqual(['1@A 4@C', '2@B 3@key1']);
   });

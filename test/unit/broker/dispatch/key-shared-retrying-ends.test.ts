@@ -10,7 +10,8 @@ import { TestBroker, type TestClient } from '../broker-kit.js';
 /** Both are held by c2, and 1@A failed. */
 async function failing(): Promise<{ test: TestBroker; c1: TestClient; c2: TestClient }> {
   const test = new TestBroker();
-  const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
+  const c1 = await test.connect('key-shared', 'c1');
+  const c2 = await test.connect('key-shared', 'c2');
   await test.publish('1@A', '2@A');
   await c2.fail(['1@A'], ['2@A']);
   c2.take();

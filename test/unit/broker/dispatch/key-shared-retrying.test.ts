@@ -148,7 +148,8 @@ describe("K-24: an ordered nack blocks only entries after the key's earliest nac
 describe('K-25: while an ordered nack blocks a key', () => {
   it('a message in the replay queue stays blocked when its consumer gets permits', async () => {
     const test = new TestBroker();
-    const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2', { permits: 1 })];
+    const c1 = await test.connect('key-shared', 'c1');
+    const c2 = await test.connect('key-shared', 'c2', { permits: 1 });
     await test.publish('1@A', '2@A', '3@C');
     expect([c1.take(), c2.take(), test.stats().replay]).toEqual(['3@C', '1@A', 1]);
     await c2.fail(['1@A']);
@@ -202,7 +203,8 @@ describe('K-25: while an ordered nack blocks a key', () => {
 describe("K-26: an ordered nack applies only to the sender's pending messages", () => {
   it("ids of acknowledged or unknown messages, or of another consumer's messages, block no key", async () => {
     const test = new TestBroker();
-    const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
+    const c1 = await test.connect('key-shared', 'c1');
+    const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A', '2@C', '3@C', '4@B');
     await c1.ack('2@C');
     const elsewhere = { ...c2.id('1@A'), ledgerId: 999 };
@@ -264,7 +266,8 @@ describe('K-27: unprocessed messages that a consumer hands back with an ordered 
 
   it('are ignored if already acknowledged or held by another consumer', async () => {
     const test = new TestBroker();
-    const [c1, c2] = [await test.connect('shared', 'c1'), await test.connect('shared', 'c2')];
+    const c1 = await test.connect('shared', 'c1');
+    const c2 = await test.connect('shared', 'c2');
     await test.publish('1', '2');
     await c1.ack('1');
     await c2.fail([], []);
@@ -355,7 +358,8 @@ describe('K-31: the keySharedMaxRetryingPositions limit on entries with an order
 
   it("once reached, still lets the broker deliver entries that precede a key's earliest nacked entry", async () => {
     const test = new TestBroker({ keySharedMaxRetryingPositions: 1 });
-    const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
+    const c1 = await test.connect('key-shared', 'c1');
+    const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A', '2@A', '3@A', '4@B');
     await c2.fail(['2@A']);
     await c2.close();

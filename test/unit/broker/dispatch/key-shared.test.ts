@@ -6,14 +6,16 @@ import { TOPIC, TestBroker, message } from '../broker-kit.js';
 describe('Key_Shared', () => {
   it("K-05: sends each message to the consumer that owns its key's hash", async () => {
     const test = new TestBroker();
-    const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
+    const c1 = await test.connect('key-shared', 'c1');
+    const c2 = await test.connect('key-shared', 'c2');
     await test.publish('1@A', '2@C', '3@key1', '4@B');
     expect([c1.take(), c2.take()]).toEqual(['2@C 3@key1', '1@A 4@B']);
   });
 
   it('K-01: the ordering key takes precedence over the key', async () => {
     const test = new TestBroker();
-    const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
+    const c1 = await test.connect('key-shared', 'c1');
+    const c2 = await test.connect('key-shared', 'c2');
     const orderingKey = new TextEncoder().encode('C');
     await test.broker.publish(TOPIC, message('x', { key: 'A', orderingKey }));
     await test.publish();
@@ -22,7 +24,8 @@ describe('Key_Shared', () => {
 
   it('K-01: a batch goes whole to the owner of its first key', async () => {
     const test = new TestBroker();
-    const [c1, c2] = [await test.connect('key-shared', 'c1'), await test.connect('key-shared', 'c2')];
+    const c1 = await test.connect('key-shared', 'c1');
+    const c2 = await test.connect('key-shared', 'c2');
     await test.batch('1@A', '2@C');
     expect([c1.take(), c2.take()]).toEqual(['', '1@A 2@C']);
   });

@@ -6,10 +6,8 @@ describe('Shared dispatch', () => {
   it('S-04: rotates between consumers every roundRobinChunk messages', async () => {
     const test = new TestBroker({ roundRobinChunk: 2 });
     await test.publish('1', '2', '3', '4', '5', '6');
-    const [a, b] = [
-      await test.connect('shared', 'a', { permits: 0 }),
-      await test.connect('shared', 'b', { permits: 0 }),
-    ];
+    const a = await test.connect('shared', 'a', { permits: 0 });
+    const b = await test.connect('shared', 'b', { permits: 0 });
     a.handle.flow(10);
     b.handle.flow(10);
     await settlePromises();

@@ -195,7 +195,8 @@ describe('the memory of a waiting message', () => {
     const { broker } = new TestBroker();
     broker.createPartitionedTopic('parts', 2);
     const transport = embedded({ broker });
-    const [slow, fast] = [await transport.publisher(waiting), await transport.publisher(busy)];
+    const slow = await transport.publisher(waiting);
+    const fast = await transport.publisher(busy);
     for (let n = 0; n < 500; n++) {
       await slow.publish(message('y'.repeat(100)), n);
       // This key belongs to partition 1.

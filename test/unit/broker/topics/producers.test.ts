@@ -97,7 +97,8 @@ describe('G-14: exclusive producer access', () => {
   it('skips a waiting producer that has closed', async () => {
     const test = new TestBroker();
     const owner = open(test, 'exclusive');
-    const [gone, next] = [open(test, 'wait-for-exclusive'), open(test, 'wait-for-exclusive')];
+    const gone = open(test, 'wait-for-exclusive');
+    const next = open(test, 'wait-for-exclusive');
     gone.close();
     await expect(gone.admitted()).rejects.toMatchObject({ code: 'ALREADY_CLOSED' });
     owner.close();
@@ -107,7 +108,8 @@ describe('G-14: exclusive producer access', () => {
   it('stays with the same producer after an unload and a restart, and waiting producers stay in order', async () => {
     const test = new TestBroker();
     const owner = open(test, 'exclusive');
-    const [first, second] = [open(test, 'wait-for-exclusive'), open(test, 'wait-for-exclusive')];
+    const first = open(test, 'wait-for-exclusive');
+    const second = open(test, 'wait-for-exclusive');
     test.broker.unload(TOPIC);
     test.broker.restart();
     await publish(owner);

@@ -6,7 +6,8 @@ import { TOPIC, TestBroker, message } from '../broker-kit.js';
 describe("a subscription's redelivery statistics", () => {
   it('count the messages that each consumer nacked', async () => {
     const test = new TestBroker({ roundRobinChunk: 2 });
-    const [a, b] = [await test.connect('shared', 'a'), await test.connect('shared', 'b')];
+    const a = await test.connect('shared', 'a');
+    const b = await test.connect('shared', 'b');
     await test.batch('1', '2');
     await test.publish('3', '4');
     await a.nack('1');

@@ -14,7 +14,9 @@ import { FakeClock } from '../../../../src/testing/faults/fake-clock.js';
 
 export const SEGMENT = 'segment://public/default/orders/0000-ffff-1';
 /** Keys of transactions, and how Pulsar's texts name the first. */
-export const [A, B, C] = ['1_1', '1_2', '1_3'] as const;
+export const A = '1_1';
+export const B = '1_2';
+export const C = '1_3';
 
 type Acknowledged = MessagePosition & { readonly cumulative: boolean };
 

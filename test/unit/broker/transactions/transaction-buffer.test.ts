@@ -70,7 +70,8 @@ describe("a topic's transaction buffer", () => {
   it('stops reads at the first entry of the earliest open transaction (T-46)', async () => {
     const world = new World();
     const client = await reader(world);
-    const [one, two] = [await world.begin(), await world.begin()];
+    const one = await world.begin();
+    const two = await world.begin();
     await world.publish('0');
     await world.publishIn(one, '1a');
     await world.publishIn(two, '2a');
@@ -120,7 +121,9 @@ describe("a topic's transaction buffer", () => {
 
   it("deletes a transaction's write record on abort, or after a commit once earlier transactions end (T-45)", async () => {
     const world = new World();
-    const [open, committed, aborted] = [await world.begin(), await world.begin(), await world.begin()];
+    const open = await world.begin();
+    const committed = await world.begin();
+    const aborted = await world.begin();
     await world.publishIn(open, 'o');
     await world.publishIn(committed, 'c');
     await world.publishIn(aborted, 'x');
@@ -136,7 +139,8 @@ describe("a topic's transaction buffer", () => {
   it("delivers committed messages at the consumer's next flow request if the store sends no notifications", async () => {
     const world = new World(untold);
     const client = await reader(world);
-    const [one, two] = [await world.begin(), await world.begin()];
+    const one = await world.begin();
+    const two = await world.begin();
     await world.publishIn(one, 'a');
     await world.end(one, 'commit');
     expect(client.take()).toBe('');
@@ -178,7 +182,9 @@ describe('a topic that is reloaded after transactional publishes', () => {
   it('delivers only committed entries, even after the headers of ended transactions are deleted (T-45, T-46)', async () => {
     const world = new World();
     const first = await reader(world);
-    const [committed, aborted, open] = [await world.begin(), await world.begin(), await world.begin(minutes(120))];
+    const committed = await world.begin();
+    const aborted = await world.begin();
+    const open = await world.begin(minutes(120));
     await world.publishIn(committed, 'c');
     await world.publishIn(aborted, 'x');
     await world.end(committed, 'commit');

@@ -129,7 +129,8 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
   );
 
   it("T-01, T-30: never changes a transaction's outcome", async () => {
-    const [first, second] = [await coordinator.newTransaction(TIMEOUT), await coordinator.newTransaction(TIMEOUT)];
+    const first = await coordinator.newTransaction(TIMEOUT);
+    const second = await coordinator.newTransaction(TIMEOUT);
     await coordinator.end(first, 'commit');
     await coordinator.end(second, 'abort');
     const before = [await headerOf(first), await headerOf(second)];
@@ -143,7 +144,8 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
   });
 
   it('T-36: rejects a commit after an abort, and the reverse, as InvalidTxnStatus', async () => {
-    const [first, second] = [await coordinator.newTransaction(TIMEOUT), await coordinator.newTransaction(TIMEOUT)];
+    const first = await coordinator.newTransaction(TIMEOUT);
+    const second = await coordinator.newTransaction(TIMEOUT);
     await coordinator.end(first, 'commit');
     await coordinator.end(second, 'abort');
 
@@ -270,10 +272,8 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
   );
 
   it('T-05, T-37: accepts a commit after the timeout until a sweep aborts the transaction', async () => {
-    const [late, tooLate] = [
-      await coordinator.newTransaction({ timeoutMs: 100 }),
-      await coordinator.newTransaction({ timeoutMs: 100 }),
-    ];
+    const late = await coordinator.newTransaction({ timeoutMs: 100 });
+    const tooLate = await coordinator.newTransaction({ timeoutMs: 100 });
     await world.clock.advanceBy(5_000);
     await coordinator.end(late, 'commit');
     await coordinator.abortTimedOutTransactions();
@@ -283,10 +283,8 @@ describe.each(Object.entries(metadataPlaces))('a transaction coordinator (%s)', 
   });
 
   it('T-47: lets only the owner end an owned transaction, and anyone end an unowned one', async () => {
-    const [anyones, annas] = [
-      await coordinator.newTransaction(TIMEOUT),
-      await coordinator.newTransaction({ ...TIMEOUT, owner: 'anna' }),
-    ];
+    const anyones = await coordinator.newTransaction(TIMEOUT);
+    const annas = await coordinator.newTransaction({ ...TIMEOUT, owner: 'anna' });
     await coordinator.end(anyones, 'commit', 'bob');
 
     await expect(coordinator.end(annas, 'commit', 'bob')).rejects.toMatchObject({

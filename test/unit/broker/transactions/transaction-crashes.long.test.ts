@@ -53,7 +53,9 @@ class Run {
   async program(): Promise<void> {
     await this.#try(() => this.#coordinator.start());
     await this.participants[0]?.start();
-    const [first, second, third] = [await this.#begin(60_000), await this.#begin(10), await this.#begin(60_000)];
+    const first = await this.#begin(60_000);
+    const second = await this.#begin(10);
+    const third = await this.#begin(60_000);
     await this.#end(first, 'COMMITTED');
     await this.#end(third, 'ABORTED');
     await this.#end(first, 'COMMITTED');

@@ -39,11 +39,9 @@ async function recordPaths(): Promise<readonly string[]> {
 
 describe("the coordinator's periodic sweep for timed-out transactions", () => {
   it('T-37: aborts overdue transactions every minute and notifies their participants', async () => {
-    const [early, exact, late] = [
-      await coordinator.newTransaction({ timeoutMs: 1 }),
-      await coordinator.newTransaction({ timeoutMs: minutes(1) }),
-      await coordinator.newTransaction({ timeoutMs: minutes(1) + 1 }),
-    ];
+    const early = await coordinator.newTransaction({ timeoutMs: 1 });
+    const exact = await coordinator.newTransaction({ timeoutMs: minutes(1) });
+    const late = await coordinator.newTransaction({ timeoutMs: minutes(1) + 1 });
     const participant = await new Participant(world.records, 'billing').start();
     await participant.acknowledge(transactionKey(early));
     await world.clock.advanceBy(minutes(1) - 1);
@@ -93,7 +91,8 @@ describe("the coordinator's periodic sweep for timed-out transactions", () => {
   });
 
   it('T-05: aborts overdue transactions from an earlier process at startup', async () => {
-    const [over, open] = [await coordinator.newTransaction({ timeoutMs: 10 }), await coordinator.newTransaction(HOUR)];
+    const over = await coordinator.newTransaction({ timeoutMs: 10 });
+    const open = await coordinator.newTransaction(HOUR);
     await coordinator.close();
     await world.clock.advanceBy(20);
     const restarted = world.coordinator();
@@ -108,7 +107,8 @@ describe("the coordinator's periodic sweep for timed-out transactions", () => {
 describe('transaction garbage collection', () => {
   it('T-37: runs every 5 minutes and deletes headers 15 minutes after the transaction ends', async () => {
     await coordinator.newTransaction(HOUR);
-    const [committed, aborted] = [await coordinator.newTransaction(HOUR), await coordinator.newTransaction(HOUR)];
+    const committed = await coordinator.newTransaction(HOUR);
+    const aborted = await coordinator.newTransaction(HOUR);
     await world.clock.advanceBy(seconds(1));
     await coordinator.end(committed, 'commit');
     await coordinator.end(aborted, 'abort');

@@ -247,10 +247,8 @@ it('a restarted broker restores pending acks, and redelivers the message of a tr
 it('after a broker restart, an abort redelivers a message in the pending ack log and a commit acks it (T-43)', async () => {
   const broker = new TestBroker({ transactions: { store: memoryMetadataStore() } });
   const { transactions } = broker.broker;
-  const [aborted, committed] = [
-    await transactions!.begin({ timeoutMs: 1_000 }),
-    await transactions!.begin({ timeoutMs: 1_000 }),
-  ];
+  const aborted = await transactions!.begin({ timeoutMs: 1_000 });
+  const committed = await transactions!.begin({ timeoutMs: 1_000 });
   const before = await broker.connect('shared', 'c1');
   await broker.publish('a', 'b', 'c');
   await ackIn(transactionKey(aborted), before, 'a');

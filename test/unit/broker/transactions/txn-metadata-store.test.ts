@@ -143,7 +143,8 @@ describe.each(Object.entries(metadataPlaces))('transaction records in a metadata
   });
 
   it('T-33, T-34: operations are found by transaction, by segment, and by segment and subscription', async () => {
-    const [write, ack] = [await records.appendOp('0_7', WRITE), await records.appendOp('0_7', ACK)];
+    const write = await records.appendOp('0_7', WRITE);
+    const ack = await records.appendOp('0_7', ACK);
     const other = await records.appendOp('0_70', { ...ACK, cumulative: true });
 
     expect(write).toMatch(/^\/txn\/op\/0_7-\d{20}$/);

@@ -85,7 +85,8 @@ it('the longest pause can change while a check runs', async () => {
 it('a check joins the run of a peer after half of its pause, unless it has finished', async () => {
   const clock = new FakeClock();
   const subject = { client: {}, name: 'topic' };
-  const [slow, finished] = [start(clock, { subject, minPauseMs: 20 }), start(clock, { subject })];
+  const slow = start(clock, { subject, minPauseMs: 20 });
+  const finished = start(clock, { subject });
   start(clock, { subject, maxPauseMs: 10 });
   finished.result = 'finished';
   await clock.advanceBy(35);

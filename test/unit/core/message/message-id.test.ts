@@ -109,10 +109,8 @@ describe('message id order', () => {
       { batchIndex: 1, partition: 4 },
     ],
   ])('puts %j before %j', (a, b) => {
-    const [first, second] = [
-      { ...plain, ...a },
-      { ...plain, ...b },
-    ];
+    const first = { ...plain, ...a };
+    const second = { ...plain, ...b };
     expect(compareMessageIds(first, second)).toBeLessThan(0);
     expect(compareMessageIds(second, first)).toBeGreaterThan(0);
   });

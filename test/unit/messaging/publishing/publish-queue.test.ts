@@ -34,7 +34,8 @@ function createQueue(
 
 it('queues that share a byte budget wait for each other', async () => {
   const budget = new PublishByteBudget(100);
-  const [one, other] = [createQueue(10, budget), createQueue(10, budget)];
+  const one = createQueue(10, budget);
+  const other = createQueue(10, budget);
   void one.queue.publish({ id: 1, bytes: 80 });
   void other.queue.publish({ id: 2, bytes: 80 });
   await other.clock.advanceBy(0);
@@ -110,7 +111,8 @@ it('a message times out while another queue holds the budget, and later messages
 
 it('queues that wait for a shared byte budget take turns', async () => {
   const budget = new PublishByteBudget(100);
-  const [busy, quiet] = [createQueue(10, budget), createQueue(10, budget)];
+  const busy = createQueue(10, budget);
+  const quiet = createQueue(10, budget);
   for (let id = 0; id < 10; id++) void busy.queue.publish({ id, bytes: 50 });
   void quiet.queue.publish({ id: 0, bytes: 50 });
 
@@ -126,7 +128,8 @@ it.each(['is admitted', 'times out'])(
   'small messages wait behind the large message of another queue until it %s',
   async (end) => {
     const budget = new PublishByteBudget(100);
-    const [busy, large] = [createQueue(10, budget), createQueue(10, budget)];
+    const busy = createQueue(10, budget);
+    const large = createQueue(10, budget);
     void busy.queue.publish({ id: 1, bytes: 10 });
     large.queue.publish({ id: 2, bytes: 95 }).catch(() => undefined);
     void busy.queue.publish({ id: 3, bytes: 5 });
@@ -142,7 +145,8 @@ it.each(['is admitted', 'times out'])(
 
 it('a queue at its own message limit does not hold back another queue', () => {
   const budget = new PublishByteBudget(100);
-  const [full, other] = [createQueue(1, budget), createQueue(1, budget)];
+  const full = createQueue(1, budget);
+  const other = createQueue(1, budget);
   for (const id of [1, 2]) void full.queue.publish({ id, bytes: 1 });
 
   void other.queue.publish({ id: 3, bytes: 1 });
@@ -152,7 +156,8 @@ it('a queue at its own message limit does not hold back another queue', () => {
 
 it('a stalled queue does not hold back the messages of another queue that fit', () => {
   const budget = new PublishByteBudget(100);
-  const [stalled, other] = [createQueue(10, budget), createQueue(10, budget)];
+  const stalled = createQueue(10, budget);
+  const other = createQueue(10, budget);
   for (const id of [1, 2, 3]) void stalled.queue.publish({ id, bytes: 40 });
 
   void other.queue.publish({ id: 4, bytes: 5 });
@@ -162,7 +167,8 @@ it('a stalled queue does not hold back the messages of another queue that fit', 
 
 it('a large message that waits for a stalled queue holds back other queues for two seconds at most', async () => {
   const budget = new PublishByteBudget(100);
-  const [stalled, other] = [createQueue(10, budget), createQueue(10, budget)];
+  const stalled = createQueue(10, budget);
+  const other = createQueue(10, budget);
   const large = createQueue(10, budget, undefined, 30_000);
   void stalled.queue.publish({ id: 1, bytes: 10 });
   void large.queue.publish({ id: 2, bytes: 95 });

@@ -240,7 +240,8 @@ describe('the per-key ordering check before a message is handled', () => {
 
   it('admits messages in any order, and tracks none, on a connection without ordering support (K-52)', () => {
     admission.connected(TOPIC, 2, false);
-    const [first, second] = [message(1, { connection: 2 }), message(2, { connection: 2 })];
+    const first = message(1, { connection: 2 });
+    const second = message(2, { connection: 2 });
     admission.arrived([first]);
     admission.arrived([second]);
     expect([admission.acquire(second), admission.acquire(first)]).toEqual([withoutGuarantee, withoutGuarantee]);

@@ -112,7 +112,8 @@ describe('log redaction', () => {
 describe('long log fields', () => {
   it('are truncated, with or without redaction', () => {
     const reason = 'x'.repeat(1e6);
-    const [plain, redacting] = [new Lines(), new Lines({ redact: [/y+/g] })];
+    const plain = new Lines();
+    const redacting = new Lines({ redact: [/y+/g] });
     plain.log.error('a', { reason });
     redacting.log.error('a', { reason, error: new Error(reason) });
     expect(String(plain.lines[0]?.fields?.['reason'])).toHaveLength(2_048);

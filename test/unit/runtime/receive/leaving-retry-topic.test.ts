@@ -20,7 +20,8 @@ function createSide(topic: string) {
 
 /** One retry has been received, so the source has a call in progress. */
 async function afterOneRetry() {
-  const [source, retries] = [createSide('in'), createSide('old')];
+  const source = createSide('in');
+  const retries = createSide('old');
   const joined = new JoinedSubscription({
     sourceSubscription: source as unknown as Subscription,
     retrySubscription: retries as unknown as Subscription,

@@ -20,7 +20,10 @@ it.each(['key', 'partition'] as const)('a queue per %s is listed by name if mess
 
 it('a delayed head concerns only the messages of its own key, until it is settled', () => {
   const queues = new KeyQueues('key', 10);
-  const [failing, behind, other, keyless] = [recordOf('a'), recordOf('a'), recordOf('b'), recordOf(undefined)];
+  const failing = recordOf('a');
+  const behind = recordOf('a');
+  const other = recordOf('b');
+  const keyless = recordOf(undefined);
   for (const record of [failing, behind, other, keyless]) queues.enqueue(record);
   queues.markHeadDelayed(failing);
   expect([behind, other, keyless].map((record) => queues.hasDelayedHead(record))).toEqual([true, false, false]);

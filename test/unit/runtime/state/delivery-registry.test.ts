@@ -185,7 +185,8 @@ describe('a lost broker connection', () => {
 
 describe('nacks and duplicate detection for batched entries', () => {
   it('an entry is nacked only when none of its messages is waiting or running', async () => {
-    const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
+    const a = admitNew(inBatch(1, 0));
+    const b = admitNew(inBatch(1, 1));
     a.beginRun(0);
     b.beginRun(0);
     registry.scheduleNack(a, clock.now() + 100);
@@ -197,7 +198,8 @@ describe('nacks and duplicate detection for batched entries', () => {
   });
 
   it('an in-memory retry does not delay the nack of its entry', async () => {
-    const [a, b] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1))];
+    const a = admitNew(inBatch(1, 0));
+    const b = admitNew(inBatch(1, 1));
     b.beginRun(0);
     registry.scheduleNack(a, clock.now() + 100);
     await clock.advanceBy(100);
@@ -209,7 +211,9 @@ describe('nacks and duplicate detection for batched entries', () => {
   });
 
   it('when an entry is redelivered, its acknowledged messages do not run again and those with a pending delay still wait', async () => {
-    const [a, b, c] = [admitNew(inBatch(1, 0)), admitNew(inBatch(1, 1)), admitNew(inBatch(1, 2))];
+    const a = admitNew(inBatch(1, 0));
+    const b = admitNew(inBatch(1, 1));
+    const c = admitNew(inBatch(1, 2));
     registry.markAcknowledged(a);
     fail(b);
     registry.scheduleNack(b, clock.now() + 100);

@@ -35,7 +35,8 @@ describe('the notification listener', () => {
 
   async function listeningToTwo() {
     const setUp = await serverWithListener();
-    const [first, second] = [subscription('first'), subscription('second')];
+    const first = subscription('first');
+    const second = subscription('second');
     setUp.listener.add(first);
     setUp.listener.add(second);
     await setUp.clock.advanceBy(0);

@@ -18,7 +18,8 @@ it.each([
 });
 
 it('a number counts as a time from 90 days ago until ten years ahead', () => {
-  const [oldestMs, latestMs] = [NOW_MS - days(90), NOW_MS + days(3_660)];
+  const oldestMs = NOW_MS - days(90);
+  const latestMs = NOW_MS + days(3_660);
 
   expect(toRecorded([oldestMs, oldestMs + 1, latestMs - 1, latestMs], NOW_MS)).toEqual([
     oldestMs,
@@ -33,13 +34,15 @@ it('a long number in a string is compared by its value unless it is a time', () 
 });
 
 it('an object that became a Map differs as a whole', () => {
-  const [before, after] = [{ a: 1 }, { $pulsework: 'Map', value: [['a', 1]] }];
+  const before = { a: 1 };
+  const after = { $pulsework: 'Map', value: [['a', 1]] };
 
   expect(findDifferences({ rows: before }, { rows: after })).toEqual([{ path: ['rows'], before, after }]);
 });
 
 it('a Map that became an object differs as a whole', () => {
-  const [before, after] = [{ $pulsework: 'Map', value: [['a', 1]] }, { a: 1 }];
+  const before = { $pulsework: 'Map', value: [['a', 1]] };
+  const after = { a: 1 };
 
   expect(findDifferences(before, after)).toEqual([{ path: [], before, after }]);
 });

@@ -58,7 +58,8 @@ describe('at the time 100, a running workflow has a pending timer only if that i
 });
 
 describe('a workflow waits only for input from the test', () => {
-  const [signal, child] = [waitFor('signal'), waitFor('child')];
+  const signal = waitFor('signal');
+  const child = waitFor('child');
   const childThat = (wait: WorkflowWait) =>
     order({ id: 'c', parent: { name: 'order', id: 'a', run: 1, at: 0 }, waits: [wait] });
 
@@ -77,7 +78,8 @@ describe('a workflow waits only for input from the test', () => {
 
 it('a simulated process that has crashed does not continue when the clock stands still', async () => {
   const stopped = Object.assign(new FakeClock(), { waitUnlessStopped: async () => undefined });
-  const [alive, crashed] = [new CrashableClock(stopped), new CrashableClock(stopped)];
+  const alive = new CrashableClock(stopped);
+  const crashed = new CrashableClock(stopped);
   const continued: string[] = [];
   crashed.crash();
 

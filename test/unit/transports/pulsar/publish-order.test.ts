@@ -10,7 +10,8 @@ const TIMEOUT = new Error('Failed to send message: TimeOut');
 const RECEIPT = new ScriptedId({ entryId: 1 });
 
 async function open(maxPendingMessages: number) {
-  const [client, clock] = [new ScriptedClient(), new FakeClock()];
+  const client = new ScriptedClient();
+  const clock = new FakeClock();
   const transport = pulsar({
     client,
     module: moduleWithClient(client),

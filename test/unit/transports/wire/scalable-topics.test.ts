@@ -16,7 +16,8 @@ const TOPIC = 'topic://public/default/orders';
 const TERMINATED = 15;
 const NOT_ALLOWED = 22;
 /** Keys in the lower and the upper half of the hashes. */
-const [LOW, HIGH] = ['a', 'key-0'];
+const LOW = 'a';
+const HIGH = 'key-0';
 
 const segment = (segmentId: number, hashStart: number, hashEnd: number, state = 0) => ({
   segmentId,

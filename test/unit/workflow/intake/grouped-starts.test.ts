@@ -24,7 +24,8 @@ import { storeWith } from '../../../support/workflow/store-with.js';
 import { testCodec } from '../../../support/workflow/test-codec.js';
 import { intakeParts, runnableWorkflow } from '../../../support/workflow/worker-parts.js';
 
-const [left, right] = [define('left', async () => null), define('right', async () => null)];
+const left = define('left', async () => null);
+const right = define('right', async () => null);
 const reusable = defineWorkflow({
   name: 'reusable',
   version: 1,

@@ -173,7 +173,8 @@ describe('the unread signals of flow.collect', () => {
     name,
     start,
   });
-  const [item, other] = [unread('item', 'item'), unread('other', 'x')];
+  const item = unread('item', 'item');
+  const other = unread('other', 'x');
   const own = (eventId: string) => unread(eventId, 'item', startOf('own'));
 
   it.each<[string, WorkflowStatus, JournalEntry[], UnreadSignal[], unknown[]]>([

@@ -134,10 +134,8 @@ it('the store buffers 100 events for a key that no callback has had, and the fir
 
 it('a workflow that begins to wait after an event was taken does not receive it, whatever its callback is called', async () => {
   const { key, add, offeredTo } = await waiting();
-  const [earlier, later] = [
-    { ...FIRST, id: 'earlier' },
-    { ...FIRST, id: 'later' },
-  ];
+  const earlier = { ...FIRST, id: 'earlier' };
+  const later = { ...FIRST, id: 'later' };
   await key.addWaiter(earlier);
   await add('e');
   await key.take(event('e'), FIRST);

@@ -60,7 +60,9 @@ describe('the unread signals in the journal of an ended run', () => {
   ];
 
   it('return to the inbox from a waiting start on, unless they have a start of their own', () => {
-    const [before, after, own] = [signal('before'), signal('after'), signal('own', { start: TIMED, seq: 4 })];
+    const before = signal('before');
+    const after = signal('after');
+    const own = signal('own', { start: TIMED, seq: 4 });
     const journal = journalOf([before, waiting, after, own]);
     const read = withNotedStarts(builtRun('cancelled', journal, [signalEvent('first')]));
 

@@ -187,7 +187,8 @@ describe('a nested scope', () => {
   });
 
   it('is stopped with the enclosing scope unless it is cleanup, and never stops that scope', () => {
-    const [plain, cleanup] = [nested({}), nested({}, { isCleanup: true })];
+    const plain = nested({});
+    const cleanup = nested({}, { isCleanup: true });
 
     expect(plain.outer.reaches(plain.inner)).toBe(true);
     expect([cleanup.outer.reaches(cleanup.inner), plain.inner.reaches(plain.outer)]).toEqual([false, false]);

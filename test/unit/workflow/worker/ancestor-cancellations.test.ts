@@ -33,7 +33,8 @@ function childOf(ancestors: Readonly<Record<string, Ancestor>>, outage: Outage =
   const clock = new FakeClock();
   const zeroMs = clock.now();
   const child = storedRecord('bill', 1, { createdMs: zeroMs + CREATED_MS, parent: parentNamed('parent') });
-  const [reads, warnings]: [string[], string[]] = [[], []];
+  const reads: string[] = [];
+  const warnings: string[] = [];
   async function readCancellation({ id }: WorkflowKey) {
     if (reads.push(id) <= (outage.failedReads ?? 0)) throw new Error('the database is down');
     if (ancestors[id] === undefined) return undefined;
@@ -84,7 +85,8 @@ it.each<[string, number, Outage, boolean]>([
 });
 
 const CANCELLED = { cancelledMs: -minutes(5) };
-const [NO_DELAY, MINUTE] = [-Infinity, minutes(1)];
+const NO_DELAY = -Infinity;
+const MINUTE = minutes(1);
 
 type Ancestors = Readonly<Record<string, Ancestor>>;
 

@@ -232,7 +232,8 @@ describe('the start of a child', () => {
     async (_, record, state, names) => {
       const execution = await begun(
         (flow, work) => {
-          const [started, bill] = [child(flow, work), flow.handle('bill', 'b')];
+          const started = child(flow, work);
+          const bill = flow.handle('bill', 'b');
           return flow.all([started, bill.signal('skipped', 1), bill.cancel(), bill.signal('new', 1)]);
         },
         { record },
@@ -308,7 +309,8 @@ it.each([
 async function countUnansweredWarnings(state: object, entry: JournalEntry, options: object = {}): Promise<number> {
   const code: Code = (flow) => flow.step('charge', { topic: 'charges', input: 1 }, { compensate: ignore });
   const worker = await activated(code, { options });
-  const [execution, leased] = [await worker.replay(), await worker.lease()];
+  const execution = await worker.replay();
+  const leased = await worker.lease();
   withState(execution.commands[0]!, state);
   await new RunRecorder({ kind: 'admitted', leased, execution, wasReplayed: true }, worker.deps, ignore).advance(entry);
   return worker.countLogs('received no reply');

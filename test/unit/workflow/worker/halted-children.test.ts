@@ -12,7 +12,8 @@ import { KEY, manualWorker, withState, type TestEvent } from '../../../support/w
 async function parent(...events: readonly TestEvent[]) {
   const worker = await manualWorker((flow) => flow.child('bill', null, { id: 'b' }), { options: { timeoutMs: 1_000 } });
   await worker.deliver(...events);
-  const [execution, leased] = [await worker.replay(), await worker.lease()];
+  const execution = await worker.replay();
+  const leased = await worker.lease();
   const run = { kind: 'admitted', execution, leased, wasReplayed: true } as const;
   return {
     execution,

@@ -186,7 +186,8 @@ describe('a cancellation', () => {
 });
 
 describe('the schema of a signal', () => {
-  const [declared, ofWait] = [z.number(), z.number()];
+  const declared = z.number();
+  const ofWait = z.number();
   const accepted = (version: number) =>
     ({ kind: 'signal', eventId: '1', name: 'go', payload: 'text', accepted: [{ version }] }) as const;
 
@@ -282,7 +283,8 @@ describe('the end of another workflow', () => {
 
 describe('a batch', () => {
   const collecting: Code = (flow) => flow.collect('item', { maxItems: 2, quietMs: 100 });
-  const [first, second] = [signal('item', { payload: 1 }), signal('item', { payload: 2 })];
+  const first = signal('item', { payload: 1 });
+  const second = signal('item', { payload: 2 });
 
   it('ends before a cancellation, unless the code has received it', async () => {
     const execution = await begun(collecting);

@@ -6,9 +6,11 @@ import { manualWorker } from '../../../support/workflow/manual-worker.js';
 
 it('the result of a publish is recorded only after an interruption has recorded its own entry', async () => {
   const worker = await manualWorker((flow) => flow.publish('news', 1));
-  const [execution, leased] = [await worker.newExecution(), await worker.lease()];
+  const execution = await worker.newExecution();
+  const leased = await worker.lease();
   await execution.replay([]);
-  const [hasBegun, mayEnd] = [deferred(), deferred()];
+  const hasBegun = deferred();
+  const mayEnd = deferred();
   const interrupt = async (): Promise<void> => {
     hasBegun.resolve();
     await mayEnd.promise;

@@ -245,7 +245,8 @@ describe('the kept chunks of a step', () => {
 
   it('include those that this run has stored since the last read', async () => {
     const lease = leaseWith([{ run: 2, items: [chunk('first', '2/0')] }]);
-    const [kept, writer] = [new KeptChunks(lease), { ...WRITER, run: 2 }];
+    const kept = new KeptChunks(lease);
+    const writer = { ...WRITER, run: 2 };
     await valuesOf(kept.read(writer));
 
     lease.batches.push({ id: '1', seq: 1, start: 'start', run: 2, items: [chunk('second', '2/0')] });

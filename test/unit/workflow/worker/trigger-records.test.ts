@@ -16,7 +16,8 @@ it.each<[string, number, object, boolean]>([
   ['is in a store that cannot delete', hours(2), { delete: undefined }, false],
   ['was not deleted by the store', hours(2), { delete: async () => false }, false],
 ])('a forwarded message is reported as deleted only if it is: its version %s', async (_, nowMs, methods, isDeleted) => {
-  const [clock, warn] = [new FakeClock(0), vi.fn()];
+  const clock = new FakeClock(0);
+  const warn = vi.fn();
   const { store } = await memoryRecords(methods);
   const records = WorkflowRecords.of(store, { clock });
   const controllers = triggerControllersOf(records);

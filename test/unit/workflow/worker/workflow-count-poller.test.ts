@@ -9,7 +9,8 @@ it.each([
   ['is logged while the worker runs', false, 1],
   ['is not logged after the worker has closed the store', true, 0],
 ])('a count that fails %s', async (_, isClosed, warningCount) => {
-  const [clock, warn] = [new FakeClock(), vi.fn()];
+  const clock = new FakeClock();
+  const warn = vi.fn();
   const { records } = await memoryRecords();
   const poller = new WorkflowCountPoller({
     clock,

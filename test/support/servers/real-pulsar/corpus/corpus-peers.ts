@@ -22,7 +22,8 @@ export async function buildCorpus(): Promise<Corpus> {
   const jars = (await brokerClassPath()).split(delimiter);
   const folder = await mkdtemp(join(cacheFolder(), 'corpus-'));
   try {
-    const [protoc, descriptors] = [join(folder, 'protoc'), join(folder, 'descriptors')];
+    const protoc = join(folder, 'protoc');
+    const descriptors = join(folder, 'descriptors');
     await copyFile(compiler, protoc);
     await chmod(protoc, 0o755);
     // This jar holds the `.proto` files of the well-known types.

@@ -22,9 +22,11 @@ const TIMED_COMMANDS = new Set(['PING', 'PONG', 'CONSUMER_STATS', 'GET_LAST_MESS
 
 /** Returns lines such as `SEND.metadata.nullValue: true / absent`, with the first recording's value first. */
 export function frameDifferences(first: Recording, second: Recording): string[] {
-  const [left, right] = [commandsOf(first), commandsOf(second)];
+  const left = commandsOf(first);
+  const right = commandsOf(second);
   return keysOfBoth(left, right).flatMap((name) => {
-    const [some, others] = [left.get(name) ?? [], right.get(name) ?? []];
+    const some = left.get(name) ?? [];
+    const others = right.get(name) ?? [];
     if (some.length !== others.length) {
       return TIMED_COMMANDS.has(name) ? [] : [`${name} frames: ${some.length} / ${others.length}`];
     }

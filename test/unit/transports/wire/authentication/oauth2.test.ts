@@ -128,7 +128,8 @@ describe('an OAuth2 token request', () => {
 
   it('is aborted only when its last caller aborts', async () => {
     const { server, clock, authentication } = await start({}, () => undefined);
-    const [first, second] = [new AbortController(), new AbortController()];
+    const first = new AbortController();
+    const second = new AbortController();
     const waiting = [first, second].map(({ signal }) => Promise.resolve(authentication.data(signal)));
     const ends = waiting.map((one) => one.catch((error: unknown) => error));
     await server.until(() => server.forms.length === 1);

@@ -4,8 +4,10 @@ import { TOPIC, receiveMany, section, startSubscription } from '../../../../supp
 import type { Script } from '../../../../support/fakes/wire-server.js';
 import { NOT_FOUND, all, cluster, count, inVirtualTime, message, passes } from './transaction-kit.js';
 
-const [COMMIT, ABORT] = [0, 1];
-const [GUARD, TRANSACTION] = [0n, 1n];
+const COMMIT = 0;
+const ABORT = 1;
+const GUARD = 0n;
+const TRANSACTION = 1n;
 const UNLOADING = { error: 6, message: 'the bundle is being unloaded' };
 const FORGOTTEN = { error: NOT_FOUND.transaction, message: 'not found' };
 const inStatus = (status: string) => ({ error: NOT_FOUND.status, message: `but it is in ${status} status` });

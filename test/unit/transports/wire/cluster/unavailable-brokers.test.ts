@@ -115,7 +115,8 @@ describe('lookups', () => {
       },
     ],
   ])("of a topic's %s move to the next host without delay when one answers ServiceNotReady", async (_, script) => {
-    const [unready, ready] = [await broker(script), await broker()];
+    const unready = await broker(script);
+    const ready = await broker();
     const { client } = clientOf(unready, ready);
     await client.publisher('a');
     const asked = unready.received.length;
@@ -132,7 +133,8 @@ describe('lookups', () => {
         notReady(body, peer);
       },
     };
-    const [silent, other] = [await broker({ LOOKUP: ignore }), await broker(script)];
+    const silent = await broker({ LOOKUP: ignore });
+    const other = await broker(script);
     const { client, clock } = clientOf(silent, other);
     const opening = client.publisher('a');
     await silent.command('LOOKUP');

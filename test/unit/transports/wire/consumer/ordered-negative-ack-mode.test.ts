@@ -7,7 +7,8 @@ import { startClient } from '../../../../support/fakes/scripted-consumer.js';
 import { SocketClock, WireServer, connectedWith, type Script } from '../../../../support/fakes/wire-server.js';
 
 const TOPIC = 'persistent://public/default/t';
-const [FIRST, SECOND] = [`${TOPIC}-partition-0`, `${TOPIC}-partition-1`];
+const FIRST = `${TOPIC}-partition-0`;
+const SECOND = `${TOPIC}-partition-1`;
 const SPEC = {
   topics: [TOPIC],
   subscription: 's',

@@ -97,7 +97,8 @@ describe('the key order check before processing (acquireForOrderedProcessing, K-
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
     await settled();
-    const [a1, x] = [await take(subscription), await take(subscription)];
+    const a1 = await take(subscription);
+    const x = await take(subscription);
     subscription.negativeAcknowledge(a1);
 
     expect(subscription.acquireForOrderedProcessing(x)).toEqual(returned('key-awaiting-retry'));

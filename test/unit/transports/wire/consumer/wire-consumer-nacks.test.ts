@@ -152,7 +152,9 @@ describe('a delayed nack', () => {
 
   it('is cancelled by a cumulative ack that covers it (N-28)', async () => {
     const { subscription, next, after } = await start({ type: 'exclusive' });
-    const [first, second, third] = [await next(1), await next(2), await next(3)];
+    const first = await next(1);
+    const second = await next(2);
+    const third = await next(3);
     subscription.negativeAcknowledge(first);
     subscription.negativeAcknowledge(second);
     await subscription.acknowledgeCumulative(second.id);

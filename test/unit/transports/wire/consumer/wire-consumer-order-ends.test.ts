@@ -40,7 +40,8 @@ describe('K-46: a key whose later messages the consumer withholds after a nack',
     await arrived(['a1']);
     const failed = await take(subscription);
     subscription.negativeAcknowledge(failed);
-    const [aborted, committed] = [await client.newTransaction(), await client.newTransaction()];
+    const aborted = await client.newTransaction();
+    const committed = await client.newTransaction();
     await subscription.acknowledge([failed.id], { transaction: aborted });
     await arrived(['a2']);
     const beforeTheEnd = await received();
@@ -149,7 +150,8 @@ describe('a partly nacked batch (K-47)', () => {
 it('an ordered nack does not return an already acknowledged later message to the broker (K-54)', async () => {
   const { arrived, subscription, received, told, after, deliverNamed } = await start();
   await arrived(['a1', 'a2', 'a3']);
-  const [first, second] = [await take(subscription), await take(subscription)];
+  const first = await take(subscription);
+  const second = await take(subscription);
   await subscription.acknowledge([second.id]);
   subscription.negativeAcknowledge(first);
 

@@ -202,7 +202,8 @@ describe('K-44: the receiver queue after an ordered nack', () => {
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
     await settled();
-    const [first, second] = [await take(subscription), await take(subscription)];
+    const first = await take(subscription);
+    const second = await take(subscription);
     subscription.negativeAcknowledge(second);
     subscription.negativeAcknowledge(first);
     const toldFirst = await told();
@@ -279,7 +280,8 @@ describe('K-45: a prefetched message handed back to the broker after a nack of i
     await arrived(['a1']);
     deliver(2, keyedBatch('a', ['x', 'y']));
     await settled();
-    const [first] = [await take(subscription), await take(subscription)];
+    const first = await take(subscription);
+    await take(subscription);
     subscription.negativeAcknowledge(first);
     await arrived(['a3']);
     await takeAll(subscription);

@@ -30,7 +30,9 @@ describe('the ack timeout', () => {
 
   it('is cancelled by an individual or cumulative ack (A-07)', async () => {
     const { next, subscription, after } = await start({ ackTimeoutMs, type: 'exclusive' });
-    const [first, second, third] = [await next(1), await next(2), await next(3)];
+    const first = await next(1);
+    const second = await next(2);
+    const third = await next(3);
     await subscription.acknowledgeCumulative(second.id);
     await subscription.acknowledge([third.id]);
 

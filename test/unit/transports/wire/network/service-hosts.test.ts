@@ -66,10 +66,8 @@ describe('a service URL with several hosts', () => {
 
   it('resubscribes through the next host after one is lost', async () => {
     const server = await broker();
-    const [a, b] = [
-      await FaultyProxy.start({ targetPort: Number(new URL(server.url).port) }),
-      await FaultyProxy.start({ targetPort: Number(new URL(server.url).port) }),
-    ];
+    const a = await FaultyProxy.start({ targetPort: Number(new URL(server.url).port) });
+    const b = await FaultyProxy.start({ targetPort: Number(new URL(server.url).port) });
     open.push(a, b);
     // Lookups lead to the host that was asked: without a way back to the service nothing would come back.
     let asked = a;
@@ -116,7 +114,9 @@ describe('a service URL with several hosts', () => {
   });
 
   it('gives a permanent error only if every host rejects the client permanently, and a retriable error otherwise', async () => {
-    const [a, b, dead] = [await broker(refuse(3)), await broker(refuse(3)), await deadHost()];
+    const a = await broker(refuse(3));
+    const b = await broker(refuse(3));
+    const dead = await deadHost();
 
     await expect(clientOf([a, b]).publisher(TOPIC)).rejects.toMatchObject({
       code: 'AUTHENTICATION_FAILED',
@@ -141,7 +141,8 @@ describe('a service URL with several hosts', () => {
   });
 
   it('follows lookup redirects and brokers assigned in CLOSE_CONSUMER', async () => {
-    const [owner, next] = [await broker(), await broker()];
+    const owner = await broker();
+    const next = await broker();
     const redirecting = await broker({
       LOOKUP: ({ requestId }, peer) =>
         peer.send('LOOKUP_RESPONSE', { requestId, response: 0, brokerServiceUrl: owner.url, authoritative: true }),

@@ -61,7 +61,8 @@ describe('a publish that waits for room', () => {
     const script = { ...SILENT_SENDS };
     const { client, server } = await start(script, { ...time, maxPendingBytes: 10_000 });
     const publisher = await client.publisher(TOPIC, { batching: { maxDelayMs: 0 } });
-    const [short, long] = [await client.newTransaction({ timeoutMs: 1_000 }), await client.newTransaction()];
+    const short = await client.newTransaction({ timeoutMs: 1_000 });
+    const long = await client.newTransaction();
     const large = message('x'.repeat(9_990));
     const calls = [
       publisher.publish(large),
