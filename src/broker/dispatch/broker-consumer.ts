@@ -58,9 +58,9 @@ export class BrokerConsumer {
   #permits = 0;
   /** Permits received while the consumer is blocked. They take effect when it is unblocked (S-12). */
   #permitsWhileBlocked = 0;
-  #unackedCount = 0;
-  #isBlockedOnUnacked = false;
-  #deliveredCount = 0;
+  #unacked = 0;
+  #blocked = false;
+  #delivered = 0;
 
   constructor(settings: ConsumerSettings, sink: ConsumerSink) {
     this.name = settings.name;
@@ -77,31 +77,32 @@ export class BrokerConsumer {
   }
 
   get unacked(): number {
-    return this.#unackedCount;
+    return this.#unacked;
   }
 
+  /** Whether the limit on unacknowledged messages stops its deliveries. */
   get blocked(): boolean {
-    return this.#isBlockedOnUnacked;
+    return this.#blocked;
   }
 
   /** Messages sent since it connected. */
   get delivered(): number {
-    return this.#deliveredCount;
+    return this.#delivered;
   }
 
   canReceive(): boolean {
-    return this.#permits > 0 && !this.#isBlockedOnUnacked;
+    return this.#permits > 0 && !this.#blocked;
   }
 
   grantPermits(permits: number): void {
-    if (this.#isBlockedOnUnacked) this.#permitsWhileBlocked += permits;
+    if (this.#blocked) this.#permitsWhileBlocked += permits;
     else this.#permits += permits;
   }
 
   send(position: number, delivered: DeliveredEntry): number {
     const messages = delivered.unacked?.count ?? delivered.entry.messageCount;
     this.#permits -= messages;
-    this.#deliveredCount += messages;
+    this.#delivered += messages;
     this.pending.set(position, messages);
     this.#adjustUnackedCount(messages);
     this.sink.deliver(delivered);
@@ -129,16 +130,16 @@ export class BrokerConsumer {
 
   forgetAll(): void {
     this.pending.clear();
-    this.#adjustUnackedCount(-this.#unackedCount);
+    this.#adjustUnackedCount(-this.#unacked);
   }
 
   #adjustUnackedCount(by: number): void {
-    this.#unackedCount += by;
-    if (!this.#isBlockedOnUnacked) {
-      this.#isBlockedOnUnacked = this.#unackedCount >= this.#maxUnacked;
-      if (this.#isBlockedOnUnacked) this.sink.unackedLimit?.('consumer', true);
-    } else if (this.#unackedCount <= this.#maxUnacked / 2) {
-      this.#isBlockedOnUnacked = false;
+    this.#unacked += by;
+    if (!this.#blocked) {
+      this.#blocked = this.#unacked >= this.#maxUnacked;
+      if (this.#blocked) this.sink.unackedLimit?.('consumer', true);
+    } else if (this.#unacked <= this.#maxUnacked / 2) {
+      this.#blocked = false;
       this.#permits += this.#permitsWhileBlocked;
       this.#permitsWhileBlocked = 0;
       this.sink.unackedLimit?.('consumer', false);

@@ -4,7 +4,7 @@
 const RATE_PERIOD_SECONDS = 60;
 
 export class RedeliveryRate {
-  #totalCount = 0;
+  #total = 0;
   #currentPeriodCount = 0;
   #lastPeriodCount = 0;
   #periodEndsMs: number;
@@ -14,12 +14,12 @@ export class RedeliveryRate {
   }
 
   get total(): number {
-    return this.#totalCount;
+    return this.#total;
   }
 
   count(messages: number, nowMs: number): void {
     this.#endPeriod(nowMs);
-    this.#totalCount += messages;
+    this.#total += messages;
     this.#currentPeriodCount += messages;
   }
 

@@ -8,7 +8,7 @@ import { PositionSet } from '../base/position-set.js';
 export type AckEffect = 'duplicate' | 'partial' | 'whole';
 
 export class Cursor {
-  #markDeletePosition: number;
+  #markDelete: number;
   /** The target of the last seek, or -1. */
   #lastSeekPosition = -1;
   #furthestIndividualAck = -1;
@@ -17,12 +17,12 @@ export class Cursor {
 
   /** @param markDelete the last position that counts as acknowledged; -1 for none. */
   constructor(markDelete: number) {
-    this.#markDeletePosition = markDelete;
+    this.#markDelete = markDelete;
   }
 
   /** Everything up to and including this position is acknowledged. */
   get markDelete(): number {
-    return this.#markDeletePosition;
+    return this.#markDelete;
   }
 
   /** How many positions beyond the mark-delete position are acknowledged. */
@@ -32,21 +32,21 @@ export class Cursor {
 
   /** The position that determines the cursor's ledger. After a seek, this is the unacknowledged target. */
   get place(): number {
-    return Math.max(this.#markDeletePosition, this.#lastSeekPosition);
+    return Math.max(this.#markDelete, this.#lastSeekPosition);
   }
 
   /** The highest acknowledged position. */
   get furthestAcked(): number {
-    return Math.max(this.#markDeletePosition, this.#furthestIndividualAck);
+    return Math.max(this.#markDelete, this.#furthestIndividualAck);
   }
 
   isAcked(position: number): boolean {
-    return position <= this.#markDeletePosition || this.#ackedAboveMarkDelete.has(position);
+    return position <= this.#markDelete || this.#ackedAboveMarkDelete.has(position);
   }
 
   /** The first position at or after `from` that is not acknowledged. */
   nextUnacked(from: number): number {
-    return this.#ackedAboveMarkDelete.firstMissingAtOrAfter(Math.max(from, this.#markDeletePosition + 1));
+    return this.#ackedAboveMarkDelete.firstMissingAtOrAfter(Math.max(from, this.#markDelete + 1));
   }
 
   /** The unacknowledged messages of a batch; undefined when none of it was acknowledged yet. */
@@ -57,7 +57,7 @@ export class Cursor {
   acknowledge(position: number): AckEffect {
     if (this.isAcked(position)) return 'duplicate';
     if (this.#ackSetByPosition.size > 0) this.#ackSetByPosition.delete(position);
-    if (position === this.#markDeletePosition + 1) {
+    if (position === this.#markDelete + 1) {
       this.#moveMarkDeleteTo(this.#ackedAboveMarkDelete.firstMissingAtOrAfter(position + 1) - 1);
     } else this.#ackedAboveMarkDelete.add(position);
     if (position > this.#furthestIndividualAck) this.#furthestIndividualAck = position;
@@ -66,7 +66,7 @@ export class Cursor {
 
   /** Acknowledges an inclusive range of positions that hold no entries. */
   skipRange(from: number, to: number): void {
-    if (from <= this.#markDeletePosition + 1) this.acknowledgeUpTo(to);
+    if (from <= this.#markDelete + 1) this.acknowledgeUpTo(to);
     else this.#ackedAboveMarkDelete.addRange(from, to);
   }
 
@@ -79,14 +79,14 @@ export class Cursor {
 
   /** Acknowledges cumulatively. Returns false if the mark-delete position is already at or past `position`. */
   acknowledgeUpTo(position: number): boolean {
-    if (position <= this.#markDeletePosition) return false;
+    if (position <= this.#markDelete) return false;
     this.#moveMarkDeleteTo(this.#ackedAboveMarkDelete.firstMissingAtOrAfter(position + 1) - 1);
     return true;
   }
 
   /** Starts over: everything up to `markDelete` counts as acknowledged, nothing beyond it. */
   reset(markDelete: number): void {
-    this.#markDeletePosition = markDelete;
+    this.#markDelete = markDelete;
     this.#lastSeekPosition = markDelete + 1;
     this.#furthestIndividualAck = -1;
     this.#ackedAboveMarkDelete.clear();
@@ -107,13 +107,13 @@ export class Cursor {
   }
 
   #moveMarkDeleteTo(markDelete: number): void {
-    const from = this.#markDeletePosition + 1;
+    const from = this.#markDelete + 1;
     if (this.#ackedAboveMarkDelete.size > 0) this.#ackedAboveMarkDelete.removeRange(from, markDelete);
     if (this.#ackSetByPosition.size > 0) {
       for (const position of positionsInRange(this.#ackSetByPosition, from, markDelete)) {
         this.#ackSetByPosition.delete(position);
       }
     }
-    this.#markDeletePosition = markDelete;
+    this.#markDelete = markDelete;
   }
 }

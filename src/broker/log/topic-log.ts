@@ -36,8 +36,8 @@ export class TopicLog {
   #ledgers: Ledger[] = [];
   /** Caches the last ledger read, because reads are mostly sequential. */
   #lastReadLedger: Ledger | undefined;
-  #endPosition = 0;
-  #confirmedEndPosition = 0;
+  #appendEnd = 0;
+  #end = 0;
   /** The first entry of an open transaction; Infinity for none. */
   #firstUncommittedPosition = Infinity;
   /** Whether the last ledger is closed for appends. */
@@ -61,17 +61,17 @@ export class TopicLog {
 
   /** The exclusive end of the completed appends. */
   get end(): number {
-    return this.#confirmedEndPosition;
+    return this.#end;
   }
 
   /** The exclusive end of all appends, including those that are still being stored. */
   get appendEnd(): number {
-    return this.#endPosition;
+    return this.#appendEnd;
   }
 
   /** The exclusive end of the dispatchable entries. Stops at the first entry of an open transaction. */
   get readEnd(): number {
-    return Math.min(this.#confirmedEndPosition, this.#firstUncommittedPosition);
+    return Math.min(this.#end, this.#firstUncommittedPosition);
   }
 
   /** -1 when there is none. */
@@ -102,12 +102,12 @@ export class TopicLog {
   restore(ledgers: readonly Pick<Ledger, 'id' | 'entries'>[]): void {
     for (const { id, entries } of ledgers) {
       const startMs = entries.find((entry) => entry !== undefined)?.publishTimeMs ?? Infinity;
-      const ledger = { ...emptyLedger(id, this.#endPosition), size: entries.length, startMs };
+      const ledger = { ...emptyLedger(id, this.#appendEnd), size: entries.length, startMs };
       this.#ledgers.push(ledger);
       this.#setEntries(ledger, entries);
-      this.#endPosition += entries.length;
+      this.#appendEnd += entries.length;
     }
-    this.#confirmedEndPosition = this.#endPosition;
+    this.#end = this.#appendEnd;
   }
 
   append(entry: Entry): number {
@@ -119,7 +119,7 @@ export class TopicLog {
     ledger.size += 1;
     ledger.keptCount += 1;
     ledger.bytes += entry.bytes;
-    return this.#endPosition++;
+    return this.#appendEnd++;
   }
 
   /**
@@ -134,7 +134,7 @@ export class TopicLog {
   /** Completes the append at `position`. If it failed, the position stays empty. */
   confirm(position: number, stored: boolean): void {
     if (!stored) this.remove(position);
-    this.#confirmedEndPosition = Math.max(this.#confirmedEndPosition, position + 1);
+    this.#end = Math.max(this.#end, position + 1);
   }
 
   /** Blocks dispatch from this position onwards. @param position Infinity unblocks all entries. */
@@ -200,7 +200,7 @@ export class TopicLog {
   ledgerOf(position: number): Ledger | undefined {
     const last = this.#lastReadLedger;
     if (last !== undefined && position >= last.first && position < last.first + last.size) return last;
-    if (position < this.first || position >= this.#endPosition) return undefined;
+    if (position < this.first || position >= this.#appendEnd) return undefined;
     const found = this.#ledgers[this.#lastLedgerIndexAtMost('first', position)];
     this.#lastReadLedger = found;
     return found;
@@ -236,7 +236,7 @@ export class TopicLog {
     // Ledger ids are broker-wide, so a topic's ids have gaps. An id in a gap maps to the start of the next ledger.
     const at = this.#lastLedgerIndexAtMost('id', ledgerId);
     const later = (this.#ledgers[at]?.id ?? Infinity) > ledgerId ? this.#ledgers[at] : this.#ledgers[at + 1];
-    return later?.first ?? this.#endPosition;
+    return later?.first ?? this.#appendEnd;
   }
 
   /** The exclusive end of the oldest ledger, or Infinity if it is the only ledger, which is never trimmed. */
@@ -248,7 +248,7 @@ export class TopicLog {
   /** Removes ledgers that are full, or closed, and whose entries lie before `position`; the open one stays. */
   trim(position: number): void {
     if (this.#isTrimmingSuspended) return;
-    if (this.#isLastLedgerClosed && position >= this.#endPosition) this.#openLedger();
+    if (this.#isLastLedgerClosed && position >= this.#appendEnd) this.#openLedger();
     // Where a ledger ends the next one begins.
     const passed = Math.min(this.#lastLedgerIndexAtMost('first', position), this.#ledgers.length - 1);
     if (passed <= 0) return;
@@ -273,7 +273,7 @@ export class TopicLog {
   #isFullInTotal(): boolean {
     let bytes = 0;
     for (const ledger of this.#ledgers) bytes += ledger.bytes;
-    return this.fullnessOf({ keptCount: this.#endPosition - this.first, bytes }) >= 1;
+    return this.fullnessOf({ keptCount: this.#appendEnd - this.first, bytes }) >= 1;
   }
 
   #setEntries(ledger: Ledger, entries: (Entry | undefined)[]): void {
@@ -285,7 +285,7 @@ export class TopicLog {
   }
 
   #openLedger(): Ledger {
-    const ledger = emptyLedger(this.#nextLedgerId(), this.#endPosition);
+    const ledger = emptyLedger(this.#nextLedgerId(), this.#appendEnd);
     this.#ledgers.push(ledger);
     this.#isLastLedgerClosed = false;
     return ledger;

@@ -42,7 +42,7 @@ export class BrokerTopic {
   readonly #subscriptions = new Map<string, TopicSubscription>();
   readonly #deduplication: Deduplication | undefined;
   readonly #compactor: LedgerCompactor;
-  #messagesInCount = 0;
+  #messagesIn = 0;
   #isTerminated = false;
 
   constructor(
@@ -99,7 +99,7 @@ export class BrokerTopic {
     }
     this.log.seal(this.#awaitsFirstSubscription);
     const entries = ledgers.flatMap((ledger) => ledger.entries);
-    for (const entry of entries) this.#messagesInCount += entry?.messages.length ?? 0;
+    for (const entry of entries) this.#messagesIn += entry?.messages.length ?? 0;
     if (entries.some((entry) => entry?.transaction !== undefined) || this.transactions.mayHaveStoredRecords) {
       this.transactions.load();
     }
@@ -112,7 +112,7 @@ export class BrokerTopic {
 
   /** The number of messages stored since the topic was created. */
   get messagesIn(): number {
-    return this.#messagesInCount;
+    return this.#messagesIn;
   }
 
   get isTerminated(): boolean {
@@ -313,7 +313,7 @@ export class BrokerTopic {
   #onAppended(position: number, entry: Entry, highestSequenceId: number): void {
     this.log.confirm(position, true);
     this.#deduplication?.recordPersisted(entry, highestSequenceId);
-    this.#messagesInCount += entry.messageCount;
+    this.#messagesIn += entry.messageCount;
     this.#scheduleDispatch();
     if (this.#subscriptions.size === 0) this.#trimConsumedLedgers();
   }

@@ -8,23 +8,24 @@ export const MAX_BATCH_SIZE = 2 ** 21;
 export class AckSet {
   readonly size: number;
   readonly #words: Uint32Array;
-  #setBitCount: number;
+  #count: number;
 
   /** Starts with all `size` messages, or with the broker's ack set `left`. Missing trailing words count as zero. */
   constructor(size: number, left?: readonly bigint[]) {
     this.size = size;
-    this.#setBitCount = size;
+    this.#count = size;
     this.#words = new Uint32Array(Math.ceil(size / 32)).fill(ALL_BITS_SET);
     if (size % 32 !== 0) this.#words[this.#words.length - 1] = ALL_BITS_SET >>> (32 - (size % 32));
     if (left !== undefined && left.length > 0) this.intersect(left);
   }
 
   get isEmpty(): boolean {
-    return this.#setBitCount === 0;
+    return this.#count === 0;
   }
 
+  /** The number of set bits. */
   get count(): number {
-    return this.#setBitCount;
+    return this.#count;
   }
 
   has(index: number): boolean {
@@ -36,7 +37,7 @@ export class AckSet {
     if (!this.has(index)) return false;
     const at = index >>> 5;
     this.#words[at] = (this.#words[at] ?? 0) & ~(1 << (index & 31));
-    this.#setBitCount -= 1;
+    this.#count -= 1;
     return true;
   }
 
@@ -70,7 +71,7 @@ export class AckSet {
   }
 
   #recount(): void {
-    this.#setBitCount = this.#words.reduce((count, word) => count + countSetBits(word), 0);
+    this.#count = this.#words.reduce((count, word) => count + countSetBits(word), 0);
   }
 }
 

@@ -21,7 +21,7 @@ export class PermitFlow<Channel extends PermitChannel> implements ChannelFlow {
   readonly #channels: PerTopicMap<Channel>;
   readonly #queue: ReceiveQueue;
   readonly #rationing: PermitRationing<Channel>;
-  #paused = false;
+  #isPaused = false;
 
   constructor(prefetch: number, channels: PerTopicMap<Channel>, queue: ReceiveQueue, clock: Clock) {
     this.#prefetch = prefetch;
@@ -29,18 +29,18 @@ export class PermitFlow<Channel extends PermitChannel> implements ChannelFlow {
     this.#queue = queue;
     this.#rationing = new PermitRationing({
       clock,
-      isReceiveWaiting: () => queue.hasWaiter && !this.#paused,
+      isReceiveWaiting: () => queue.hasWaiter && !this.#isPaused,
       topicCount: () => channels.size,
       grantPermits: (channel, limit) => channel.grantPermitsUpTo(Math.min(limit, this.#prefetchPerTopic)),
     });
   }
 
   get isPaused(): boolean {
-    return this.#paused;
+    return this.#isPaused;
   }
 
   setPaused(paused: boolean): void {
-    this.#paused = paused;
+    this.#isPaused = paused;
     this.grantPermitsToAll();
   }
 
@@ -73,7 +73,7 @@ export class PermitFlow<Channel extends PermitChannel> implements ChannelFlow {
     const channel = this.#channels.get(topic);
     if (channel === undefined) return;
     channel.recordDequeued(1);
-    if (!this.#paused) this.#updatePermits(channel, this.adaptPrefetch(channel));
+    if (!this.#isPaused) this.#updatePermits(channel, this.adaptPrefetch(channel));
   }
 
   onMessagesDropped(topic: string, count: number): void {
@@ -103,7 +103,7 @@ export class PermitFlow<Channel extends PermitChannel> implements ChannelFlow {
 
   /** Each topic's part of `prefetch`, at least 1. With `prefetch` 0, a topic gets one permit while a `receive` waits. */
   get #prefetchPerTopic(): number {
-    if (this.#paused) return 0;
+    if (this.#isPaused) return 0;
     if (this.#prefetch === 0) return this.#queue.hasWaiter ? 1 : 0;
     return Math.max(1, Math.floor(this.totalPrefetch / Math.max(1, this.#channels.size)));
   }

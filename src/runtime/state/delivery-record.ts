@@ -44,30 +44,30 @@ export class DeliveryRecord {
   readonly #trustsBrokerRedeliveryCount: boolean;
   #message: ArrivedMessage;
   #state: DeliveryState = 'queued';
-  #failureHistory: FailureHistory;
+  #history: FailureHistory;
   #failedOutageProbeCount = 0;
-  #pendingSettlement: PendingSettlement | undefined;
-  #blockingFailure: FinalFailure | undefined;
-  #mayUseRetryTopic = true;
-  #runStartedMs = 0;
+  #pending: PendingSettlement | undefined;
+  #blockedBy: FinalFailure | undefined;
+  #mayRepublish = true;
+  #startedMs = 0;
   #observer: RunObserver | undefined;
-  #retryDueMs = 0;
+  #dueMs = 0;
   #needsRedeliveryRequest = false;
   #hasBeenRedelivered = false;
-  #holdsConcurrencySlot = false;
-  #maxHandlerBatchSize: number | undefined;
+  #hasSlot = false;
+  #maxBatchSize: number | undefined;
   #timedOutRunPromise: Promise<unknown> | undefined;
 
   /** @param usesBrokerCount whether the broker's redelivery count includes only failures. */
-  constructor(message: ArrivedMessage, failureHistory: FailureHistory, usesBrokerCount = true) {
+  constructor(message: ArrivedMessage, history: FailureHistory, usesBrokerCount = true) {
     this.#trustsBrokerRedeliveryCount = usesBrokerCount;
     this.#message = message;
-    this.#failureHistory = failureHistory;
+    this.#history = history;
     const { letter } = message;
     if (letter === undefined) return;
     const { attempts: failures, firstFailureMs } = letter;
-    if (failureHistory === NO_FAILURES) this.#failureHistory = { failures, firstFailureMs, uncountedRedeliveries: 0 };
-    this.#retryDueMs = letter.dueMs;
+    if (history === NO_FAILURES) this.#history = { failures, firstFailureMs, uncountedRedeliveries: 0 };
+    this.#dueMs = letter.dueMs;
   }
 
   /** The latest copy of the message. */
@@ -81,7 +81,7 @@ export class DeliveryRecord {
 
   /** The failed runs that this process knows of. */
   get history(): FailureHistory {
-    return this.#failureHistory;
+    return this.#history;
   }
 
   /** Number of consecutive probes that found the dependency down. */
@@ -91,22 +91,22 @@ export class DeliveryRecord {
 
   /** The progress of a failed settlement. Undefined if the next step is to run the handler. */
   get pending(): PendingSettlement | undefined {
-    return this.#pendingSettlement;
+    return this.#pending;
   }
 
   /** Set while the message needs manual intervention. */
   get blockedBy(): FinalFailure | undefined {
-    return this.#blockingFailure;
+    return this.#blockedBy;
   }
 
   /** False once the broker has rejected a retry letter. Further retries then wait in this worker. */
   get mayRepublish(): boolean {
-    return this.#mayUseRetryTopic;
+    return this.#mayRepublish;
   }
 
   /** Start of the current or latest run or settlement, in epoch milliseconds. */
   get startedMs(): number {
-    return this.#runStartedMs;
+    return this.#startedMs;
   }
 
   get observer(): RunObserver | undefined {
@@ -115,17 +115,17 @@ export class DeliveryRecord {
 
   /** When the retry is due, in epoch milliseconds. */
   get dueMs(): number {
-    return this.#retryDueMs;
+    return this.#dueMs;
   }
 
   /** False for a settlement that no run started, such as a retry. */
   get hasSlot(): boolean {
-    return this.#holdsConcurrencySlot;
+    return this.#hasSlot;
   }
 
   /** The largest batch in which the handler may get this message. Undefined unless it timed out or crashed. */
   get maxBatchSize(): number | undefined {
-    return this.#maxHandlerBatchSize;
+    return this.#maxBatchSize;
   }
 
   /** The id of the original message. Stable across attempts, retry topics and redrives. */
@@ -154,12 +154,7 @@ export class DeliveryRecord {
 
   /** Whether it has neither run nor waited for a retry in this worker. */
   get isUnstarted(): boolean {
-    return (
-      this.#state === 'queued' &&
-      !this.#holdsConcurrencySlot &&
-      this.#retryDueMs === 0 &&
-      this.#pendingSettlement === undefined
-    );
+    return this.#state === 'queued' && !this.#hasSlot && this.#dueMs === 0 && this.#pending === undefined;
   }
 
   /**
@@ -170,7 +165,7 @@ export class DeliveryRecord {
     const { state, message, dueMs } = this;
     if ((state !== 'queued' && state !== 'running') || (message.redeliveryCount > 0 && dueMs === 0)) return undefined;
     const readyMs = Math.max(message.publishTimeMs, deliverAtMsOf(message), dueMs);
-    return Math.max(0, (state === 'running' ? this.#runStartedMs : nowMs) - readyMs);
+    return Math.max(0, (state === 'running' ? this.#startedMs : nowMs) - readyMs);
   }
 
   get payloadBytes(): number {
@@ -192,13 +187,13 @@ export class DeliveryRecord {
    * worker knows. The delay of an outage probe may be lost.
    */
   needsRetryLetter(nowMs: number): boolean {
-    if (this.#state !== 'delayed' || this.#pendingSettlement !== undefined || this.#retryDueMs === Infinity) {
+    if (this.#state !== 'delayed' || this.#pending !== undefined || this.#dueMs === Infinity) {
       return false;
     }
     const { id, letter, deliverAtMs = 0 } = this.#message;
     return (
       id.batchSize > 1 ||
-      (this.#failedOutageProbeCount === 0 && this.#retryDueMs > Math.max(nowMs, letter?.dueMs ?? 0, deliverAtMs))
+      (this.#failedOutageProbeCount === 0 && this.#dueMs > Math.max(nowMs, letter?.dueMs ?? 0, deliverAtMs))
     );
   }
 
@@ -218,9 +213,9 @@ export class DeliveryRecord {
   }
 
   #markRunning(nowMs: number, hasSlot: boolean): void {
-    this.#holdsConcurrencySlot = hasSlot;
+    this.#hasSlot = hasSlot;
     this.#state = 'running';
-    this.#runStartedMs = nowMs;
+    this.#startedMs = nowMs;
     this.#observer = undefined;
     this.reachedWithoutHandler = undefined;
     this.hasTimedOut = false;
@@ -228,7 +223,7 @@ export class DeliveryRecord {
 
   /** Excludes the wait for a batch or for the attempt store from the run's duration. */
   resetStartTime(nowMs: number): void {
-    this.#runStartedMs = nowMs;
+    this.#startedMs = nowMs;
   }
 
   /** The run timed out, but its code is still executing until `ended` resolves. */
@@ -249,7 +244,7 @@ export class DeliveryRecord {
   enterWait(state: WaitState): void {
     this.#state = state;
     // An open transaction keeps the message anyway, and would take a copy for a redelivery.
-    if (this.#pendingSettlement?.transaction !== undefined) return;
+    if (this.#pending?.transaction !== undefined) return;
     // A payload may be a view of a socket buffer or a producer batch, which `maxHeldBytes` does not count.
     const { payload } = this.#message;
     if (payload && payload.buffer.byteLength > 2 * payload.length) {
@@ -263,9 +258,9 @@ export class DeliveryRecord {
 
   /** Lets a postponed message go back to the broker like a new one, unless only this worker knows of its failures. */
   forgetStart(): void {
-    if (this.#failureHistory.failures > 0 || this.#failedOutageProbeCount > 0) return;
-    this.#holdsConcurrencySlot = false;
-    this.#retryDueMs = 0;
+    if (this.#history.failures > 0 || this.#failedOutageProbeCount > 0) return;
+    this.#hasSlot = false;
+    this.#dueMs = 0;
   }
 
   /** The message is settled or left for redelivery. */
@@ -274,7 +269,7 @@ export class DeliveryRecord {
   }
 
   delayUntil(dueMs: number): void {
-    this.#retryDueMs = dueMs;
+    this.#dueMs = dueMs;
   }
 
   /** Replaces the message with a later copy, because the acknowledgement must use the current connection. */
@@ -285,75 +280,75 @@ export class DeliveryRecord {
 
   /** Continues a retry that a disconnect suspended. */
   restore(dueMs: number, retry: RetryState | undefined): void {
-    this.#retryDueMs = dueMs;
+    this.#dueMs = dueMs;
     if (retry === undefined) return;
-    this.#failureHistory = retry.history;
+    this.#history = retry.history;
     this.#failedOutageProbeCount = retry.probes;
-    this.#pendingSettlement = retry.pending;
-    this.#blockingFailure = retry.blockedBy;
+    this.#pending = retry.pending;
+    this.#blockedBy = retry.blockedBy;
   }
 
   /** Raises the number of failures to a count from the attempt store or from ack timeouts. */
   restoreAttempts(failures: number): void {
-    if (failures > this.#failureHistory.failures) this.#failureHistory = { ...this.#failureHistory, failures };
+    if (failures > this.#history.failures) this.#history = { ...this.#history, failures };
   }
 
   /** Records a redelivery that no failure caused. */
   discountRedelivery(): void {
-    this.#failureHistory = withUncountedRedelivery(this.#failureHistory);
+    this.#history = withUncountedRedelivery(this.#history);
   }
 
   /** The handler runs again after the delay. */
   scheduleRetry(retry: Pick<RedeliverSettlement, 'delayMs' | 'spendsAttempt' | 'outage'>, nowMs: number): void {
-    if (retry.spendsAttempt) this.#failureHistory = withFailedAttempt(this.#failureHistory, this.attempt, nowMs);
+    if (retry.spendsAttempt) this.#history = withFailedAttempt(this.#history, this.attempt, nowMs);
     this.#failedOutageProbeCount = retry.outage === undefined ? 0 : this.#failedOutageProbeCount + 1;
-    this.#pendingSettlement = undefined;
-    this.#retryDueMs = nowMs + retry.delayMs;
+    this.#pending = undefined;
+    this.#dueMs = nowMs + retry.delayMs;
   }
 
   /** The message failed permanently and needs manual intervention. */
   block(reason: Omit<FinalFailure, 'history'>, nowMs: number): void {
-    this.#blockingFailure = { ...reason, history: this.#failureHistory };
-    this.#failureHistory = withFailedAttempt(this.#failureHistory, this.attempt, nowMs);
-    this.#pendingSettlement = undefined;
-    this.#retryDueMs = Infinity;
+    this.#blockedBy = { ...reason, history: this.#history };
+    this.#history = withFailedAttempt(this.#history, this.attempt, nowMs);
+    this.#pending = undefined;
+    this.#dueMs = Infinity;
   }
 
   /** An operator skipped the blocked message. It is settled as of its final attempt. */
   unblock(): void {
-    this.#failureHistory = this.#blockingFailure?.history ?? this.#failureHistory;
-    this.#blockingFailure = undefined;
+    this.#history = this.#blockedBy?.history ?? this.#history;
+    this.#blockedBy = undefined;
   }
 
   /** An operator released the blocked message. */
   resetAttempts(): void {
-    this.#blockingFailure = undefined;
-    this.#retryDueMs = 0;
-    this.#failureHistory = { ...NO_FAILURES, uncountedRedeliveries: this.#message.redeliveryCount };
+    this.#blockedBy = undefined;
+    this.#dueMs = 0;
+    this.#history = { ...NO_FAILURES, uncountedRedeliveries: this.#message.redeliveryCount };
   }
 
   /** The next step is to resume `pending` instead of running the handler. */
   settlementFailed(pending: PendingSettlement): void {
-    this.#pendingSettlement = pending;
+    this.#pending = pending;
   }
 
   discardSettlement(): void {
-    this.#pendingSettlement = undefined;
+    this.#pending = undefined;
   }
 
   /** Removes and returns the observer of an unfinished settlement, which continues after a redelivery. */
   detachSettlementObserver(): RunObserver | undefined {
-    const pending = this.#pendingSettlement;
-    if (pending !== undefined) this.#pendingSettlement = pending.with({ observer: undefined });
+    const pending = this.#pending;
+    if (pending !== undefined) this.#pending = pending.with({ observer: undefined });
     return pending?.observer;
   }
 
   limitBatchSize(size: number): void {
-    this.#maxHandlerBatchSize = size;
+    this.#maxBatchSize = size;
   }
 
   retryLetterRejected(): void {
-    this.#mayUseRetryTopic = false;
+    this.#mayRepublish = false;
   }
 
   /** Whether a copy that may run has arrived since `expectRedelivery`. */

@@ -69,7 +69,7 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   /** Oldest first. */
   readonly #recordedOutcomes = new Map<string, OutcomeRecord>();
   #totalOutcomeBytes = 0;
-  #evictedCount = 0;
+  #forgotten = 0;
 
   constructor(maxEntries: number, maxBytes: number) {
     this.#maxEntries = maxEntries;
@@ -81,7 +81,7 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   }
 
   get forgotten(): number {
-    return this.#evictedCount;
+    return this.#forgotten;
   }
 
   async claim(key: string, owner: string, { nowMs, leaseMs }: LeaseTimes): Promise<ClaimAnswer> {
@@ -161,7 +161,7 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
     const oldest = this.#recordedOutcomes.keys().next();
     if (oldest.done === true) return;
     this.#deleteOutcome(oldest.value);
-    this.#evictedCount += 1;
+    this.#forgotten += 1;
   }
 
   #deleteOutcome(key: string): void {

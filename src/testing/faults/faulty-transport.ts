@@ -71,8 +71,8 @@ export class FaultyTransport implements Transport {
   readonly readerTransport: Transport | undefined;
   readonly #inner: Transport;
   readonly #plan: FaultPlan;
-  #callCount = 0;
-  #faultedCall: CountedCall | undefined;
+  #counted = 0;
+  #hit: CountedCall | undefined;
   #crashed = false;
 
   constructor(inner: Transport, plan: FaultPlan) {
@@ -102,12 +102,12 @@ export class FaultyTransport implements Transport {
 
   /** The number of calls counted so far. */
   get counted(): number {
-    return this.#callCount;
+    return this.#counted;
   }
 
   /** The call that failed, or undefined if it was never reached. */
   get hit(): CountedCall | undefined {
-    return this.#faultedCall;
+    return this.#hit;
   }
 
   unsupportedOptions(options: Parameters<typeof describeUnsupportedOptions>[1]): readonly string[] {
@@ -180,10 +180,10 @@ export class FaultyTransport implements Transport {
   #runOrInjectFault<T>(call: CountedCall, run: () => Promise<T>, forget?: (done: T) => void): Promise<T> {
     // Calls from a crashed process have no effect.
     if (this.#crashed) return new Promise(() => undefined);
-    this.#callCount += 1;
+    this.#counted += 1;
     this.#plan.onCall?.(call);
-    if (this.#callCount !== this.#plan.at) return run();
-    this.#faultedCall = call;
+    if (this.#counted !== this.#plan.at) return run();
+    this.#hit = call;
     return this.#injectFault(run, forget);
   }
 

@@ -44,7 +44,7 @@ export class PostgresAttemptStore implements AttemptStore {
   #queuedCalls: QueuedCall[] = [];
   #processQueuePromise: Promise<void> | undefined;
   #putsSinceEvictionCheck = 0;
-  #evictedCount = 0;
+  #forgotten = 0;
 
   constructor(options: PostgresAttemptStoreOptions) {
     this.name = options.database.name;
@@ -55,7 +55,7 @@ export class PostgresAttemptStore implements AttemptStore {
   }
 
   get forgotten(): number {
-    return this.#evictedCount;
+    return this.#forgotten;
   }
 
   open(): Promise<AttemptStoreSummary> {
@@ -106,7 +106,7 @@ export class PostgresAttemptStore implements AttemptStore {
       throw error;
     }
     this.#session = session;
-    this.#evictedCount = 0;
+    this.#forgotten = 0;
     this.#putsSinceEvictionCheck = Infinity;
   }
 
@@ -225,7 +225,7 @@ export class PostgresAttemptStore implements AttemptStore {
     const { maxRecords } = this.#options;
     if (this.#putsSinceEvictionCheck < maxRecords / EVICTION_CHECKS_PER_MAX_RECORDS) return;
     try {
-      this.#evictedCount += await (this.#session as AttemptStoreSession).run('evicting old records', (client) =>
+      this.#forgotten += await (this.#session as AttemptStoreSession).run('evicting old records', (client) =>
         this.#statements.evictExcess(client, maxRecords),
       );
       this.#putsSinceEvictionCheck = 0;

@@ -34,7 +34,7 @@ export class SqliteAttemptStore implements AttemptStore {
   #openState: OpenStoreState | undefined;
   #summaryAtOpen: AttemptStoreSummary = { records: 0, suspects: 0 };
   #putsSinceEvictionCheck = 0;
-  #evictedCount = 0;
+  #forgotten = 0;
 
   constructor(settings: SqliteAttemptSettings) {
     this.name = settings.storeName;
@@ -43,7 +43,7 @@ export class SqliteAttemptStore implements AttemptStore {
   }
 
   get forgotten(): number {
-    return this.#evictedCount;
+    return this.#forgotten;
   }
 
   open(): Promise<AttemptStoreSummary> {
@@ -95,7 +95,7 @@ export class SqliteAttemptStore implements AttemptStore {
         return [statements.count(), statements.evictExcess(maxRecords)] as const;
       });
       this.#summaryAtOpen = { ...summary, records: summary.records - forgotten };
-      this.#evictedCount = forgotten;
+      this.#forgotten = forgotten;
       this.#openState = { file, statements, lockHolder: holder };
     } catch (error) {
       localLockTokens.delete(holder.lockToken);
@@ -128,7 +128,7 @@ export class SqliteAttemptStore implements AttemptStore {
       statements.put(key, put);
       return looks ? statements.evictExcess(maxRecords) : 0;
     });
-    this.#evictedCount += evicted;
+    this.#forgotten += evicted;
   }
 
   async #runWrite<T>(act: (statements: SqliteAttemptStatements) => T): Promise<T> {

@@ -16,40 +16,40 @@ export class AckBitmap {
   readonly ledgerId: number;
   /** The page number within the ledger, or the entry id of a batch. */
   readonly pageNumberOrEntryId: number;
-  #bits: Uint8Array;
+  #bytes: Uint8Array;
   /** Set when the ledger is trimmed, the cursor is reset, or the whole batch is acknowledged. */
   isDeleted = false;
 
-  constructor(cursor: CursorState, ledgerId: number, number: number, bits: Uint8Array) {
+  constructor(cursor: CursorState, ledgerId: number, number: number, bytes: Uint8Array) {
     this.cursor = cursor;
     this.ledgerId = ledgerId;
     this.pageNumberOrEntryId = number;
-    this.#bits = bits;
+    this.#bytes = bytes;
   }
 
   get bytes(): Uint8Array {
-    return this.#bits;
+    return this.#bytes;
   }
 
   has(index: number): boolean {
-    return ((this.#bits[index >>> 3] ?? 0) & (1 << (index & 7))) !== 0;
+    return ((this.#bytes[index >>> 3] ?? 0) & (1 << (index & 7))) !== 0;
   }
 
   /** Returns false if the bit was already set. */
   add(index: number): boolean {
     if (this.has(index)) return false;
     const at = index >>> 3;
-    if (at >= this.#bits.length) {
+    if (at >= this.#bytes.length) {
       const longer = new Uint8Array(2 * at + 1);
-      longer.set(this.#bits);
-      this.#bits = longer;
+      longer.set(this.#bytes);
+      this.#bytes = longer;
     }
-    this.#bits[at] = (this.#bits[at] ?? 0) | (1 << (index & 7));
+    this.#bytes[at] = (this.#bytes[at] ?? 0) | (1 << (index & 7));
     return true;
   }
 
   *[Symbol.iterator](): Generator<number> {
-    for (let index = 0; index < 8 * this.#bits.length; index++) if (this.has(index)) yield index;
+    for (let index = 0; index < 8 * this.#bytes.length; index++) if (this.has(index)) yield index;
   }
 }
 
@@ -68,24 +68,25 @@ export class CursorState {
   readonly name: string;
   /** Its subscription was deleted. */
   isDeleted = false;
-  #markDeleteLedgerId: number;
-  #markDeleteEntryId: number;
+  /** With `#entryId`, the mark-delete position: every entry up to it is acknowledged. */
+  #ledgerId: number;
+  #entryId: number;
   readonly #entryAckBitmaps = new BitmapsByLedger();
   readonly #batchAckBitmaps = new BitmapsByLedger();
 
   constructor(id: number, name: string, place: EntryPosition) {
     this.rowId = id;
     this.name = name;
-    this.#markDeleteLedgerId = place.ledgerId;
-    this.#markDeleteEntryId = place.entryId;
+    this.#ledgerId = place.ledgerId;
+    this.#entryId = place.entryId;
   }
 
   get ledgerId(): number {
-    return this.#markDeleteLedgerId;
+    return this.#ledgerId;
   }
 
   get entryId(): number {
-    return this.#markDeleteEntryId;
+    return this.#entryId;
   }
 
   acknowledge({ ledgerId, entryId, batchIndex, cumulative }: AcknowledgementRecord): AckResult {
@@ -109,8 +110,8 @@ export class CursorState {
 
   /** Resets the cursor so that exactly the entries up to this position are acknowledged. */
   resetTo({ ledgerId, entryId }: EntryPosition): void {
-    this.#markDeleteLedgerId = ledgerId;
-    this.#markDeleteEntryId = entryId;
+    this.#ledgerId = ledgerId;
+    this.#entryId = entryId;
     this.#dropBitmapsBeforeLedger(Infinity);
   }
 
@@ -129,9 +130,9 @@ export class CursorState {
   }
 
   /** Adds a bitmap loaded from the file. */
-  addLoadedBitmap(kind: 'page' | 'part', ledgerId: number, number: number, bits: Uint8Array): void {
+  addLoadedBitmap(kind: 'page' | 'part', ledgerId: number, number: number, bytes: Uint8Array): void {
     const rows = kind === 'page' ? this.#entryAckBitmaps : this.#batchAckBitmaps;
-    rows.add(new AckBitmap(this, ledgerId, number, bits));
+    rows.add(new AckBitmap(this, ledgerId, number, bytes));
   }
 
   *ackedPositions(): Generator<EntryPosition> {
@@ -149,16 +150,13 @@ export class CursorState {
   }
 
   #isAtOrBeforeMarkDelete(ledgerId: number, entryId: number): boolean {
-    return (
-      ledgerId < this.#markDeleteLedgerId ||
-      (ledgerId === this.#markDeleteLedgerId && entryId <= this.#markDeleteEntryId)
-    );
+    return ledgerId < this.#ledgerId || (ledgerId === this.#ledgerId && entryId <= this.#entryId);
   }
 
   #advanceMarkDelete(ledgerId: number, entryId: number): boolean {
     if (this.#isAtOrBeforeMarkDelete(ledgerId, entryId)) return false;
-    this.#markDeleteLedgerId = ledgerId;
-    this.#markDeleteEntryId = entryId;
+    this.#ledgerId = ledgerId;
+    this.#entryId = entryId;
     return true;
   }
 

@@ -33,7 +33,7 @@ export class ConnectionPool {
   /** The connection to the broker that each HTTP host named, until it closes. */
   readonly #connectionByHttpHost = new Map<HostPort, Promise<Connection>>();
   #maxMessageBytes: number | undefined;
-  #hasSeenScalableTopicSupport = false;
+  #hasScalableBroker = false;
   /** Called when `hasScalableBroker` becomes true. */
   onScalableBroker: (() => void) | undefined;
 
@@ -52,7 +52,7 @@ export class ConnectionPool {
 
   /** Whether any broker so far has advertised scalable topics. */
   get hasScalableBroker(): boolean {
-    return this.#hasSeenScalableTopicSupport;
+    return this.#hasScalableBroker;
   }
 
   /** A connection to one of the hosts of the service URL. @throws TransportError, see `HostRotation`. */
@@ -153,8 +153,8 @@ export class ConnectionPool {
       this.#connectAbortCallbacks.delete(abort);
     }
     this.#maxMessageBytes = connection.maxMessageBytes ?? this.#maxMessageBytes;
-    if (connection.features.supportsScalableTopics === true && !this.#hasSeenScalableTopicSupport) {
-      this.#hasSeenScalableTopicSupport = true;
+    if (connection.features.supportsScalableTopics === true && !this.#hasScalableBroker) {
+      this.#hasScalableBroker = true;
       this.onScalableBroker?.();
     }
     return connection;

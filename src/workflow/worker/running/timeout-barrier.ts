@@ -31,15 +31,15 @@ function earliestOf(commands: readonly Command[]): Command | undefined {
 export class TimeoutBarrier {
   readonly #requestBarrier: (due: TimerTimes) => void;
   #readUpTo: TimerTimes = { waitsMs: -Infinity, deadlinesMs: -Infinity };
-  #nextBarrierResendAtMs = -Infinity;
+  #timersDelayedUntilMs = -Infinity;
 
   constructor(requestBarrier: (due: TimerTimes) => void) {
     this.#requestBarrier = requestBarrier;
   }
 
-  /** Timers need no attention before this time, unless an event arrives. */
+  /** When the barrier is next repeated. Timers need no attention before this time, unless an event arrives. */
   get timersDelayedUntilMs(): number {
-    return this.#nextBarrierResendAtMs;
+    return this.#timersDelayedUntilMs;
   }
 
   onBarrierReceived(sentMs: number, deadlinesMs: number = sentMs): void {
@@ -47,7 +47,7 @@ export class TimeoutBarrier {
       waitsMs: Math.max(this.#readUpTo.waitsMs, sentMs),
       deadlinesMs: Math.max(this.#readUpTo.deadlinesMs, deadlinesMs),
     };
-    this.#nextBarrierResendAtMs = -Infinity;
+    this.#timersDelayedUntilMs = -Infinity;
   }
 
   /** Returns the earliest expired timer that need not wait. Requests a barrier if one is needed. */
@@ -57,14 +57,14 @@ export class TimeoutBarrier {
     const first = earliestOf(
       expired.filter((each) => !competes || dueMsOf(each) <= this.#readUpTo[timerClassOf(each)]),
     );
-    if (first !== undefined || expired.length === 0) this.#nextBarrierResendAtMs = -Infinity;
-    else if (nowMs >= this.#nextBarrierResendAtMs) {
+    if (first !== undefined || expired.length === 0) this.#timersDelayedUntilMs = -Infinity;
+    else if (nowMs >= this.#timersDelayedUntilMs) {
       const lateMs = nowMs - dueMsOf(earliestOf(expired));
       const delayMs = Math.min(MAX_BARRIER_RESEND_DELAY_MS, Math.max(MIN_BARRIER_RESEND_DELAY_MS, lateMs));
       const nextDueMs = dueMsOf(earliestOf(open.filter((each) => dueMsOf(each) > nowMs)));
       const firstDueMs = (kind: keyof TimerTimes): number =>
         dueMsOf(earliestOf(expired.filter((each) => timerClassOf(each) === kind)));
-      this.#nextBarrierResendAtMs = Math.min(nowMs + delayMs, nextDueMs);
+      this.#timersDelayedUntilMs = Math.min(nowMs + delayMs, nextDueMs);
       this.#requestBarrier({ waitsMs: firstDueMs('waitsMs'), deadlinesMs: firstDueMs('deadlinesMs') });
     }
     return first;
