@@ -1,6 +1,7 @@
 // `pulsework dead-letters list | show | groups`.
 import type { Command } from 'commander';
 import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
+import { CAUSE_CHAIN_PROPERTY } from '../../core/outcome/failure-properties.js';
 import type { DeadLetter } from '../../operations/dead-letters/types.js';
 import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { Cli } from '../cli.js';
@@ -93,7 +94,7 @@ function printLetter(out: Output, letter: DeadLetter): void {
     Failed: formatIsoTime(letter.failedAtMs),
     Cause: letter.cause,
     Reason: letter.reason,
-    'Caused by': letter.properties['pulsework-cause-chain'],
+    'Caused by': letter.properties[CAUSE_CHAIN_PROPERTY],
     Fingerprint: letter.fingerprint,
     Attempts: letter.attempts,
     Redrives: letter.redrives,

@@ -29,10 +29,13 @@ export interface MessageWithOrigin extends ReceivedMessage {
 /** Keeps `Delivery.position` the same on retry and dead letters. */
 export const ORIGIN_SEGMENT_PROPERTY = 'pulsework-origin-segment';
 export const PUBLISH_TIME_PROPERTY = 'pulsework-publish-time';
+export const FIRST_FAILURE_TIME_PROPERTY = 'pulsework-first-failure-time';
 /** Outlasts a redrive, because the id of a workflow event contains the publish time of its message. */
 export const FIRST_PUBLISH_TIME_PROPERTY = 'pulsework-first-publish-time';
 /** The original topic and id, separated by a space. */
 export const REDRIVEN_FROM_PROPERTY = 'pulsework-redriven-from';
+/** The original message's `traceparent`, on dead letters and retry letters. */
+export const ORIGIN_TRACEPARENT_PROPERTY = 'pulsework-origin-traceparent';
 
 export function originOf(message: MessageWithOrigin): MessageOrigin & { readonly originTopic: string } {
   const { id, letter, publishTimeMs } = message;
@@ -88,13 +91,13 @@ export function originProperties(origin: MessageOrigin): MessageProperties {
     ORIGIN_MESSAGE_ID: originId,
     ...(originSegment !== undefined && { [ORIGIN_SEGMENT_PROPERTY]: String(originSegment) }),
     ...(publishTimeMs !== undefined && { [PUBLISH_TIME_PROPERTY]: String(publishTimeMs) }),
-    ...(firstFailureMs !== undefined && { 'pulsework-first-failure-time': new Date(firstFailureMs).toISOString() }),
+    ...(firstFailureMs !== undefined && { [FIRST_FAILURE_TIME_PROPERTY]: new Date(firstFailureMs).toISOString() }),
   };
 }
 
 /** Reads `originProperties`. Tolerates missing and invalid values. */
 export function readOrigin({ id, properties }: Pick<ReceivedMessage, 'id' | 'properties'>): MessageOrigin {
-  const firstFailureMs = Date.parse(properties['pulsework-first-failure-time'] ?? '');
+  const firstFailureMs = Date.parse(properties[FIRST_FAILURE_TIME_PROPERTY] ?? '');
   return {
     originId: properties['ORIGIN_MESSAGE_ID'] ?? formatMessageId(id),
     originTopic: parseTopicNameIfValid(properties['REAL_TOPIC']),

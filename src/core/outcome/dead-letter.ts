@@ -15,9 +15,32 @@ import { bytesWithoutProperties, propertyBytes } from '../message/message-bytes.
 import { copyForRepublish, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import { copyProperties } from '../message/properties.js';
 import type { Redact } from './redaction.js';
-import { FIRST_PUBLISH_TIME_PROPERTY, ORIGIN_SEGMENT_PROPERTY, type MessageOrigin } from '../message/origin.js';
+import {
+  FIRST_FAILURE_TIME_PROPERTY,
+  FIRST_PUBLISH_TIME_PROPERTY,
+  ORIGIN_SEGMENT_PROPERTY,
+  type MessageOrigin,
+} from '../message/origin.js';
 import { truncateToBytes } from '../base/text.js';
 import { VERSION } from '../base/version.js';
+import { CHUNK_SIZES_PROPERTY, ENTRY_METADATA_PROPERTY } from '../message/unreadable-properties.js';
+import {
+  ATTEMPT_PROPERTY,
+  CAUSE_CHAIN_PROPERTY,
+  CAUSE_PROPERTY,
+  DEAD_LETTER_VERSION_PROPERTY,
+  ERROR_MESSAGE_PROPERTY,
+  ERROR_NAME_PROPERTY,
+  FINGERPRINT_PROPERTY,
+  HANDLER_PROPERTY,
+  HOST_PROPERTY,
+  LAST_FAILURE_TIME_PROPERTY,
+  PROCESS_ID_PROPERTY,
+  REASON_PROPERTY,
+  STACK_PROPERTY,
+  SUBSCRIPTION_PROPERTY,
+  VERSION_PROPERTY,
+} from './failure-properties.js';
 
 export interface DeadLetterDetails extends MessageOrigin {
   readonly originTopic: string;
@@ -49,27 +72,27 @@ export const SOURCE_ID_PROPERTY = 'pulsework-source-id';
 
 /** Properties to drop from an oversized letter, least important first. The original and the essential ones follow. */
 const PROPERTY_DROP_ORDER = [
-  'pulsework-stack',
-  'pulsework-cause-chain',
-  'pulsework-version',
-  'pulsework-process-id',
-  'pulsework-host',
-  'pulsework-fingerprint',
-  'pulsework-first-failure-time',
-  'pulsework-last-failure-time',
-  'pulsework-error-message',
-  'pulsework-error-name',
-  'pulsework-subscription',
-  'pulsework-handler',
-  'pulsework-reason',
-  'pulsework-attempt',
+  STACK_PROPERTY,
+  CAUSE_CHAIN_PROPERTY,
+  VERSION_PROPERTY,
+  PROCESS_ID_PROPERTY,
+  HOST_PROPERTY,
+  FINGERPRINT_PROPERTY,
+  FIRST_FAILURE_TIME_PROPERTY,
+  LAST_FAILURE_TIME_PROPERTY,
+  ERROR_MESSAGE_PROPERTY,
+  ERROR_NAME_PROPERTY,
+  SUBSCRIPTION_PROPERTY,
+  HANDLER_PROPERTY,
+  REASON_PROPERTY,
+  ATTEMPT_PROPERTY,
   ORIGIN_SEGMENT_PROPERTY,
   SOURCE_ID_PROPERTY,
   SOURCE_TOPIC_PROPERTY,
 ] as const;
 
 /** Dropped only as a last resort, so that the broker still accepts a payload at its size limit. */
-const ESSENTIAL_PROPERTIES = ['pulsework-dead-letter-version', 'ORIGIN_MESSAGE_ID', 'REAL_TOPIC', 'pulsework-cause'];
+const ESSENTIAL_PROPERTIES = [DEAD_LETTER_VERSION_PROPERTY, 'ORIGIN_MESSAGE_ID', 'REAL_TOPIC', CAUSE_PROPERTY];
 
 /** Every property that a dead letter adds to the original ones. */
 export const DEAD_LETTER_PROPERTIES: readonly string[] = [...PROPERTY_DROP_ORDER, ...ESSENTIAL_PROPERTIES];
@@ -86,7 +109,7 @@ export const MOVE_AND_IMPORT_PROPERTIES: readonly string[] = [
 ];
 
 /** The properties that describe a raw entry which the client could not read. */
-const UNREADABLE_ENTRY_PROPERTIES = ['pulsework-entry', 'pulsework-chunks'];
+const UNREADABLE_ENTRY_PROPERTIES = [ENTRY_METADATA_PROPERTY, CHUNK_SIZES_PROPERTY];
 
 /** Properties are not encrypted, and a reason or an error may quote the payload. */
 export const ENCRYPTED_REASON_PLACEHOLDER = 'withheld because the message is encrypted; see the worker log';
@@ -136,28 +159,28 @@ function buildFailureProperties(facts: DeadLetterDetails): Record<string, string
   const redacted = redactorFor(error, facts.redact);
   const truncated = (text: string): string => truncateErrorText(redacted(text));
   const common = {
-    'pulsework-dead-letter-version': DEAD_LETTER_VERSION,
-    'pulsework-cause': facts.cause,
-    'pulsework-reason': truncated(reason),
-    'pulsework-fingerprint': truncateErrorText(failureFingerprint(facts.failure, facts.redact)),
-    'pulsework-handler': facts.handler,
-    'pulsework-subscription': facts.subscription,
-    'pulsework-attempt': String(facts.attempt),
-    'pulsework-first-failure-time': isoTime(facts.firstFailureMs),
-    'pulsework-last-failure-time': isoTime(facts.lastFailureMs),
-    'pulsework-host': facts.host,
-    'pulsework-process-id': String(facts.processId),
-    'pulsework-version': VERSION,
+    [DEAD_LETTER_VERSION_PROPERTY]: DEAD_LETTER_VERSION,
+    [CAUSE_PROPERTY]: facts.cause,
+    [REASON_PROPERTY]: truncated(reason),
+    [FINGERPRINT_PROPERTY]: truncateErrorText(failureFingerprint(facts.failure, facts.redact)),
+    [HANDLER_PROPERTY]: facts.handler,
+    [SUBSCRIPTION_PROPERTY]: facts.subscription,
+    [ATTEMPT_PROPERTY]: String(facts.attempt),
+    [FIRST_FAILURE_TIME_PROPERTY]: isoTime(facts.firstFailureMs),
+    [LAST_FAILURE_TIME_PROPERTY]: isoTime(facts.lastFailureMs),
+    [HOST_PROPERTY]: facts.host,
+    [PROCESS_ID_PROPERTY]: String(facts.processId),
+    [VERSION_PROPERTY]: VERSION,
     ...(facts.originSegment !== undefined && { [ORIGIN_SEGMENT_PROPERTY]: String(facts.originSegment) }),
   };
   if (error === undefined) return common;
   const chain = formatCauseChain(error);
   return {
     ...common,
-    'pulsework-error-name': truncated(errorName(error)),
-    'pulsework-error-message': truncated(errorMessage(error)),
-    'pulsework-stack': truncateStack(redacted(errorStack(error))),
-    ...(chain === '' ? {} : { 'pulsework-cause-chain': truncateToBytes(redacted(chain), MAX_CAUSE_CHAIN_BYTES) }),
+    [ERROR_NAME_PROPERTY]: truncated(errorName(error)),
+    [ERROR_MESSAGE_PROPERTY]: truncated(errorMessage(error)),
+    [STACK_PROPERTY]: truncateStack(redacted(errorStack(error))),
+    ...(chain === '' ? {} : { [CAUSE_CHAIN_PROPERTY]: truncateToBytes(redacted(chain), MAX_CAUSE_CHAIN_BYTES) }),
   };
 }
 

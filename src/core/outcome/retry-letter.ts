@@ -3,6 +3,7 @@
 import { DELIVER_AT_PROPERTY } from '../message/deliver-at.js';
 import { copyForRepublish, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import {
+  FIRST_FAILURE_TIME_PROPERTY,
   ORIGIN_SEGMENT_PROPERTY,
   PUBLISH_TIME_PROPERTY,
   originOf,
@@ -13,6 +14,7 @@ import {
   type MessageWithOrigin,
 } from '../message/origin.js';
 import { copyProperties, type MessageProperties } from '../message/properties.js';
+import { ATTEMPT_PROPERTY } from './failure-properties.js';
 
 /** Metadata read from a retry letter. */
 export interface RetryLetter extends MessageOrigin {
@@ -38,6 +40,9 @@ export interface RetryDetails {
   readonly firstFailureMs: number | undefined;
 }
 
+const REPUBLISHED_PROPERTY = 'pulsework-republished';
+const NOT_BEFORE_PROPERTY = 'pulsework-not-before';
+
 /** Added to each letter and removed before the handler sees it. */
 const RETRY_LETTER_PROPERTIES = [
   'REAL_TOPIC',
@@ -46,10 +51,10 @@ const RETRY_LETTER_PROPERTIES = [
   'REAL_SUBSCRIPTION',
   'RECONSUMETIMES',
   'DELAY_TIME',
-  'pulsework-attempt',
-  'pulsework-republished',
-  'pulsework-not-before',
-  'pulsework-first-failure-time',
+  ATTEMPT_PROPERTY,
+  REPUBLISHED_PROPERTY,
+  NOT_BEFORE_PROPERTY,
+  FIRST_FAILURE_TIME_PROPERTY,
   DELIVER_AT_PROPERTY,
   ORIGIN_SEGMENT_PROPERTY,
   PUBLISH_TIME_PROPERTY,
@@ -79,17 +84,17 @@ export function buildRetryLetterMessage(
   if (facts.subscription !== undefined) properties['REAL_SUBSCRIPTION'] = facts.subscription;
   const republished = String((letter?.republished ?? 0) + 1);
   properties['RECONSUMETIMES'] = republished;
-  properties['pulsework-republished'] = republished;
+  properties[REPUBLISHED_PROPERTY] = republished;
   properties['DELAY_TIME'] = String(delayMs);
-  properties['pulsework-attempt'] = String(facts.failedAttemptCount);
-  properties['pulsework-not-before'] = String(dueMs);
+  properties[ATTEMPT_PROPERTY] = String(facts.failedAttemptCount);
+  properties[NOT_BEFORE_PROPERTY] = String(dueMs);
   return { ...copyForRepublish(message, properties), deliverAtMs: dueMs };
 }
 
 /** The properties for a copy of a letter that is due at once. The official client stores the time in a second property. */
 export function dueRetryLetterProperties(stored: MessageProperties): MessageProperties {
   const properties = copyProperties(stored);
-  properties['pulsework-not-before'] = '0';
+  properties[NOT_BEFORE_PROPERTY] = '0';
   Reflect.deleteProperty(properties, DELIVER_AT_PROPERTY);
   return properties;
 }
@@ -101,15 +106,15 @@ export function readRetryLetter(message: ReceivedMessage): {
 } {
   const stored = message.properties;
   const republished = parseCount(stored['RECONSUMETIMES']);
-  const retriesByOtherClients = Math.max(0, republished - parseCount(stored['pulsework-republished']));
+  const retriesByOtherClients = Math.max(0, republished - parseCount(stored[REPUBLISHED_PROPERTY]));
   const letter = {
     ...readOrigin(message),
     subscription: stored['REAL_SUBSCRIPTION'],
     isFromOtherClient: retriesByOtherClients > 0 || undefined,
     // Add the retries made by Java clients, which update only RECONSUMETIMES. Our own letters may be deferrals.
-    attempts: parseCount(stored['pulsework-attempt']) + retriesByOtherClients,
+    attempts: parseCount(stored[ATTEMPT_PROPERTY]) + retriesByOtherClients,
     republished,
-    dueMs: parseCount(stored['pulsework-not-before']),
+    dueMs: parseCount(stored[NOT_BEFORE_PROPERTY]),
   };
   return { letter, properties: originalProperties(stored) };
 }

@@ -1,9 +1,10 @@
 // Buffers the chunks of one message by index, tolerating gaps and duplicates.
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { EntryPosition } from '../../core/message/message-id.js';
+import { CHUNK_SIZES_PROPERTY } from '../../core/message/unreadable-properties.js';
 import type { Chunk } from './chunk.js';
 import { comparePositions, samePosition } from '../../core/client/entry-order.js';
-import { CHUNK_SIZES_PROPERTY, markUnreadable } from './unreadable-message.js';
+import { markUnreadable } from './unreadable-message.js';
 
 interface BufferedChunk {
   readonly entry: EntryPosition;

@@ -2,11 +2,6 @@
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { copyProperties } from '../../core/message/properties.js';
 
-/** JSON of the entry's Pulsar metadata: compression, batch size, encryption keys and chunk fields. */
-export const ENTRY_METADATA_PROPERTY = 'pulsework-entry';
-/** JSON list of `[chunk number, bytes]` for the chunks that the payload consists of. */
-export const CHUNK_SIZES_PROPERTY = 'pulsework-chunks';
-
 export function markUnreadable(
   message: ReceivedMessage,
   reason: string,

@@ -4,8 +4,8 @@ import type { MessageId } from '../../core/message/message-id.js';
 import type { EncodedMessage, ReceivedMessage } from '../../core/message/message.js';
 import { FIRST_PUBLISH_TIME_PROPERTY, type MessageOrigin } from '../../core/message/origin.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
+import { ENTRY_METADATA_PROPERTY } from '../../core/message/unreadable-properties.js';
 import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
-import { ENTRY_METADATA_PROPERTY } from '../../messaging/chunks/unreadable-message.js';
 import type { SweepDependencies } from './letter-removal-sweep.js';
 import type { StoredLetter } from './stored-letter.js';
 

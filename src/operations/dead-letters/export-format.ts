@@ -5,6 +5,7 @@ import { isValidProperties, copyProperties } from '../../core/message/properties
 import { isSchemaInfo } from '../../core/message/schema-info.js';
 import { fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { ENCRYPTED_REASON_PLACEHOLDER } from '../../core/outcome/dead-letter.js';
+import { REASON_PROPERTY } from '../../core/outcome/failure-properties.js';
 import { losslessJsonCodec } from '../../schemas/lossless-json-codec.js';
 import { isJson } from '../json-input.js';
 import { toJson } from '../json-text.js';
@@ -83,7 +84,7 @@ function readEncodedMessage(fields: LineFieldReader): EncodedMessage {
   const key = fields.optional('key', 'a string', isString);
   const isBinary = fields.optional('keyIsBinary', 'true or false', (value) => typeof value === 'boolean') === true;
   const encryptWith = fields.optional('encryptWith', 'an array of key names', isStringArray);
-  if (encryptWith === undefined && properties['pulsework-reason'] === ENCRYPTED_REASON_PLACEHOLDER) {
+  if (encryptWith === undefined && properties[REASON_PROPERTY] === ENCRYPTED_REASON_PLACEHOLDER) {
     throw new TypeError(
       'the letter was encrypted, but the export does not name its keys; add "encryptWith": ["key-name"] to the line, or [] to import it unencrypted',
     );

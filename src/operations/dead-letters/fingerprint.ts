@@ -1,5 +1,6 @@
 // Derives the fingerprint of a group from a stored letter, so that letters of every release are grouped alike.
 import type { MessageProperties } from '../../core/message/properties.js';
+import { ERROR_NAME_PROPERTY, FINGERPRINT_PROPERTY, REASON_PROPERTY } from '../../core/outcome/failure-properties.js';
 
 /** Pulsework stores at most this much of a reason. Other producers may store megabytes. */
 const MAX_REASON_LENGTH = 2_048;
@@ -11,9 +12,9 @@ const ID_CANDIDATE_PATTERN = /(?<![a-z\d#])[a-z\d#]{6,}/gi;
  * never equals the stored fingerprint of another group, because both work as filters.
  */
 export function computeGroupFingerprint(properties: MessageProperties): string {
-  const stored = properties['pulsework-fingerprint']?.slice(0, MAX_REASON_LENGTH);
-  const reason = properties['pulsework-reason'];
-  const errorName = properties['pulsework-error-name'];
+  const stored = properties[FINGERPRINT_PROPERTY]?.slice(0, MAX_REASON_LENGTH);
+  const reason = properties[REASON_PROPERTY];
+  const errorName = properties[ERROR_NAME_PROPERTY];
   if (reason === undefined) return stored ?? 'unknown';
   if (errorName !== undefined && stored?.startsWith(`${errorName}: `) === true) {
     return `${errorName} - ${normalizeReason(reason)}`;

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { MessageCopyPublisher } from '../../core/client/message-copies.js';
 import type { EncodedMessage, ReceivedMessage } from '../../core/message/message.js';
 import { TARGET_SUBSCRIPTION_PROPERTY, MOVED_FROM_ID_PROPERTY } from '../../core/outcome/dead-letter.js';
+import { LAST_FAILURE_TIME_PROPERTY } from '../../core/outcome/failure-properties.js';
 
 /** Any client may copy or set a property, but a message never inherits the name of its producer. */
 const MOVER_PRODUCER_NAME_PREFIX = 'pulsework-dead-letter-mover-';
@@ -31,7 +32,7 @@ export function prepareMoveToEndOfTopic(
     ...original,
     ...(id !== undefined && { [MOVED_FROM_ID_PROPERTY]: id }),
     [TARGET_SUBSCRIPTION_PROPERTY]: subscription,
-    'pulsework-last-failure-time': new Date(failedAtMs).toISOString(),
+    [LAST_FAILURE_TIME_PROPERTY]: new Date(failedAtMs).toISOString(),
   };
   const newProducerName = (): string => MOVER_PRODUCER_NAME_PREFIX + randomUUID();
   return copies.preparePublish(topic, { ...copy, properties }, { subscription, newProducerName });

@@ -1,5 +1,15 @@
 // Interprets the properties of a dead letter, whichever client wrote it. Fields are computed on demand to keep scans fast.
-import { ENTRY_METADATA_PROPERTY } from '../../messaging/chunks/unreadable-message.js';
+import { ENTRY_METADATA_PROPERTY } from '../../core/message/unreadable-properties.js';
+import {
+  ATTEMPT_PROPERTY,
+  CAUSE_PROPERTY,
+  FINGERPRINT_PROPERTY,
+  HANDLER_PROPERTY,
+  LAST_FAILURE_TIME_PROPERTY,
+  REASON_PROPERTY,
+  STACK_PROPERTY,
+  SUBSCRIPTION_PROPERTY,
+} from '../../core/outcome/failure-properties.js';
 import { formatMessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
@@ -32,7 +42,6 @@ import type { DeadLetter } from './types.js';
 import { traceIdOf } from '../trace-id.js';
 
 const MAX_SUMMARY_LENGTH = 300;
-const FAILURE_TIME_PROPERTY = 'pulsework-last-failure-time';
 const PROPERTIES_DROPPED_ON_REDRIVE: ReadonlySet<string> = new Set([
   ...DEAD_LETTER_PROPERTIES,
   ...MOVE_AND_IMPORT_PROPERTIES,
@@ -72,7 +81,7 @@ export class StoredLetter {
 
   /** Like `handlerPlan`, but also finds a handler whose subscription was renamed. */
   get ownerPlan(): HandlerPlan | undefined {
-    const handler = this.message.properties['pulsework-handler'];
+    const handler = this.message.properties[HANDLER_PROPERTY];
     return this.handlerPlan ?? this.queue.plans.find(({ name }) => name === handler);
   }
 
@@ -82,7 +91,7 @@ export class StoredLetter {
 
   /** The current name, if the handler was renamed. */
   get handler(): string | undefined {
-    return this.handlerPlan?.name ?? this.message.properties['pulsework-handler'];
+    return this.handlerPlan?.name ?? this.message.properties[HANDLER_PROPERTY];
   }
 
   get subscription(): string | undefined {
@@ -94,7 +103,7 @@ export class StoredLetter {
   }
 
   get cause(): string {
-    return this.message.properties['pulsework-cause'] ?? 'unknown';
+    return this.message.properties[CAUSE_PROPERTY] ?? 'unknown';
   }
 
   get fingerprint(): string {
@@ -102,11 +111,11 @@ export class StoredLetter {
   }
 
   get storedFingerprint(): string | undefined {
-    return this.message.properties['pulsework-fingerprint'];
+    return this.message.properties[FINGERPRINT_PROPERTY];
   }
 
   get reason(): string | undefined {
-    return this.message.properties['pulsework-reason'];
+    return this.message.properties[REASON_PROPERTY];
   }
 
   get key(): string | undefined {
@@ -114,7 +123,7 @@ export class StoredLetter {
   }
 
   get failedAtMs(): number {
-    return Date.parse(this.message.properties[FAILURE_TIME_PROPERTY] ?? '') || this.message.publishTimeMs;
+    return Date.parse(this.message.properties[LAST_FAILURE_TIME_PROPERTY] ?? '') || this.message.publishTimeMs;
   }
 
   /** The id that the handler saw. Its stores take two messages with the same id for one. */
@@ -179,7 +188,7 @@ export class StoredLetter {
     const { reason, redactRule, message } = this;
     const redacted = reason && redactText(reason, redactRule);
     if (redacted === undefined || redacted === reason) return redactText(this.fingerprint, redactRule);
-    return redactText(computeGroupFingerprint({ ...message.properties, 'pulsework-reason': redacted }), redactRule);
+    return redactText(computeGroupFingerprint({ ...message.properties, [REASON_PROPERTY]: redacted }), redactRule);
   }
 
   toLetterMetadata(): Omit<DeadLetter, 'payload' | 'payloadError' | 'schema'> {
@@ -195,8 +204,8 @@ export class StoredLetter {
       cause,
       fingerprint,
       reason,
-      stack: properties['pulsework-stack'],
-      attempts: Number(properties['pulsework-attempt']) || undefined,
+      stack: properties[STACK_PROPERTY],
+      attempts: Number(properties[ATTEMPT_PROPERTY]) || undefined,
       redrives: readRedriveCount(properties),
       failedAtMs,
       traceId: traceIdOf(properties),
@@ -228,7 +237,7 @@ export class StoredLetter {
 
   get #recordedSubscription(): string | undefined {
     const { properties } = this.message;
-    return properties['pulsework-subscription'] ?? properties['REAL_SUBSCRIPTION'];
+    return properties[SUBSCRIPTION_PROPERTY] ?? properties['REAL_SUBSCRIPTION'];
   }
 
   #sourceTopicsOf({ spec, deadLetterTopic }: HandlerPlan): readonly string[] {
@@ -244,7 +253,7 @@ export class StoredLetter {
   #findPlan(): HandlerPlan | undefined {
     const { plans, topic } = this.queue;
     const subscription = this.#recordedSubscription;
-    const handler = this.message.properties['pulsework-handler'];
+    const handler = this.message.properties[HANDLER_PROPERTY];
     const named = plans.find(({ name, spec }) => name === handler && spec.subscription === subscription);
     if (named !== undefined || plans.length === 0) return named;
     const origin = this.#recordedTopic;

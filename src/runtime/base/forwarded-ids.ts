@@ -1,6 +1,11 @@
 // A handler that passes `delivery.properties` to a publisher also passes its input's `pulsework-message-id`. Consumers would
 // then drop different messages as duplicates, so each gets an id of its own.
 import { evictOldest } from '../../core/base/bounded.js';
+import {
+  CAUSATION_ID_PROPERTY,
+  CORRELATION_ID_PROPERTY,
+  MESSAGE_ID_PROPERTY,
+} from '../../core/message/id-properties.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { effectiveOrderingKey } from '../../core/message/message-key.js';
 import { copyProperties } from '../../core/message/properties.js';
@@ -34,22 +39,22 @@ export const handledMessageIds = {
 export function linkToHandledMessage(topic: string, given: EncodedMessage): EncodedMessage {
   const message = replaceForwardedId(topic, given);
   const delivery = currentDelivery();
-  if (delivery === undefined || message.properties['pulsework-correlation-id'] !== undefined) return message;
+  if (delivery === undefined || message.properties[CORRELATION_ID_PROPERTY] !== undefined) return message;
   const properties = copyProperties(message.properties);
-  properties['pulsework-correlation-id'] = delivery.correlationId ?? delivery.originId;
+  properties[CORRELATION_ID_PROPERTY] = delivery.correlationId ?? delivery.originId;
   return { ...message, properties };
 }
 
 /** The new id comes from the old one and the content, so that it stays the same when the handler runs again. */
 function replaceForwardedId(topic: string, message: EncodedMessage): EncodedMessage {
-  const forwardedId = message.properties['pulsework-message-id'];
+  const forwardedId = message.properties[MESSAGE_ID_PROPERTY];
   if (forwardedId === undefined) return message;
   if (!runCountById.has(forwardedId)) evictOldest(ownIds.add(forwardedId), MAX_OWN_IDS);
   if (ownIds.has(forwardedId)) return message;
   const hash = sha256([JSON.stringify([forwardedId, topic, effectiveOrderingKey(message)]), message.payload ?? '']);
   const properties = copyProperties(message.properties);
-  properties['pulsework-message-id'] = `forwarded/${distinguish(forwardedId, hash, message).slice(0, 32)}`;
-  properties['pulsework-causation-id'] = forwardedId;
+  properties[MESSAGE_ID_PROPERTY] = `forwarded/${distinguish(forwardedId, hash, message).slice(0, 32)}`;
+  properties[CAUSATION_ID_PROPERTY] = forwardedId;
   return { ...message, properties };
 }
 

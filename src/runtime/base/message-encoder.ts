@@ -3,6 +3,11 @@
 import { isPromise } from '../../core/base/is-promise.js';
 import { describeValue, catchIfPromise } from '../../core/base/errors.js';
 import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
+import {
+  CAUSATION_ID_PROPERTY,
+  CORRELATION_ID_PROPERTY,
+  MESSAGE_ID_PROPERTY,
+} from '../../core/message/id-properties.js';
 import type { EncodedMessage, MessageOptions } from '../../core/message/message.js';
 import { copyKey, copyToOwnBuffer } from '../../core/message/copy-bytes.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
@@ -167,9 +172,9 @@ function toEncodedMessage(
   // Properties that are forwarded from a retry letter must not describe the new payload.
   if (SCHEMA_PROPERTY in properties) Reflect.deleteProperty(properties, SCHEMA_PROPERTY);
   const correlationId = options.correlationId ?? provenance.correlationId;
-  if (provenance.messageId !== undefined) properties['pulsework-message-id'] = provenance.messageId;
-  if (correlationId !== undefined) properties['pulsework-correlation-id'] = correlationId;
-  if (provenance.causationId !== undefined) properties['pulsework-causation-id'] = provenance.causationId;
+  if (provenance.messageId !== undefined) properties[MESSAGE_ID_PROPERTY] = provenance.messageId;
+  if (correlationId !== undefined) properties[CORRELATION_ID_PROPERTY] = correlationId;
+  if (provenance.causationId !== undefined) properties[CAUSATION_ID_PROPERTY] = provenance.causationId;
   return {
     payload,
     schema: topic.codec.pulsar?.schema,

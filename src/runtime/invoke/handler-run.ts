@@ -8,6 +8,7 @@ import { EVENT_TYPE, type EventType } from '../../core/handler/routing.js';
 import { POSTPONE_IF_STOPPED, RESTART_TIMEOUTS_AFTER } from '../../core/handler/start-wait.js';
 import { UntimedWaits, linkUntimedWaits } from '../../core/handler/untimed-wait.js';
 import { copyToOwnBuffer } from '../../core/message/copy-bytes.js';
+import { CORRELATION_ID_PROPERTY } from '../../core/message/id-properties.js';
 import { formatSortablePosition, type MessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import { copyUnlessFrozen, type MessageProperties } from '../../core/message/properties.js';
@@ -61,7 +62,7 @@ export class HandlerRun {
   readonly #clock: Clock | undefined;
   #untimedWaits: UntimedWaits | undefined;
   #abortController: AbortController | undefined;
-  #interruptReason: Error | undefined;
+  #interruption: Error | undefined;
   #phase: 'reading' | 'collecting' | 'running' | 'ended' = 'reading';
   #batch: BatchRun | undefined;
   #deferredRecord: EndClaim | undefined;
@@ -78,7 +79,7 @@ export class HandlerRun {
 
   get signal(): AbortSignal {
     this.#abortController ??= new AbortController();
-    if (this.#interruptReason !== undefined) this.#abortController.abort(this.#interruptReason);
+    if (this.#interruption !== undefined) this.#abortController.abort(this.#interruption);
     return this.#abortController.signal;
   }
 
@@ -106,11 +107,11 @@ export class HandlerRun {
 
   /** The reason, if the run was interrupted. */
   get interruption(): Error | undefined {
-    return this.#interruptReason;
+    return this.#interruption;
   }
 
   isInterruptedBy(code: ErrorCode): boolean {
-    return this.#interruptReason instanceof PulseworkError && this.#interruptReason.code === code;
+    return this.#interruption instanceof PulseworkError && this.#interruption.code === code;
   }
 
   /** Number of deliveries in its latest handler call. */
@@ -125,7 +126,7 @@ export class HandlerRun {
 
   /** See `BatchRun`. An interrupted run may already have left its batch. */
   get mayHaveSummary(): boolean {
-    return this.#batch?.mayHaveSummary === true && this.#interruptReason === undefined;
+    return this.#batch?.mayHaveSummary === true && this.#interruption === undefined;
   }
 
   /** Leaves the end of the run's idempotency claim to its batch. */
@@ -207,8 +208,8 @@ export class HandlerRun {
 
   /** Aborts the signal. Only the first reason is kept. */
   interrupt(reason: Error): void {
-    if (this.#interruptReason !== undefined) return;
-    this.#interruptReason = reason;
+    if (this.#interruption !== undefined) return;
+    this.#interruption = reason;
     this.#abortController?.abort(reason);
   }
 }
@@ -251,7 +252,7 @@ export class HandlerDelivery implements Delivery {
     this.attempt = record.attempt;
     this.maxDeliveries = plan.policy.maxDeliveries;
     this.redeliveryCount = redeliveryCount;
-    this.correlationId = properties['pulsework-correlation-id'];
+    this.correlationId = properties[CORRELATION_ID_PROPERTY];
     this.#record = record;
     this.#run = run;
     this.#plan = plan;

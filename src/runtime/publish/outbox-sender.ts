@@ -2,6 +2,7 @@
 // deduplication works across processes and only one process can publish in a lane. Repeating a sequence id is safe only
 // because a producer has one row in flight and never moves past an unconfirmed row.
 import { PulseworkError, TransportError, toError } from '../../core/base/errors.js';
+import { MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { decodeOutboxRow, outboxBaseProducerIndex, type OutboxMessage } from '../../core/records/outbox-record.js';
 import { copyProperties } from '../../core/message/properties.js';
@@ -134,9 +135,9 @@ export class OutboxSender {
   #decodeRow(row: ClaimedRow): OutboxMessage {
     try {
       const read = decodeOutboxRow(row);
-      if (read.message.properties['pulsework-message-id'] !== undefined) return read;
+      if (read.message.properties[MESSAGE_ID_PROPERTY] !== undefined) return read;
       const properties = copyProperties(read.message.properties);
-      properties['pulsework-message-id'] = `outbox/${this.#outboxId}/${row.id}`;
+      properties[MESSAGE_ID_PROPERTY] = `outbox/${this.#outboxId}/${row.id}`;
       return { ...read, message: { ...read.message, properties } };
     } catch (error) {
       // Not a permanent failure: the newer version that wrote the row can read it.

@@ -1,5 +1,6 @@
 // Remembers the messages that the broker rejected, so that `idempotent` does not replay them on every attempt.
 import { evictOldest } from '../../core/base/bounded.js';
+import { MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { sha256 } from '../../system/sha256.js';
 
@@ -10,7 +11,7 @@ export class RejectedMessages {
   readonly #hashesById: Map<string, Set<string>> = new Map();
 
   add(message: EncodedMessage): void {
-    const id = message.properties['pulsework-message-id'];
+    const id = message.properties[MESSAGE_ID_PROPERTY];
     if (id === undefined) return;
     this.#hashesById.set(id, (this.#hashesById.get(id) ?? new Set<string>()).add(hashOf(message)));
     evictOldest(this.#hashesById, MAX_REMEMBERED_MESSAGES);
@@ -26,7 +27,7 @@ export class RejectedMessages {
   }
 
   #hashesOf({ properties }: EncodedMessage): Set<string> | undefined {
-    return this.#hashesById.get(properties['pulsework-message-id'] ?? '');
+    return this.#hashesById.get(properties[MESSAGE_ID_PROPERTY] ?? '');
   }
 }
 

@@ -1,5 +1,11 @@
 // Exposes outcomes, dead letters and messages to tests, decoded with the codecs of their handlers.
 import { decodeMessage, jsonCodec, type Codec, type EncodedPayload } from '../../core/message/codec.js';
+import {
+  ATTEMPT_PROPERTY,
+  CAUSE_PROPERTY,
+  HANDLER_PROPERTY,
+  REASON_PROPERTY,
+} from '../../core/outcome/failure-properties.js';
 import type { DeadLetterCause } from '../../core/outcome/failure-report.js';
 import { ConfigurationError } from '../../core/base/errors.js';
 import type { EncodedMessage, MessageKey } from '../../core/message/message.js';
@@ -98,10 +104,10 @@ export class TestTopicReader {
       payload: decodePayloadOrText(letter, this.codecOf(topic)),
       key: letter.key,
       properties: (this.#findOriginalMessage(properties) ?? letter).properties,
-      reason: properties['pulsework-reason'] ?? '',
-      cause: properties['pulsework-cause'] as DeadLetterCause,
-      attempts: Number(properties['pulsework-attempt']),
-      handler: properties['pulsework-handler'] ?? '',
+      reason: properties[REASON_PROPERTY] ?? '',
+      cause: properties[CAUSE_PROPERTY] as DeadLetterCause,
+      attempts: Number(properties[ATTEMPT_PROPERTY]),
+      handler: properties[HANDLER_PROPERTY] ?? '',
       letterProperties: properties,
     };
   }
@@ -133,7 +139,7 @@ export class TestTopicReader {
 /** Filters dead letters by origin, because several handlers or source topics may share a dead letter topic. */
 function isDeadLetterFrom(properties: MessageProperties, { name, spec }: HandlerPlan, topic: string): boolean {
   const from = properties['REAL_TOPIC'] ?? topic;
-  return properties['pulsework-handler'] === name && (from === topic || !subscribesTo(spec, from));
+  return properties[HANDLER_PROPERTY] === name && (from === topic || !subscribesTo(spec, from));
 }
 
 function decodePayloadOrText({ payload, key, schema }: EncodedPayload, codec: Codec): unknown {

@@ -1,6 +1,7 @@
 // Reads why the events and trigger messages of a workflow were dead-lettered.
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
+import { REASON_PROPERTY } from '../../core/outcome/failure-properties.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';
 
 export async function deadLetterReasons(
@@ -16,5 +17,5 @@ export async function deadLetterReasons(
   }
   return letters
     .sort((a, b) => a.publishTimeMs - b.publishTimeMs)
-    .map(({ properties }) => properties['pulsework-reason'] ?? '');
+    .map(({ properties }) => properties[REASON_PROPERTY] ?? '');
 }

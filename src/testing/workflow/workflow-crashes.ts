@@ -4,6 +4,7 @@ import { checkOptionsArgument, option, type OptionTable } from '../../core/base/
 import { OptionChecker, minutes, seconds } from '../../core/base/options.js';
 import { deferred } from '../../core/base/waits.js';
 import { jsonCodec } from '../../core/message/codec.js';
+import { MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import { bindRuntimeAndWorkflowsRefs } from '../../operations/references.js';
 import type { EffectStore } from '../../ports/effect-store.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowRecord, type WorkflowStore } from '../../ports/workflow-store.js';
@@ -181,7 +182,7 @@ async function runScenarioWithFault(
     messageIds: async (topic) => {
       if (!world.broker.topics().includes(world.broker.fullName(topic))) return [];
       const messages = await world.read(topic);
-      return [...new Set(messages.map(({ properties }) => properties['pulsework-message-id'] ?? ''))];
+      return [...new Set(messages.map(({ properties }) => properties[MESSAGE_ID_PROPERTY] ?? ''))];
     },
   };
   return { run, calls: world.calls };

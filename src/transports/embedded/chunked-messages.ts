@@ -1,9 +1,10 @@
 // Reassembles a topic's chunked messages and settles all of their entries together.
+import { ENTRY_METADATA_PROPERTY } from '../../core/message/unreadable-properties.js';
 import { DEFAULT_CHUNK_LIMITS, validateChunk } from '../../messaging/chunks/chunk.js';
 import { ChunkJoiner, type AddChunkResult } from '../../messaging/chunks/chunk-joiner.js';
 import { ChunkedMessageAckTracker, ChunkedMessage } from '../../messaging/chunks/chunked-message-ack-tracker.js';
 import { UnreadableEntries } from '../../messaging/chunks/unreadable-entries.js';
-import { ENTRY_METADATA_PROPERTY, markUnreadable } from '../../messaging/chunks/unreadable-message.js';
+import { markUnreadable } from '../../messaging/chunks/unreadable-message.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { EntryPosition, MessageId } from '../../core/message/message-id.js';
 import { partitionOf } from '../../core/message/topic-name.js';

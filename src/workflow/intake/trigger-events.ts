@@ -1,7 +1,9 @@
 // Turns a message into the events that triggers describe, and stores them.
 import { describeValue } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
+import { MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import { FIRST_PUBLISH_TIME_PROPERTY } from '../../core/message/origin.js';
+import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
 import { replaySuffix, reportSuppressed } from '../../runtime/base/replay-marks.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, type WorkflowTrigger } from '../define/triggers.js';
@@ -117,13 +119,13 @@ function payloadOf({ payload }: Delivery): unknown {
 /** Includes the publish time, because a recreated topic can reuse message ids. */
 export function messageIdentityOf({ topic, properties, originId, publishTimeMs }: Delivery): string {
   const firstPublishTime = properties[FIRST_PUBLISH_TIME_PROPERTY] ?? publishTimeMs;
-  return `${topic}/${properties['pulsework-message-id'] ?? `${originId}/${firstPublishTime}`}`;
+  return `${topic}/${properties[MESSAGE_ID_PROPERTY] ?? `${originId}/${firstPublishTime}`}`;
 }
 
 /** An operator who sends a message again asks for new work, which needs new idempotency keys. */
 function causeOf(message: Delivery): string | undefined {
   const { properties, publishTimeMs } = message;
-  if (properties['pulsework-redrives'] !== undefined || replaySuffix(message) !== '') return undefined;
+  if (properties[REDRIVE_COUNT_PROPERTY] !== undefined || replaySuffix(message) !== '') return undefined;
   return `${messageIdentityOf(message)}/${properties[FIRST_PUBLISH_TIME_PROPERTY] ?? publishTimeMs}`;
 }
 

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { isDeepStrictEqual } from 'node:util';
 import { ConfigurationError, toError } from '../../../core/base/errors.js';
 import { DEAD_LETTER_PROPERTIES } from '../../../core/outcome/dead-letter.js';
+import { CAUSE_CHAIN_PROPERTY } from '../../../core/outcome/failure-properties.js';
 import { redactText } from '../../../core/outcome/redaction.js';
 import type { Transport } from '../../../ports/transport.js';
 import { decodeJson, parseLossless } from '../../../schemas/lossless-json-codec.js';
@@ -65,7 +66,7 @@ export class LetterPresenter {
       key: optional(facts.key),
       reason: optional(facts.reason),
       stack: optional(facts.stack && moveUserFramesFirst(facts.stack)),
-      causeChain: optional(properties['pulsework-cause-chain']),
+      causeChain: optional(properties[CAUSE_CHAIN_PROPERTY]),
       schemaType: this.#decoded.schema?.type,
       properties: Object.entries(properties)
         .filter(([name]) => !DEAD_LETTER_PROPERTIES.includes(name))

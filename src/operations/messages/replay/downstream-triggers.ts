@@ -1,6 +1,7 @@
 // Follows the outputs of a replayed handler to the triggers that read them. A worker ignores the start of an existing
 // workflow, so a corrected output alone corrects no workflow.
 import { pluralizeCount } from '../../../core/base/pluralize.js';
+import { MESSAGE_ID_PROPERTY } from '../../../core/message/id-properties.js';
 import { keyAsString } from '../../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { subscribesTo } from '../../../core/message/topic-pattern.js';
@@ -137,7 +138,7 @@ export class DownstreamTriggers {
     const inspection = this.#inspection;
     for (const partition of await inspection.partitionsOf(plan.spec)) {
       for await (const message of readRange(partition, { sinceMs: this.#beganMs, untilMs: Infinity }, inspection)) {
-        const id = message.properties['pulsework-message-id'] ?? '';
+        const id = message.properties[MESSAGE_ID_PROPERTY] ?? '';
         if (id.includes(`/${this.#plan.name}/`) && id.endsWith(this.#suffix)) yield message;
       }
     }

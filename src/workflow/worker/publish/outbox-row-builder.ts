@@ -1,5 +1,6 @@
 // Builds outgoing rows for the relay. Rejects messages that the broker would never accept, while the error can still
 // reach the workflow.
+import { MESSAGE_ID_PROPERTY } from '../../../core/message/id-properties.js';
 import { describeReservedSignalName } from '../../../core/records/engine-signals.js';
 import { START_OPTIONS_EVENT_FORMAT, encodeEventPayload } from '../../../core/records/workflow-codec.js';
 import { PulseworkError, toError } from '../../../core/base/errors.js';
@@ -80,7 +81,7 @@ export class OutboxRowBuilder {
     // The failure is recorded, so a history in which an earlier release sent such a signal still replays.
     const reserved = event.kind === 'signal' ? describeReservedSignalName(event.name) : undefined;
     if (reserved !== undefined) throw new PulseworkError('PUBLISH_REFUSED', reserved);
-    const properties = { 'pulsework-message-id': messageId };
+    const properties = { [MESSAGE_ID_PROPERTY]: messageId };
     const message = {
       payload: encodeEventPayload(event, this.#options.audience?.workflowCodec),
       key: event.id,

@@ -1,11 +1,12 @@
 // Decodes an entry into messages: checksum, decompression, batch, keys and properties.
+import { ENTRY_METADATA_PROPERTY } from '../../../../core/message/unreadable-properties.js';
 import type { MessageCrypto } from '../../encryption/message-crypto.js';
 import { toError } from '../../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../../core/message/message.js';
 import type { EntryPosition } from '../../../../core/message/message-id.js';
 import { AckSet, MAX_BATCH_SIZE } from '../../../../core/client/ack-set.js';
 import { validateChunk, type Chunk } from '../../../../messaging/chunks/chunk.js';
-import { ENTRY_METADATA_PROPERTY, markUnreadable } from '../../../../messaging/chunks/unreadable-message.js';
+import { markUnreadable } from '../../../../messaging/chunks/unreadable-message.js';
 import { copyBytes, keyOf, propertiesOf, timestampUnlessZero } from '../../protocol/message-fields.js';
 import { decodeBatch, type BatchedMessage } from '../../protocol/batch.js';
 import type { CommandBody } from '../../protocol/commands.js';

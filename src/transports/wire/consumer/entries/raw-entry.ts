@@ -1,7 +1,7 @@
 // Decrypts an entry that a worker without the key has dead-lettered as it was stored.
 import { toError } from '../../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../../core/message/message.js';
-import { ENTRY_METADATA_PROPERTY } from '../../../../messaging/chunks/unreadable-message.js';
+import { ENTRY_METADATA_PROPERTY } from '../../../../core/message/unreadable-properties.js';
 import type { Entry } from '../../protocol/frames.js';
 import { decodeIntactEntry, type EntryContext } from './entry-decoder.js';
 
