@@ -1,0 +1,97 @@
+// Which traits each built-in store has, and which of them a wrapper around the store keeps.
+import pg from 'pg';
+import { expect, it } from 'vitest';
+import { builtInTraitsOf } from '../../../src/ports/store-traits.js';
+import type { WorkflowStore } from '../../../src/ports/workflow-store.js';
+import { postgresWorkflowStore } from '../../../src/postgres.js';
+import { sqliteWorkflowStore } from '../../../src/sqlite.js';
+import { resolvePostgresOptions } from '../../../src/stores/postgres/database/postgres-options.js';
+import { PostgresWorkflowStore } from '../../../src/stores/postgres/workflows/postgres-workflow-store.js';
+import { resolveSqliteTableOptions } from '../../../src/stores/sqlite/application/sqlite-table-options.js';
+import { SqliteWorkflowStore } from '../../../src/stores/sqlite/application/sqlite-workflow-store.js';
+import { CrashableClock } from '../../../src/testing/faults/crashable-clock.js';
+import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
+import { SimulatedDatabase } from '../../../src/testing/faults/simulated-database.js';
+import { StepRunTracker } from '../../../src/testing/workflow/step-run-tracker.js';
+import { memoryWorkflowStore } from '../../../src/workflow.js';
+import { withPayloadCodec } from '../../../src/workflow/records/encoded-store.js';
+import { testCodec } from '../../support/workflow/test-codec.js';
+
+// No test opens a store, so the pool never connects and the file is never created.
+const postgresOptions = { pool: new pg.Pool({ host: '127.0.0.1' }) };
+const sqliteOptions = { path: 'unopened.db' };
+const clock = new FakeClock();
+
+const SQLITE_TRAITS = ['acceptsListHints'];
+const POSTGRES_TRAITS = ['acceptsListHints', 'omitsValues', 'sharesStarts', 'wakeUps'];
+
+const STORES = [
+  { name: 'memory', create: memoryWorkflowStore, traits: ['acceptsListHints'] },
+  { name: 'SQLite', create: () => sqliteWorkflowStore(sqliteOptions), traits: SQLITE_TRAITS },
+  { name: 'PostgreSQL', create: () => postgresWorkflowStore(postgresOptions), traits: POSTGRES_TRAITS },
+];
+
+interface Wrapper {
+  readonly wrapper: string;
+  readonly wrap: (store: WorkflowStore) => object;
+  readonly traits: readonly string[];
+}
+
+const WRAPPERS: readonly Wrapper[] = [
+  { wrapper: 'a spread', wrap: (store) => ({ ...store }), traits: [] },
+  { wrapper: 'a Proxy', wrap: (store) => new Proxy(store, {}), traits: [] },
+  { wrapper: 'Object.create', wrap: (store) => Object.create(store) as object, traits: [] },
+  { wrapper: 'the workflow codec', wrap: (store) => withPayloadCodec(store, testCodec()), traits: [] },
+  { wrapper: "the test kit's step tracker", wrap: (store) => new StepRunTracker().wrapStore(store), traits: [] },
+  {
+    wrapper: "the test kit's simulated connection",
+    wrap: (store) => new SimulatedDatabase(clock, store).connect(store, new CrashableClock(clock)),
+    traits: ['pollTimers'],
+  },
+];
+
+function traitNamesOf(store: object): string[] {
+  const present = Object.entries(builtInTraitsOf(store)).filter(([, value]) => Boolean(value));
+  return present.map(([name]) => name).toSorted();
+}
+
+it.each(STORES)('the $name store has the traits $traits', ({ create, traits }) => {
+  expect(traitNamesOf(create())).toEqual(traits);
+});
+
+it.each(WRAPPERS)('a store that is wrapped by $wrapper has the traits $traits', ({ wrap, traits }) => {
+  for (const { name, create, traits: ownTraits } of STORES) {
+    const store = create();
+
+    expect(traitNamesOf(wrap(store)), name).toEqual(traits);
+    expect(traitNamesOf(store), name).toEqual(ownTraits);
+  }
+});
+
+it.each(STORES)('the $name store keeps its traits when a method is replaced in place', ({ create, traits }) => {
+  const store = create();
+  store.close = () => Promise.resolve();
+
+  expect(traitNamesOf(store)).toEqual(traits);
+});
+
+it('a subclass of the memory store has no traits', () => {
+  class Subclass extends (memoryWorkflowStore().constructor as new () => object) {}
+
+  expect(traitNamesOf(new Subclass())).toEqual([]);
+});
+
+it('a subclass of the SQLite store has its traits', () => {
+  class Subclass extends SqliteWorkflowStore {}
+
+  const store = new Subclass(resolveSqliteTableOptions('sqliteWorkflowStore', sqliteOptions, clock));
+
+  expect(traitNamesOf(store)).toEqual(SQLITE_TRAITS);
+});
+
+it('a subclass of the PostgreSQL store has its traits', () => {
+  class Subclass extends PostgresWorkflowStore {}
+  const { database, schema } = resolvePostgresOptions('postgresWorkflowStore', postgresOptions, clock);
+
+  expect(traitNamesOf(new Subclass(database, schema, () => Promise.resolve()))).toEqual(POSTGRES_TRAITS);
+});
