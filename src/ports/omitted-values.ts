@@ -1,7 +1,7 @@
 // Lets the engine list and read workflows without downloading their inputs and results.
 import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from './workflow-store.js';
 
-/** What the engine may pass to `list` of a store in one of the sets below. */
+/** What the engine may pass to `list` of a store with the trait `acceptsListHints`. */
 export interface HintedWorkflowFilter extends WorkflowFilter {
   /** The caller needs neither inputs nor results. */
   readonly omitsValues?: boolean | undefined;
@@ -18,13 +18,7 @@ export interface ReadHints {
   readonly omitsInput: boolean;
 }
 
-/** How the engine may call `get` of a store in `storesThatOmitValues`. */
+/** How the engine may call `get` of a store with the trait `omitsValues`. */
 export interface HintedWorkflowReader {
   get(key: WorkflowKey, hints?: ReadHints): Promise<WorkflowRecord | undefined>;
 }
-
-/** A wrapper around a store is not in this set, because it may need the values of the records that pass through it. */
-export const storesThatOmitValues: WeakSet<object> = new WeakSet();
-
-/** Stores that accept the hint of `list`, but gain nothing from `read` in place of `get`. */
-export const storesThatOmitListedValues: WeakSet<object> = new WeakSet();

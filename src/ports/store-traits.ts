@@ -1,9 +1,6 @@
 // What a built-in store can do beyond the interfaces that users implement.
 import type { Timers } from '../core/base/timers.js';
-import { storesThatOmitListedValues, storesThatOmitValues } from './omitted-values.js';
-import { pollTimersByStore } from './poll-timers.js';
-import { storesThatShareStarts } from './shared-starts.js';
-import { wakeUpChannelByStore, type WakeUpChannel } from './wake-up-channel.js';
+import type { WakeUpChannel } from './wake-up-channel.js';
 
 export interface StoreTraits {
   /** `get` accepts `ReadHints`, and a `read` with limits is cheaper than a `get` of the whole record. */
@@ -17,12 +14,25 @@ export interface StoreTraits {
   readonly pollTimers: Timers | undefined;
 }
 
+const NO_TRAITS: StoreTraits = {
+  omitsValues: false,
+  acceptsListHints: false,
+  sharesStarts: false,
+  wakeUps: undefined,
+  pollTimers: undefined,
+};
+
+/**
+ * Keyed by identity, so that a wrapper around a store inherits nothing. A wrapper may need the values of the records that
+ * pass through it, change their keys, or serve one call at a time.
+ */
+const traitsByStore: WeakMap<object, StoreTraits> = new WeakMap();
+
 export function builtInTraitsOf(store: object): StoreTraits {
-  return {
-    omitsValues: storesThatOmitValues.has(store),
-    acceptsListHints: storesThatOmitValues.has(store) || storesThatOmitListedValues.has(store),
-    sharesStarts: storesThatShareStarts.has(store),
-    wakeUps: wakeUpChannelByStore.get(store),
-    pollTimers: pollTimersByStore.get(store),
-  };
+  return traitsByStore.get(store) ?? NO_TRAITS;
+}
+
+/** Call it before anything uses the store, because the engine and the outbox relay read the traits once. */
+export function addBuiltInTraits(store: object, traits: Partial<StoreTraits>): void {
+  traitsByStore.set(store, { ...builtInTraitsOf(store), ...traits });
 }

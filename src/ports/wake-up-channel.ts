@@ -10,6 +10,3 @@ export interface WakeUpChannel {
   /** Receives a share of the wake-ups for these workflow types. @returns the function that stops receiving */
   receive(names: readonly string[], listener: (key: WorkflowKey) => void): () => void;
 }
-
-/** A wrapper around a store has no channel, because it may change the keys. */
-export const wakeUpChannelByStore: WeakMap<object, WakeUpChannel> = new WeakMap();

@@ -12,7 +12,7 @@ import {
 import { FakeClock } from 'pulsework/testing';
 import { test as base, describe, expect, onTestFinished, type TestContext } from 'vitest';
 import { databaseOf } from '../../src/ports/store-database.js';
-import { wakeUpChannelByStore } from '../../src/ports/wake-up-channel.js';
+import { builtInTraitsOf } from '../../src/ports/store-traits.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { PostgresServer, postgresMissing } from '../support/servers/postgres/postgres-server.js';
 import {
@@ -326,10 +326,10 @@ test("wake-ups use one connection while another application's commit blocks NOTI
 }) => {
   const { schema } = postgres;
   const worker = await openWorkflowStore({ pool: postgres.newPool(), schema });
-  onTestFinished(wakeUpChannelByStore.get(worker)!.receive([KEY.name], () => undefined));
+  onTestFinished(builtInTraitsOf(worker).wakeUps!.receive([KEY.name], () => undefined));
   const pool = postgres.newPool();
   const clock = new FakeClock();
-  const channel = wakeUpChannelByStore.get(await openWorkflowStore({ pool, schema, clock }))!;
+  const channel = builtInTraitsOf(await openWorkflowStore({ pool, schema, clock })).wakeUps!;
   const wake = async (id: string): Promise<string> => {
     let route = 'NOTIFY';
     await channel.send({ ...KEY, id }, 0, async () => void (route = 'broker'));

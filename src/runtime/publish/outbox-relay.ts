@@ -8,7 +8,7 @@ import { outboxRecordBytes } from '../../core/records/outbox-size.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OutboxLead, OutboxStore, OutboxSummary } from '../../ports/outbox-store.js';
-import { pollTimersByStore } from '../../ports/poll-timers.js';
+import { builtInTraitsOf } from '../../ports/store-traits.js';
 import type { OutboxHealth } from '../../ports/runtime-view.js';
 import { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
 import { observerByOutboxStore } from '../effects/outbox-observers.js';
@@ -68,7 +68,8 @@ export class OutboxRelay {
 
   constructor(deps: OutboxRelayDependencies) {
     this.#deps = { ...deps, store: deps.connectStore?.(deps.store) ?? deps.store };
-    this.#sleepLimit = new Alarm(pollTimersByStore.get(this.#deps.store) ?? deps.clock, () => this.#endSleep?.());
+    const { pollTimers } = builtInTraitsOf(this.#deps.store);
+    this.#sleepLimit = new Alarm(pollTimers ?? deps.clock, () => this.#endSleep?.());
     this.#storeStall = new OperationStallTracker(deps.calls.stalls, { kind: 'storage' });
     this.#brokerStall = new OperationStallTracker(deps.calls.stalls, { kind: 'connection' });
     this.#probe = new BrokerProbe(deps.transport, deps.clock);

@@ -1,7 +1,7 @@
 // Records the activity of all handlers of a runtime, for its status reports and its dashboard.
 import { PollingLoop } from '../../core/base/timers.js';
 import type { Clock } from '../../ports/clock.js';
-import { sampleTimersByClock } from '../../ports/poll-timers.js';
+import { sampleTimersOf } from '../../ports/sample-timers.js';
 import { HandlerActivity, SAMPLE_INTERVAL_MS } from './handler-activity.js';
 import type { ObservedRunner } from './observed-runner.js';
 
@@ -21,8 +21,7 @@ export class WorkerActivity {
     this.#clock = clock;
     this.#toFullTopicName = toFullTopicName;
     this.#lastSampleMs = clock.elapsedMs();
-    const timers = sampleTimersByClock.get(clock) ?? clock;
-    this.#sampling = new PollingLoop(timers, SAMPLE_INTERVAL_MS, () => this.#sampleAllHandlers());
+    this.#sampling = new PollingLoop(sampleTimersOf(clock), SAMPLE_INTERVAL_MS, () => this.#sampleAllHandlers());
     this.#sampling.start();
     this.watchNewRunners();
   }

@@ -29,7 +29,7 @@ import type {
   WorkflowWrite,
   WriteAnswer,
 } from '../../ports/workflow-store.js';
-import { storesThatOmitListedValues } from '../../ports/omitted-values.js';
+import { addBuiltInTraits } from '../../ports/store-traits.js';
 import { readStreamPage, toSeqRanges, type ReadStart } from '../../ports/partial-reads.js';
 import { sumCountedGroups } from '../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
@@ -66,7 +66,7 @@ import { workflowLeaseLostError } from '../../core/records/lease-lost.js';
 export function memoryWorkflowStore(): WorkflowStore {
   const store = new MemoryWorkflowStore();
   // It ignores the hint, because its values are in the heap already.
-  storesThatOmitListedValues.add(store);
+  addBuiltInTraits(store, { acceptsListHints: true });
   return store;
 }
 

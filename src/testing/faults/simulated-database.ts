@@ -5,7 +5,7 @@ import { minutes } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { EffectAnswer } from '../../ports/effect-store.js';
 import type { OutboxLead, OutboxSummary } from '../../ports/outbox-store.js';
-import { pollTimersByStore } from '../../ports/poll-timers.js';
+import { addBuiltInTraits } from '../../ports/store-traits.js';
 import type { DueQuestion, WorkflowStore } from '../../ports/workflow-store.js';
 import type { CrashableClock } from './crashable-clock.js';
 import { IdlePolls } from './idle-polls.js';
@@ -43,7 +43,9 @@ export class SimulatedDatabase {
     const connection = this.#guard(store, processClock);
     // The leader of any other outbox must poll to keep its lease.
     if (store.name === 'memory' || Object.is(store, this.#workflowStore)) {
-      pollTimersByStore.set(connection, { setTimer: (ms, poll) => this.polls.setTimer(processClock, ms, poll) });
+      addBuiltInTraits(connection, {
+        pollTimers: { setTimer: (ms, poll) => this.polls.setTimer(processClock, ms, poll) },
+      });
     }
     return connection;
   }

@@ -2,7 +2,7 @@
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { Timer } from '../../ports/clock.js';
-import { sampleTimersByClock } from '../../ports/poll-timers.js';
+import { replaceSampleTimers } from '../../ports/sample-timers.js';
 import { HISTORY_RETENTION_MS } from '../../runtime/status/handler-activity.js';
 import { STATUS_TOPIC } from '../../runtime/status/status-messages.js';
 import type { CrashableClock } from '../faults/crashable-clock.js';
@@ -24,7 +24,7 @@ export class UnreadReports {
   /** @param fullName resolves topics as the worker does, whose config may rename the status topic. */
   addWorker(clock: CrashableClock, fullName: (name: string) => string): void {
     this.#statusTopics.add(fullName(STATUS_TOPIC));
-    sampleTimersByClock.set(clock, { setTimer: (intervalMs, report) => this.#setTimer(clock, intervalMs, report) });
+    replaceSampleTimers(clock, { setTimer: (intervalMs, report) => this.#setTimer(clock, intervalMs, report) });
   }
 
   /** The last reports are all sent, so that rates and charts are complete when the test looks at them. */

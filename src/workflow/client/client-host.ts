@@ -1,6 +1,5 @@
 // The services behind `WorkflowClient`. A worker has them too; `StandaloneClientHost` provides them without a worker.
 import type { MessageProperties } from '../../core/message/properties.js';
-import { wakeUpChannelByStore } from '../../ports/wake-up-channel.js';
 import type { WorkflowKey, WorkflowStore, WorkflowChanges } from '../../ports/workflow-store.js';
 import { TimedCalls } from '../../runtime/base/timed-calls.js';
 import type { ExtensionContext, RuntimeExtension } from '../../runtime/extension.js';
@@ -101,7 +100,7 @@ export class StandaloneClientHost implements ClientHost, RuntimeExtension {
     });
     this.#declaredWorkflows = declaredWorkflows.toSorted((a, b) => b.options.version - a.options.version);
     this.#timedStoreCalls = new TimedCalls(clock, callTimeoutMs, context.stalls);
-    this.#barrierPublisher = new BarrierPublisher(context, `client-${this.newSeed()}`, wakeUpChannelByStore.get(store));
+    this.#barrierPublisher = new BarrierPublisher(context, `client-${this.newSeed()}`, this.records.traits.wakeUps);
   }
 
   readonly start = (): void => undefined;

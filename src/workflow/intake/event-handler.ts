@@ -5,8 +5,8 @@ import { defineHandler, type HandlerDefinition } from '../../core/handler/handle
 import { defer, poison, success, type Outcome } from '../../core/outcome/outcome.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowCodec } from '../../core/records/workflow-codec.js';
-import { MAX_SHARED_STARTS, storesThatShareStarts } from '../../ports/shared-starts.js';
-import type { WorkflowStore } from '../../ports/workflow-store.js';
+import { MAX_SHARED_STARTS } from '../../ports/shared-starts.js';
+import type { StoreTraits } from '../../ports/store-traits.js';
 import {
   EVENT_SUBSCRIPTION,
   eventTopicWithCodec,
@@ -35,7 +35,7 @@ export function createEventHandler(
   deps: () => IntakeDependencies,
   redact: Redact | undefined,
   codec: WorkflowCodec | undefined,
-  store?: WorkflowStore,
+  storeTraits?: StoreTraits,
 ): HandlerDefinition {
   const decodedEvents = new WeakSet<object>();
   let barrierCount = 0;
@@ -46,7 +46,7 @@ export function createEventHandler(
     // Preserve the order of events for each workflow id.
     type: 'key-shared',
     ordering: 'key',
-    ...(store !== undefined && storesThatShareStarts.has(store) && { concurrency: CONCURRENCY_WITH_GROUPS }),
+    ...(storeTraits?.sharesStarts === true && { concurrency: CONCURRENCY_WITH_GROUPS }),
     redact,
     handle: (delivery) => {
       const { payload, publishTimeMs } = delivery;

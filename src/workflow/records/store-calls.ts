@@ -1,5 +1,6 @@
 // The one way from this folder to the store. Each call is described by an operation, and passes through the policies
 // that add a timeout, report a stall or retry it.
+import type { StoreTraits } from '../../ports/store-traits.js';
 import type { WorkflowStore } from '../../ports/workflow-store.js';
 import type { SnapshotReader } from './snapshot-cache.js';
 
@@ -20,6 +21,8 @@ export interface StoreConnection {
   readonly plain: WorkflowStore;
   /** Like `plain`, but a repeated read fetches only what is new. */
   readonly snapshots: SnapshotReader;
+  /** The traits of `plain`. They hold for `store` too, because the codec passes the hints on. */
+  readonly traits: StoreTraits;
   readonly now: () => number;
 }
 
@@ -32,6 +35,10 @@ export class StoreCalls {
   constructor(connection: StoreConnection, policy: CallPolicy) {
     this.#connection = connection;
     this.#policy = policy;
+  }
+
+  get traits(): StoreTraits {
+    return this.#connection.traits;
   }
 
   now(): number {

@@ -44,7 +44,11 @@ const specifierOf = (path: string) => JSON.stringify(join(ROOT, path));
 /** A removed constant keeps its value, because a test that only reads it would otherwise fail in a misleading way. */
 function standInFor(name: string, source: string): string {
   const constant = new RegExp(`^export const ${name} = (?:'[^']*'|[\\d_]+);$`, 'm').exec(source)?.[0];
-  return constant ?? `export function ${name}() { throw new Error('${REMOVED_INTERNAL} ${name}'); }`;
+  if (constant !== undefined) return constant;
+  const fail = `throw new Error('${REMOVED_INTERNAL} ${name}');`;
+  const isCollection = new RegExp(`^export const ${name}: Weak(?:Map|Set)<`, 'm').test(source);
+  if (isCollection) return `export const ${name} = new Proxy({}, { get() { ${fail} } });`;
+  return `export function ${name}() { ${fail} }`;
 }
 
 /** Follows an export that has moved to another file. The same name in another part of the source is something else. */

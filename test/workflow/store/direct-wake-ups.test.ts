@@ -2,7 +2,7 @@
 import { minutes } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
-import { wakeUpChannelByStore } from '../../../src/ports/wake-up-channel.js';
+import { addBuiltInTraits } from '../../../src/ports/store-traits.js';
 import type { WorkflowKey } from '../../../src/ports/workflow-store.js';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { NO_SCANS, define } from '../../support/workflow/fleet-tools.js';
@@ -16,9 +16,11 @@ async function startWorker() {
   const fleet = new VirtualFleet(() => store);
   onTestFinished(() => fleet.advanceBy(minutes(3)).then(() => fleet.stopWorkers()));
   let listener: (key: WorkflowKey) => void;
-  wakeUpChannelByStore.set(store, {
-    send: async (woken) => listener(woken),
-    receive: (_, given) => ((listener = given), () => undefined),
+  addBuiltInTraits(store, {
+    wakeUps: {
+      send: async (woken) => listener(woken),
+      receive: (_, given) => ((listener = given), () => undefined),
+    },
   });
   const begun: string[] = [];
   const job = define('job', (flow) => flow.step('work', () => (begun.push(flow.id), fleet.pause(minutes(1)))));

@@ -1,7 +1,7 @@
 // How a client wakes a worker through a store with a wake-up channel. `wake-ups.postgres.test.ts` has the real channel.
 import { WorkflowClient } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
-import { wakeUpChannelByStore } from '../../../src/ports/wake-up-channel.js';
+import { addBuiltInTraits } from '../../../src/ports/store-traits.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { oneWorker } from '../../support/workflow/one-worker.js';
 
@@ -13,9 +13,11 @@ async function connect() {
   const { fleet, store } = worker;
   const handle = await worker.start('job', 'a');
   const fallBacks: ((isLate: boolean) => Promise<void>)[] = [];
-  wakeUpChannelByStore.set(store, {
-    send: (_key, _nowMs, fallBack) => fleet.pause(1_000).then(() => void fallBacks.push(fallBack)),
-    receive: () => () => undefined,
+  addBuiltInTraits(store, {
+    wakeUps: {
+      send: (_key, _nowMs, fallBack) => fleet.pause(1_000).then(() => void fallBacks.push(fallBack)),
+      receive: () => () => undefined,
+    },
   });
   const runtime = await fleet.runtime();
   const client = await WorkflowClient.connect({ runtime, store, contracts: [job] });

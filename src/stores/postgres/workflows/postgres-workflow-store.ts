@@ -4,9 +4,8 @@
 import { toError } from '../../../core/base/errors.js';
 import { RefCountedResource } from '../../../core/records/ref-counted-resource.js';
 import { hasEnded } from '../../../core/records/workflow-journal.js';
-import { storesThatOmitValues, type ReadHints } from '../../../ports/omitted-values.js';
-import { storesThatShareStarts } from '../../../ports/shared-starts.js';
-import { wakeUpChannelByStore } from '../../../ports/wake-up-channel.js';
+import type { ReadHints } from '../../../ports/omitted-values.js';
+import { addBuiltInTraits } from '../../../ports/store-traits.js';
 import { PolledWorkflowChanges } from '../../../ports/workflow-changes.js';
 import { sumCountedRows } from '../../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
@@ -126,9 +125,7 @@ export class PostgresWorkflowStore implements WorkflowStore {
   constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>) {
     const listener = new NotificationListener(database);
     this.#wakeUps = new WorkerWakeUps(database, schema, listener, turn);
-    wakeUpChannelByStore.set(this, this.#wakeUps);
-    storesThatOmitValues.add(this);
-    storesThatShareStarts.add(this);
+    addBuiltInTraits(this, { omitsValues: true, acceptsListHints: true, sharesStarts: true, wakeUps: this.#wakeUps });
     this.#notifications = new WorkflowNotifications(database, schema, listener, (key, ended) =>
       this.changes.report(key, ended),
     );

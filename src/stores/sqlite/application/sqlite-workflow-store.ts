@@ -2,7 +2,7 @@
 // file itself, commits are synced to disk.
 import { existsSync } from 'node:fs';
 import { countLoadedBytes } from '../../../core/base/loaded-bytes.js';
-import { storesThatOmitListedValues } from '../../../ports/omitted-values.js';
+import { addBuiltInTraits } from '../../../ports/store-traits.js';
 import { isDamagedData } from '../../../core/records/damaged-data.js';
 import { RefCountedResource } from '../../../core/records/ref-counted-resource.js';
 import { hasEnded } from '../../../core/records/workflow-journal.js';
@@ -77,7 +77,7 @@ export class SqliteWorkflowStore implements WorkflowStore {
   #openFile: OpenFile | undefined;
 
   constructor(options: SqliteFileOptions) {
-    storesThatOmitListedValues.add(this);
+    addBuiltInTraits(this, { acceptsListHints: true });
     this.name = options.storeName;
     this.#options = options;
     this.#openRefCount = new RefCountedResource(`workflow store "${this.name}"`);

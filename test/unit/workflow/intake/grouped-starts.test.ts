@@ -11,7 +11,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { estimateMessageBytes } from '../../../../src/core/message/message-bytes.js';
 import { fromRecordedMessage } from '../../../../src/core/records/recorded-outcome.js';
-import { MAX_SHARED_START_BYTES, storesThatShareStarts } from '../../../../src/ports/shared-starts.js';
+import { MAX_SHARED_START_BYTES } from '../../../../src/ports/shared-starts.js';
+import { addBuiltInTraits } from '../../../../src/ports/store-traits.js';
 import type { StartEvent } from '../../../../src/workflow/events/event-message.js';
 import { canJoinGroup, storeStartGroup, type ChildStart } from '../../../../src/workflow/intake/grouped-starts.js';
 import type { IntakeDependencies } from '../../../../src/workflow/intake/intake-dependencies.js';
@@ -66,7 +67,7 @@ async function observe(start: (flow: ExtendedFlow) => Promise<unknown>[], setup:
       });
     },
   });
-  if (sharesStarts) storesThatShareStarts.add(store);
+  addBuiltInTraits(store, { sharesStarts });
   const parent = define('parent', (flow) => flow.all(start(flow).map((child) => child.catch(() => 'rejected'))));
   const runtime = await world.start({ handlers: [], ...options });
   const workflows = await Workflows.start({ runtime, store, definitions: [parent, left, right, reusable] });
