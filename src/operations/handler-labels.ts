@@ -2,13 +2,11 @@
 import { localName } from '../core/message/topic-name.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../workflow/events/event-message.js';
-import { workflowByTriggerHandler } from '../workflow/intake/trigger-handlers.js';
 import type { HandlerSummary } from './monitor/types.js';
 
 export function workflowOf({ name, spec, definition }: HandlerPlan): HandlerSummary['workflow'] {
   if (spec.subscription === EVENT_SUBSCRIPTION) return { name: name.slice(eventTopicName('').length), role: 'events' };
-  const triggered = workflowByTriggerHandler.get(definition.handle);
-  return triggered === undefined ? undefined : { name: triggered, role: 'trigger' };
+  return definition.trigger && { name: definition.trigger.workflow, role: 'trigger' };
 }
 
 /** A trigger reads "settle, from priced", followed by its subscription if that is its own. Other handlers keep their names. */

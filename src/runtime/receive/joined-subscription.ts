@@ -15,7 +15,6 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
 import { canReadFormerRetryTopics } from '../plan/former-retry-topics.js';
 import { BroadcastSubscription } from './broadcast-subscription.js';
-import { handlersThatNeedNoKeys } from './keyless-handlers.js';
 import { retryReceive } from './receive-retry.js';
 import { readerTransportOf } from '../base/reader-transport.js';
 import { subscribeWithSchema } from '../plan/schema-checks.js';
@@ -83,7 +82,7 @@ export function subscribeForHandler(
     deliverUnreadable: true,
     transactionalAcks: plan.transactional !== undefined,
     isUnordered,
-    ...(handlersThatNeedNoKeys.has(plan.definition) && { mayLackKeys: true }),
+    ...(plan.definition.trigger?.mayLackKeys === true && { mayLackKeys: true }),
     ...anySchemaOptionFor(readers.map(({ codec }) => codec)),
   });
 }

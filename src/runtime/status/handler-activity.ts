@@ -14,7 +14,7 @@ import {
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import { listBlockedKeys, listWaitingRetries } from './handler-controls.js';
 import { LatencyHistogram } from './latency-histogram.js';
-import { handlerIdentityOf, idempotencyScopeOf, triggerSignalsByHandler } from './handler-identity.js';
+import { handlerIdentityOf, idempotencyScopeOf } from './handler-identity.js';
 import type { ObservedRunner } from './observed-runner.js';
 import type { HandlerReport, LatencySummary } from './report-types.js';
 import { RecentFailures } from './recent-failures.js';
@@ -132,7 +132,7 @@ export class HandlerActivity implements RunListener {
       subscriptionType: plan.spec.type,
       ...(plan.isBroadcast && { isBroadcast: true }),
       idempotencyScope: idempotencyScopeOf(plan) ?? '',
-      signals: triggerSignalsByHandler.get(plan.definition),
+      signals: plan.definition.trigger?.signals,
       ...(plan.routing && {
         routing: {
           types: plan.routing.routes.flatMap(({ types }) => types),

@@ -1,16 +1,12 @@
 // Identifies a handler across workers, releases and the deployments that share a namespace.
-import type { HandlerDefinition } from '../../core/handler/handler-definition.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { defaultIdempotencyScope } from '../effects/idempotency-key.js';
 import { ROUTED_METHODS, hasMinifiedName, stableScopeOf } from '../plan/minified-classes.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
-import type { HandlerIdentity, TriggerSignal } from './report-types.js';
+import type { HandlerIdentity } from './report-types.js';
 
 /** Every report repeats them, and one common topic is enough for a match. */
 const MAX_SOURCES = 20;
-
-/** Workers report these, so that a rehearsal can tell when a release stops sending one. */
-export const triggerSignalsByHandler: WeakMap<HandlerDefinition, readonly TriggerSignal[]> = new WeakMap();
 
 export function handlerIdentityOf({ name, spec }: HandlerPlan): HandlerIdentity {
   const sources = spec.pattern === undefined ? spec.topics.map(withoutPartition) : [String(spec.pattern)];

@@ -2,6 +2,7 @@
 import type { ReportedStall } from '../../ports/affected-workflows.js';
 import type { OutboxHealth, SubscriptionHealth, TableHealth } from '../../ports/runtime-view.js';
 import type { EventType } from '../../core/handler/routing.js';
+import type { TriggerSignal } from '../../core/handler/trigger-traits.js';
 import type { CountedOutcome, OutcomeCounts } from '../hooks/outcome-counter.js';
 import type { FullBuffer } from '../schedule/full-buffer.js';
 
@@ -163,10 +164,3 @@ export type CommandAction =
   | { readonly action: 'release' | 'skip'; readonly keys: BlockedKeySelection };
 
 export type OperatorCommand = HandlerIdentity & CommandAction & { readonly id: string; readonly atMs: number };
-
-/** A signal that a trigger of one workflow version sends. */
-export interface TriggerSignal {
-  readonly workflow: string;
-  readonly version: number;
-  readonly signal: string;
-}

@@ -3,13 +3,11 @@ import { toError } from '../../core/base/errors.js';
 import { shareReads } from '../../core/base/share-reads.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
+import type { TriggerTraits } from '../../core/handler/trigger-traits.js';
 import { poison, skip, success, defer, type Outcome } from '../../core/outcome/outcome.js';
 import type { Redact } from '../../core/outcome/redaction.js';
-import { undecodableFallbacks } from '../../runtime/base/undecodable-fallbacks.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
-import { handlersThatNeedNoKeys } from '../../runtime/receive/keyless-handlers.js';
-import { triggerSignalsByHandler } from '../../runtime/status/handler-identity.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { eventTopicName, type EventMessage } from '../events/event-message.js';
 import {
@@ -38,9 +36,6 @@ import {
 
 /** How long a message waits for the forwarded messages with its key. */
 const FORWARDED_KEY_RETRY_MS = 100;
-
-/** By the `handle` function. A trigger can name its own subscription, so the handler's name does not say. */
-export const workflowByTriggerHandler: WeakMap<object, string> = new WeakMap();
 
 /** Returns one handler for each subscription in the triggers. @param versions newest first */
 export function createTriggerHandlers(
@@ -76,21 +71,23 @@ export function createTriggerHandlers(
         return outcome;
       },
     });
-    undecodableFallbacks.set(definition.handle, async (message, rejection) => {
-      const outcome = await forwardUnread(name, readPlan, message, rejection, deps());
-      signalLag?.onMessageHandled(message, outcome, []);
-      return outcome;
-    });
     const signals = byVersion.flatMap(({ workflow: { options }, triggers }) =>
       triggers.flatMap((each) =>
         each.kind === 'signal' ? { workflow: name, version: options.version, signal: each.signal } : [],
       ),
     );
-    if (!('group' in shared)) triggerSignalsByHandler.set(definition, signals);
-    // Signals must keep their order, but starts are independent of each other.
-    if (group.every(({ kind }) => kind === 'start')) handlersThatNeedNoKeys.add(definition);
-    workflowByTriggerHandler.set(definition.handle, name);
-    return definition;
+    const trigger: TriggerTraits = {
+      workflow: name,
+      signals: 'group' in shared ? undefined : signals,
+      // Signals must keep their order, but starts are independent of each other.
+      mayLackKeys: group.every(({ kind }) => kind === 'start'),
+      async onUndecodable(message, rejection) {
+        const outcome = await forwardUnread(name, readPlan, message, rejection, deps());
+        signalLag?.onMessageHandled(message, outcome, []);
+        return outcome;
+      },
+    };
+    return { ...definition, trigger };
   });
 }
 

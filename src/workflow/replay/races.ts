@@ -8,12 +8,13 @@ import type { CancellationScopes } from './scopes.js';
 export interface RaceHost {
   readonly promises: PromiseScope;
   readonly scopes: CancellationScopes;
+  /** Whether a wait of this run has lost a race. Until then, an await has nothing to reopen. */
+  hasLostWaits: boolean;
   reopen(wait: Command): void;
 }
 
 /** The waits, scopes and other flow promises that a flow promise needs. A decided race needs none. */
 const PARTS_BY_PROMISE = new WeakMap<object, readonly unknown[]>();
-const HOSTS_WITH_LOST_WAITS = new WeakSet<RaceHost>();
 
 export function linkToParts<T extends Promise<unknown>>(host: RaceHost, parts: readonly unknown[], promise: T): T {
   PARTS_BY_PROMISE.set(promise, parts);
@@ -23,7 +24,7 @@ export function linkToParts<T extends Promise<unknown>>(host: RaceHost, parts: r
 
 function reopenOnAwait(host: RaceHost, promise: Promise<unknown>): void {
   host.promises.onAwait(promise, () => {
-    if (!HOSTS_WITH_LOST_WAITS.has(host)) return;
+    if (!host.hasLostWaits) return;
     for (const part of allPartsOf(promise)) if (part instanceof Command && part.hasLostRace) host.reopen(part);
   });
 }
@@ -61,7 +62,7 @@ function stopLoser(host: RaceHost, promise: PromiseLike<unknown>): void {
     else if (operation instanceof Command && operation.state === 'open') {
       operation.state = 'withdrawn';
       operation.hasLostRace = true;
-      HOSTS_WITH_LOST_WAITS.add(host);
+      host.hasLostWaits = true;
       ignoreCatchCalls(host, promise as Promise<unknown>);
     }
   }

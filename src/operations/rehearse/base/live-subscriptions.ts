@@ -1,16 +1,12 @@
 // Finds out which subscriptions exist and which workers consume them, from the broker's statistics and the workers' status.
+import type { TriggerSignal } from '../../../core/handler/trigger-traits.js';
 import { COMPACTION_SUBSCRIPTION, READER_SUBSCRIPTION_PREFIX } from '../../../core/message/subscription-spec.js';
 import { isNonPersistentTopic, withoutPartition } from '../../../core/message/topic-name.js';
 import { subscribesTo, topicPattern } from '../../../core/message/topic-pattern.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
 import { readMarks, subscriptionMarksOf } from '../../../runtime/plan/subscription-marks.js';
 import { classicName } from '../../../runtime/status/handler-identity.js';
-import type {
-  HandlerIdentity,
-  ReportedRouting,
-  TriggerSignal,
-  WorkerReport,
-} from '../../../runtime/status/report-types.js';
+import type { HandlerIdentity, ReportedRouting, WorkerReport } from '../../../runtime/status/report-types.js';
 import { CONTROL_TOPIC, STATUS_TOPIC } from '../../../runtime/status/status-messages.js';
 import { namespaceOf } from '../../doctor/topic-uses.js';
 import type { Inspection } from '../../messages/inspection.js';

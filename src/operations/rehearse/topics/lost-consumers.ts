@@ -1,8 +1,8 @@
 // Finds the topics that would lose a handler, a trigger or a broadcast although their messages keep coming.
+import type { TriggerSignal } from '../../../core/handler/trigger-traits.js';
 import { withoutPartition } from '../../../core/message/topic-name.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
-import { classicName, triggerSignalsByHandler } from '../../../runtime/status/handler-identity.js';
-import type { TriggerSignal } from '../../../runtime/status/report-types.js';
+import { classicName } from '../../../runtime/status/handler-identity.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { acceptNameOf } from '../base/acceptance.js';
 import {
@@ -92,7 +92,7 @@ function isSuccessor(plan: HandlerPlan, { topic, subscription, consumers }: Live
   const [{ handler, signals }] = [...consumers, {} as Partial<LiveConsumer>];
   if (handler === undefined) return plan.spec.subscription === subscription;
   // The triggers of a workflow share a subscription, but the one that is added may do something else.
-  const own = triggerSignalsByHandler.get(plan.definition);
+  const own = plan.definition.trigger?.signals;
   const isOtherTrigger = signals !== undefined && own !== undefined && signalNamesOf(signals) !== signalNamesOf(own);
   const isSameName =
     handler === plan.name || withoutTopic(handler, [topic]) === withoutTopic(plan.name, plan.spec.topics);

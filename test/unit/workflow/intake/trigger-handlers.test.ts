@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { topic } from '../../../../src/index.js';
-import { handlersThatNeedNoKeys } from '../../../../src/runtime/receive/keyless-handlers.js';
 import { signalOn, startOn } from '../../../../src/workflow.js';
 import { createTriggerHandlers } from '../../../../src/workflow/intake/trigger-handlers.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';
@@ -20,5 +19,5 @@ it.each([
 
   const handlers = createTriggerHandlers('job', [runnableWorkflow('job', { triggers })], () => deps, undefined);
 
-  expect(handlers.map((handler) => handlersThatNeedNoKeys.has(handler))).toEqual([mayLackKeys]);
+  expect(handlers.map((handler) => handler.trigger?.mayLackKeys)).toEqual([mayLackKeys]);
 });
