@@ -15,7 +15,11 @@ export interface ReportedStall extends StallHealth {
   readonly workflows?: AffectedWorkflows | undefined;
 }
 
-export const listAffectedByStall: WeakMap<StallHealth, () => AffectedWorkflows> = new WeakMap();
+const listAffectedByStall: WeakMap<StallHealth, () => AffectedWorkflows> = new WeakMap();
+
+export function attachAffectedWorkflows(stall: StallHealth, listAffected: () => AffectedWorkflows): void {
+  listAffectedByStall.set(stall, listAffected);
+}
 
 /** @param stall from this process, or from a report */
 export function affectedWorkflowsOf(stall: ReportedStall): AffectedWorkflows | undefined {

@@ -2,7 +2,7 @@
 // stalls many topics at once, so the log has one line when a cause starts, one when it ends, and a periodic summary.
 import { PollingLoop } from '../core/base/timers.js';
 import { redactorFor } from '../core/outcome/failure-report.js';
-import { listAffectedByStall } from '../ports/affected-workflows.js';
+import { attachAffectedWorkflows } from '../ports/affected-workflows.js';
 import type { Clock, Timer } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { StallHealth } from '../ports/runtime-view.js';
@@ -65,7 +65,7 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
         reason: this.#reasonOf(entry.stall),
         durationMs: this.#durationMs(entry),
       };
-      if (entry.stall.listAffected !== undefined) listAffectedByStall.set(health, entry.stall.listAffected);
+      if (entry.stall.listAffected !== undefined) attachAffectedWorkflows(health, entry.stall.listAffected);
       return health;
     });
   }

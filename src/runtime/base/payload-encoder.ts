@@ -32,8 +32,16 @@ export interface EncodingContext {
   readonly extensionConsumes?: ((topic: string) => boolean) | undefined;
 }
 
-/** The runtime that relays each outbox, if it runs in this process. */
-export const encodingContextByOutbox: WeakMap<object, EncodingContext> = new WeakMap();
+const encodingContextByOutbox: WeakMap<object, EncodingContext> = new WeakMap();
+
+export function attachEncodingContext(outbox: object, context: EncodingContext): void {
+  encodingContextByOutbox.set(outbox, context);
+}
+
+/** The context of the runtime that relays the outbox, if it runs in this process. */
+export function encodingContextOf(outbox: object): EncodingContext | undefined {
+  return encodingContextByOutbox.get(outbox);
+}
 
 type EncodeResult = EncodedPayload | Promise<EncodedPayload>;
 

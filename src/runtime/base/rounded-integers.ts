@@ -104,7 +104,15 @@ export function keyUsesRoundedInteger<P>(
 }
 
 /** The deliveries whose payload lost digits. */
-export const roundedIntegersByDelivery: WeakMap<object, RoundedIntegers> = new WeakMap();
+const roundedIntegersByDelivery: WeakMap<object, RoundedIntegers> = new WeakMap();
+
+export function attachRoundedIntegers(delivery: object, integers: RoundedIntegers): void {
+  roundedIntegersByDelivery.set(delivery, integers);
+}
+
+export function roundedIntegersOf(delivery: object): RoundedIntegers | undefined {
+  return roundedIntegersByDelivery.get(delivery);
+}
 
 /** A retry cannot restore the digits, so this error dead-letters the message at once. */
 export class RoundedKeyError extends PulseworkError {

@@ -12,11 +12,19 @@ export interface OutboxObserver {
   currentTraceContext(): MessageProperties | undefined;
 }
 
-export const observerByOutboxStore: WeakMap<OutboxStore, OutboxObserver> = new WeakMap();
+const observerByOutboxStore: WeakMap<OutboxStore, OutboxObserver> = new WeakMap();
+
+export function attachOutboxObserver(store: OutboxStore, observer: OutboxObserver): void {
+  observerByOutboxStore.set(store, observer);
+}
+
+export function outboxObserverOf(store: OutboxStore): OutboxObserver | undefined {
+  return observerByOutboxStore.get(store);
+}
 
 /** As in a runtime, a telemetry error is logged and does not affect the message. */
 export function observeWithoutRuntime(store: OutboxStore, telemetry: Telemetry): void {
-  const { logger = consoleLogger() } = observerByOutboxStore.get(store) ?? {};
+  const { logger = consoleLogger() } = outboxObserverOf(store) ?? {};
   const currentTraceContext = (): MessageProperties | undefined => {
     try {
       return telemetry.contextOf?.({});
@@ -25,5 +33,5 @@ export function observeWithoutRuntime(store: OutboxStore, telemetry: Telemetry):
       return undefined;
     }
   };
-  observerByOutboxStore.set(store, { logger, currentTraceContext });
+  attachOutboxObserver(store, { logger, currentTraceContext });
 }

@@ -17,9 +17,9 @@ import { consoleLogger } from '../../system/console-logger.js';
 import { CreationHooks } from '../base/creation-hooks.js';
 import { linkToHandledMessage } from '../base/forwarded-ids.js';
 import { type MessageSnapshot, snapshotMessage, stampMessage } from '../base/message-encoder.js';
-import { observeWithoutRuntime, observerByOutboxStore } from './outbox-observers.js';
+import { observeWithoutRuntime, outboxObserverOf } from './outbox-observers.js';
 import { transactionContextOf } from './transaction-context.js';
-import { encodingContextByOutbox, type EncodingContext } from '../base/payload-encoder.js';
+import { encodingContextOf, type EncodingContext } from '../base/payload-encoder.js';
 
 /** A permanently rejected outbox message. It blocks later messages with the same topic and key. */
 export interface RefusedMessage {
@@ -119,7 +119,7 @@ export abstract class Outbox<Tx = never> {
    */
   protected recordsOf(tx: Tx, messages: readonly OutgoingMessage[]): (OutboxRecord | Promise<OutboxRecord>)[] {
     this.#checkTransaction(tx);
-    const context = observerByOutboxStore.get(this.store)?.currentTraceContext();
+    const context = outboxObserverOf(this.store)?.currentTraceContext();
     const origin = transactionContextOf(tx);
     return messages.map((message) => {
       checkTopicName(message);
@@ -142,7 +142,7 @@ export abstract class Outbox<Tx = never> {
   /** A handler's `onCreate` hooks and workflow codec apply even if another process is the relay. */
   #encodingContextFor(message: OutgoingMessage, ofHandler: EncodingContext | undefined): EncodingContext | undefined {
     const needsHandler = isEventMessage(message) || ofHandler?.creationHooks !== undefined;
-    const context = (needsHandler ? ofHandler : undefined) ?? encodingContextByOutbox.get(this);
+    const context = (needsHandler ? ofHandler : undefined) ?? encodingContextOf(this);
     const opened = this.#openedContext;
     if (context === undefined || opened?.creationHooks === undefined) return context ?? opened;
     return { ...context, creationHooks: opened.creationHooks.after(context.creationHooks) };
@@ -165,7 +165,7 @@ export abstract class Outbox<Tx = never> {
     }
     if (this.#hasWarnedPoolPassedAsTx || this.store.isPool?.(tx) !== true) return;
     this.#hasWarnedPoolPassedAsTx = true;
-    (observerByOutboxStore.get(this.store)?.logger ?? consoleLogger()).warn(
+    (outboxObserverOf(this.store)?.logger ?? consoleLogger()).warn(
       'outbox.add received a pool, so the message is published even if your transaction rolls back; pass the client that holds the transaction',
       { store: this.store.name },
     );

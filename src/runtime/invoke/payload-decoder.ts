@@ -4,11 +4,7 @@ import type { EncodedPayload } from '../../core/message/codec.js';
 import { findByOrigin } from '../../core/message/origin.js';
 import type { Logger } from '../../ports/logger.js';
 import { DecodeFailure, andThen, decodePayload, isPromiseLike, type PayloadReader } from '../base/payload.js';
-import {
-  LOSSLESS_CODEC_HINT,
-  PayloadWithRoundedIntegers,
-  roundedIntegersByDelivery,
-} from '../base/rounded-integers.js';
+import { LOSSLESS_CODEC_HINT, PayloadWithRoundedIntegers, attachRoundedIntegers } from '../base/rounded-integers.js';
 import type { RestorePayload } from '../hooks/receive-hooks.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
@@ -60,7 +56,7 @@ export class PayloadDecoder {
   createDelivery(record: DeliveryRecord, decoded: unknown, run: HandlerRun): Delivery {
     if (!(decoded instanceof PayloadWithRoundedIntegers)) return new HandlerDelivery(record, this.#plan, decoded, run);
     const delivery = new HandlerDelivery(record, this.#plan, decoded.payload, run);
-    roundedIntegersByDelivery.set(delivery, decoded.integers);
+    attachRoundedIntegers(delivery, decoded.integers);
     if (!this.#hasWarnedOfRoundedIntegers) {
       this.#hasWarnedOfRoundedIntegers = true;
       const fields = { ...record.lineFields(this.#plan.name), field: decoded.integers.firstFieldPath };

@@ -9,7 +9,7 @@ import type { Clock } from '../../ports/clock.js';
 import { tagErrorAsOutage } from '../base/publish-failure.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { Publishers } from '../publish/publishers.js';
-import { handlersThatRepliedToSteps, rejectedReplyTopicsOf } from '../settle/step-failure-reply.js';
+import { hasRepliedToStep, rejectedReplyTopicsOf } from '../settle/step-failure-reply.js';
 import type { Logger } from '../../ports/logger.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 import { HandlerDelivery } from './handler-run.js';
@@ -52,7 +52,7 @@ export function withStepRequestChecks(handle: HandleDelivery, deps: Dependencies
   };
   // This function has no closures, because V8 would allocate their variables for every message.
   return (delivery) => {
-    if (listedTopics === undefined && !handlersThatRepliedToSteps.has(plan)) return handle(delivery);
+    if (listedTopics === undefined && !hasRepliedToStep(plan)) return handle(delivery);
     const request = readStepRequest(delivery.properties);
     return request === undefined ? handle(delivery) : handleRequest(delivery, request);
   };

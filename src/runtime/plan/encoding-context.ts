@@ -2,7 +2,7 @@
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { CreationHooks } from '../base/creation-hooks.js';
-import { encodingContextByOutbox, type EncodingContext } from '../base/payload-encoder.js';
+import { attachEncodingContext, type EncodingContext } from '../base/payload-encoder.js';
 import { allPlansOf, type StartPlan } from './start-checks.js';
 
 /** Also attaches the result to the runtime's outbox, which encodes messages by itself. */
@@ -23,6 +23,6 @@ export function createEncodingContext(start: StartPlan): EncodingContext {
         .flatMap(({ readers, patternReader }) => patternReader ?? readers.get(topic) ?? []);
     },
   };
-  if (options.outbox !== undefined) encodingContextByOutbox.set(options.outbox, audience);
+  if (options.outbox !== undefined) attachEncodingContext(options.outbox, audience);
   return audience;
 }

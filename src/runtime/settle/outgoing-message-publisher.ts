@@ -18,7 +18,7 @@ import type { PendingPublish, PendingSettlement } from '../state/pending-settlem
 import type { TimedCalls } from '../base/timed-calls.js';
 import { type PublishFailure, isOutage } from '../base/publish-failure.js';
 import type { Publishers } from '../publish/publishers.js';
-import { handlersThatRepliedToSteps, rememberRejectedReply } from './step-failure-reply.js';
+import { rememberRejectedReply, rememberStepReply } from './step-failure-reply.js';
 import { replaySuffix } from '../base/replay-marks.js';
 
 export class OutgoingMessagePublisher {
@@ -187,7 +187,7 @@ export class OutgoingMessagePublisher {
   /** @throws PulseworkError PUBLISH_REFUSED */
   #resolveAllowedTopic(outgoing: OutgoingMessage): string {
     const { topic, replyTo } = outgoing;
-    if (replyTo !== undefined) handlersThatRepliedToSteps.add(this.#plan);
+    if (replyTo !== undefined) rememberStepReply(this.#plan);
     const declared = this.#toFullTopicName(topic.name);
     const to = replyTo === undefined ? declared : fullTopicName(replyTo);
     const { publishes, name } = this.#plan;

@@ -9,8 +9,16 @@ import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingPublish } from '../state/pending-settlement.js';
 
-/** The handlers that have replied to a remote step since they started. */
-export const handlersThatRepliedToSteps: WeakSet<HandlerPlan> = new WeakSet();
+const handlersThatRepliedToSteps: WeakSet<HandlerPlan> = new WeakSet();
+
+/** Whether the handler has replied to a remote step since it started. */
+export function hasRepliedToStep(plan: HandlerPlan): boolean {
+  return handlersThatRepliedToSteps.has(plan);
+}
+
+export function rememberStepReply(plan: HandlerPlan): void {
+  handlersThatRepliedToSteps.add(plan);
+}
 
 /** Per handler, because reply topics come from messages. */
 const MAX_REJECTED_REPLY_TOPICS = 100;
@@ -42,7 +50,7 @@ export function buildStepFailureReply(
   if (!mayReply(plan)) return undefined;
   const source = withoutPartition(originTopic);
   // Another subscription, possibly in another process, may be the one that replies.
-  const mayBeObserver = plan.publishes === undefined && !handlersThatRepliedToSteps.has(plan);
+  const mayBeObserver = plan.publishes === undefined && !hasRepliedToStep(plan);
   const isOnlyLocalHandler =
     publishers.audience?.extensionConsumes?.(request.replyTopic) === true &&
     !(plan.peers ?? []).some((peer) => peer.name !== plan.name && subscribesTo(peer.spec, source) && mayReply(peer));

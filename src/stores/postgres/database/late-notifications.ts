@@ -3,4 +3,18 @@
 import type { PostgresQuerier } from './postgres-client.js';
 
 /** The clients whose transaction Pulsework ends itself, each with the channels to notify afterwards. */
-export const lateChannelsByClient: WeakMap<PostgresQuerier, Set<string>> = new WeakMap();
+const lateChannelsByClient: WeakMap<PostgresQuerier, Set<string>> = new WeakMap();
+
+export function attachLateChannels(client: PostgresQuerier, channels: Set<string>): void {
+  lateChannelsByClient.set(client, channels);
+}
+
+/** A rollback can follow the release, when the client belongs to another transaction. Its channels then stay attached. */
+export function detachLateChannels(client: PostgresQuerier, channels: Set<string>): void {
+  if (lateChannelsByClient.get(client) === channels) lateChannelsByClient.delete(client);
+}
+
+/** Undefined if the user ends the transaction. */
+export function lateChannelsOf(client: PostgresQuerier): Set<string> | undefined {
+  return lateChannelsByClient.get(client);
+}

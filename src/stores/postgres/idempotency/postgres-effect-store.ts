@@ -9,7 +9,7 @@ import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../../ports/id
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../../ports/store-database.js';
 import { IdempotencyStatements, type RunStatement, type TransactionStatus } from './idempotency-statements.js';
 import { toIndexableKey } from '../database/indexable-key.js';
-import { lateChannelsByClient } from '../database/late-notifications.js';
+import { attachLateChannels, detachLateChannels } from '../database/late-notifications.js';
 import type { PostgresQuerier } from '../database/postgres-client.js';
 import { beginLongTransactionSql, type PostgresConnection } from '../database/postgres-connection.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
@@ -175,11 +175,11 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   }
 
   deferNotifications(): void {
-    lateChannelsByClient.set(this.tx, this.#lateChannels);
+    attachLateChannels(this.tx, this.#lateChannels);
   }
 
   async commit(outcome: RecordedOutcome): Promise<void> {
-    this.#stopDeferring();
+    detachLateChannels(this.tx, this.#lateChannels);
     const run: RunStatement = (doing, text, values) =>
       this.#connection.query(text, values).catch((error: unknown) => {
         throw toPostgresStoreError(this.#deps.storeName, doing, error);
@@ -199,7 +199,7 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   }
 
   async rollback(): Promise<void> {
-    this.#stopDeferring();
+    detachLateChannels(this.tx, this.#lateChannels);
     // A COMMIT that is in flight cannot be rolled back.
     if (this.#isCommitting) this.#connection.close();
     await this.#connection.rollback();
@@ -214,11 +214,6 @@ class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
 
   abort(): void {
     this.#connection.abort(new Error('the handler timed out'));
-  }
-
-  /** A rollback can follow the release, when the client belongs to another transaction. */
-  #stopDeferring(): void {
-    if (lateChannelsByClient.get(this.tx) === this.#lateChannels) lateChannelsByClient.delete(this.tx);
   }
 
   /** Waits, because a shutdown stops the relay once the handlers have ended. The relay's slow poll makes up for a failure. */

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { PENDING_ROW_COUNT_LIMIT, type OutboxRecord } from '../../../core/records/outbox-record.js';
 import { toStorableText } from '../../../core/records/stored-text.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
-import { lateChannelsByClient } from '../database/late-notifications.js';
+import { lateChannelsOf } from '../database/late-notifications.js';
 import { mustNotifySql, outboxLockKeySql, type OutboxSleepSession } from './outbox-sleep.js';
 import type { PostgresQuerier, PostgresResult, PostgresRow } from '../database/postgres-client.js';
 import type { RunStatement } from '../idempotency/idempotency-statements.js';
@@ -142,7 +142,7 @@ export class OutboxStatements {
   }
 
   async #insert(tx: PostgresQuerier, when: keyof AppendSql, values: unknown[]): Promise<PostgresResult> {
-    const lateChannels = lateChannelsByClient.get(tx);
+    const lateChannels = lateChannelsOf(tx);
     if (lateChannels === undefined) return tx.query(this.#notifyingAppend[when], values);
     const result = await tx.query(this.#silentAppend[when], values);
     if (result.rows[0]?.['news'] === 'due') lateChannels.add(this.notifyChannel);
