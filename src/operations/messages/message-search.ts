@@ -1,4 +1,5 @@
 // Collects the messages that match a key or an id, with their copies on retry and dead letter topics.
+import { Semaphore } from '../../core/base/semaphore.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
@@ -14,7 +15,6 @@ import { readRange, type TimeRange } from './topic-range.js';
 import type { FindOptions, HandlerFate } from './types.js';
 import { isMessageOf, type StartMessage } from '../workflows/start-message.js';
 import { rangeOfNewest } from './newest-messages.js';
-import { ConcurrencyLimit } from '../../transports/wire/cluster/concurrency-limit.js';
 
 const MESSAGES_PER_PROGRESS_REPORT = 1_000;
 const DEFAULT_LIMIT = 20;
@@ -77,7 +77,7 @@ export class MessageSearch {
 
   /** For a search without a term. It reads only the end of each partition. */
   async runFromEnd(range: TimeRange): Promise<this> {
-    const readers = new ConcurrencyLimit(MAX_CONCURRENT_READERS);
+    const readers = new Semaphore(MAX_CONCURRENT_READERS);
     const scanEnd = async (partition: string): Promise<void> =>
       this.#scanSources(
         [partition],

@@ -1,9 +1,9 @@
 // Reads topic statistics from Pulsar's admin API or the embedded broker, without subscribing.
 import { PulseworkError, toError } from '../../core/base/errors.js';
+import { Semaphore } from '../../core/base/semaphore.js';
 import { isScalableTopic, partitionName, withDomain } from '../../core/message/topic-name.js';
 import type { Transport } from '../../ports/transport.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
-import { ConcurrencyLimit } from '../../transports/wire/cluster/concurrency-limit.js';
 import { HttpStatusError, toTopicUrlPath } from '../../transports/wire/network/broker-http.js';
 import type { StatsAvailability } from './types.js';
 import { lacksRegistration, type ScalableStats } from '../../transports/wire/cluster/scalable-stats.js';
@@ -78,7 +78,7 @@ export function createStatsReader(
 
 function createAdminApiStatsReader(inspector: ClusterInspector, signal: AbortSignal): TopicStatsReader {
   const partitioned = new Set<string>();
-  const limit = new ConcurrencyLimit(MAX_CONCURRENT_REQUESTS);
+  const limit = new Semaphore(MAX_CONCURRENT_REQUESTS);
   const get = (topic: string, resource: string): Promise<unknown> =>
     limit
       .run(() => inspector.adminRequest(`${toTopicUrlPath(topic)}/${resource}?${STATS_QUERY_STRING}`, signal))

@@ -2,6 +2,7 @@
 // use. Calls have a timeout, and their failures are reported as stalls.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { days, seconds } from '../../core/base/options.js';
+import { Semaphore } from '../../core/base/semaphore.js';
 import { decodeValue, encodeValue, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
@@ -42,18 +43,12 @@ export interface StepEffectStoresOptions {
   readonly connect: ((store: Store) => Store) | undefined;
 }
 
-interface PoolShare {
-  freeCount: number;
-  /** In order of arrival. */
-  readonly waiters: Set<() => void>;
-}
-
 export class StepEffectStores {
   /** How long the record of a commit is kept. */
   readonly ttlMs: number;
   readonly #options: StepEffectStoresOptions;
   readonly #opened: WeakMap<Store, Promise<Store>> = new WeakMap();
-  readonly #shareByPool: WeakMap<object, PoolShare> = new WeakMap();
+  readonly #shareByPool: WeakMap<object, Semaphore> = new WeakMap();
   /** By name, because workflow code may create a new store in each replay. */
   readonly #stopPurgingByName: Map<string, () => void> = new Map();
 
@@ -70,13 +65,8 @@ export class StepEffectStores {
   async reserveConnection(store: Store, signal: AbortSignal): Promise<(() => void) | undefined> {
     const share = this.#shareOf(store);
     if (share === undefined) return () => undefined;
-    if (share.freeCount > 0) share.freeCount -= 1;
-    else if (!(await waitForTurn(share, signal))) return undefined;
-    return () => {
-      const [next] = share.waiters;
-      if (next === undefined) share.freeCount += 1;
-      else next();
-    };
+    const hasSlot = share.tryAcquire() || (await share.waitUnlessAborted(signal));
+    return hasSlot ? () => share.release() : undefined;
   }
 
   /** @throws the store's error, or PulseworkError CALL_TIMED_OUT */
@@ -150,27 +140,12 @@ export class StepEffectStores {
     return store;
   }
 
-  #shareOf(store: Store): PoolShare | undefined {
+  #shareOf(store: Store): Semaphore | undefined {
     const database = databaseOf(store);
     if (database?.poolSize === undefined) return undefined;
-    const share = this.#shareByPool.get(database.pool) ?? {
-      freeCount: Math.max(1, Math.floor(database.poolSize / 2)),
-      waiters: new Set(),
-    };
+    const slotCount = Math.max(1, Math.floor(database.poolSize / 2));
+    const share = this.#shareByPool.get(database.pool) ?? new Semaphore(slotCount);
     this.#shareByPool.set(database.pool, share);
     return share;
   }
-}
-
-/** @returns false if `signal` aborted first */
-function waitForTurn({ waiters }: PoolShare, signal: AbortSignal): Promise<boolean> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      waiters.delete(end);
-      signal.removeEventListener('abort', end);
-      resolve(!signal.aborted);
-    };
-    waiters.add(end);
-    signal.addEventListener('abort', end);
-  });
 }

@@ -5,8 +5,8 @@ import { startApplication } from 'pulsework/operations';
 import { FakeClock } from 'pulsework/testing';
 import { memoryWorkflowStore, type ExtendedFlow, type WorkflowStore, type WorkflowWrite } from 'pulsework/workflow';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { Semaphore } from '../../../src/core/base/semaphore.js';
 import { sleep } from '../../../src/core/base/waits.js';
-import { CallSlots } from '../../../src/workflow/intake/call-slots.js';
 import { problemLog } from '../../support/problem-log.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { LeapingClock } from '../../support/workflow/leaping-clock.js';
@@ -143,7 +143,7 @@ it('runs that arrive while other steps block the event loop let no lease expire'
 });
 
 it('a quick step after a stall beats its timer although the renewals of other runs queue at the store', async () => {
-  const connections = new CallSlots(10);
+  const connections = new Semaphore(10);
   const renew: WorkflowStore['renew'] = async (...args) => {
     if (!connections.tryAcquire()) await connections.wait(clock, seconds(1_000));
     await wait(seconds(1));

@@ -1,6 +1,6 @@
 // Finds the topics with recent messages that a handler or a workflow of the running release would no longer publish to.
+import { Semaphore } from '../../../core/base/semaphore.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
-import { ConcurrencyLimit } from '../../../transports/wire/cluster/concurrency-limit.js';
 import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../../workflow/events/event-message.js';
 import { readsSource } from '../base/live-subscriptions.js';
@@ -124,7 +124,7 @@ async function readSentTopics(
     .flatMap((producer) => [...producer.declared])
     .filter((topic) => live.topics.includes(topic));
   const topics = [...new Set([...declared, ...live.topics])].filter((topic) => !INTERNAL_TOPIC_PATTERN.test(topic));
-  const limit = new ConcurrencyLimit(CONCURRENT_READS);
+  const limit = new Semaphore(CONCURRENT_READS);
   const idOf = ({ properties }: ReceivedMessage): string => properties['pulsework-message-id'] ?? '';
   const readIds = async (topic: string): Promise<{ readonly topic: string; readonly ids: readonly string[] }> => {
     const ids: string[] = [];

@@ -1,8 +1,8 @@
 // Looks up a topic's broker and partition count. A lookup also makes the broker load the topic, so it precedes each
 // registration attempt.
 import { TransportError } from '../../../core/base/errors.js';
+import { Semaphore } from '../../../core/base/semaphore.js';
 import { isScalableTopic, placeholderLookupTopic } from '../../../core/message/topic-name.js';
-import { ConcurrencyLimit } from './concurrency-limit.js';
 import type { BrokerAddress, Connection } from '../network/connection.js';
 import type { ConnectionPool } from '../network/connection-pool.js';
 import type { Command, CommandBody } from '../protocol/commands.js';
@@ -23,7 +23,7 @@ export class Lookup {
   /** In-flight lookups by topic. Identical lookups share one request. */
   readonly #inFlightLookups = new Map<string, Promise<Connection>>();
   /** Per connection, so that requests to a silent broker do not delay those to other brokers. */
-  readonly #concurrencyLimits = new WeakMap<Connection, ConcurrencyLimit>();
+  readonly #concurrencyLimits = new WeakMap<Connection, Semaphore>();
 
   constructor(pool: ConnectionPool, options: RetryOptions) {
     this.#pool = pool;
@@ -76,14 +76,14 @@ export class Lookup {
     return isScalableTopic(topic) ? this.anyBrokerFor(topic) : this.connectionFor(topic);
   }
 
-  #requestWithConcurrencyLimit(connection: Connection, request: () => Promise<Command>): Promise<Command> {
-    const limit = this.#concurrencyLimits.get(connection) ?? new ConcurrencyLimit(MAX_CONCURRENT_LOOKUPS);
+  #requestWithSemaphore(connection: Connection, request: () => Promise<Command>): Promise<Command> {
+    const limit = this.#concurrencyLimits.get(connection) ?? new Semaphore(MAX_CONCURRENT_LOOKUPS);
     this.#concurrencyLimits.set(connection, limit);
     return limit.run(request);
   }
 
   #requestLookup(connection: Connection, body: LookupBody): Promise<Command> {
-    return this.#requestWithConcurrencyLimit(connection, () => connection.request('LOOKUP', body, body.topic));
+    return this.#requestWithSemaphore(connection, () => connection.request('LOOKUP', body, body.topic));
   }
 
   async #requestPartitionCount(connection: Connection, topic: string, create: boolean): Promise<number> {
@@ -91,7 +91,7 @@ export class Lookup {
     const disablesAutoCreation =
       !create && connection.features.supportsGetPartitionedMetadataWithoutAutoCreation === true;
     const body = disablesAutoCreation ? { topic, metadataAutoCreationEnabled: false } : { topic };
-    const answer = await this.#requestWithConcurrencyLimit(connection, () =>
+    const answer = await this.#requestWithSemaphore(connection, () =>
       connection.request('PARTITIONED_METADATA', body, topic),
     );
     if (answer.name !== 'PARTITIONED_METADATA_RESPONSE') throw unexpectedResponseError(topic, answer.name);

@@ -2,10 +2,10 @@
 // failed registrations.
 import { evictOldest } from '../../../core/base/bounded.js';
 import { TransportError, toError } from '../../../core/base/errors.js';
+import { Semaphore } from '../../../core/base/semaphore.js';
 import { partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
 import type { Timer } from '../../../ports/clock.js';
 import type { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
-import { ConcurrencyLimit } from '../cluster/concurrency-limit.js';
 import { createReconnectBackoff } from '../network/retry-transient.js';
 import type { TopicConsumer } from './topic-consumer.js';
 import type { ResolvedWireOptions } from '../network/wire-options.js';
@@ -33,7 +33,7 @@ export interface TopicConsumersDependencies {
 export class TopicConsumers {
   readonly #deps: TopicConsumersDependencies;
   readonly #options: ResolvedWireOptions;
-  readonly #subscribeLimit = new ConcurrencyLimit(MAX_CONCURRENT_SUBSCRIBES);
+  readonly #subscribeLimit = new Semaphore(MAX_CONCURRENT_SUBSCRIBES);
   readonly #byTopic = new Map<string, TopicConsumer>();
   readonly #removedTopics = new Set<string>();
   /** The desired topics, or undefined if no change is pending. */
