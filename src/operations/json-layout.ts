@@ -1,7 +1,16 @@
 // Indents compact JSON as `JSON.stringify` does. It works on the bytes, so that large integers keep their digits and a
 // large text needs no object for each token.
-const [QUOTE, BACKSLASH, COMMA, COLON, ...BRACKETS] = Buffer.from('"\\,:[{]}');
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const COMMA = 0x2c;
+const COLON = 0x3a;
+const OPEN_BRACKET = 0x5b;
+const CLOSE_BRACKET = 0x5d;
+const OPEN_BRACE = 0x7b;
+const CLOSE_BRACE = 0x7d;
 const NEWLINE = 0x0a;
+
+const SPACES_PER_LEVEL = 2;
 const INPUT_BYTES_PER_CHUNK = 16_384;
 
 interface Position {
@@ -13,8 +22,8 @@ interface Position {
 
 const START: Readonly<Position> = { at: 0, depth: 0, isInString: false, isEscaped: false };
 
-const opens = (byte: number | undefined): boolean => byte === BRACKETS[0] || byte === BRACKETS[1];
-const closes = (byte: number | undefined): boolean => byte === BRACKETS[2] || byte === BRACKETS[3];
+const opens = (byte: number | undefined): boolean => byte === OPEN_BRACKET || byte === OPEN_BRACE;
+const closes = (byte: number | undefined): boolean => byte === CLOSE_BRACKET || byte === CLOSE_BRACE;
 
 /** The byte length of `indent(json)`. */
 export function indentedSize(json: Buffer): number {
@@ -27,9 +36,11 @@ export function indent(json: Buffer): string {
 
 /** Indentation can make a value 60 times as large, so a download never holds all of it. */
 export function* indentInChunks(json: Buffer): Generator<Buffer> {
-  for (const position = { ...START }; position.at < json.length;) {
+  const position = { ...START };
+  while (position.at < json.length) {
     const end = Math.min(json.length, position.at + INPUT_BYTES_PER_CHUNK);
-    const output = Buffer.alloc(layOut(json, { ...position }, end), ' ');
+    const size = layOut(json, { ...position }, end);
+    const output = Buffer.alloc(size, ' ');
     layOut(json, position, end, output);
     yield output;
   }
@@ -39,19 +50,29 @@ export function* indentInChunks(json: Buffer): Generator<Buffer> {
 function layOut(json: Buffer, position: Position, end: number, output?: Buffer): number {
   let { at, depth, isInString, isEscaped } = position;
   let size = 0;
-  const write = (byte: number, spaces: number): void => {
+  const write = (byte: number, spacesAfter: number): void => {
     if (output !== undefined) output[size] = byte;
-    size += 1 + spaces;
+    size += 1 + spacesAfter;
   };
   for (; at < end; at++) {
     const byte = json[at] ?? 0;
     if (byte === QUOTE && !isEscaped) isInString = !isInString;
     isEscaped = byte === BACKSLASH && !isEscaped;
-    if (!isInString && closes(byte) && !opens(json[at - 1])) write(NEWLINE, 2 * --depth);
-    write(byte, !isInString && byte === COLON ? 1 : 0);
-    if (isInString) continue;
-    if (byte === COMMA) write(NEWLINE, 2 * depth);
-    if (opens(byte) && !closes(json[at + 1])) write(NEWLINE, 2 * ++depth);
+    if (isInString) {
+      write(byte, 0);
+      continue;
+    }
+    // An empty array or object stays on one line.
+    if (closes(byte) && !opens(json[at - 1])) {
+      depth -= 1;
+      write(NEWLINE, SPACES_PER_LEVEL * depth);
+    }
+    write(byte, byte === COLON ? 1 : 0);
+    if (byte === COMMA) write(NEWLINE, SPACES_PER_LEVEL * depth);
+    if (opens(byte) && !closes(json[at + 1])) {
+      depth += 1;
+      write(NEWLINE, SPACES_PER_LEVEL * depth);
+    }
   }
   Object.assign(position, { at, depth, isInString, isEscaped });
   return size;

@@ -60,27 +60,50 @@ function redactScalar(original: unknown, rule: Redact): RedactionResult {
   return { value, rest: JSON.stringify(value === original ? value : '…') };
 }
 
+/** Joins its parts in chunks, so that a large container does not keep a string for each field. */
+class CommaSeparatedText {
+  /** The finished chunks, followed by the parts of the next one. */
+  readonly #texts: string[] = [];
+  #chunkCount = 0;
+
+  add(part: string): void {
+    this.#texts.push(part);
+    if (this.#texts.length - this.#chunkCount <= PARTS_PER_CHUNK) return;
+    const parts = this.#texts.splice(this.#chunkCount);
+    this.#texts.push(parts.join(','));
+    this.#chunkCount += 1;
+  }
+
+  join(): string {
+    return this.#texts.join(',');
+  }
+}
+
 function* redactContainer(original: object, rule: Redact, work: { chars: number }): Resumable<RedactionResult> {
   const names = Array.isArray(original) ? [] : Object.keys(original);
   const fields: readonly unknown[] = Array.isArray(original) ? original : Object.values(original);
   let changed: unknown[] | undefined;
-  const parts: string[] = [];
-  for (let index = 0, chunks = 0; index < fields.length; index++) {
+  const unmatched = new CommaSeparatedText();
+  for (let index = 0; index < fields.length; index++) {
     const name = names[index];
     const field = fields[index];
     const contents = isContainer(field) ? yield* redactContainer(field, rule, work) : redactScalar(field, rule);
     const { value, rest } = redactField(name, contents, rule);
     if (name !== undefined) names[index] = redactText(name, rule);
-    if (value !== field || names[index] !== name) (changed ??= fields.slice())[index] = value;
-    if (rest !== '' && parts.push(rest) > chunks + PARTS_PER_CHUNK) chunks = parts.push(parts.splice(chunks).join(','));
+    if (value !== field || names[index] !== name) {
+      changed ??= fields.slice();
+      changed[index] = value;
+    }
+    if (rest !== '') unmatched.add(rest);
     work.chars += contents.rest.length + WORK_PER_FIELD_IN_CHARS;
-    if (work.chars < CHARS_PER_EVENT_LOOP_TURN) continue;
-    work.chars = 0;
-    yield;
+    if (work.chars >= CHARS_PER_EVENT_LOOP_TURN) {
+      work.chars = 0;
+      yield;
+    }
   }
-  if (Array.isArray(original)) return { value: changed ?? original, rest: `[${parts.join(',')}]` };
+  if (Array.isArray(original)) return { value: changed ?? original, rest: `[${unmatched.join()}]` };
   const value = changed === undefined ? original : Object.fromEntries(names.map((name, at) => [name, changed[at]]));
-  return { value, rest: `{${parts.join(',')}}` };
+  return { value, rest: `{${unmatched.join()}}` };
 }
 
 function isContainer(value: unknown): value is object {
