@@ -56,7 +56,8 @@ export class DefaultReference {
 
   /** Unbinds the default after its last target, unless that would remove a binding of the user too. */
   unfollow(target: object): void {
-    if (!this.#targets.delete(target) || this.#targets.size > 0) return;
+    const wasFollowed = this.#targets.delete(target);
+    if (!wasFollowed || this.#targets.size > 0) return;
     if (!this.#container.isCurrentBound(this.#token) || !this.#isOnlyBinding()) return;
     unbindSync(this.#container, this.#token);
   }

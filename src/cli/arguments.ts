@@ -70,7 +70,8 @@ export function rejectRepeatedFilters(command: Command, names: readonly string[]
   for (const name of names) {
     const values = new Set<string>();
     command.on(`option:${name}`, (value: string) => {
-      if (values.add(value).size > 1) {
+      values.add(value);
+      if (values.size > 1) {
         command.error(`error: --${name} is given more than once; run the command once per value`);
       }
     });

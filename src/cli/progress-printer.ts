@@ -8,7 +8,9 @@ export function createProgressPrinter({ host, out }: Cli): (text: string) => voi
   let printedMs: number | undefined;
   return (text) => {
     const nowMs = systemClock.elapsedMs();
-    if (host.stderr.isTTY !== true || nowMs - (printedMs ??= nowMs) < PROGRESS_LINE_INTERVAL_MS) return;
+    if (host.stderr.isTTY !== true) return;
+    printedMs ??= nowMs;
+    if (nowMs - printedMs < PROGRESS_LINE_INTERVAL_MS) return;
     printedMs = nowMs;
     out.printToStderr(text);
   };

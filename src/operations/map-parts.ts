@@ -9,7 +9,9 @@ export function mapParts(value: object, change: (part: unknown) => unknown): obj
   let changed: unknown[] | undefined;
   for (let index = 0; index < parts.length; index++) {
     const part = change(parts[index]);
-    if (part !== parts[index]) (changed ??= parts.slice())[index] = part;
+    if (part === parts[index]) continue;
+    changed ??= parts.slice();
+    changed[index] = part;
   }
   if (isList || (isPlain && changed === undefined)) return changed ?? value;
   return Object.fromEntries(Object.keys(value).map((name, index) => [name, (changed ?? parts)[index]]));

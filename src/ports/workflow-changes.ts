@@ -59,7 +59,8 @@ export class PolledWorkflowChanges implements WorkflowChanges {
     if (intervalMs === 0) this.#latestCallerMs = nowMs;
     this.#schedulePoll();
     return () => {
-      if (watchers.delete(watcher) && watchers.size === 0) this.#watchersById.delete(key.id);
+      const wasWatching = watchers.delete(watcher);
+      if (wasWatching && watchers.size === 0) this.#watchersById.delete(key.id);
       if (this.#watchersById.size > 0) return;
       this.#nextPoll.cancel();
       this.#pausedUntilMs = -Infinity;

@@ -49,7 +49,8 @@ export class RefCountedResolvers {
     const share: RefCountedResolver = {
       ...resolver,
       close: async () => {
-        if (this.#openResolvers.delete(share) && ![...this.#openResolvers.values()].includes(given)) {
+        const wasOpen = this.#openResolvers.delete(share);
+        if (wasOpen && ![...this.#openResolvers.values()].includes(given)) {
           await resolver.close();
         }
       },

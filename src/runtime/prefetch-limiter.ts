@@ -98,7 +98,8 @@ export class PrefetchLimiter implements PrefetchWorker {
 
   /** Call when a handler has returned. */
   onRunFinished({ startedMs }: DeliveryRecord): void {
-    if (++this.#runsFinishedSinceCheck > MAX_TIMED_RUNS_PER_CHECK && !this.#isSlowHandler) return;
+    this.#runsFinishedSinceCheck += 1;
+    if (this.#runsFinishedSinceCheck > MAX_TIMED_RUNS_PER_CHECK && !this.#isSlowHandler) return;
     const { plan, clock } = this.#options;
     this.#lastActivityMs = clock.now();
     const runMs = this.#lastActivityMs - startedMs;

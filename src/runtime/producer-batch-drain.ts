@@ -98,8 +98,9 @@ export class ProducerBatchDrain {
     if (kind === 'left-unacked' || this.#isRetryPastCutoff(record)) this.#abandon(batch);
     const { failures } = record.history;
     if (kind === 'settled' && failures > 0) this.#consecutiveFailedRetries = 0;
-    if (kind === 'delayed' && failures > 1 && ++this.#consecutiveFailedRetries === MAX_CONSECUTIVE_FAILED_RETRIES) {
-      this.#abandonSlowBatches();
+    if (kind === 'delayed' && failures > 1) {
+      this.#consecutiveFailedRetries += 1;
+      if (this.#consecutiveFailedRetries === MAX_CONSECUTIVE_FAILED_RETRIES) this.#abandonSlowBatches();
     }
   }
 

@@ -63,7 +63,8 @@ class TypeComparison {
     this.#bestFits.set(own, byRival.set(rival, best));
     const fit = this.#compare(own, rival);
     if (fit < best.fit) this.#improvements++;
-    return (best.fit = Math.min(fit, best.fit));
+    best.fit = Math.min(fit, best.fit);
+    return best.fit;
   }
 
   #compare(own: AvroType, rival: AvroType): number {

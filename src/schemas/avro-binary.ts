@@ -41,7 +41,8 @@ let remainingDecodableItems = 0;
  */
 class ItemLimitLogicalType extends avsc.types.LogicalType {
   protected override _fromValue(): null {
-    if (--remainingDecodableItems < 0) {
+    remainingDecodableItems -= 1;
+    if (remainingDecodableItems < 0) {
       throw new RangeError('an array or map declares more items than the payload can hold');
     }
     return null;

@@ -56,7 +56,9 @@ export function unwrapBase64Object(value: unknown): unknown {
 export function findOriginalItemIndexes(shown: readonly unknown[], edited: readonly unknown[]): number[] {
   const unused = new Map<string, number[]>();
   for (const [index, key] of shown.map(canonicalJson).entries()) {
-    if (unused.get(key)?.push(index) === undefined) unused.set(key, [index]);
+    const indexes = unused.get(key);
+    if (indexes === undefined) unused.set(key, [index]);
+    else indexes.push(index);
   }
   const equal = edited.map((item) => unused.get(canonicalJson(item))?.shift());
   const rest = [...unused.values()].flat().sort((a, b) => a - b);

@@ -7,10 +7,18 @@ export function findMissingPattern(bytes: Uint8Array, patterns: readonly string[
   const encoded = Buffer.from(patterns.join(''));
   const trie = new PrefixTrie(encoded.length + 1);
   let end = 0;
-  const cursors = patterns.map((pattern) => ({ offset: end, end: (end += Buffer.byteLength(pattern)), node: ROOT }));
-  for (let open = cursors; open.length > 0;) {
+  const cursors = patterns.map((pattern) => {
+    const offset = end;
+    end += Buffer.byteLength(pattern);
+    return { offset, end, node: ROOT };
+  });
+  let open = cursors;
+  while (open.length > 0) {
     open = open.filter((cursor) => cursor.offset < cursor.end);
-    for (const cursor of open) cursor.node = trie.extend(cursor.node, encoded[cursor.offset++] as number);
+    for (const cursor of open) {
+      cursor.node = trie.extend(cursor.node, encoded[cursor.offset] as number);
+      cursor.offset += 1;
+    }
   }
   const isFound = trie.search(bytes);
   return patterns[cursors.findIndex(({ node }) => isFound[node] === 0)];

@@ -70,7 +70,8 @@ export const systemGlobalGuard: NondeterminismDetector = {
   createPromiseScope: () => new SystemPromiseScope(),
   findPromiseTrackingProblem,
   install: () => {
-    if (installCount++ === 0) {
+    installCount += 1;
+    if (installCount === 1) {
       restoreCallbacks = [...GUARDED_GLOBALS.map(wrapGlobal), wrapDateConstructor()];
       syncBuiltinESMExports();
     }
@@ -78,7 +79,8 @@ export const systemGlobalGuard: NondeterminismDetector = {
     return () => {
       if (!isInstalled) return;
       isInstalled = false;
-      if (--installCount > 0) return;
+      installCount -= 1;
+      if (installCount > 0) return;
       for (const undo of restoreCallbacks) undo();
       syncBuiltinESMExports();
     };

@@ -25,7 +25,10 @@ let observer: PerformanceObserver | undefined;
 /** @returns the function that stops watching */
 export function watchMemory(listener: MemoryListener): () => void {
   const reference = new WeakRef(listener);
-  if (listeners.size === 0) (observer ??= new PerformanceObserver(checkMemory)).observe({ entryTypes: ['gc'] });
+  if (listeners.size === 0) {
+    observer ??= new PerformanceObserver(checkMemory);
+    observer.observe({ entryTypes: ['gc'] });
+  }
   setMemoryCheck(checkMemory);
   listeners.add(reference);
   return () => remove(reference);
@@ -42,7 +45,8 @@ function checkMemory(): void {
 }
 
 function remove(reference: WeakRef<MemoryListener>): void {
-  if (listeners.delete(reference) && listeners.size === 0) observer?.disconnect();
+  const wasListening = listeners.delete(reference);
+  if (wasListening && listeners.size === 0) observer?.disconnect();
 }
 
 function findLowMemory(): LowMemory | undefined {

@@ -205,7 +205,8 @@ export class TopicRegistry {
 
   #notifyWatchers(name: string): void {
     if (this.#watchers.size === 0) return;
-    if (this.#changedTopicNames.push(name) > 1) return;
+    this.#changedTopicNames.push(name);
+    if (this.#changedTopicNames.length > 1) return;
     this.#deps.defer(() => {
       const names = this.#changedTopicNames;
       this.#changedTopicNames = [];

@@ -86,7 +86,8 @@ export class OpenTransactions {
 
   /** Only the caller that removes the transaction from the open set applies the outcome (T-40). */
   async onEnded(transaction: string, state: FinalState): Promise<void> {
-    if (this.#isClosed || !this.#openTransactionKeys.delete(transaction)) return;
+    if (this.#isClosed || !this.#openTransactionKeys.has(transaction)) return;
+    this.#openTransactionKeys.delete(transaction);
     try {
       await this.#deps.applyOutcome(transaction, state);
     } catch (error) {

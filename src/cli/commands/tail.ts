@@ -54,10 +54,12 @@ async function tail(cli: Cli, name: string, options: Options): Promise<void> {
     onOpen,
     codec,
   })) {
-    out.showProgress(`Read ${++read}`);
+    read += 1;
+    out.showProgress(`Read ${read}`);
     if (key !== undefined && keyAsString(message.key) !== key) continue;
     cli.printResult(message, () => out.printLine(formatMessageLine(message)));
-    if (++printed >= limit) return;
+    printed += 1;
+    if (printed >= limit) return;
     await out.waitForDrain();
   }
   if (!follow) interruptSignal.throwIfAborted();

@@ -68,7 +68,8 @@ export class CheckScheduler {
       wake: () => check.wake(),
       close: () => {
         check.close();
-        if (peers.delete(check) && peers.size === 0 && subject !== undefined) this.#checksBySubject.delete(subject);
+        const wasOpen = peers.delete(check);
+        if (wasOpen && peers.size === 0 && subject !== undefined) this.#checksBySubject.delete(subject);
       },
     };
   }

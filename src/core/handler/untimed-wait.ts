@@ -67,11 +67,13 @@ export class UntimedWaits {
   }
 
   begin(): void {
-    if (this.#openCount++ === 0) this.#openSinceMs = this.#clock.elapsedMs();
+    this.#openCount += 1;
+    if (this.#openCount === 1) this.#openSinceMs = this.#clock.elapsedMs();
   }
 
   end(): void {
-    if (--this.#openCount === 0) this.#endedMs += this.#clock.elapsedMs() - this.#openSinceMs;
+    this.#openCount -= 1;
+    if (this.#openCount === 0) this.#endedMs += this.#clock.elapsedMs() - this.#openSinceMs;
   }
 }
 

@@ -75,8 +75,9 @@ export function errorReason(error: Error): string {
   const message = errorMessage(error) || errorName(error);
   let root = '';
   let cause = causeOf(error);
-  for (let depth = 0; depth < MAX_CAUSES && isError(cause); depth++, cause = causeOf(cause)) {
+  for (let depth = 0; depth < MAX_CAUSES && isError(cause); depth++) {
     root = errorMessage(cause) || root;
+    cause = causeOf(cause);
   }
   return message.includes(root) ? message : `${message}: ${root}`;
 }

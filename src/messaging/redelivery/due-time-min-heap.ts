@@ -61,7 +61,8 @@ export class DueTimeMinHeap {
   remove(slot: number): void {
     const gap = this.#heapPositionBySlot[slot] as number;
     this.#heapPositionBySlot[slot] = NOT_IN_HEAP;
-    const last = this.#slotsInHeapOrder[--this.#size] as number;
+    this.#size -= 1;
+    const last = this.#slotsInHeapOrder[this.#size] as number;
     if (last === slot) return;
     if (this.#dueMsOfSlot(last) < this.#dueMsOfSlot(slot)) this.#siftUp(last, gap);
     else this.#siftDown(last, gap);

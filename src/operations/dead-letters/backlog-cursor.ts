@@ -158,7 +158,9 @@ export class BacklogCursor {
   async #checkIdle(): Promise<void> {
     const extents = await retryOnTransientError(() => this.subscription.backlogExtents(), this.#deps);
     for (const [topic, { entries }] of extents) if (entries === 0) this.#unfinishedPartitions.delete(topic);
-    if (this.#unfinishedPartitions.size === 0 || ++this.#idleCheckCount < MAX_IDLE_CHECKS) return;
+    if (this.#unfinishedPartitions.size === 0) return;
+    this.#idleCheckCount += 1;
+    if (this.#idleCheckCount < MAX_IDLE_CHECKS) return;
     const topics = [...this.#unfinishedPartitions.keys()].join(', ');
     const message = `the result is incomplete: the broker delivered fewer dead letters than it counts on ${topics}; run the operation again`;
     throw new TransportError('CALL_TIMED_OUT', message, { retriable: true });

@@ -112,7 +112,8 @@ export class LetterImport {
       (error: unknown) => (this.#failure ??= { error: toError(error), line }),
     );
     this.#pendingBytes += message.payload?.length ?? 0;
-    if (this.#pendingPublishes.push(receipt) < MAX_PENDING_PUBLISHES && this.#pendingBytes < MAX_PENDING_BYTES) return;
+    this.#pendingPublishes.push(receipt);
+    if (this.#pendingPublishes.length < MAX_PENDING_PUBLISHES && this.#pendingBytes < MAX_PENDING_BYTES) return;
     await Promise.all(this.#pendingPublishes.splice(0));
     this.#pendingBytes = 0;
   }

@@ -90,7 +90,8 @@ export class Scan {
   next(backlog: TopicBacklog): Promise<BacklogEntry | undefined> {
     this.reportProgress();
     if (this.#hasSelectedEnough) return Promise.resolve(undefined);
-    if (++this.#entryCount % ENTRIES_PER_EVENT_LOOP_TURN > 0) return backlog.next();
+    this.#entryCount += 1;
+    if (this.#entryCount % ENTRIES_PER_EVENT_LOOP_TURN > 0) return backlog.next();
     return new Promise((resolve) => this.clock.nextTurn(() => resolve(backlog.next())));
   }
 
@@ -98,7 +99,8 @@ export class Scan {
   countAndMatch(letter: StoredLetter): boolean {
     this.counts.scanned += 1;
     if (this.#hasSelectedEnough || !this.#matchesQuery(letter)) return false;
-    if (this.#requestedIdsNotYetFound?.delete(letter.id) === false) return false;
+    if (this.#requestedIdsNotYetFound?.has(letter.id) === false) return false;
+    this.#requestedIdsNotYetFound?.delete(letter.id);
     this.counts.selected += 1;
     return true;
   }

@@ -18,7 +18,8 @@ export async function rangeOfNewest(
   for (let { sinceMs } = range; tooLateMs - tooEarlyMs > 1;) {
     const times: number[] = [];
     for await (const { publishTimeMs } of readRange(partition, { ...range, sinceMs }, inspection)) {
-      if (times.push(publishTimeMs) > count + MAX_SURPLUS) break;
+      times.push(publishTimeMs);
+      if (times.length > count + MAX_SURPLUS) break;
     }
     if (times.length < count) tooLateMs = sinceMs;
     else tooEarlyMs = Math.min(...times.slice(-count));

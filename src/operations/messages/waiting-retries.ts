@@ -25,7 +25,8 @@ export async function listRetries(inspection: Inspection, options: RetriesOption
   const retries: WaitingMessage[] = [];
   let total = 0;
   const add = (retry: WaitingMessage): void => {
-    if (total++ < limit || retries.length < limit) retries.push(retry);
+    if (total < limit || retries.length < limit) retries.push(retry);
+    total += 1;
     onProgress?.(total);
   };
   for (const plan of plansOf(inspection, options)) {

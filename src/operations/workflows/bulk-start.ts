@@ -83,7 +83,10 @@ export async function startList(
     onProgress({ ...counts });
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   };
-  for await (const record of readJsonRecords(read())) if (batch.push(record) === CONCURRENT_STARTS) await startBatch();
+  for await (const record of readJsonRecords(read())) {
+    batch.push(record);
+    if (batch.length === CONCURRENT_STARTS) await startBatch();
+  }
   await startBatch();
 }
 

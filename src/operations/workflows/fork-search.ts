@@ -43,7 +43,9 @@ export async function findForks(
     let historiesLeft = createdMsById.size + MAX_EXTRA_HISTORIES;
     for await (const record of recordsSince(operations, name, Math.min(...createdMsById.values()))) {
       const isCandidate = mayBeActiveFork(record, createdMsById.has(record.id)) && inputHashes.has(inputHashOf(record));
-      if (--recordsLeft < 0 || (isCandidate && --historiesLeft < 0)) {
+      recordsLeft -= 1;
+      if (isCandidate) historiesLeft -= 1;
+      if (recordsLeft < 0 || historiesLeft < 0) {
         isComplete = false;
         break;
       }

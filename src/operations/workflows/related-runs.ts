@@ -90,8 +90,9 @@ async function findStuckDescendants(
   const left = { ...MAX_DESCENDANT_READS };
   let mayMissDescendants: true | undefined;
   const read = async <T>(kind: keyof typeof left, call: () => Promise<T>): Promise<T | undefined> => {
+    left[kind] -= 1;
     try {
-      if (--left[kind] >= 0) return await call();
+      if (left[kind] >= 0) return await call();
     } catch (error) {
       if (!isHistoryTooLarge(toError(error))) ignoreOutOfReach(error);
     }

@@ -57,7 +57,9 @@ export class BatchSettlement {
     const byKey = new Map<string | undefined, BatchMember[]>();
     for (const member of members) {
       const key = plan.ordering === 'none' ? undefined : member.queue;
-      if (byKey.get(key)?.push(member) === undefined) byKey.set(key, [member]);
+      const queue = byKey.get(key);
+      if (queue === undefined) byKey.set(key, [member]);
+      else queue.push(member);
     }
     const waiting = await Promise.all(
       [...byKey].map(([key, queue]) => this.#settleInOrder(queue, key !== undefined, waitsForOutput)),

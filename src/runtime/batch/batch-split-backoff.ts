@@ -44,9 +44,9 @@ export class BatchSplitBackoff {
   /** Call when a message has failed alone. @returns how long the rest of its batch must wait, or undefined to continue. */
   recordSingleMessageFailure(progress: BatchSplitProgress): number | undefined {
     const limit = this.isActive ? this.#delayMs / BACKOFF_MS_PER_PROBE_MESSAGE : FAILURES_BEFORE_BACKOFF;
-    if (progress.successCountAtSplit !== this.#successCount || ++progress.singleMessageFailureCount < limit) {
-      return undefined;
-    }
+    if (progress.successCountAtSplit !== this.#successCount) return undefined;
+    progress.singleMessageFailureCount += 1;
+    if (progress.singleMessageFailureCount < limit) return undefined;
     const nowMs = this.#clock.now();
     // Concurrent batches share a delay, so that their messages form full batches again.
     if (!this.isActive || nowMs >= this.#backoffUntilMs) {

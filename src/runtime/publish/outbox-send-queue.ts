@@ -80,7 +80,8 @@ export class OutboxSendQueue {
       }
       if (busy.includes(queued.producerIndex)) continue;
       queued.sendPromise ??= this.#send(queued, 0);
-      if (busy.push(queued.producerIndex) === EXTRA_BACKLOG_PRODUCERS) return;
+      busy.push(queued.producerIndex);
+      if (busy.length === EXTRA_BACKLOG_PRODUCERS) return;
     }
   }
 

@@ -101,7 +101,8 @@ export class Receiver {
   /** Asks the transport for the next message. Calls `wake` when it can be taken. */
   requestMessage(): void {
     this.#isReceiving = true;
-    if (++this.#receiveCountThisTick <= MAX_MESSAGES_PER_TICK) return this.#receive();
+    this.#receiveCountThisTick += 1;
+    if (this.#receiveCountThisTick <= MAX_MESSAGES_PER_TICK) return this.#receive();
     this.#options.clock.nextTurn(() => {
       this.#receiveCountThisTick = 0;
       this.#receive();

@@ -118,7 +118,8 @@ export class TransactionBatcher<M extends TransactionGroupMember> {
       return members;
     });
     this.#openTransactionCount--;
-    if (--queue.openTransactionCount === 0 && queue.waitingMembers.length === 0) {
+    queue.openTransactionCount--;
+    if (queue.openTransactionCount === 0 && queue.waitingMembers.length === 0) {
       this.#queueByOutputTopics.delete(queue.outputTopicsKey);
     }
     this.#scheduleBeginIfNeeded(queue);

@@ -96,7 +96,8 @@ export class TableFeed {
         this.#isApplying = false;
         this.#checkEnds();
       }
-      if (++this.#appliedCount % MAX_MESSAGES_PER_TURN !== 0) continue;
+      this.#appliedCount += 1;
+      if (this.#appliedCount % MAX_MESSAGES_PER_TURN !== 0) continue;
       this.#checkEnds();
       await this.#nextTurn();
     }

@@ -44,7 +44,8 @@ export class TableLog {
     }
     let logged = 0;
     for (const [key, failure] of contents.invalidValues()) {
-      if (++logged > MAX_INVALID_KEYS_PER_LOAD) break;
+      logged += 1;
+      if (logged > MAX_INVALID_KEYS_PER_LOAD) break;
       this.#warnAboutValue(key, failure, invalidKeys);
     }
   }

@@ -41,9 +41,10 @@ export class SortedList<T> {
    */
   *iterateFrom(isReached: (item: T) => boolean): Generator<T, void> {
     let [at, within] = this.#findFirstMatchPosition(isReached);
-    for (; at < this.#chunks.length; at++, within = 0) {
+    for (; at < this.#chunks.length; at++) {
       const chunk = this.#chunks[at] as T[];
       for (; within < chunk.length; within++) yield chunk[within] as T;
+      within = 0;
     }
   }
 

@@ -166,7 +166,8 @@ class RecordingRunObserver implements RunObserver {
   startTransaction(call: TransactionCall): CallObserver {
     const ends: string[] = [];
     const end = (how: string): void => {
-      if (ends.push(how) > 1) {
+      ends.push(how);
+      if (ends.length > 1) {
         this.#contractViolations.push(`the runtime reported the result of one transaction's "${call}" call twice`);
       }
       this.recordedRun.transactionCalls.push(how);

@@ -47,7 +47,8 @@ export class IdleWakeWatch {
   async isEndless(record: WorkflowRecord | undefined): Promise<boolean> {
     const { store, workflows } = this.#world;
     if (record !== undefined && !(await waitsOnlyForInput(store, workflows, record))) return false;
-    if (++this.#wakes % WAKES_PER_CHECK !== 0) return false;
+    this.#wakes += 1;
+    if (this.#wakes % WAKES_PER_CHECK !== 0) return false;
     this.#warnOnce(record);
     const state = await this.#readState();
     this.#unchangedChecks = state !== undefined && state === this.#state ? this.#unchangedChecks + 1 : 0;

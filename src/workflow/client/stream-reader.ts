@@ -141,7 +141,8 @@ class StreamReader {
       this.#warnIfMissingForLong('stream() is waiting for a workflow that does not exist; check its name and id');
       return false;
     }
-    if ((this.#start ??= startIdOf(record)) !== startIdOf(record)) throw this.#goneError();
+    this.#start ??= startIdOf(record);
+    if (this.#start !== startIdOf(record)) throw this.#goneError();
     return hasEnded(record.status);
   }
 

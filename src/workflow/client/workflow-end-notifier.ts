@@ -27,7 +27,8 @@ export class WorkflowEndNotifier {
     });
     return () => {
       unwatch?.();
-      if (listeners.delete(listener) && listeners.size === 0) this.#listeners.delete(text);
+      const wasListening = listeners.delete(listener);
+      if (wasListening && listeners.size === 0) this.#listeners.delete(text);
     };
   }
 

@@ -129,7 +129,8 @@ export class DirectEventWriter {
       if (start === undefined || group.some(({ name, event }) => name !== start.name || event.id === start.event.id)) {
         break;
       }
-      if (group.push(start) === MAX_SHARED_STARTS) break;
+      group.push(start);
+      if (group.length === MAX_SHARED_STARTS) break;
     }
     if (group.length < 2) return { size: group.length, sentCount: 0 };
     const starts = group.map((start): ChildStart => ({ ...start, context: this.#contextOf(start, start.properties) }));
@@ -167,7 +168,8 @@ export class DirectEventWriter {
     const failure = await this.#publishers.deliverOrPublish(pending, async (request) => {
       const addressed = this.hasPlugins ? this.#parseParentOrChildEvent(request) : original;
       if (addressed !== undefined && (await this.#storeOutboxEvent(addressed, request.message.properties))) return true;
-      return (isTooLarge = event.kind === 'child-ended' && bytes > maxBytes);
+      isTooLarge = event.kind === 'child-ended' && bytes > maxBytes;
+      return isTooLarge;
     });
     if (!isTooLarge || event.kind !== 'child-ended') return failure;
     // The parent has another store, and must not wait for a message that the broker would never accept.

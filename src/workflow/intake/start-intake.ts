@@ -269,8 +269,8 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Inta
   const times = { nowMs: deps.clock.now(), keepMs: EARLY_EVENT_RETENTION_MS };
   // `previous` is read before the append that finds the request new, so two copies of a request cannot begin two runs.
   let previous: WorkflowSnapshot | undefined;
-  let answer: string;
-  while ((answer = await deps.records.inboxes.append(key, request, times)) === 'ended') {
+  let answer = await deps.records.inboxes.append(key, request, times);
+  while (answer === 'ended') {
     if (previous !== undefined && hasEnded(previous.record.status)) {
       const policy = reusePolicyFor(start, previous, versions);
       if (event.hasHandle === true && event.signal === undefined && !allowsReuse(policy, previous.record.status)) {
@@ -282,6 +282,7 @@ async function startWithIdReuse(start: Start, request: WorkflowEvent, deps: Inta
       if (await startNextRun(previous, policy, workflow, [request], deps)) return STORED_RESULT;
     }
     previous = await deps.records.runs.read(key);
+    answer = await deps.records.inboxes.append(key, request, times);
   }
   return (await createWorkflow(start, deps)) ? STORED_RESULT : joinExistingRun(start, answer, times.nowMs, deps);
 }

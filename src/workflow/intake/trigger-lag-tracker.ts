@@ -80,8 +80,11 @@ export class TriggerLagTracker {
     }
     // The messages that waited behind this one follow now.
     else if (attempt > 1) this.#setLag(key, retrying, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
-    else if (this.#lags.delete(key) || this.#deps.clock.now() - publishedMs >= LATE_MESSAGE_THRESHOLD_MS) {
-      this.#setLag(id.topic, { reason: 'catching up', publishedMs }, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
+    else {
+      const wasLagging = this.#lags.delete(key);
+      if (wasLagging || this.#deps.clock.now() - publishedMs >= LATE_MESSAGE_THRESHOLD_MS) {
+        this.#setLag(id.topic, { reason: 'catching up', publishedMs }, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
+      }
     }
   }
 

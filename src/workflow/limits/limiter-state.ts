@@ -133,7 +133,10 @@ export function applyCommand(state: LimiterState, command: LimiterCommand): void
 /** Creates the queue if the key has none. */
 export function queueOf({ queues }: LimiterState, key: string): WaiterQueue {
   let queue = queues.find((each) => each.key === key);
-  if (queue === undefined) queues.push((queue = { key, head: [], pages: [], tail: [] }));
+  if (queue === undefined) {
+    queue = { key, head: [], pages: [], tail: [] };
+    queues.push(queue);
+  }
   return queue;
 }
 

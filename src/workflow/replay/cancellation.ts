@@ -76,7 +76,8 @@ export class Cancellation {
   preventContinueAsNew(): boolean {
     if (!this.#format.has('cancelsEveryBranch')) this.isPendingDelivery = false;
     this.hasPreventedContinueAsNew = true;
-    return ++this.#preventedCallsInTurn <= MAX_REJECTED_CALLS_PER_TURN;
+    this.#preventedCallsInTurn += 1;
+    return this.#preventedCallsInTurn <= MAX_REJECTED_CALLS_PER_TURN;
   }
 
   /** Rejects an operation that was issued while the cancellation is pending. */

@@ -27,7 +27,9 @@ export async function isFailureHandled(turn: KeptTurn, copy: () => Promise<Trial
 /** @returns the number of commands when the code last passed on the error of `turn` and issued nothing, or else 0 */
 async function deliverKeptTurns(run: TrialRun, turn: KeptTurn): Promise<number> {
   let issuedAtRethrow = 0;
-  for (let entry; (entry = run.keptTurns?.nextEntry(0) ?? emptyResultOf(run.keptTurns?.current));) {
+  for (;;) {
+    const entry = run.keptTurns?.nextEntry(0) ?? emptyResultOf(run.keptTurns?.current);
+    if (entry === undefined) return issuedAtRethrow;
     const issued = run.commands.length;
     const thrown = await run.apply(entry);
     const isOwnTurn = run.keptTurns?.turn?.key === turn.key;
@@ -35,7 +37,6 @@ async function deliverKeptTurns(run: TrialRun, turn: KeptTurn): Promise<number> 
       issuedAtRethrow = issued;
     }
   }
-  return issuedAtRethrow;
 }
 
 /** Compensated work has no kept result, and a copy cannot run it, but the work after it may depend on the failure. */

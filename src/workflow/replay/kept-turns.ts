@@ -157,8 +157,9 @@ export class KeptTurns implements EarlierRun {
       );
       return undefined;
     }
-    if (next === undefined && this.#newCommands.splice(0).some((command) => this.#blockIfRepeated(command))) {
-      return undefined;
+    if (next === undefined) {
+      const newCommands = this.#newCommands.splice(0);
+      if (newCommands.some((command) => this.#blockIfRepeated(command))) return undefined;
     }
     if (next?.turn !== first && !this.#hasLeftPath) return createNoteEntry({ kind: 'new-path' }, atMs);
     return next && entryFor(next, atMs);

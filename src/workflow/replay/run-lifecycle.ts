@@ -64,7 +64,11 @@ export class RunLifecycle {
     if (!isFailure(ending) && this.#blockOnLostUpdate()) return;
     if (isFailure(ending)) {
       this.state = { phase: 'compensating', ending };
-      for (let issue; (issue = host.settler.nextCompensation());) await issue().promise;
+      let issue = host.settler.nextCompensation();
+      while (issue !== undefined) {
+        await issue().promise;
+        issue = host.settler.nextCompensation();
+      }
     }
     this.state = { phase: 'ended', ending };
   };

@@ -46,7 +46,8 @@ export class TurnMonitor {
   }
 
   countCall(): void {
-    if (++this.#callCount % CALLS_PER_CHECK !== 0) return;
+    this.#callCount += 1;
+    if (this.#callCount % CALLS_PER_CHECK !== 0) return;
     try {
       runOutsidePromiseScopes(() => outsideDeterminismGuard(() => this.#check()));
     } catch {
@@ -73,8 +74,10 @@ export class TurnMonitor {
     if (level < usage.reportCount + 1 || logger.isEnabled?.('error') === false) return;
     const { name: workflow, id } = this.#key;
     const fields = { workflow, id, command: pauseCommand(this.#key), cpuMs: Math.round(usage.cpuMs), heapBytes };
+    usage.reportCount += 1;
     // The application's logger may buffer its line, so a turn that uses twice as much repeats it on standard error.
-    (++usage.reportCount === 1 ? logger : unbufferedLogger()).error(MESSAGE, fields);
+    const destination = usage.reportCount === 1 ? logger : unbufferedLogger();
+    destination.error(MESSAGE, fields);
   }
 }
 

@@ -140,7 +140,9 @@ async function deliverTurns(
   copy: Execution,
 ): Promise<Record<'receivedPlaces' | 'issuedPlaces', ReadonlySet<number | undefined>>> {
   const receivedPlaces = new Set<number | undefined>();
-  for (let entry; copy.acceptsUpdates && !copy.isOver && (entry = copy.resultsFromEarlierRun?.nextEntry(0));) {
+  while (copy.acceptsUpdates && !copy.isOver) {
+    const entry = copy.resultsFromEarlierRun?.nextEntry(0);
+    if (entry === undefined) break;
     if ('at' in entry) receivedPlaces.add(copy.commands[entry.at]?.place);
     await copy.apply(annotate(copy, entry));
   }

@@ -78,7 +78,9 @@ export function undeliveredTurnsOfReleasedOrigin(journal: readonly JournalEntry[
         const { entry: result, ...command } = kept;
         return withPublishes({ ...command, key: command.place, result }, issues);
       }
-      return receivedMessages-- > 0 ? [] : withPublishes({ key: -2 - index, message: kept }, issues);
+      const wasReceived = receivedMessages > 0;
+      receivedMessages -= 1;
+      return wasReceived ? [] : withPublishes({ key: -2 - index, message: kept }, issues);
     }),
   ];
 }

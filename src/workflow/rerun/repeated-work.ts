@@ -145,7 +145,10 @@ export function findHandledChildren(parent: Run): ReadonlySet<string> {
   const handled = new Set<string>();
   // The latest start of a child decides.
   for (const { name, child: id, place } of turns.flatMap(({ commands }) => commands)) {
-    if (id !== undefined) handled[places.has(place) ? 'add' : 'delete'](workflowKeyString({ name, id }));
+    if (id === undefined) continue;
+    const key = workflowKeyString({ name, id });
+    if (places.has(place)) handled.add(key);
+    else handled.delete(key);
   }
   return handled;
 }

@@ -87,8 +87,10 @@ async function replayForQuery(
   if (execution.problem !== undefined) throw execution.problem;
   await applyPendingEvents(execution, inbox, deps);
   let answering = execution;
-  for (let run: Execution | undefined = execution; (run = await applyEventsToNextRun(run, inbox, deps));) {
+  let run = await applyEventsToNextRun(execution, inbox, deps);
+  while (run !== undefined) {
     if (run.queryHandlers.has(name)) answering = run;
+    run = await applyEventsToNextRun(run, inbox, deps);
   }
   return answering;
 }

@@ -24,8 +24,12 @@ export class LetterRows {
   readonly #blockMatchCountsByFilter: Map<string, number[]> = new Map();
 
   add(row: IndexedRow): void {
-    if (this.#compressedBlocks.length * ROWS_PER_BLOCK >= MAX_ROWS) this.overLimitRowCount += 1;
-    else if (this.#uncompressedRows.push(row) === ROWS_PER_BLOCK) {
+    if (this.#compressedBlocks.length * ROWS_PER_BLOCK >= MAX_ROWS) {
+      this.overLimitRowCount += 1;
+      return;
+    }
+    this.#uncompressedRows.push(row);
+    if (this.#uncompressedRows.length === ROWS_PER_BLOCK) {
       // zlib returns a view of a larger buffer.
       this.#compressedBlocks.push(new Uint8Array(deflateRawSync(JSON.stringify(this.#uncompressedRows), { level: 1 })));
       this.#uncompressedRows = [];

@@ -217,9 +217,9 @@ export class QueueIndexer {
     index.add(letter);
     this.lastProgressMs = clock.elapsedMs();
     this.#largestPayloadBytes = Math.max(this.#largestPayloadBytes, letter.message.payload?.length ?? 1);
-    return ++this.#readCount % ENTRIES_PER_EVENT_LOOP_TURN === 0
-      ? new Promise((resolve) => clock.nextTurn(resolve))
-      : undefined;
+    this.#readCount += 1;
+    if (this.#readCount % ENTRIES_PER_EVENT_LOOP_TURN !== 0) return undefined;
+    return new Promise((resolve) => clock.nextTurn(resolve));
   }
 
   #recordError(error: unknown): void {
@@ -227,7 +227,10 @@ export class QueueIndexer {
     const nowMs = this.#deps.clock.elapsedMs();
     if (!(error instanceof PulseworkError && error.code === 'CONSUMER_BUSY')) {
       this.errorMessage = `Cannot read ${topic}: ${toError(error).message}`;
-    } else if (nowMs - (this.#busySinceMs ??= nowMs) >= CONSUMER_BUSY_WARNING_MS) {
+      return;
+    }
+    this.#busySinceMs ??= nowMs;
+    if (nowMs - this.#busySinceMs >= CONSUMER_BUSY_WARNING_MS) {
       this.errorMessage = `Another command, dashboard or consumer is using ${topic}. Its letters update when that finishes.`;
     }
   }

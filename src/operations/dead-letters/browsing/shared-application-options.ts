@@ -55,8 +55,10 @@ export function withSharedLifecycle(plugin: Plugin): Plugin {
   const change = (hook: () => unknown): Promise<unknown> => (latestChange = latestChange.then(hook, hook));
   const lifecycle: Partial<Plugin> = {
     async onStart(...args) {
+      users += 1;
       try {
-        await (users++ === 0 ? change(() => plugin.onStart?.(...args)) : latestChange);
+        if (users === 1) await change(() => plugin.onStart?.(...args));
+        else await latestChange;
       } catch (error) {
         users -= 1;
         throw error;
@@ -64,7 +66,8 @@ export function withSharedLifecycle(plugin: Plugin): Plugin {
     },
     onDrain: (...args) => (users === 1 ? plugin.onDrain?.(...args) : undefined),
     async onClose(...args) {
-      if (--users === 0) await change(() => plugin.onClose?.(...args));
+      users -= 1;
+      if (users === 0) await change(() => plugin.onClose?.(...args));
     },
   };
   return plugin.onStart === undefined ? plugin : withOverriddenMembers(plugin, lifecycle);

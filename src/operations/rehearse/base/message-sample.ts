@@ -44,7 +44,8 @@ export async function sampleTopic(
     for await (const message of readRecent(partition, request.recentSinceMs, inspection)) {
       if (visited.has(formatMessageId(message.id))) continue;
       await visit(message, false);
-      if (++recent === size) break;
+      recent += 1;
+      if (recent === size) break;
     }
   }
   return hasMoreWaiting;
@@ -62,7 +63,8 @@ export async function* readRecentMessages(
     let count = 0;
     for await (const message of readRecent(partition, sinceMs, inspection)) {
       yield message;
-      if (++count * partitions.length >= size) break;
+      count += 1;
+      if (count * partitions.length >= size) break;
     }
   }
 }
@@ -83,7 +85,8 @@ async function* readWaiting(
     { ...ALL_TIME, after: state.acknowledgedUpTo?.(subscription) },
     inspection,
   )) {
-    if (++read > size * MAX_READ_PER_WAITING) return yield undefined;
+    read += 1;
+    if (read > size * MAX_READ_PER_WAITING) return yield undefined;
     if (state.isAcknowledged(subscription, message.id) !== true) yield message;
   }
 }
@@ -115,7 +118,8 @@ export async function countRetained(
   for (const partition of partitions) {
     let count = 0;
     for await (const { id } of readRange(partition, ALL_TIME, inspection)) {
-      if (++count * partitions.length <= limit) continue;
+      count += 1;
+      if (count * partitions.length <= limit) continue;
       const state = await readPartitionState(inspection.transport, id.topic);
       count = Math.max(count, typeof state === 'string' ? 0 : state.entryCount);
       total.isLowerBound = true;

@@ -71,7 +71,8 @@ export class SentMessages {
     for await (const message of readRecentMessages(topic, this.#sinceMs, MAX_MESSAGES_READ, this.#inspection)) {
       const id = message.properties['pulsework-message-id'];
       if (id?.startsWith(this.#idPrefix) !== true) continue;
-      if ((bytes += message.payload?.length ?? 0) > MAX_BYTES_KEPT) break;
+      bytes += message.payload?.length ?? 0;
+      if (bytes > MAX_BYTES_KEPT) break;
       messages.set(id, message);
     }
     return messages;
@@ -93,7 +94,8 @@ export async function readEarlierOutputs(
     let found: SentValue | undefined;
     if (message !== undefined) {
       found = await sent?.find(message.topic, messageIdOf(execution, command.kind === 'step' ? `${at}/1` : at));
-    } else if (id !== undefined && children++ < MAX_CHILDREN_READ) {
+    } else if (id !== undefined && children < MAX_CHILDREN_READ) {
+      children += 1;
       found = await readChildInput({ name, id }, record.seed, stored);
     }
     if (found !== undefined) earlier.set(key, found);

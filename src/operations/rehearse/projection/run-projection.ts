@@ -97,7 +97,9 @@ export async function project(
       break;
     }
     const unknown = chooseUnknown(execution.open, options);
-    if (unknown === undefined || state.guesses++ === MAX_UNKNOWN_RESULTS) break;
+    if (unknown === undefined) break;
+    state.guesses += 1;
+    if (state.guesses > MAX_UNKNOWN_RESULTS) break;
     const guess = unknownResult ?? { value: createWildcard(() => (state.voidFrom ??= execution.commands.length)) };
     if (unknown.kind !== 'sleep') replaceResult(unknown, () => guess.value);
     await execution.apply({ kind: 'completed', at: unknown.at, atMs: dueMsOf(unknown, execution) });

@@ -34,7 +34,8 @@ export function addWaitingId(idsByPosition: WaitingIds, { id, waits }: WorkflowR
   const position = `at ${waits[0]?.command} ${withoutNumbers(waits[0]?.name ?? '')}`;
   if (!(position in idsByPosition) && Object.keys(idsByPosition).length >= MAX_POSITIONS) return;
   const ids = (idsByPosition[position] ??= []);
-  if (ids.push(id) > RUNS_PER_POSITION) ids.splice(RUNS_PER_POSITION / 2, 1);
+  ids.push(id);
+  if (ids.length > RUNS_PER_POSITION) ids.splice(RUNS_PER_POSITION / 2, 1);
 }
 
 /** @throws store errors */

@@ -95,9 +95,10 @@ async function checkTopic(
       isRetryTopic ? { ...received, ...readRetryLetter(received) } : received,
     );
     if (foreignLetters.rejects(message)) return;
-    if (counts[isWaiting ? 'waiting' : 'recent']++ % MESSAGES_PER_PROGRESS === 0) {
-      onProgress?.({ subject: topic, done: counts[isWaiting ? 'waiting' : 'recent'], total: deps.sample });
-    }
+    const group = isWaiting ? 'waiting' : 'recent';
+    const isProgressDue = counts[group] % MESSAGES_PER_PROGRESS === 0;
+    counts[group] += 1;
+    if (isProgressDue) onProgress?.({ subject: topic, done: counts[group], total: deps.sample });
     const isHandled = async (): Promise<boolean> =>
       !isWaiting &&
       !isRetryTopic &&

@@ -71,7 +71,8 @@ export function addPatchUse(usages: PatchUsage[], use: PatchUse, id: () => strin
     usages.push((usage = { name: use.name, patched: 0, unpatched: { count: 0, examples: [] }, unrecordedByTurn: {} }));
   }
   const addTo = (runs: Runs): void => {
-    if (runs.count++ < MAX_EXAMPLES) runs.examples.push(id());
+    runs.count += 1;
+    if (runs.count <= MAX_EXAMPLES) runs.examples.push(id());
   };
   if (use.use === 'patched') usage.patched += 1;
   if (use.use === 'retired') usage.wasRetired = true;

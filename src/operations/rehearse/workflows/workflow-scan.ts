@@ -142,7 +142,7 @@ export class WorkflowScan {
     const { names, signal, onProgress } = this.#options;
     const counts = await this.#stored.records.runs.countUnfinished(names);
     const total = counts.reduce((sum, { count }) => sum + count, 0);
-    for (; state.statusIndex < UNFINISHED_STATUSES.length; state.statusIndex++, state.after = undefined) {
+    while (state.statusIndex < UNFINISHED_STATUSES.length) {
       for (let loading = this.#loadPage(state.after), page = await loading; page.length > 0; page = await loading) {
         signal?.throwIfAborted();
         // The database works on the next page during the replays.
@@ -151,6 +151,8 @@ export class WorkflowScan {
         await this.#judgePage(page);
         onProgress?.({ subject: 'workflows', done: state.runs, total: Math.max(total, state.runs) });
       }
+      state.statusIndex += 1;
+      state.after = undefined;
     }
   }
 

@@ -110,7 +110,8 @@ export class PreparedStatements {
   #needsNewPlans(client: PostgresClient): boolean {
     const nowMs = this.#clock.elapsedMs();
     const plans = this.#plansByClient.get(client) ?? { madeMs: nowMs, uses: 0 };
-    const maxAgeMs = ++plans.uses < MIN_QUERY_PLAN_USES ? MAX_QUIET_QUERY_PLAN_AGE_MS : MAX_QUERY_PLAN_AGE_MS;
+    plans.uses += 1;
+    const maxAgeMs = plans.uses < MIN_QUERY_PLAN_USES ? MAX_QUIET_QUERY_PLAN_AGE_MS : MAX_QUERY_PLAN_AGE_MS;
     const isOld = nowMs - plans.madeMs > maxAgeMs;
     this.#plansByClient.set(client, isOld ? { madeMs: nowMs, uses: 0 } : plans);
     return isOld;

@@ -76,8 +76,9 @@ export class WorkflowCallBatcher {
 
   /** Groups only the renewals that pile up, because a group waits for the next turn, which user code may block. */
   renew(call: WorkflowCall, leaseMs: number): Promise<Rows> {
+    this.#renewalCount += 1;
     const renewal =
-      ++this.#renewalCount > MAX_SINGLE_RENEWALS
+      this.#renewalCount > MAX_SINGLE_RENEWALS
         ? this.run('renew', { ...call, maxGroupWaitMs: leaseMs * GROUP_WAIT_LEASE_RATIO })
         : this.runAlone('renew', call);
     return renewal.finally(() => (this.#renewalCount -= 1));

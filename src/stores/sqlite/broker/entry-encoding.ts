@@ -85,7 +85,8 @@ export class EntryWriter {
 
   #writeByte(value: number): void {
     this.#ensureCapacity(1);
-    this.#bytes[this.#length++] = value;
+    this.#bytes[this.#length] = value;
+    this.#length += 1;
   }
 
   #writeUint32(value: number): void {

@@ -31,8 +31,10 @@ function interceptFirstAck(
     subscribe: async (spec) => {
       const subscription = await inner.subscribe(spec);
       return overrideSubscription(subscription, {
-        acknowledge: (ids, where) =>
-          ++acknowledgements === 1 ? acknowledge(subscription, ids, where) : subscription.acknowledge(ids, where),
+        acknowledge: (ids, where) => {
+          acknowledgements += 1;
+          return acknowledgements === 1 ? acknowledge(subscription, ids, where) : subscription.acknowledge(ids, where);
+        },
       });
     },
   };

@@ -53,7 +53,8 @@ export class SegmentLayoutWatches {
       warning: () => watch.warning,
       renew: () => void watch.renew(),
       close: () => {
-        if (!changeListeners.delete(changed) || changeListeners.size > 0) return;
+        const wasListening = changeListeners.delete(changed);
+        if (!wasListening || changeListeners.size > 0) return;
         this.#sharedWatchesByKey.delete(key);
         watch.close();
       },

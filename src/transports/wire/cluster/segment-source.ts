@@ -142,7 +142,8 @@ export class SegmentSource implements TopicSource {
     if (this.#options.topics.length > 0 || this.#closed) return;
     const matches = new Set(this.#nonScalableTopics.map(withoutPartition).filter(mayHaveSegments));
     for (const [topic, { layout }] of this.#watchedTopics) {
-      if (matches.delete(topic) || layout.segments() !== undefined) continue;
+      const isMatch = matches.delete(topic);
+      if (isMatch || layout.segments() !== undefined) continue;
       layout.close();
       this.#watchedTopics.delete(topic);
     }

@@ -47,7 +47,8 @@ export class TransactionOutcomeSender {
   async sendOutcome(id: TransactionId, action: TransactionAction, participant: Participant): Promise<void> {
     if (!this.#isAuthorizedToSendOutcomes) return;
     const destination = this.#topicStateOf(participant.topic);
-    if (destination.pendingRequestCount++ === 0) {
+    destination.pendingRequestCount += 1;
+    if (destination.pendingRequestCount === 1) {
       destination.unconfirmedOutcomeStall.set(destination.unconfirmedOutcomeError);
     }
     const attempt = async (): Promise<void> => {
@@ -66,7 +67,8 @@ export class TransactionOutcomeSender {
       this.#onSendFailed(id, action, participant, error),
     );
     destination.unconfirmedOutcomeStall.clear();
-    if (--destination.pendingRequestCount > 0) {
+    destination.pendingRequestCount -= 1;
+    if (destination.pendingRequestCount > 0) {
       destination.unconfirmedOutcomeStall.set(destination.unconfirmedOutcomeError);
     }
   }

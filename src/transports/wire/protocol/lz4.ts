@@ -79,7 +79,8 @@ class BlockReader {
   }
 
   readByte(): number {
-    const byte = this.#block[this.#offset++];
+    const byte = this.#block[this.#offset];
+    this.#offset += 1;
     if (byte === undefined) throw new WireFormatError('the LZ4 block is truncated');
     return byte;
   }
@@ -117,8 +118,7 @@ class BlockWriter {
   /** Starts a sequence. @param matchExcess how much longer than the minimum its match is. */
   writeLiterals(start: number, end: number, matchExcess: number): void {
     const count = end - start;
-    this.#block[this.#offset++] =
-      (Math.min(count, EXTENDED_LENGTH_MARKER) << 4) | Math.min(matchExcess, EXTENDED_LENGTH_MARKER);
+    this.#writeByte((Math.min(count, EXTENDED_LENGTH_MARKER) << 4) | Math.min(matchExcess, EXTENDED_LENGTH_MARKER));
     this.#writeExtendedLength(count);
     if (count >= MIN_BYTES_FOR_BULK_COPY) this.#block.set(this.#input.subarray(start, end), this.#offset);
     else for (let i = 0; i < count; i++) this.#block[this.#offset + i] = this.#input[start + i] ?? 0;
@@ -126,8 +126,8 @@ class BlockWriter {
   }
 
   writeMatch(offset: number, matchExcess: number): void {
-    this.#block[this.#offset++] = offset & 255;
-    this.#block[this.#offset++] = offset >>> 8;
+    this.#writeByte(offset & 255);
+    this.#writeByte(offset >>> 8);
     this.#writeExtendedLength(matchExcess);
   }
 
@@ -137,7 +137,12 @@ class BlockWriter {
 
   #writeExtendedLength(length: number): void {
     for (let rest = length - EXTENDED_LENGTH_MARKER; rest >= 0; rest -= 255) {
-      this.#block[this.#offset++] = Math.min(rest, 255);
+      this.#writeByte(Math.min(rest, 255));
     }
+  }
+
+  #writeByte(value: number): void {
+    this.#block[this.#offset] = value;
+    this.#offset += 1;
   }
 }

@@ -130,7 +130,8 @@ export class ProtoReader {
     let value = 0;
     for (let shift = 0; shift < 28; shift += 7) {
       if (this.position >= end) throw new WireFormatError('truncated varint');
-      const byte = bytes[this.position++] ?? 0;
+      const byte = bytes[this.position] ?? 0;
+      this.position += 1;
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
@@ -143,7 +144,8 @@ export class ProtoReader {
   #readRestOfVarint(): void {
     for (let shift = 28; shift < 70; shift += 7) {
       if (this.position >= this.end) throw new WireFormatError('truncated varint');
-      const byte = this.bytes[this.position++] ?? 0;
+      const byte = this.bytes[this.position] ?? 0;
+      this.position += 1;
       const bits = byte & 0x7f;
       if (shift === 28) {
         this.#lowBits |= bits << 28;

@@ -57,7 +57,8 @@ export class ProtoWriter {
   long(value: number): void {
     if (value >= 0 && value < 0x80) {
       this.#reserve(1);
-      this.#bytes[this.#length++] = value;
+      this.#bytes[this.#length] = value;
+      this.#length += 1;
       return;
     }
     if (value >= 0 && value < TWO_POW_32) this.#writeVarint(value >>> 0, 0);
@@ -135,16 +136,18 @@ export class ProtoWriter {
     const bytes = this.#bytes;
     let at = this.#length;
     while (high !== 0) {
-      bytes[at++] = (low & 0x7f) | 0x80;
+      bytes[at] = (low & 0x7f) | 0x80;
+      at += 1;
       low = ((low >>> 7) | (high << 25)) >>> 0;
       high >>>= 7;
     }
     while (low > 0x7f) {
-      bytes[at++] = (low & 0x7f) | 0x80;
+      bytes[at] = (low & 0x7f) | 0x80;
+      at += 1;
       low >>>= 7;
     }
-    bytes[at++] = low;
-    this.#length = at;
+    bytes[at] = low;
+    this.#length = at + 1;
   }
 
   #reserve(count: number): void {

@@ -26,7 +26,8 @@ export class ConditionsFirst {
     this.#commandCount ??= execution.commands.length;
     const entry = metConditionEntry(execution, atMs);
     if (entry === undefined || entry.at < this.#commandCount) return entry;
-    return ++this.#chainedCount <= MAX_CHAINED_CONDITIONS ? entry : undefined;
+    this.#chainedCount += 1;
+    return this.#chainedCount <= MAX_CHAINED_CONDITIONS ? entry : undefined;
   }
 
   /** Call when the code receives the result. */

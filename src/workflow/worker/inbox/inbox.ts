@@ -135,7 +135,9 @@ export class Inbox {
     const signals: UnreadSignal[] = [];
     for (const [item, seq] of this.#seqByItem) {
       if (item.kind === 'cancel' && seq !== execution.lastCancelSeq && execution.acceptsCancellation) break;
-      if (item.kind === 'signal' && item.name === name && signals.push(item) === work.batch.maxItems) break;
+      if (item.kind !== 'signal' || item.name !== name) continue;
+      signals.push(item);
+      if (signals.length === work.batch.maxItems) break;
     }
     return signals;
   }

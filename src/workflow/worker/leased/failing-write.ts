@@ -58,7 +58,8 @@ export class FailingWrite {
 
   /** Call after each failure. @throws WriteReplaced */
   async onFailure(error: Error): Promise<void> {
-    if (++this.#failures < FAILURES_BEFORE_TERMINATING) return;
+    this.#failures += 1;
+    if (this.#failures < FAILURES_BEFORE_TERMINATING) return;
     const terminates = await this.#isTerminateRequested();
     if (terminates === undefined || (!terminates && this.#failures < FAILURES_BEFORE_BLOCKING)) return;
     if (terminates) await this.#limiterClient?.beforeWorkflowEnd();

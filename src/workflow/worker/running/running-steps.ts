@@ -163,7 +163,8 @@ export class RunningSteps {
   takeFinishedAttempt(): JournalEntry | undefined {
     const execution = this.#execution;
     const finished = this.#finished.shift();
-    if (finished === undefined || !this.#runs.delete(finished.command)) return undefined;
+    if (finished === undefined || !this.#runs.has(finished.command)) return undefined;
+    this.#runs.delete(finished.command);
     const { clock, random } = this.#deps;
     const ended = attemptEntry(execution, finished.command, finished.end, { nowMs: clock.now(), random });
     const entry = ended && annotate(execution, ended);
@@ -185,7 +186,9 @@ export class RunningSteps {
   /** Aborts a step that its scope or the end of the run has stopped, and forgets it if nothing awaits its result. */
   stop(command: StepCommand): void {
     this.#cancel(command, command.stopReason ?? workflowCancelledError());
-    if (command.state !== 'open' && this.#runs.delete(command)) this.#leased.reporter.onStepEnded(command, undefined);
+    if (command.state === 'open') return;
+    const wasRunning = this.#runs.delete(command);
+    if (wasRunning) this.#leased.reporter.onStepEnded(command, undefined);
   }
 
   stopAll(reason: StopReason, error: Error): void {

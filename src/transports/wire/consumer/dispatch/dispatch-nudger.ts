@@ -47,11 +47,16 @@ export class DispatchNudger {
     // A grant passes only the messages that are due, so one scan may come too early.
     if (trend === 'active') this.#entriesLeftToScan = Math.min(QUICK_SCANS * undelivered, MAX_ENTRIES_TO_SCAN_QUICKLY);
     this.#entriesLeftToScan -= Math.max(1, Math.min(unusedPermits, MAX_ENTRIES_PER_READ));
-    if (trend === 'dormant' && ++this.#dormantCheckCount % DORMANT_CHECKS_PER_GRANT !== 0) return 0;
+    if (trend === 'dormant') {
+      this.#dormantCheckCount += 1;
+      if (this.#dormantCheckCount % DORMANT_CHECKS_PER_GRANT !== 0) return 0;
+    }
     const extra = unusedPermits - prefetch;
     const room = Math.min(MAX_EXTRA_PERMITS, Math.ceil(MAX_EXTRA_BYTES / this.#largestEntryBytes)) - extra;
     const checksPerGrant = 2 ** Math.floor((extra - MAX_ENTRIES_PER_READ) / PERMITS_PER_DOUBLING);
-    if (room < 1 || ++this.#checksSinceGrant < checksPerGrant) return 0;
+    if (room < 1) return 0;
+    this.#checksSinceGrant += 1;
+    if (this.#checksSinceGrant < checksPerGrant) return 0;
     this.#checksSinceGrant = 0;
     // Larger groups get past a long backlog sooner.
     const wanted = Math.min(2 * unusedPermits, undelivered, MAX_ENTRIES_PER_READ) - unusedPermits;
