@@ -86,7 +86,8 @@ function Confirmation({ prepared, onConfirmed, onClose }: ConfirmationProps): VN
     [id],
   );
   const confirm = async (form: FormData): Promise<void> => {
-    const [ratePerSecond, maxDeliveries] = ['rate', 'attempts'].map((name) => Number(form.get(name)) || undefined);
+    const ratePerSecond = Number(form.get('rate')) || undefined;
+    const maxDeliveries = Number(form.get('attempts')) || undefined;
     await post('dead-letters/confirm', { change: id, ratePerSecond, maxDeliveries });
     onConfirmed?.();
   };

@@ -68,7 +68,14 @@ export function Timeline({ workflow, query }: Props): VNode {
             rows.length === 0 ? (
               <Empty title={all.length === 0 ? 'No steps in this run' : 'No rows match'} />
             ) : (
-              <TimelineChart key={`${subset} ${text}`} {...{ timeline, rows, scale, selected }} onSelect={select} />
+              <TimelineChart
+                key={`${subset} ${text}`}
+                timeline={timeline}
+                rows={rows}
+                scale={scale}
+                selected={selected}
+                onSelect={select}
+              />
             )
           }
         </Loaded>

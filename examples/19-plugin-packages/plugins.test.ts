@@ -24,7 +24,9 @@ let reports: object[];
 let copied: unknown[];
 
 beforeEach(() => {
-  [blobs, reports, copied] = [new MemoryBlobStore(), [], []];
+  blobs = new MemoryBlobStore();
+  reports = [];
+  copied = [];
 });
 
 const record = defineHandler({

@@ -8,8 +8,8 @@ const INDENT = ' '.repeat(10);
 
 export function showRehearsalProgress(out: Output, { subject, done, total }: RehearsalProgress): void {
   const filled = Math.floor((BAR_WIDTH * Math.min(done, total)) / Math.max(1, total));
-  const [count, of] = [done, total].map((number) => number.toLocaleString('en-US'));
-  out.showProgress(`[${'#'.repeat(filled).padEnd(BAR_WIDTH, '-')}] ${count}/${of} ${subject}`);
+  const bar = '#'.repeat(filled).padEnd(BAR_WIDTH, '-');
+  out.showProgress(`[${bar}] ${done.toLocaleString('en-US')}/${total.toLocaleString('en-US')} ${subject}`);
 }
 
 export function printFindings(out: Output, findings: readonly RehearsalFinding[]): void {

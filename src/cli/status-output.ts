@@ -77,8 +77,13 @@ function printWorkers(out: Output, workers: readonly WorkerRow[]): void {
   out.printTable(
     ['WORKER', 'STATE', 'VERSION', 'PULSEWORK', 'STARTED', 'LAST REPORT', 'PROBLEM'],
     workers.map((each) => [
-      ...[each.id, each.state, each.version, each.pulseworkVersion],
-      ...[formatIsoTime(each.startedMs), formatIsoTime(each.reportedMs), each.problem],
+      each.id,
+      each.state,
+      each.version,
+      each.pulseworkVersion,
+      formatIsoTime(each.startedMs),
+      formatIsoTime(each.reportedMs),
+      each.problem,
     ]),
   );
 }

@@ -127,7 +127,8 @@ class JsonRecordSplitter {
     const text = this.#recordText.trimEnd();
     const line = this.#recordStartLine;
     const lines = this.isInSkippedRecord && !isJson(text) ? this.#recordText.split('\n').slice(1, -1) : [];
-    [this.#recordText, this.#bracketDepth] = ['', 0];
+    this.#recordText = '';
+    this.#bracketDepth = 0;
     if (this.recordsToSkip === 0) return [{ text, line }];
     this.recordsToSkip -= 1;
     const next = lines.findIndex(
@@ -158,7 +159,8 @@ class JsonRecordSplitter {
 
   #appendToRecord(part: string): void {
     if (this.#recordText === '') {
-      [this.#recordStartLine, this.#recordIndentWidth] = [this.#lineNumber, part.search(/\S/)];
+      this.#recordStartLine = this.#lineNumber;
+      this.#recordIndentWidth = part.search(/\S/);
     }
     this.#recordText += this.#recordText === '' ? part.trimStart() : part;
     if (this.#recordText.length > MAX_TEXT_LENGTH && !this.isInSkippedRecord) this.assertInputComplete();

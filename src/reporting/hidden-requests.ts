@@ -28,7 +28,10 @@ export function hideRequests(fields: LogFields): LogFields {
   if (requests.length === 0) return fields;
   const withAncestors = (parts: readonly object[], isLast?: (part: object) => boolean): Set<object> => {
     const found = new Set(parts);
-    for (const part of found) if (!isLast?.(part)) for (const parent of parents.get(part) ?? []) found.add(parent);
+    for (const part of found) {
+      if (isLast?.(part)) continue;
+      for (const parent of parents.get(part) ?? []) found.add(parent);
+    }
     return found;
   };
   const isThrown = (part: object): boolean => isError(part) || part === read(fields, 'error');

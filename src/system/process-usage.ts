@@ -52,7 +52,8 @@ export function startCpuMeter(): () => number {
     const cpu = process.cpuUsage().user;
     const uptime = process.uptime();
     const usedMs = Math.min((cpu - lastCpu) / 1_000, (uptime - lastUptime) * 1_000);
-    [lastCpu, lastUptime] = [cpu, uptime];
+    lastCpu = cpu;
+    lastUptime = uptime;
     return usedMs;
   };
 }

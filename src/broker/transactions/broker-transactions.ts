@@ -88,7 +88,10 @@ export class BrokerTransactions {
     this.isLessDurableThanTopics = durable !== undefined && durable !== store && isVolatileStore(store);
     this.#metadataStore = new TxnMetadataStore(store, this.isLessDurableThanTopics ? durable : store);
     this.#coordinator = new TransactionCoordinator({
-      ...{ store: this.#metadataStore, clock, options: coordinator, onSweepFailed: report },
+      store: this.#metadataStore,
+      clock,
+      options: coordinator,
+      onSweepFailed: report,
     });
     const dependencies = { records: this.#metadataStore, report };
     this.buffers = new TransactionBuffers(dependencies, (topic) => this.#hasPreRestartRecords({ topic }));

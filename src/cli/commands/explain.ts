@@ -39,9 +39,8 @@ export function addExplainCommand(program: Command, cli: Cli): void {
       const copies = tables.map(
         ({ topic, maxBytes }) => `table ${topic}: in every worker, up to ${maxBytes.toLocaleString('en-US')} bytes`,
       );
-      const [statusTopic, controlTopic] = [STATUS_TOPIC, CONTROL_TOPIC].map((name) =>
-        resolveFullTopicName(config, name),
-      );
+      const statusTopic = resolveFullTopicName(config, STATUS_TOPIC);
+      const controlTopic = resolveFullTopicName(config, CONTROL_TOPIC);
       const status = config.status ? { statusTopic, controlTopic } : undefined;
       const channel = status ? [`status: reports on ${statusTopic}, commands on ${controlTopic}`] : [];
       const selection = resolveSelection(config);

@@ -75,7 +75,11 @@ async function retryOrDropRejectedRows(
 
 function printRejectedRows(cli: Cli, messages: readonly RefusedMessage[]): void {
   const rows = messages.map(({ id, topic, key, payload, reason, refusedMs }) => ({
-    ...{ id, topic, key: parseKey(key), reason, payload },
+    id,
+    topic,
+    key: parseKey(key),
+    reason,
+    payload,
     rejectedAt: new Date(refusedMs).toISOString(),
   }));
   if (cli.isJsonOutput) return rows.forEach((row) => cli.out.printJson(row));

@@ -45,6 +45,7 @@ export async function reviewRerun(
     );
     const start = saferStarts[choice ?? -1];
     if (start === undefined) return from;
-    [from, question] = [start.from, `${verb} from ${start.step}?`];
+    from = start.from;
+    question = `${verb} from ${start.step}?`;
   }
 }

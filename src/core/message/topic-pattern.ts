@@ -89,8 +89,8 @@ export function addNamespaceToPattern(pattern: RegExp, namespace: string): RegEx
 }
 
 function parsePattern(pattern: string | RegExp, ownNamespace: string): ParsedPattern | string {
-  const [source, flags] =
-    typeof pattern === 'string' ? [pattern, ''] : [sourceWithUnescapedSlashes(pattern), pattern.flags];
+  const source = typeof pattern === 'string' ? pattern : sourceWithUnescapedSlashes(pattern);
+  const flags = typeof pattern === 'string' ? '' : pattern.flags;
   if (withoutAnchors(source).startsWith('topic://')) return 'cannot match scalable topics; name each of them instead';
   const [, domain, tenant, space, regex = ''] = TOPIC_PATTERN_PARTS_REGEX.exec(withoutAnchors(source)) ?? [];
   const namesSpace = tenant !== undefined && space !== undefined;

@@ -38,9 +38,10 @@ function readRoutes(context: DashboardContext): Route[] {
     ),
     getRoute('dead-letters/letters', async (request): Promise<LettersResponse> => {
       const { browser } = requireDeadLetterService(context);
-      const [id, group, handler, search] = ['id', 'group', 'handler', 'search'].map((name) =>
-        request.optionalText(name),
-      );
+      const id = request.optionalText('id');
+      const group = request.optionalText('group');
+      const handler = request.optionalText('handler');
+      const search = request.optionalText('search');
       const page = await browser.listLetters({ id, group, handler, search }, ...pageRangeOf(request));
       return { ...page, group: group === undefined ? undefined : browser.findGroup(group)?.group };
     }),
@@ -85,9 +86,10 @@ function changeRoutes(context: DashboardContext): Route[] {
       const { action, payload } = request.params;
       if (action !== 'redrive' && action !== 'purge') throw new HttpError(400, '"action" must be "redrive" or "purge"');
       if (payload !== undefined && typeof payload !== 'string') throw new HttpError(400, '"payload" must be a string');
-      const [id, group, handler, search] = ['id', 'group', 'handler', 'search'].map((name) =>
-        request.optionalText(name),
-      );
+      const id = request.optionalText('id');
+      const group = request.optionalText('group');
+      const handler = request.optionalText('handler');
+      const search = request.optionalText('search');
       const selection = { id, ids: parseSelectedIds(request), group, handler, search };
       request.addLogFields({ operation: action, letter: id, ids: selection.ids, group, handler, search });
       return changes.startDryRun({ action, payload, ...selection });

@@ -74,8 +74,20 @@ async function triggeredIdOf(
   if (payload instanceof DecodeFailure) throw payload.error;
   const { id, key, orderingKey, properties, publishTimeMs, eventTimeMs } = message;
   return trigger.id({
-    ...{ id, originId, topic, payload, orderingKey, properties, publishTimeMs, eventTimeMs, signal },
-    ...{ handler: '', subscription: '', attempt: 1, maxDeliveries: 1, redeliveryCount: 0 },
+    id,
+    originId,
+    topic,
+    payload,
+    orderingKey,
+    properties,
+    publishTimeMs,
+    eventTimeMs,
+    signal,
+    handler: '',
+    subscription: '',
+    attempt: 1,
+    maxDeliveries: 1,
+    redeliveryCount: 0,
     key: keyAsString(key),
     position: formatSortablePosition(id),
     correlationId: properties['pulsework-correlation-id'],

@@ -236,11 +236,11 @@ function detectFallingBehind({ history, reportedHistory = [] }: StatusInputs): D
 /** The backlog at the start, in the middle and at the end. Undefined if the history does not cover the window. */
 function backlogsInTrendWindow(history: readonly SubscriptionSample[]): [number, number, number] | undefined {
   const endMs = history.at(-1)?.atMs ?? 0;
-  const [first, middle, last] = [1, 0.5, 0].map(
-    (share) =>
-      history.findLast(({ atMs }) => endMs - atMs >= share * BACKLOG_TREND_WINDOW_MS && endMs - atMs <= minutes(2))
-        ?.backlog,
-  );
+  const backlogAtAge = (ageMs: number): number | undefined =>
+    history.findLast(({ atMs }) => endMs - atMs >= ageMs && endMs - atMs <= minutes(2))?.backlog;
+  const first = backlogAtAge(BACKLOG_TREND_WINDOW_MS);
+  const middle = backlogAtAge(BACKLOG_TREND_WINDOW_MS / 2);
+  const last = backlogAtAge(0);
   return first === undefined || middle === undefined || last === undefined ? undefined : [first, middle, last];
 }
 

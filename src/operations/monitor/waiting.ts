@@ -24,10 +24,10 @@ export function computeStatusWithWaits(facts: StatusInputs): HandlerStatus {
   const knowsWaits = !mayHideWaits && sources.every(({ health }) => health.oldestWaitMs !== undefined);
   const status = computeHandlerStatus(knowsWaits ? { ...facts, history: [], reportedHistory: [] } : facts);
   if (status.level !== 'ok' || oldestWaitMs < LONG_WAIT_MS) return status;
+  const formatOldestRun = (): string =>
+    oldestRunMs < 1_000 ? formatDuration(Math.floor(oldestRunMs)) : formatWait(oldestRunMs);
   // The duration of a run tells a slow handler from a burst.
-  const duration = worker.latency
-    ? `about ${formatEstimate(worker.latency.p50Ms)}`
-    : `at least ${oldestRunMs < 1_000 ? formatDuration(Math.floor(oldestRunMs)) : formatWait(oldestRunMs)}`;
+  const duration = worker.latency ? `about ${formatEstimate(worker.latency.p50Ms)}` : `at least ${formatOldestRun()}`;
   const pace =
     running === 0 ? '' : ` It runs ${running.toLocaleString('en-US')} at a time, and a run takes ${duration}.`;
   const cause = `Messages wait up to ${formatWait(oldestWaitMs)} for the handler.${pace}`;

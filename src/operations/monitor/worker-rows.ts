@@ -37,7 +37,13 @@ function toWorkerRow({ report, reportedMs, isMissing }: KnownWorker): WorkerRow 
   const { id, host, processId, version, pulseworkVersion, startedMs, handlers, stalls, controlError, outbox } = report;
   const commandProblem = controlError && `Receives no commands: ${controlError}`;
   return {
-    ...{ id, host, processId, version, pulseworkVersion, startedMs, reportedMs },
+    id,
+    host,
+    processId,
+    version,
+    pulseworkVersion,
+    startedMs,
+    reportedMs,
     state: isMissing ? 'missing' : report.state,
     problem: stalls[0]?.reason ?? commandProblem ?? degradedReason(handlers) ?? outbox?.reason,
     handlers: handlers.length,

@@ -100,7 +100,10 @@ export async function rehearseSupervised(
     (error: unknown) => void findings.push(brokerFailure(error)),
   );
   const workflows = await rehearseWorkflows(config, {
-    ...{ declared, signal, onProgress, supervision },
+    declared,
+    signal,
+    onProgress,
+    supervision,
     inspection: live && inspection,
     runtime: start.options,
     ownerOf: (name) => ownerOfWorkflowType(name, live, inspection),

@@ -62,7 +62,11 @@ export class WorkerStatusWatcher {
       prefetch?: number,
     ): TopicFollower =>
       new TopicFollower({
-        ...{ transport, clock, topic: fullName(name), prefetch, getStartPosition: start },
+        transport,
+        clock,
+        topic: fullName(name),
+        prefetch,
+        getStartPosition: start,
         onMessage: (message, isLive) => {
           record(message, isLive);
           this.#nextMessageDeferred?.resolve();

@@ -275,7 +275,8 @@ function handlerName(
 /** The name is part of ids and keys, so it must not change when a method or a further topic is added. */
 function routedHandlerName(className: string, source: HandlerMethod['source']): string {
   const [first]: unknown[] = [source].flat();
-  return `${className}@${typeof first === 'string' ? first : isTopic(first) ? first.name : 'pattern'}`;
+  if (typeof first === 'string') return `${className}@${first}`;
+  return `${className}@${isTopic(first) ? first.name : 'pattern'}`;
 }
 
 function assertInstanceHasMethod(

@@ -103,8 +103,13 @@ const isHandlerReport = objectGuard({
 });
 
 const isTableHealth = objectGuard({
-  ...{ topic: isString, state: isString, keys: isNumber, invalidKeys: isNumber },
-  ...{ bytes: isNumber, maxBytes: Number.isFinite, lagMs: isNumber },
+  topic: isString,
+  state: isString,
+  keys: isNumber,
+  invalidKeys: isNumber,
+  bytes: isNumber,
+  maxBytes: Number.isFinite,
+  lagMs: isNumber,
 });
 
 const isWorkerReport = objectGuard({

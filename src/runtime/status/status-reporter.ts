@@ -107,7 +107,10 @@ export class StatusReporter {
         workflows: affectedWorkflowsOf(stall),
       })),
       outbox: outbox && {
-        ...{ role: outbox.role, waiting: outbox.waiting, oldestMs: outbox.oldestMs, refused: outbox.refused },
+        role: outbox.role,
+        waiting: outbox.waiting,
+        oldestMs: outbox.oldestMs,
+        refused: outbox.refused,
         reason: outbox.reason && redactAndTruncate(outbox.reason, plans),
       },
       ...(tables.length > 0 && { tables }),

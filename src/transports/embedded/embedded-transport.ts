@@ -254,7 +254,12 @@ export class EmbeddedTransport implements Transport {
     if (options.schema !== undefined) this.broker.schemas.register(full, options.schema);
     const forget = (): void => void this.#openResources.delete(publisher);
     const publisher = new EmbeddedPublisher({
-      ...{ broker: this.broker, topic: full, producerName, accessMode, reports: this.#reporter, forget },
+      broker: this.broker,
+      topic: full,
+      producerName,
+      accessMode,
+      reports: this.#reporter,
+      forget,
       maxChunkBytes: resolveMaxChunkBytes(options),
       batching: resolveBatching(options.batching),
       keyHash: options.keyHash,

@@ -71,7 +71,9 @@ export class TopicAttachment implements ExtendedChannel, PermitChannel, TopicLin
       subscription: subscribeRequest.subscription,
     });
     this.chunkedMessages = new ChunkedMessages({
-      ...{ topic, clock: broker.clock, logger: observer.logger },
+      topic,
+      clock: broker.clock,
+      logger: observer.logger,
       deliverUnreadable: deliverUnreadable ? (message) => this.#link?.enqueueMessage(message) : undefined,
       canReceive: () => this.#link?.hasPermits === true,
       discard: (ids) => this.#callLinkInMicrotask((link) => void link.acknowledge(ids)?.catch(() => undefined)),

@@ -27,10 +27,10 @@ export async function withoutRepeatedTransform(
   logger: Logger | undefined,
 ): Promise<EventMessage> {
   const { options } = workflow;
-  const [field, map, schema] =
-    trigger.kind === 'start'
-      ? (['input', trigger.input, options.input] as const)
-      : (['payload', trigger.payload, options.signals?.[trigger.signal]] as const);
+  const isStart = trigger.kind === 'start';
+  const field = isStart ? 'input' : 'payload';
+  const map = isStart ? trigger.input : trigger.payload;
+  const schema = isStart ? options.input : options.signals?.[trigger.signal];
   if (schema === undefined || trigger.topic.schema === undefined) return event;
   if (map !== undefined || schema !== trigger.topic.schema) {
     for (const path of await findFieldsTransformedTwice(schema, valueAt(event, [field]), payload)) {

@@ -103,7 +103,8 @@ export class ControllerActivation<State, Command> {
       const events = kept.concat(arrived);
       const result = await this.#controller(state, commandsOf(events));
       const { change, consumed, kept: stillKept } = encodePass(record, events, result);
-      [state, kept] = [result.state, stillKept];
+      state = result.state;
+      kept = stillKept;
       const mayEnd = isDeletableController(record) && wasIdle && seen === 0 && result.nextRunAt === undefined;
       if (mayEnd && (await this.#isUnused(state)) && (await this.#deleteUnlessCommanded())) return undefined;
       const release = this.#planLeaseRelease(result.nextRunAt, seen);

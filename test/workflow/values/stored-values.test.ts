@@ -126,7 +126,8 @@ it('start() and signal() send their values as they were at the call, although th
   const value = { count: 1 };
   const attributes = { region: 'eu' };
   const starting = test.workflows.start(echo, { id: 'a', input: value, attributes });
-  [value.count, attributes.region] = [2, 'us'];
+  value.count = 2;
+  attributes.region = 'us';
   const signalling = test.workflows.signal(echo, 'a', 'next', value);
   value.count = 3;
   await Promise.all([starting, signalling]);
@@ -158,7 +159,9 @@ it.each(['never', 'after-end'] as const)(
     const update = { updateId: '' };
     const fork = { id: '' };
     const calls = [1, 2].flatMap((count) => {
-      [input.count, update.updateId, fork.id] = [count, `update-${count}`, `fork-${count}`];
+      input.count = count;
+      update.updateId = `update-${count}`;
+      fork.id = `fork-${count}`;
       const forking = handle.fork(fork).then(({ id }) => id);
       return [handle.update('update', input, update), handle.query('query', input), forking];
     });
@@ -174,7 +177,8 @@ it('schedules.set() stores its options as they were at the call', async () => {
   const options = { everyMs: 0, input: { count: 0 } };
   await Promise.all(
     [1, 2].map((count) => {
-      [options.everyMs, options.input.count] = [hours(count), count];
+      options.everyMs = hours(count);
+      options.input.count = count;
       return test.workflows.schedules.set(report, `schedule-${count}`, options);
     }),
   );

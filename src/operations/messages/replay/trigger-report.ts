@@ -56,8 +56,9 @@ function describeStarts(replay: TriggerReplay, { dryRun, again, newest, replace 
   const { trigger, tally, omitted, cancelledCount, hasOutdatedRuns } = replay;
   const { started, replaced, unfinished, ignored } = tally.starts;
   const runs = (count: number, noun = 'run'): string => `${pluralizeCount(count, noun)} of ${trigger.workflow}`;
-  const [cancels, replaces, keeps] =
-    dryRun === true ? ['Would cancel', 'Would replace', 'Would keep'] : ['Cancelled', 'Replaced', 'Kept'];
+  const cancels = dryRun === true ? 'Would cancel' : 'Cancelled';
+  const replaces = dryRun === true ? 'Would replace' : 'Replaced';
+  const keeps = dryRun === true ? 'Would keep' : 'Kept';
   const remedy =
     replace === true
       ? 'A cancelled run must end before it is replaced, so check for paused, blocked and stuck runs.'

@@ -92,7 +92,9 @@ async function startFindings(messages: readonly MappedMessage[], context: Trigge
   const [definition] = stored.versions(name);
   if (newest === undefined || oldest === undefined || definition === undefined) return [];
   const filter = {
-    ...{ name, limit: MAX_RUNS_LISTED, createdFromMs: oldest.publishTimeMs - START_DELAY_MS },
+    name,
+    limit: MAX_RUNS_LISTED,
+    createdFromMs: oldest.publishTimeMs - START_DELAY_MS,
     attributes: { [TRIGGER_TOPIC_SEARCH_ATTRIBUTE]: newest.topic },
   };
   const mapped = new Set(starts.map(({ id }) => id));
@@ -114,7 +116,10 @@ async function startFindings(messages: readonly MappedMessage[], context: Trigge
   const harm = losesSignals ? 'runs would miss their signals' : 'a repeated message would start a second run';
   return [
     {
-      ...{ check, count: orphans.length, examples: shownIds(orphans, context), fix: FIX },
+      check,
+      count: orphans.length,
+      examples: shownIds(orphans, context),
+      fix: FIX,
       ...(losesSignals ? { status: 'error', acceptName: context.acceptName } : { status: 'warning' }),
       identity: ['start ids', name, context.topic],
       message: `the start trigger of "${name}" would give ${missing.length} of ${pluralizeCount(latest.length, 'recent message')} on ${context.topic} a workflow id such as ${shown(newest.id, context)}, but their runs have ids such as ${shown(example.id, context)}, so ${harm}`,
@@ -125,7 +130,9 @@ async function startFindings(messages: readonly MappedMessage[], context: Trigge
 async function inputFindings(inputs: TriggerInputs, context: TriggerContext): Promise<RehearsalFinding[]> {
   const { workflow, topic, stored, fields, redact } = context;
   return (await inputs.findChanges(workflow, stored, fields)).map(({ text, ids }) => ({
-    ...{ check, status: 'warning', count: ids.length },
+    check,
+    status: 'warning',
+    count: ids.length,
     examples: ids.slice(0, MAX_EXAMPLES).map((id) => displayText(id, redact)),
     identity: ['start input', workflow, topic, text],
     message: `the start trigger of "${workflow}" would change the input for ${pluralizeCount(ids.length, 'recent message')} on ${topic} ${displayText(text, redact)}`,
@@ -164,7 +171,10 @@ async function signalFindings(
     const fate = target === undefined ? 'is ignored' : `goes to ${shown(target, context)}`;
     return [
       {
-        ...{ check, count: moved.length, examples: shownIds(moved, context), fix: FIX },
+        check,
+        count: moved.length,
+        examples: shownIds(moved, context),
+        fix: FIX,
         ...(isCertain ? { status: 'error', acceptName: context.acceptName } : { status: 'warning' }),
         identity: ['signal ids', subject, topic],
         message: `${subject} would not send ${moved.length} of ${pluralizeCount(known.length, 'recent message')} on ${topic} to the workflow ids that received them, so waiting runs would miss their signals: the message for ${shown(newest.id, context)} ${fate}`,
@@ -177,7 +187,10 @@ async function signalFindings(
   if (known.length > 0 || repeated.length === 0) return [];
   return [
     {
-      ...{ check, status: 'warning', count: repeated.length, examples: shownIds(repeated, context) },
+      check,
+      status: 'warning',
+      count: repeated.length,
+      examples: shownIds(repeated, context),
       identity: ['event ids', subject, topic],
       message: `${subject} would give ${pluralizeCount(repeated.length, 'recent message')} on ${topic} event ids that their runs do not know, so a duplicate would signal a run again`,
       fix: 'keep the "eventId" function for this version, and change it in a new one',

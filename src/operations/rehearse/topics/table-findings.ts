@@ -52,7 +52,10 @@ async function checkTable(plan: TablePlan, inspection: Inspection): Promise<Rehe
   const reader = await transport.reader?.(topic, 'earliest', undefined, options);
   if (reader === undefined) return [];
   const feed = new TableFeed({
-    ...{ reader, signal, clock, idleTimeoutMs: start.options.callTimeoutMs },
+    reader,
+    signal,
+    clock,
+    idleTimeoutMs: start.options.callTimeoutMs,
     onFailed: (error) => ended.abort(error),
     async apply(message) {
       const key = keyAsString(message.key);
@@ -86,7 +89,10 @@ async function checkTable(plan: TablePlan, inspection: Inspection): Promise<Rehe
   }
   const total = pluralizeCount(contents.size + contents.invalidKeyCount, 'key');
   const rejections = Object.values(tally).map(({ cause, count, examples }): RehearsalFinding => ({
-    ...{ check, status: 'error', count, examples },
+    check,
+    status: 'error',
+    count,
+    examples,
     message: `table ${topic} would reject the values of ${count.toLocaleString('en-US')} of ${total}: ${cause}`,
     fix: 'accept the old form too, or first publish a valid value or a tombstone for each key',
     acceptName: acceptNameOf('table', topic),

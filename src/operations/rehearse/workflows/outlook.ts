@@ -62,7 +62,9 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
   for (const group of groupBy(harms, ({ text, isCertain }) => `${isCertain} ${normalizeReason(text)}`).values()) {
     const [{ text, isCertain }] = group;
     findings.push({
-      ...{ check, count: group.length, examples: shown(group.map(({ id }) => id)) },
+      check,
+      count: group.length,
+      examples: shown(group.map(({ id }) => id)),
       status: isCertain ? 'error' : 'warning',
       identity: ['harm', workflow, normalizeReason(text)],
       message: `${runs(group.length)} ${isCertain ? 'would' : 'may'} later ${displayText(text, redact)}`,
@@ -71,7 +73,10 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
   }
   for (const { kind, text, ids } of (await findFutureChanges(withDefaults, waiting, replayer)).slice(0, MAX_CHANGES)) {
     findings.push({
-      ...{ check, status: 'warning', count: ids.length, examples: shown(ids) },
+      check,
+      status: 'warning',
+      count: ids.length,
+      examples: shown(ids),
       identity: ['change', workflow, kind],
       message: `${workflow} has ${pluralizeCount(usage.runs, 'unfinished run')}, and in ${ids.length} of ${pluralizeCount(plain.length, 'completed run')} the new code would ${displayText(text, redact)}`,
       fix: 'if the unfinished runs must keep the old behaviour, put the change in a new version',
@@ -84,14 +89,22 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
   findings.push(...(await suspectFindings(usage, waiting, symptoms, context)));
   for (const { text, ids, fix } of await findWaitingRisks(waiting, plain, context)) {
     findings.push({
-      ...{ check, status: 'warning', count: ids.length, examples: shown(ids), fix },
+      check,
+      status: 'warning',
+      count: ids.length,
+      examples: shown(ids),
+      fix,
       identity: ['waiting runs', workflow, text],
       message: `${runs(ids.length)} ${displayText(text, redact)}`,
     });
   }
   for (const { text, kind = text, ids, fix } of await findDefinitionRisks(waiting, plain, context)) {
     findings.push({
-      ...{ check, status: 'warning', count: ids.length, examples: shown(ids), fix },
+      check,
+      status: 'warning',
+      count: ids.length,
+      examples: shown(ids),
+      fix,
       identity: ['definition', workflow, kind],
       message: `${workflow} ${displayText(text, redact)}`,
     });

@@ -107,7 +107,9 @@ function loadStoredTopic(
   sequenceIds: ReadonlyMap<string, number>,
 ): StoredTopic {
   return {
-    ...{ name, isTerminated, sequenceIds },
+    name,
+    isTerminated,
+    sequenceIds,
     ledgers: ledgers.map((ledger) => loadStoredLedger(ledger, sql, names)).filter(({ entries }) => entries.length > 0),
     subscriptions: [...cursors.values()].map((cursor) => ({
       name: cursor.name,

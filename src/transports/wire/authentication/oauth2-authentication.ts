@@ -113,7 +113,8 @@ class OAuth2Authentication implements Authentication {
     if (mayNeedBasicAuth && answer.status === 401) {
       const second = await this.#requestToken(url, true, signal);
       if (second.status === 200) {
-        [answer, this.#endpoint] = [second, { url, usesBasicAuth: true, mayNeedBasicAuth: false }];
+        answer = second;
+        this.#endpoint = { url, usesBasicAuth: true, mayNeedBasicAuth: false };
       }
     }
     const fields = parseJsonObject(answer.body);

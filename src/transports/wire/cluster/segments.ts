@@ -40,7 +40,11 @@ export function segmentsOf(topic: string, { segments = [] }: SegmentLayoutData):
       const keepsName = legacyTopicName !== undefined && !isScalableTopic(topic);
       const name = keepsName ? legacyTopicName : `${topic}/${descriptor}`;
       return {
-        ...{ name, id, hashStart, hashEnd, sealedAtMs },
+        name,
+        id,
+        hashStart,
+        hashEnd,
+        sealedAtMs,
         brokerName: legacyTopicName ?? `segment${path}/${descriptor}`,
         identity: `${name} ${segment.createdAtMs}`,
         isSealed: segment.state === SEGMENT_STATES.sealed,

@@ -14,9 +14,29 @@ import { parseAvro } from '../../../core/message/avro-schema.js';
 
 /** Indexed by the protocol's schema type. */
 const SCHEMA_TYPE_NAMES = [
-  ...['bytes', 'string', 'json', 'protobuf', 'avro', 'boolean', 'int8', 'int16', 'int32', 'int64', 'float', 'double'],
-  ...['date', 'time', 'timestamp', 'key-value', 'instant', 'local-date', 'local-time', 'local-date-time'],
-  ...['protobuf-native', 'auto-consume', 'external'],
+  'bytes',
+  'string',
+  'json',
+  'protobuf',
+  'avro',
+  'boolean',
+  'int8',
+  'int16',
+  'int32',
+  'int64',
+  'float',
+  'double',
+  'date',
+  'time',
+  'timestamp',
+  'key-value',
+  'instant',
+  'local-date',
+  'local-time',
+  'local-date-time',
+  'protobuf-native',
+  'auto-consume',
+  'external',
 ];
 export const AUTO_CONSUME_TYPE_NUMBER: number = SCHEMA_TYPE_NAMES.indexOf('auto-consume');
 const SCHEMA_TYPE_NUMBERS = { string: 1, json: 2 } as const;

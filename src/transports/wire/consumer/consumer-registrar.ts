@@ -114,7 +114,10 @@ export class ConsumerRegistrar {
     this.resubscribe(reason);
     if (this.#closed) return;
     closed.connection.consumers.set(closed.consumerId, {
-      ...{ activeChanged: ignore, endReached: ignore, detached: ignore, migrated: ignore },
+      activeChanged: ignore,
+      endReached: ignore,
+      detached: ignore,
+      migrated: ignore,
       message: (message, section) => this.current?.message(message, section),
     });
     this.#forwarding.add(closed);
@@ -220,7 +223,9 @@ export class ConsumerRegistrar {
 
   #createRegistration(connection: Connection, consumerId: number): ConsumerRegistration {
     return new ConsumerRegistration(this.#consumed, this.#owner, {
-      ...{ connection, consumerId, previous: this.#latest },
+      connection,
+      consumerId,
+      previous: this.#latest,
       onDetached: (reason, assigned) => this.#onDetached(reason, assigned),
       onMigrated: (cluster) => this.location.onTopicMigrated(cluster),
     });

@@ -99,7 +99,10 @@ export class ConsumerRegistration implements ConsumerListener {
     this.#consumerEpoch = previous === undefined ? 0 : previous.#consumerEpoch;
     this.#lastBacklog = previous?.lastBacklog;
     this.partialBatches = new PartialBatchCompleter({
-      ...{ topic, subscription: spec.subscription, connection, logger: context.options.logger },
+      topic,
+      subscription: spec.subscription,
+      connection,
+      logger: context.options.logger,
       isStillSubscribed: () => this.canSettle,
       acknowledge: (batch) => owner.acknowledgeCompletedBatch(batch),
     });
@@ -314,7 +317,9 @@ export class ConsumerRegistration implements ConsumerListener {
   #startOrphanCheck(): void {
     const { context, spec, topic, brokerName } = this.#consumed;
     this.#orphanCheck = checkForOrphanedReader(context, {
-      ...{ spec, brokerName, connection: this.connection },
+      spec,
+      brokerName,
+      connection: this.connection,
       isSeeking: () => this.#phase === 'seeking',
       onOrphaned: () => {
         if (this.isEnded) return;
@@ -341,7 +346,11 @@ export class ConsumerRegistration implements ConsumerListener {
     const { context, spec, topic, partition } = this.#consumed;
     const { connection, consumerId, permits } = this;
     this.#unackedLimitMonitor = new UnackedLimitMonitor(context, {
-      ...{ topic, partition, subscription: spec.subscription, consumerId, connection },
+      topic,
+      partition,
+      subscription: spec.subscription,
+      consumerId,
+      connection,
       isStarved: () => permits.areAvailable && permits.queuedMessageCount === 0,
       isSeeking: () => this.#phase === 'seeking',
       fetchStats: () => this.fetchStats(),

@@ -206,13 +206,11 @@ export class SegmentGate {
       if (metadata !== undefined) sealed.blocker = { message, deliverAtMs: metadata.deliverAtTime ?? 0 };
     }
     const deliverAtMs = sealed.blocker?.message === message ? sealed.blocker.deliverAtMs : 0;
-    const [state, remedy] =
-      deliverAtMs > this.#context.options.clock.now()
-        ? [
-            `delayed until ${new Date(deliverAtMs).toISOString()}`,
-            'wait, or run the handler without "ordering" until then',
-          ]
-        : ['unacknowledged', 'fix its failure or dead-letter it'];
+    const isDelayed = deliverAtMs > this.#context.options.clock.now();
+    const state = isDelayed ? `delayed until ${new Date(deliverAtMs).toISOString()}` : 'unacknowledged';
+    const remedy = isDelayed
+      ? 'wait, or run the handler without "ordering" until then'
+      : 'fix its failure or dead-letter it';
     return new Error(
       `${message} in the sealed segment ${segment.brokerName} is ${state} and holds up ${waiting} entries in newer segments; ${remedy}`,
     );

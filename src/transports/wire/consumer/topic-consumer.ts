@@ -68,8 +68,15 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
     this.#partition = partition;
     this.#registrar = registrar;
     this.#decodeQueue = new EntryDecodeQueue({
-      ...{ topic, partition, acks: this.#entryAcks, clock, logger },
-      ...{ spec, stallReporter: context.reports, maxDecompressedBytes, encryption },
+      topic,
+      partition,
+      acks: this.#entryAcks,
+      clock,
+      logger,
+      spec,
+      stallReporter: context.reports,
+      maxDecompressedBytes,
+      encryption,
       chunkLimits: spec.chunkLimits ?? DEFAULT_CHUNK_LIMITS,
       isFromStaleDelivery: (message) => registrar.current?.isStale(message) ?? true,
       isForClosedConsumer: ({ consumerId }) => consumerId !== registrar.current?.consumerId,

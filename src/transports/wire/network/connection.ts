@@ -198,7 +198,9 @@ export class Connection {
         ...credentials,
         proxyToBrokerUrl: this.target.proxyToBroker,
         featureFlags: {
-          ...{ supportsAuthRefresh: true, supportsBrokerEntryMetadata: true, supportsTopicWatchers: true },
+          supportsAuthRefresh: true,
+          supportsBrokerEntryMetadata: true,
+          supportsTopicWatchers: true,
           supportsKeyOrderedNegativeAck: this.#options.experimentalOrderedNegativeAck || undefined,
         },
       });

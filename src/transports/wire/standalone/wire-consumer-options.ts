@@ -304,7 +304,14 @@ function resolveSubscription(
   const createTopics = pattern === undefined ? undefined : false;
   return {
     spec: {
-      ...{ topics, subscription, type, initialPosition, prefetch, consumerName, properties, createTopics },
+      topics,
+      subscription,
+      type,
+      initialPosition,
+      prefetch,
+      consumerName,
+      properties,
+      createTopics,
       priorityLevel: options.priorityLevel,
       subscriptionProperties: options.subscriptionProperties,
       readCompacted: options.readCompacted,

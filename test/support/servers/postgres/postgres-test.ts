@@ -38,7 +38,8 @@ export class PostgresPlace {
     await this.pool.query(`CREATE ROLE ${role} LOGIN PASSWORD '${password}'`);
     this.#roles.push(role);
     const url = new URL(this.url);
-    [url.username, url.password] = [role, password];
+    url.username = role;
+    url.password = password;
     return { role, url: url.href };
   }
 

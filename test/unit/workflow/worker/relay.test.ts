@@ -28,8 +28,15 @@ let mostUnderWay: number;
 let isParted: boolean;
 
 beforeEach(async () => {
-  [clock, store, failing, tries, arrived, takes] = [new FakeClock(), memoryWorkflowStore(), new Map(), [], [], []];
-  [underWay, mostUnderWay, isParted] = [0, 0, false];
+  clock = new FakeClock();
+  store = memoryWorkflowStore();
+  failing = new Map();
+  tries = [];
+  arrived = [];
+  takes = [];
+  underWay = 0;
+  mostUnderWay = 0;
+  isParted = false;
   stalls = 0;
   await store.open();
   const takeOutgoing = async (request: OutgoingRequest) => {
@@ -183,7 +190,8 @@ describe('the workflow relay with a store that groups starts', () => {
 
   /** A group has three messages at most, and stores those before the first that fails. */
   beforeEach(() => {
-    [groups, stallReports] = [[], 0];
+    groups = [];
+    stallReports = 0;
     relay = new WorkflowOutboxRelay({
       deps: { records: WorkflowRecords.of(store, { clock }), clock, logger, owner: 'one', leaseMs: 30_000 },
       publish,
@@ -198,7 +206,8 @@ describe('the workflow relay with a store that groups starts', () => {
       },
       stalls: {
         stalled: () => {
-          [stalls, stallReports] = [stalls + 1, stallReports + 1];
+          stalls += 1;
+          stallReports += 1;
           return () => void (stalls -= 1);
         },
       },

@@ -83,7 +83,10 @@ export class EntryRouter {
     });
     this.#unreadableEntries = new UnreadableEntries(topic, logger);
     this.#chunkJoiner = new ChunkJoiner({
-      ...{ limits, acks: acks.chunkedAcks, clock, canReceive },
+      limits,
+      acks: acks.chunkedAcks,
+      clock,
+      canReceive,
       unreadableEntries: this.#unreadableEntries,
       deliver: deliverUnreadable ? (message) => applyEntryAction({ kind: 'deliver', messages: [message] }) : undefined,
       returnToBroker:
