@@ -38,7 +38,7 @@ it('each source file starts with a comment', () => {
 /** Finds declarations such as `const [a, b] = [x, y]`. A literal with a spread has no fixed positions, so it may stay. */
 function findPairedDeclarations(text: string, path?: string): string[] {
   // Parsing every file would take seconds.
-  if (!/\b(const|let|var) \[[^;]*?=\s*\[/.test(text)) return [];
+  if (!/\b(const|let|var) \[(.*|\n[^;]*?)\](:.*)? =\s*\[/.test(text)) return [];
   const found: string[] = [];
   const visit = (node: ts.Node): void => {
     if (ts.isVariableDeclaration(node) && ts.isArrayBindingPattern(node.name) && isFixedList(node.initializer)) {
@@ -68,6 +68,7 @@ it('no declaration pairs its names with the items of an array literal', () => {
 it.each([
   { sample: 'const [a, b] = [x, y];', isPaired: true },
   { sample: 'let [a, b]: [number, string] =\n  [x, y];', isPaired: true },
+  { sample: 'const [\n  a = [],\n  b,\n] = [x, y];', isPaired: true },
   { sample: 'for (const [a, b] = [x, y] as const; ; ) run(a, b);', isPaired: true },
   { sample: 'const [command, ...args] = [...launcher, program];', isPaired: false },
   { sample: 'const [first] = [source].flat();', isPaired: false },
