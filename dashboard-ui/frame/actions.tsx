@@ -15,7 +15,10 @@ const currentToast = new Store<{ readonly text: string; readonly tone: Tone } | 
 export function toast(text: string, tone: Tone = 'good'): void {
   const shown = { text, tone };
   currentToast.set(shown);
-  if (tone !== 'bad') setTimeout(() => currentToast.value === shown && currentToast.set(undefined), TOAST_MS);
+  if (tone === 'bad') return;
+  setTimeout(() => {
+    if (currentToast.value === shown) currentToast.set(undefined);
+  }, TOAST_MS);
 }
 
 export function Toasts(): VNode {

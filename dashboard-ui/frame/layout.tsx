@@ -139,7 +139,9 @@ export function Empty({ title, children }: Parent & { readonly title: string }):
 }
 
 const tick = new Store(0);
-setInterval(() => document.hidden || tick.set(tick.value + 1), 1_000);
+setInterval(() => {
+  if (!document.hidden) tick.set(tick.value + 1);
+}, 1_000);
 
 /** A relative time, with the exact time in its tooltip. */
 export function Time({ ms }: { readonly ms: number | undefined }): VNode {

@@ -65,9 +65,10 @@ async function retryOrDropRejectedRows(
   else if (action === 'drop') {
     await cli.confirm(`Delete ${ids.length} rejected outbox ${pluralize(ids.length, 'message')} without publishing?`);
   }
+  const changeText = action === 'drop' ? 'dropped' : 'queued again';
   for (const id of ids) {
     const changed = await (action === 'drop' ? outbox.skip(id) : outbox.release(id));
-    const text = changed ? (action === 'drop' ? 'dropped' : 'queued again') : 'not a rejected message';
+    const text = changed ? changeText : 'not a rejected message';
     cli.printResult({ id, action, changed }, () => cli.out.printLine(`${id}: ${text}`));
     if (!changed) cli.exitCode = EXIT.failed;
   }

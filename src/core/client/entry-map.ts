@@ -22,8 +22,9 @@ export class EntryMap<V> {
   }
 
   set(entry: EntryPosition, value: V): this {
-    const slot = this.#index.find(entry);
-    this.#values[slot === NO_SLOT ? this.#index.add(entry) : slot] = value;
+    let slot = this.#index.find(entry);
+    if (slot === NO_SLOT) slot = this.#index.add(entry);
+    this.#values[slot] = value;
     return this;
   }
 

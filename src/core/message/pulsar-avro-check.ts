@@ -91,6 +91,8 @@ function hasShortNameOf(from: AvroType, to: AvroType): boolean {
 
 /** Returns false if the pair was seen before, which ends the descent into a recursive type. */
 function addPair(visited: Set<string>, from: AvroType, to: AvroType): boolean {
-  const before = visited.size;
-  return visited.add(`${from.name} ${to.name}`).size > before;
+  const pair = `${from.name} ${to.name}`;
+  if (visited.has(pair)) return false;
+  visited.add(pair);
+  return true;
 }

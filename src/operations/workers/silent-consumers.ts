@@ -101,7 +101,9 @@ function withoutConsumersOf(
   const left = [...consumers];
   const removeFirst = (matches: (name: string) => boolean): boolean => {
     const at = left.findIndex(matches);
-    return at >= 0 && left.splice(at, 1).length > 0;
+    if (at < 0) return false;
+    left.splice(at, 1);
+    return true;
   };
   const unnamed: string[] = [];
   for (const { report } of workers) {

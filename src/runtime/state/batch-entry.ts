@@ -73,7 +73,8 @@ export class BatchEntry {
   /** @returns false if `rerunFromBatchIndex` has already removed the record. */
   remove(record: DeliveryRecord): boolean {
     const index = record.message.id.batchIndex;
-    return this.recordByBatchIndex.get(index) === record && this.recordByBatchIndex.delete(index);
+    if (this.recordByBatchIndex.get(index) !== record) return false;
+    return this.recordByBatchIndex.delete(index);
   }
 
   hasSeenBatchIndex(index: number): boolean {

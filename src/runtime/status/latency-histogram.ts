@@ -35,7 +35,9 @@ export class LatencyHistogram {
 
   buckets(): LatencyBuckets {
     const counts: number[] = [];
-    this.#counts.forEach((count, bucket) => count > 0 && counts.push(bucket, count));
+    this.#counts.forEach((count, bucket) => {
+      if (count > 0) counts.push(bucket, count);
+    });
     return { maxMs: this.#maxMs, counts };
   }
 
@@ -45,7 +47,10 @@ export class LatencyHistogram {
     if (total === 0) return undefined;
     const percentile = (share: number): number => {
       let seen = 0;
-      const bucket = this.#counts.findIndex((count) => (seen += count) >= share * total);
+      const bucket = this.#counts.findIndex((count) => {
+        seen += count;
+        return seen >= share * total;
+      });
       return Math.min(this.#maxMs, FIRST_BUCKET_UPPER_BOUND_MS * BUCKET_GROWTH_FACTOR ** bucket);
     };
     return { p50Ms: percentile(0.5), p99Ms: percentile(0.99), maxMs: this.#maxMs };

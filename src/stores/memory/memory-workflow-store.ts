@@ -352,7 +352,8 @@ class MemoryWorkflowStore implements WorkflowStore {
   async delete(key: WorkflowKey): Promise<boolean> {
     this.#requireOpen();
     const stored = this.#workflows.get(workflowKeyToString(key));
-    return stored !== undefined && hasEnded(stored.state.status) && this.#workflows.delete(workflowKeyToString(key));
+    if (stored === undefined || !hasEnded(stored.state.status)) return false;
+    return this.#workflows.delete(workflowKeyToString(key));
   }
 
   async readStream(key: WorkflowKey, { fromSeq, limit, maxBytes }: StreamRange): Promise<readonly StoredStreamBatch[]> {

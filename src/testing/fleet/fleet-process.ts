@@ -118,7 +118,9 @@ export class SimulatedProcess {
     const values = new SeededRandomValues(`fleet process ${++world.processCount}`);
     const watcher: Plugin = {
       name: 'pulsework-test-fleet',
-      onSettled: (report) => void (this.hasExited || world.reports.push(report)),
+      onSettled: (report) => {
+        if (!this.hasExited) world.reports.push(report);
+      },
     };
     const defaults = { random: () => values.next(0) / 2 ** 32, transport: this.transport };
     const plan = planTestRuntime(given, defaults, watcher, 'testFleet');

@@ -17,7 +17,9 @@ export function findLostGetters(value: unknown): LostGetters | undefined {
   visitObjects(value, (object) => {
     if (isPlainData(object)) return;
     const names = [...hiddenNamesOf(object), ...getterNamesOf(Reflect.getPrototypeOf(object))];
-    if (names.length === 0 || Object.keys((lost ??= {})).length >= MAX_RECORDED_SHAPES) return;
+    if (names.length === 0) return;
+    lost ??= {};
+    if (Object.keys(lost).length >= MAX_RECORDED_SHAPES) return;
     const shape = shapeOf(object);
     lost[shape] = [...new Set([...(lost[shape] ?? []), ...names])];
   });

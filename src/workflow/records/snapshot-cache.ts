@@ -183,7 +183,8 @@ function eventsBefore(
       unconsumed.push(item);
     }
   }
-  return unconsumed.pop()?.json === JSON.stringify(read.inbox[0]) ? unconsumed : undefined;
+  const newest = unconsumed.pop();
+  return newest?.json === JSON.stringify(read.inbox[0]) ? unconsumed : undefined;
 }
 
 function prepend<T>(cached: readonly Item[], read: readonly T[]): readonly T[] {

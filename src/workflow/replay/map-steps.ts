@@ -73,7 +73,11 @@ export class Maps {
     /** The stops that cleanup has put off until its last item. */
     const stops: unknown[] = [];
     const finishes = (): boolean => options.onCancel === 'finish' && host.settlingRule.adopt();
-    const putsOff = (error: unknown): boolean => isStop(error) && finishes() && stops.push(error) > 0;
+    const putsOff = (error: unknown): boolean => {
+      if (!isStop(error) || !finishes()) return false;
+      stops.push(error);
+      return true;
+    };
     // The concurrency decides the order of the commands. Recording it lets a deploy change it.
     const record = (isCleanup: boolean): Promise<unknown> =>
       issue(`${name}: concurrency`, () => ({

@@ -19,13 +19,17 @@ export interface ValueWatcher {
 
 /** Returns a value that has every field, can be called, and converts to `number`. */
 export function createWildcard(onRead: () => void = () => undefined, number = 1): unknown {
-  const read = (): unknown => (onRead(), wildcard);
+  const answerRead = <T>(answer: T): T => {
+    onRead();
+    return answer;
+  };
+  const read = (): unknown => answerRead(wildcard);
   const wildcard: object = new Proxy(() => undefined, {
     apply: read,
-    has: () => (onRead(), true),
-    ownKeys: (target) => (onRead(), Reflect.ownKeys(target)),
+    has: () => answerRead(true),
+    ownKeys: (target) => answerRead(Reflect.ownKeys(target)),
     get(_, name) {
-      if (name === Symbol.toPrimitive) return () => (onRead(), number);
+      if (name === Symbol.toPrimitive) return () => answerRead(number);
       if (name === Symbol.iterator) return () => [read()].values();
       if (name === 'toJSON') onRead();
       return typeof name === 'symbol' || PROBED_NAMES.includes(name) ? undefined : read();

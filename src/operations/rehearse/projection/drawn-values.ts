@@ -30,7 +30,10 @@ export async function findDrawnParts(
       { ...run, inbox: [] },
       {
         flow(flow) {
-          const value = (): unknown => ((draws += 1), OTHER_DRAWS[method](flow[method]()));
+          const value = (): unknown => {
+            draws += 1;
+            return OTHER_DRAWS[method](flow[method]());
+          };
           return Object.create(flow, { [method]: { value } }) as typeof flow;
         },
       },

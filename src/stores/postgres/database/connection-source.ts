@@ -170,8 +170,15 @@ export class ConnectionSource implements ConnectionOwner {
     if (queued !== undefined) timedOutCheckouts.delete(queued);
     else {
       pool.connect().then(
-        (client) => (timedOutCheckouts.delete(request) ? client.release() : request.caller.resolve(client)),
-        (error: unknown) => timedOutCheckouts.delete(request) || request.caller.reject(error),
+        (client) => {
+          const hasTimedOut = timedOutCheckouts.delete(request);
+          if (hasTimedOut) client.release();
+          else request.caller.resolve(client);
+        },
+        (error: unknown) => {
+          const hasTimedOut = timedOutCheckouts.delete(request);
+          if (!hasTimedOut) request.caller.reject(error);
+        },
       );
     }
     let waitedMs = 0;

@@ -70,7 +70,12 @@ export const pluginCases: readonly PluginCase[] = [
     title: 'a handler receives the messages that the runtime published',
     async run(world) {
       const received = new Set<string>();
-      const runtime = await world.startRuntime({ handle: ({ payload }) => (received.add(payload), success()) });
+      const runtime = await world.startRuntime({
+        handle: ({ payload }) => {
+          received.add(payload);
+          return success();
+        },
+      });
       if (!world.hasHook('onReceive') || world.options.replaces === true) return;
       const sent: string[] = [];
       for (const text of ['small', 'x'.repeat(LARGE_PAYLOAD_LENGTH)]) {
@@ -141,7 +146,10 @@ export const pluginCases: readonly PluginCase[] = [
     title: 'a graceful shutdown waits for a handler',
     async run(world) {
       let begun = false;
-      const handle = (): Promise<Outcome> => ((begun = true), world.advanceTime(5_000).then(() => success()));
+      const handle = (): Promise<Outcome> => {
+        begun = true;
+        return world.advanceTime(5_000).then(() => success());
+      };
       const runtime = await world.startRuntime({ handle });
       await world.publish('a');
       await world.advanceUntilTrue(() => begun || world.options.replaces === true, 'the start of a run');

@@ -42,7 +42,10 @@ const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
       const message = { ...jsonMessage('bad'), key: 'k', properties: { tenant: 'acme' }, eventTimeMs: 5_000 };
       const [id] = await world.publish(topic, message);
       let runs = 0;
-      const handle = (): Outcome => ((runs += 1), retry('always busy'));
+      const handle = (): Outcome => {
+        runs += 1;
+        return retry('always busy');
+      };
       const runtime = await startHandler(world, topic, handle, { type });
       await world.eventually(() => runs === 3, 'three runs');
       await drainRuntime(world, runtime);
@@ -79,7 +82,10 @@ const generalRuntimeCases: readonly TransportCase[] = [
       const topic = await world.newTopic(2);
       await world.publish(topic, { ...jsonMessage(1), key: 'a' }, { ...jsonMessage(2), key: 'b' });
       let runs = 0;
-      const runtime = await startHandler(world, topic, () => ((runs += 1), poison('wrong')));
+      const runtime = await startHandler(world, topic, () => {
+        runs += 1;
+        return poison('wrong');
+      });
       await world.eventually(() => runs === 2, 'two runs');
       await drainRuntime(world, runtime);
       const letters = await world.readDeadLetters(topic, 'billing');
@@ -98,7 +104,10 @@ const generalRuntimeCases: readonly TransportCase[] = [
     run: withNewTopic(async (world, topic) => {
       const seen: unknown[] = [];
       await world.publish(topic, { payload: Uint8Array.of(0xff, 0x7b) }, jsonMessage('fine'));
-      const runtime = await startHandler(world, topic, ({ payload }) => (seen.push(payload), success()));
+      const runtime = await startHandler(world, topic, ({ payload }) => {
+        seen.push(payload);
+        return success();
+      });
       await world.eventually(() => seen.length === 1, 'the run of the message that can be read');
       await drainRuntime(world, runtime);
       const [letter] = await world.readDeadLetters(topic, 'billing');

@@ -46,11 +46,10 @@ export class ConsumerKeyOrdering implements ReceiveQueueObserver {
   failed(message: KeyedMessage, dueMs: number): void {
     const { id } = message;
     const delayMs = Math.max(0, dueMs - this.#deps.clock.now());
-    if (!this.#orderedNackTopics.has(id.topic) || !this.#keyGuards.add(message, delayMs)) {
-      this.#orderedAdmission?.failed(id, false);
-      return;
-    }
-    this.#orderedAdmission?.failed(id, true);
+    let isGuarded = false;
+    if (this.#orderedNackTopics.has(id.topic)) isGuarded = this.#keyGuards.add(message, delayMs);
+    this.#orderedAdmission?.failed(id, isGuarded);
+    if (!isGuarded) return;
     // Exclude the failed entry itself. Returning it would skip its retry delay.
     const isBehind = (queued: ReceivedMessage): boolean =>
       !sameEntry(queued.id, id) && this.#keyGuards.mustReturn(queued);
