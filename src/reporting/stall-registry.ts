@@ -120,7 +120,8 @@ export class StallRegistry implements StallReporter<RuntimeStall> {
     const { graceTimer, group } = entry;
     graceTimer.cancel();
     this.#stallsInGracePeriod.delete(entry);
-    if (!this.#reportedStalls.delete(entry) || group === undefined) return;
+    const wasReported = this.#reportedStalls.delete(entry);
+    if (!wasReported || group === undefined) return;
     const { stallId, cause, firstStall, activeStalls } = group;
     activeStalls.delete(entry);
     if (activeStalls.size > 0) return;

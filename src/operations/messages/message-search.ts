@@ -128,7 +128,8 @@ export class MessageSearch {
     for (const partition of partitions) {
       for await (const message of readRange(partition, range, this.#inspection)) {
         visit(message);
-        if (++this.scanned % MESSAGES_PER_PROGRESS_REPORT === 0) this.#options.onProgress?.(this.scanned);
+        this.scanned += 1;
+        if (this.scanned % MESSAGES_PER_PROGRESS_REPORT === 0) this.#options.onProgress?.(this.scanned);
       }
     }
   }
@@ -185,7 +186,8 @@ export class MessageSearch {
   #keepIfRecent(added: FoundMessage): FoundMessage {
     const at = this.found.findIndex(({ publishTimeMs = 0 }) => publishTimeMs <= (added.publishTimeMs ?? -1));
     this.found.splice(at < 0 ? this.found.length : at, 0, added);
-    if (this.found.splice(this.#limit).length > 0) this.#hasMoreMatches = true;
+    const dropped = this.found.splice(this.#limit);
+    if (dropped.length > 0) this.#hasMoreMatches = true;
     return added;
   }
 }

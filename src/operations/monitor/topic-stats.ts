@@ -114,7 +114,10 @@ function scalableToPartitionStats({ msgRateIn, subscriptions }: ScalableStats): 
   const converted = Object.entries(subscriptions).map(([name, each]): [string, SubscriptionStats] => [
     name,
     {
-      ...{ msgBacklog: each.msgBacklog, msgDelayed: 0, msgOutCounter: 0, deliveredPerSecond: each.msgRateOut },
+      msgBacklog: each.msgBacklog,
+      msgDelayed: 0,
+      msgOutCounter: 0,
+      deliveredPerSecond: each.msgRateOut,
       isUnregistered: lacksRegistration(each),
       blockedSubscriptionOnUnackedMsgs: Object.values(each.segments).some(({ blocked }) => blocked),
       consumers: each.consumers

@@ -86,7 +86,8 @@ export class HandlerActivity implements RunListener {
 
   onRunEnded(startedMs: number): void {
     if (startedMs === UNTIMED_RUN_START_MS) return;
-    const weight = ++this.#timedRunCount <= RUNS_TIMED_BEFORE_SAMPLING ? 1 : TIME_EVERY_NTH_RUN;
+    this.#timedRunCount += 1;
+    const weight = this.#timedRunCount <= RUNS_TIMED_BEFORE_SAMPLING ? 1 : TIME_EVERY_NTH_RUN;
     this.#latency.add(this.#clock.elapsedMs() - startedMs, weight);
   }
 
@@ -140,7 +141,12 @@ export class HandlerActivity implements RunListener {
         },
       }),
       health: {
-        ...{ state, pausedBy, dependenciesDown, running, blocked, oldestRunMs },
+        state,
+        pausedBy,
+        dependenciesDown,
+        running,
+        blocked,
+        oldestRunMs,
         oldestWaitMs: health.oldestWaitMs ?? 0,
         reason: shown(reason),
         warning: shown(warning),

@@ -368,7 +368,8 @@ class MemoryWorkflowStore implements WorkflowStore {
     const listeners = this.#listenersByWorkflow.get(text) ?? new Set();
     this.#listenersByWorkflow.set(text, listeners.add(listener));
     return () => {
-      if (listeners.delete(listener) && listeners.size === 0) this.#listenersByWorkflow.delete(text);
+      const wasListening = listeners.delete(listener);
+      if (wasListening && listeners.size === 0) this.#listenersByWorkflow.delete(text);
     };
   }
 

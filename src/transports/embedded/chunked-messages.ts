@@ -45,7 +45,10 @@ export class ChunkedMessages {
     this.#partition = partitionOf(topic);
     this.unreadableEntries = new UnreadableEntries(topic, logger);
     this.#chunkJoiner = new ChunkJoiner({
-      ...{ limits: DEFAULT_CHUNK_LIMITS, acks: this.acks, clock, canReceive },
+      limits: DEFAULT_CHUNK_LIMITS,
+      acks: this.acks,
+      clock,
+      canReceive,
       unreadableEntries: this.unreadableEntries,
       deliver: deps.deliverUnreadable,
       returnToBroker: requeueAtBroker && ((entries) => requeueAtBroker(this.toMessageIds(entries))),
@@ -139,8 +142,12 @@ export class ChunkedMessages {
 
   #toMessageId({ ledgerId, entryId }: EntryPosition): MessageId {
     return {
-      ...{ ledgerId, entryId, partition: this.#partition },
-      ...{ batchIndex: -1, batchSize: 0, topic: this.#deps.topic },
+      ledgerId,
+      entryId,
+      partition: this.#partition,
+      batchIndex: -1,
+      batchSize: 0,
+      topic: this.#deps.topic,
     };
   }
 }

@@ -5,13 +5,7 @@ import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
 import { classicName } from '../../../runtime/status/handler-identity.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { acceptNameOf } from '../base/acceptance.js';
-import {
-  BROADCASTS,
-  readsSource,
-  type LiveConsumer,
-  type LiveSubscription,
-  type LiveSubscriptions,
-} from '../base/live-subscriptions.js';
+import { BROADCASTS, readsSource, type LiveSubscription, type LiveSubscriptions } from '../base/live-subscriptions.js';
 import type { TopicTraffic } from '../base/topic-traffic.js';
 import type { RehearsalFinding } from '../base/types.js';
 
@@ -89,7 +83,8 @@ async function findMove(
 }
 
 function isSuccessor(plan: HandlerPlan, { topic, subscription, consumers }: LiveSubscription): boolean {
-  const [{ handler, signals }] = [...consumers, {} as Partial<LiveConsumer>];
+  const handler = consumers[0]?.handler;
+  const signals = consumers[0]?.signals;
   if (handler === undefined) return plan.spec.subscription === subscription;
   // The triggers of a workflow share a subscription, but the one that is added may do something else.
   const own = plan.definition.trigger?.signals;

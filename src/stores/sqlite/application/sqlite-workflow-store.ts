@@ -361,8 +361,9 @@ function readWorkflowSnapshot(statements: WorkflowStatements, row: WorkflowRow, 
   const inbox = statements.readInboxEvents(row.number, (seqs.at(-1) ?? 1) - 1);
   const snapshot = { record: toWorkflowRecord(row), ...readJournal(statements, row, limits), inbox };
   if (since === undefined) return snapshot;
-  const [lastRowSeq, lastRowLength] =
-    snapshot.journal.length === 0 ? [0, 0] : [statements.readLastJournalSeq(row.number), 1];
+  const hasJournal = snapshot.journal.length > 0;
+  const lastRowSeq = hasJournal ? statements.readLastJournalSeq(row.number) : 0;
+  const lastRowLength = hasJournal ? 1 : 0;
   return { ...snapshot, positions: { lastRowSeq, lastRowLength, inboxRanges: toSeqRanges(seqs) } };
 }
 

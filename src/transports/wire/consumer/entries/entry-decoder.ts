@@ -137,8 +137,16 @@ export function toUnreadableWithRawPayload(from: UnbatchedEntry, payload: Buffer
   const { compression, uncompressedSize, numMessagesInBatch, compactedBatchIndexes, encryptionAlgo } = metadata;
   const { producerName, uuid, chunkId, numChunksFromMsg, totalChunkMsgSize } = metadata;
   const json = JSON.stringify({
-    ...{ producerName, compression, uncompressedSize, numMessagesInBatch, compactedBatchIndexes },
-    ...{ uuid, chunkId, numChunksFromMsg, totalChunkMsgSize, encryptionAlgo },
+    producerName,
+    compression,
+    uncompressedSize,
+    numMessagesInBatch,
+    compactedBatchIndexes,
+    uuid,
+    chunkId,
+    numChunksFromMsg,
+    totalChunkMsgSize,
+    encryptionAlgo,
     encryptionKeys: metadata.encryptionKeys?.map((key) => ({ ...key, value: base64(key.value) })),
     encryptionParam: base64(metadata.encryptionParam),
     schemaVersion: base64(metadata.schemaVersion),
