@@ -46,9 +46,9 @@ export async function* readRange(
   const { next, cancel } = readUntilEnd(reader, partition, clock, signal);
   try {
     const isPastEnd = await reader.markEnd?.();
-    for (let count = 1; ; count++) {
-      const message = await next();
-      if (message === undefined) return;
+    let count = 0;
+    for (let message = await next(); message !== undefined; message = await next()) {
+      count += 1;
       const { id, publishTimeMs } = message;
       if (publishTimeMs >= stopMs || isPastEnd?.(id) === true) return;
       if (publishTimeMs >= sinceMs && publishTimeMs < untilMs) yield message;
