@@ -9,6 +9,7 @@ export const PROJECTS_BY_SUFFIX = {
   stores: ['framework', 'postgres'],
   postgres: ['postgres'],
   pulsar: ['integration'],
+  prometheus: ['long'],
   browser: ['toolchain'],
   npm: ['toolchain'],
 } as const satisfies Record<string, readonly Project[]>;

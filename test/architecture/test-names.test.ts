@@ -22,6 +22,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
     suffixes: ['postgres', 'stores', 'pulsar'],
   },
   Pulsar: { sign: /\/(?:integration|addon)-test\.js'/, suffixes: ['pulsar'] },
+  Prometheus: { sign: /\/servers\/prometheus\.js'/, suffixes: ['prometheus', 'pulsar'] },
   Chromium: { sign: /\/(?:browser|chromium)\.js'/, suffixes: ['browser', 'pulsar'] },
   npm: { sign: /'npm',|\/consumer-lab\.js'/, suffixes: ['npm', 'pulsar'] },
   'a full run': { sign: /\/sample\.js'/, suffixes: ['sampled', 'long'] },
@@ -95,6 +96,7 @@ it.each([
   ['test/workflow/a.postgres.test.ts', "{ inVirtualTime } from './virtual-fleet.js'", 'must end in .stores.test.ts'],
   ['test/stores/a.long.test.ts', "{ test } from '../postgres-test.js'", 'must end in .postgres.test.ts'],
   ['test/handlers/a.postgres.test.ts', "from '../integration-test.js'", 'must end in .pulsar.test.ts'],
+  ['test/telemetry/a.long.test.ts', "from '../servers/prometheus.js'", 'must end in .prometheus.test.ts'],
   ['test/dashboard/a.test.ts', "from '../browser.js'", 'must end in .browser.test.ts'],
   ['test/handlers/a.test.ts', "from '../sample.js'", 'must end in .sampled.test.ts'],
   ['test/workflow/a.stores.test.ts', '', 'does not need every store'],
@@ -109,7 +111,7 @@ it('docs/internals/tests.md explains each suffix', () => {
 });
 
 it('each of the slowest files needs only Node, and `npm test` runs other tests of its folder', () => {
-  const onNode = tests.filter((path) => !/\.(?:long|postgres|pulsar|browser|npm)\.test\.ts$/.test(path));
+  const onNode = tests.filter((path) => !/\.(?:long|postgres|pulsar|prometheus|browser|npm)\.test\.ts$/.test(path));
   const quickFolders = new Set(onNode.filter((path) => !SLOWEST_TESTS.includes(path)).map((path) => dirname(path)));
 
   expect(SLOWEST_TESTS.filter((path) => !onNode.includes(path) || !quickFolders.has(dirname(path)))).toEqual([]);
