@@ -1,5 +1,5 @@
 // A campaign is a seeded fault scenario that runs many times. To add one, implement this type and list it in
-// catalog.ts.
+// catalog.ts and schedule.ts.
 
 /** What was chosen of `Campaign.choices`, by option. */
 export type Choices = Readonly<Record<string, string>>;
@@ -40,9 +40,15 @@ export function replayCommand(
   minutes?: number,
   choices: Choices = {},
 ): string {
-  const lasting = minutes === undefined ? '' : ` --minutes ${minutes}`;
+  const lasting = minutes === undefined ? [] : ['--minutes', String(minutes)];
   const chosen = Object.entries(choices).flatMap(([option, choice]) =>
-    choice === (possible[option]?.[0] ?? '') ? [] : ` --${option} ${choice}`,
+    choice === (possible[option]?.[0] ?? '') ? [] : [`--${option}`, choice],
   );
-  return `npm run campaign -- ${name} --runs 1 --seed ${seed}${lasting}${chosen.join('')}`;
+  return campaignCommand([name, '--runs', '1', '--seed', String(seed), ...lasting, ...chosen]);
+}
+
+/** The command line for a POSIX shell. It quotes arguments such as the regular expression of `--filter`. */
+export function campaignCommand(args: readonly string[]): string {
+  const quoted = args.map((arg) => (/^[\w.,/-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", "'\\''")}'`));
+  return `npm run campaign -- ${quoted.join(' ')}`;
 }

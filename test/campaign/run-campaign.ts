@@ -7,6 +7,9 @@ const DEFAULT_RUN_LIMIT_MS = 60_000;
 /** After so many the campaign ends: what is broken is known, and hanging runs would take hours. */
 const MAX_VIOLATED_RUNS = 10;
 
+/** Begins each line of the report that has the command to repeat a run. */
+export const REPLAY_PREFIX = '  replay: ';
+
 export interface CampaignRequest {
   readonly runs: number;
   readonly seed: number;
@@ -106,7 +109,7 @@ function linesOf(
   return [
     heading,
     ...violations.map((each) => `  - ${each}`),
-    `  replay: ${replayCommand(campaign, seed, minutes, choices)}`,
+    `${REPLAY_PREFIX}${replayCommand(campaign, seed, minutes, choices)}`,
   ];
 }
 

@@ -8,17 +8,22 @@ import type { Campaign } from '../campaign.js';
 import { restartBehindBacklog } from './restart-behind-backlog.js';
 
 const DRAIN_MS = minutes(4);
+const EVENTS_PER_TIMER = 100;
 
-let summary = '100,000 queued events, 1,000 timers';
+let summary = '';
 
 export const workflowBacklogCampaign: Campaign = {
   name: 'workflow-backlog',
   says: 'queues events during a store outage or a restart; no timer may overtake an earlier cancellation',
   defaultRuns: 1,
   runLimitMs: minutes(30),
-  choices: { case: ['outage', 'restart'], overdue: ['100000', '10000', '1000'] },
+  choices: { case: ['outage', 'restart'], timers: ['1000', '100'], overdue: ['100000', '10000', '1000'] },
   async run(_seed, _minutes, choices) {
-    if (choices['case'] !== 'restart') return checkTimersBehindBacklog(1_000, 100);
+    if (choices['case'] !== 'restart') {
+      const timers = Number(choices['timers']);
+      summary = `${timers * EVENTS_PER_TIMER} queued events, ${timers} timers`;
+      return checkTimersBehindBacklog(timers, EVENTS_PER_TIMER);
+    }
     const result = await restartBehindBacklog({
       overdue: Number(choices['overdue']),
       imported: 6_000,

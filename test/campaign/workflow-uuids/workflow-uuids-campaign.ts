@@ -9,8 +9,9 @@ export const workflowUuidsCampaign: Campaign = {
   says: 'draws flow.uuid() in ten million runs; no id may repeat',
   defaultRuns: 1,
   runLimitMs: 3_600_000,
-  run(seed) {
-    const repeats = countRepeatedUuids(seed, 10_000_000);
+  choices: { ids: ['10000000', '1000000'] },
+  run(seed, _minutes, { ids }) {
+    const repeats = countRepeatedUuids(seed, Number(ids));
     return Promise.resolve(repeats === 0 ? [] : [`${repeats} ids repeat`]);
   },
 };

@@ -108,3 +108,9 @@ describe('command-line options of a single stress test, such as --store,', () =>
     );
   });
 });
+
+it('the command that repeats a run quotes a filter for the shell', () => {
+  const command = replayCommand({ name: 'traffic', choices: { filter: [] } }, 7, undefined, { filter: '^(a|b)/1$' });
+
+  expect(command).toBe("npm run campaign -- traffic --runs 1 --seed 7 --filter '^(a|b)/1$'");
+});
