@@ -41,7 +41,7 @@ export const TASK_QUERIES: Queries = {
   'consume unknown schema': ['docs/guides/schemas'],
   'outbox message stuck': ['docs/guides/outbox', 'docs/guides/troubleshooting', 'docs/reference/cli'],
   'transactions slow': ['docs/guides/transactions'],
-  'noisy tenant blocks others': ['docs/guides/fairness'],
+  'noisy tenant blocks others': ['docs/guides/fairness', 'docs/guides/tenant-incidents'],
   'missing encryption key': ['docs/guides/personal-data'],
   'undo steps on failure': ['docs/guides/workflows'],
   'stream tokens from step': ['docs/guides/workflow-streams'],

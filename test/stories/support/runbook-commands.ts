@@ -17,17 +17,28 @@ const blocksOf = (text: string, language: string) =>
 const INCIDENT_GUIDES = [
   'runbook',
   'worker-incidents',
+  'pulsar-incidents',
+  'tenant-incidents',
   'repair-messages',
+  'repair-steps',
   'repair-workflows',
   'roll-back',
   'correct-a-bad-release',
   'database-incidents',
 ];
-/** test/workflow/recovery/crashing-code.test.ts covers this incident, so the runbook's stories leave it out. */
-const ENDLESS_LOOP = 'Stop an endless loop';
+/** The incidents that the stories on Pulsar leave out. */
+const COVERED_ELSEWHERE = new Set([
+  // test/workflow/recovery/crashing-code.test.ts
+  'Stop an endless loop',
+  // test/stories/runbook/selected-repairs.long.test.ts
+  'Redrive the dead letters of one tenant',
+  'Replay the messages of one tenant',
+  'Pause, retry or cancel the workflows of one tenant',
+  'A workflow step ran twice',
+]);
 
 /** An indented line continues a command. */
-function commandsBySection(name: string): (readonly [string, string[]])[] {
+export function commandsBySection(name: string): (readonly [string, string[]])[] {
   return guide(name)
     .split('\n## ')
     .map((section) => {
@@ -39,7 +50,7 @@ function commandsBySection(name: string): (readonly [string, string[]])[] {
 
 /** The commands of each section that has a block of them, by its heading. */
 export const INCIDENTS = new Map([
-  ...INCIDENT_GUIDES.flatMap(commandsBySection).filter(([heading]) => heading !== ENDLESS_LOOP),
+  ...INCIDENT_GUIDES.flatMap(commandsBySection).filter(([heading]) => !COVERED_ELSEWHERE.has(heading)),
   ...commandsBySection('personal-data').filter(([heading]) => heading === "Erase a customer's data"),
 ]);
 

@@ -1,4 +1,4 @@
-// The outages of docs/guides/worker-incidents.md on three workers: a timeout waits while its answer cannot arrive.
+// The outages of the incident guides on three workers: a timeout waits while its answer cannot arrive.
 import { defineHandler, hours, minutes, seconds, success, topic, type Delivery } from 'pulsework';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
 import { defineWorkflow, signalOn, stepResult, workflowEvents, type FullFlow } from 'pulsework/workflow';
