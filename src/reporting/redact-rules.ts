@@ -1,5 +1,6 @@
 // Decides which `redact` option applies to a log line or a health report: that of its handler or of the workflows, or
 // else all of them.
+import { redactorFor } from '../core/outcome/failure-report.js';
 import { redactText, type Redact } from '../core/outcome/redaction.js';
 
 /** The fields that say what a log line or a stall is about. */
@@ -57,6 +58,11 @@ export class RedactRules {
   redact(text: string | undefined, subject?: Subject): string | undefined;
   redact(text: string | undefined, subject: Subject = {}): string | undefined {
     return text === undefined ? undefined : redactText(text, this.ruleFor(subject).redact);
+  }
+
+  /** The message of an error that belongs to no handler or workflow. */
+  messageOf(error: Error): string {
+    return redactorFor(error, combine(this.#all))(error.message);
   }
 }
 

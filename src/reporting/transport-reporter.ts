@@ -1,4 +1,5 @@
 // Routes a transport's log lines and stalls: to the runtime that observes it, or else to the transport's own logger.
+import { toError } from '../core/base/errors.js';
 import type { Clock } from '../ports/clock.js';
 import type { Logger } from '../ports/logger.js';
 import type { Stall, TransportObserver } from '../ports/transport.js';
@@ -29,6 +30,12 @@ export class TransportReporter implements TransportObserver {
 
   stalled(stall: Stall): () => void {
     return (this.#observer ?? this.#fallbackStallRegistry)?.stalled(stall) ?? (() => undefined);
+  }
+
+  /** The message of an error, for the text of a log line. The runtime's `redact` applies to it. */
+  messageOf(thrown: unknown): string {
+    const error = toError(thrown);
+    return this.#observer?.redactedMessageOf?.(error) ?? error.message;
   }
 
   /** Call this before closing consumers and producers, so that closing them is not logged as a recovery. */

@@ -1,5 +1,4 @@
 // Polls a partitioned topic for new partitions, with jitter. The producers and consumers of a topic share one request.
-import { toError } from '../../../core/base/errors.js';
 import { CheckScheduler, type CheckSubject, type ScheduledCheck } from '../../../core/client/check-scheduler.js';
 import { withJitter } from '../network/retry-transient.js';
 import type { WireContext } from './wire-context.js';
@@ -16,14 +15,14 @@ export interface PartitionPollerDependencies {
 }
 
 export class PartitionPoller {
-  readonly #context: Pick<WireContext, 'lookup' | 'options'>;
+  readonly #context: Pick<WireContext, 'lookup' | 'options' | 'reports'>;
   readonly #deps: PartitionPollerDependencies;
   #partitionCount: number;
   readonly #subject: CheckSubject;
   readonly #polling: ScheduledCheck;
   #isClosed = false;
 
-  constructor(context: Pick<WireContext, 'lookup' | 'options'>, deps: PartitionPollerDependencies) {
+  constructor(context: Pick<WireContext, 'lookup' | 'options' | 'reports'>, deps: PartitionPollerDependencies) {
     this.#context = context;
     this.#deps = deps;
     this.#partitionCount = deps.partitionCount;
@@ -45,7 +44,7 @@ export class PartitionPoller {
 
   async #poll(): Promise<void> {
     const { topic, onPartitionsAdded } = this.#deps;
-    const { lookup, options } = this.#context;
+    const { lookup, options, reports } = this.#context;
     try {
       const count = await CheckScheduler.of(options.clock).ask(this.#subject, () => lookup.partitionsNow(topic));
       if (count > this.#partitionCount && !this.#isClosed) {
@@ -54,7 +53,9 @@ export class PartitionPoller {
         this.#partitionCount = count;
       }
     } catch (error) {
-      options.logger?.warn(`${topic}: partition discovery failed and will be retried`, { error: toError(error) });
+      options.logger?.warn(`${topic}: partition discovery failed and will be retried: ${reports.messageOf(error)}`, {
+        error,
+      });
     }
   }
 }

@@ -175,9 +175,8 @@ export class ScalableSubscriptionRegistration {
       await this.#attachMember(await pool.to(controller.physical, controller.proxyToBroker));
       this.#joinedController = undefined;
     } catch (error) {
-      this.#context.options.logger?.debug(`cannot leave the consumer group of ${this.#topic}`, {
-        error: toError(error),
-      });
+      const { options, reports } = this.#context;
+      options.logger?.debug(`cannot leave the consumer group of ${this.#topic}: ${reports.messageOf(error)}`);
     } finally {
       await pool.close();
     }

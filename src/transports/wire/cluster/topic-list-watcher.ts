@@ -1,6 +1,6 @@
 // Tracks the topics of a namespace that match a pattern. Uses a broker-side watcher if available. Polling covers the
 // gaps: before the watch starts, after a disconnect, and on brokers without watchers.
-import { TransportError, toError } from '../../../core/base/errors.js';
+import { TransportError } from '../../../core/base/errors.js';
 import { CheckScheduler, type ScheduledCheck } from '../../../core/client/check-scheduler.js';
 import { OperationStallTracker } from '../../../ports/operation-stall-tracker.js';
 import { Reconnector, type ReconnectorDependencies } from './reconnector.js';
@@ -188,10 +188,9 @@ export class TopicListWatcher implements TopicListListener {
     try {
       await this.#context.pool.askService((host) => this.#fetchTopics(host), { hedge: false });
     } catch (error) {
-      const { logger } = this.#context.options;
-      logger?.warn(`topics for pattern ${this.#pattern.displayText} could not be listed, will retry`, {
-        error: toError(error),
-      });
+      const { options, reports } = this.#context;
+      const text = `topics for pattern ${this.#pattern.displayText} could not be listed, will retry`;
+      options.logger?.warn(`${text}: ${reports.messageOf(error)}`, { error });
     }
   }
 

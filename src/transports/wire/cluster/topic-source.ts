@@ -1,6 +1,5 @@
 // Resolves a subscription's topics from names or a pattern, and follows new topics and partitions.
 import { partitionName, partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
-import { toError } from '../../../core/base/errors.js';
 import { PartitionPoller } from './partition-poller.js';
 import { TopicListWatcher } from './topic-list-watcher.js';
 import type { TopicPattern } from '../../../core/message/topic-pattern.js';
@@ -150,7 +149,8 @@ export class PatternTopicSource implements TopicSource {
     try {
       return await this.#context.lookup.partitionsNow(topic);
     } catch (error) {
-      this.#context.options.logger?.debug(`partition lookup of ${topic} failed`, { error: toError(error) });
+      const { options, reports } = this.#context;
+      options.logger?.debug(`partition lookup of ${topic} failed: ${reports.messageOf(error)}`);
       return known;
     }
   }

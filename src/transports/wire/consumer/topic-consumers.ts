@@ -20,6 +20,8 @@ export interface TopicConsumersDependencies {
   readonly logLabel: string;
   /** Set while a new topic or partition has no consumer. */
   readonly stall: OperationStallTracker;
+  /** The message of an error, for the text of a log line. */
+  readonly messageOf: (error: unknown) => string;
   /** @param isNewPartition whether other partitions of the topic are already being consumed. */
   readonly create: (topic: string, isNewPartition: boolean) => TopicConsumer;
   /** Whether to skip a topic that was deleted after it was listed. */
@@ -167,6 +169,6 @@ export class TopicConsumers {
   #reportFailure(count: number, reason: unknown): void {
     this.#deps.stall.set(toError(reason));
     const text = `${this.#deps.logLabel}: ${count} topics could not be subscribed to and will be retried`;
-    this.#options.logger?.warn(text, { error: toError(reason) });
+    this.#options.logger?.warn(`${text}; first error: ${this.#deps.messageOf(reason)}`, { error: reason });
   }
 }

@@ -70,6 +70,7 @@ export class WireSubscription extends ExtendedSubscription {
     const consumers: TopicConsumersDependencies = {
       logLabel: `subscription "${spec.subscription}" on ${deps.source.text}`,
       stall: new OperationStallTracker(context.reports, { kind: 'connection', subscription: spec.subscription }),
+      messageOf: (error) => context.reports.messageOf(error),
       create: (topic, isNewPartition) => this.#createConsumer(topic, isNewPartition, owner),
       skipsMissingTopics: (topic) => {
         const segment = this.#segmentSource.findSegment(topic);

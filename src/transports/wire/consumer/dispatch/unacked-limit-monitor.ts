@@ -5,7 +5,7 @@
 // Requests are kept rare: Pulsar 4.0.7 closes the whole connection if CONSUMER_STATS names a consumer that it has just
 // removed, as in a seek or an unload.
 import { comparePositions } from '../../../../core/client/entry-order.js';
-import { TransportError, toError } from '../../../../core/base/errors.js';
+import { TransportError } from '../../../../core/base/errors.js';
 import type { EntryPosition } from '../../../../core/message/message-id.js';
 import { minutes } from '../../../../core/base/options.js';
 import {
@@ -205,7 +205,8 @@ export class UnackedLimitMonitor {
       return isBlocked;
     } catch (error) {
       this.#isAdminApiRefused = isAccessDenied(error);
-      this.#warn(`cannot read topic statistics; check "adminUrl" and the role's permissions`, toError(error).message);
+      const reason = this.#context.reports.messageOf(error);
+      this.#warn(`cannot read topic statistics; check "adminUrl" and the role's permissions: ${reason}`);
       return undefined;
     }
   }
@@ -242,12 +243,12 @@ export class UnackedLimitMonitor {
     return last.entryId - (last.ledgerId === newest.ledgerId ? newest.entryId : -1);
   }
 
-  #warn(text: string, reason?: string): void {
+  #warn(text: string): void {
     const { clock, logger } = this.#context.options;
     if (this.#closed || clock.elapsedMs() - this.#lastWarningMs < WARNING_INTERVAL_MS) return;
     this.#lastWarningMs = clock.elapsedMs();
     const { topic, subscription } = this.#deps;
-    logger?.warn(text, { topic, subscription, ...(reason !== undefined && { reason }) });
+    logger?.warn(text, { topic, subscription });
   }
 }
 

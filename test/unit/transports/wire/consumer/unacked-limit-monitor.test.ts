@@ -27,7 +27,10 @@ function watch(stats: Stats, deps: Partial<UnackedLimitMonitorDependencies> = {}
       requestTimeoutMs: days(1),
       logger: { warn: (text: string) => seen.warnings.push(text) },
     },
-    reports: { stalled: ({ error }: { error: Error }) => (seen.stalls.push(error.message), () => seen.stalls.pop()) },
+    reports: {
+      stalled: ({ error }: { error: Error }) => (seen.stalls.push(error.message), () => seen.stalls.pop()),
+      messageOf: ({ message }: Error) => message,
+    },
     pool: { closed: new AbortController().signal },
     lookup: {},
   };
@@ -210,7 +213,7 @@ describe('a consumer with the admin API', () => {
     await runChecks(3);
 
     expect([admin.askedAt, seen.askedAt]).toEqual([times, times]);
-    expect(seen.warnings).toEqual([expect.stringMatching('cannot read topic statistics')]);
+    expect(seen.warnings).toEqual([expect.stringMatching(`cannot read topic statistics.*: .*${status}`)]);
   });
 
   it('does not repeat a rejected request, although a Key_Shared consumer keeps checking', async () => {
