@@ -176,12 +176,14 @@ export class BatchSender {
 
   /** The position of an invalid output does not show which input caused it, so only a member that is alone fails. */
   async #onPublishFailed(failure: PublishFailure): Promise<FailedCall | undefined> {
-    const { outgoingPublisher, settler } = this.#services;
+    const { settler } = this.#services;
     const isTooSlow =
       this.#outputs.length > 1 && failure.error instanceof TransportError && failure.error.code === 'TRANSACTION_ENDED';
     if (
       !isTooSlow &&
-      this.#outputs.every(({ pendingSettlement }) => outgoingPublisher.isOutage(pendingSettlement, failure))
+      this.#outputs.every(({ record, pendingSettlement }) =>
+        settler.isPublishOutage(record, pendingSettlement, failure),
+      )
     ) {
       return { call: 'publishing', failure };
     }

@@ -75,22 +75,21 @@ export class OutcomeRules {
   }
 
   /**
-   * Whether a rule takes the error of a plugin or a schema, for the output of `success()`, for an outage. No other
+   * The option whose rule takes the error of a plugin or a schema, for the output of `success()`, for an outage. No other
    * outcome applies there: the handler has done its work, so `skip` or `poison` would lose the output.
    */
-  isOutputOutage(error: Error): boolean {
+  findOutputOutageOption(error: Error): 'outage' | 'onError' | undefined {
     const { onError, sharedErrorRules } = this.#plan;
     const matches = ({ errorClass }: ErrorRule): boolean =>
       hasErrorClass(error, errorClass) && isSpecificForOutput(errorClass, error);
-    const isOutage = (): boolean => {
-      if (this.#findOutageRule(error, anyClass) !== undefined) return true;
-      const rule = [...onError, ...sharedErrorRules].find(matches);
-      return rule !== undefined && this.#applyRule(rule, error).kind === 'dependency-down';
-    };
     // If a rule throws, the attempt fails with the original error.
-    if (tryRead(isOutage) === true) return true;
-    this.#missedRules.check(error, false);
-    return false;
+    const option = tryRead(() => {
+      if (this.#findOutageRule(error, anyClass) !== undefined) return 'outage';
+      const rule = [...onError, ...sharedErrorRules].find(matches);
+      return rule !== undefined && this.#applyRule(rule, error).kind === 'dependency-down' ? 'onError' : undefined;
+    });
+    if (option === undefined) this.#missedRules.check(error, false);
+    return option;
   }
 
   #match(error: Error, isEligible: ClassFilter, hasTimedOut: boolean): Outcome | undefined {

@@ -5,10 +5,12 @@ import { Alarm } from '../../core/base/timers.js';
 import { type StallCause, stallOfTopic, type PublishFailure, concernsOneTopic } from '../base/publish-failure.js';
 import { OperationStalls } from '../../ports/operation-stalls.js';
 import type { Clock } from '../../ports/clock.js';
+import type { Logger } from '../../ports/logger.js';
 import type { StallReporter } from '../../ports/operation-stall-tracker.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { PendingSettlement } from '../state/pending-settlement.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
+import { FalseOutputOutages } from './false-output-outages.js';
 
 /** Slow, because each trial during a real outage leaves one more result waiting in memory. */
 const TRIAL_DELIVERY_INTERVAL_MS = 1_000;
@@ -17,6 +19,7 @@ export interface StalledDeliveriesOptions {
   readonly plan: HandlerPlan;
   readonly reporter: StallReporter;
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly wake: () => void;
 }
 
@@ -38,13 +41,19 @@ export class StalledDeliveries {
   readonly #rejectedTopicByRecord: Map<DeliveryRecord, RejectedTopic> = new Map();
   /** The rejected topics that every message may need. */
   readonly #rejectedTopicsNeededByAll: Set<RejectedTopic> = new Set();
+  readonly #falseOutages: FalseOutputOutages;
+  /** The errors of outputs that `onError` took for an outage. */
+  readonly #unprovenOutageErrors: WeakSet<Error> = new WeakSet();
+  /** The deliveries that count towards the pause with such an error. A trial shows whether they fail alone. */
+  readonly #recordsWithUnprovenOutage: Set<DeliveryRecord> = new Set();
   #lastSuccessfulPublishes: PendingSettlement['publishes'];
   readonly #trialDeliveryAlarm: Alarm;
   #isTrialDeliveryDue = false;
 
   constructor(options: StalledDeliveriesOptions) {
-    const { plan, reporter, clock } = options;
+    const { plan, reporter, clock, logger } = options;
     this.#options = options;
+    this.#falseOutages = new FalseOutputOutages({ handler: plan.name, clock, logger });
     this.#trialDeliveryAlarm = new Alarm(options.clock, () => {
       this.#isTrialDeliveryDue = true;
       options.wake();
@@ -61,8 +70,15 @@ export class StalledDeliveries {
   /** With one slot, outgoing messages are stored in input order, so no run may start while earlier ones wait. */
   get holdsBackRuns(): boolean {
     if (this.#recordsCountedTowardsPause.size === 0 || this.#options.plan.concurrency > 1) return false;
-    for (const { pending } of this.#recordsCountedTowardsPause) if (pending !== undefined) return true;
+    for (const record of this.#recordsCountedTowardsPause) {
+      if (record.pending !== undefined && !this.mayBeOvertaken(record)) return true;
+    }
     return false;
+  }
+
+  /** An output that may fail alone gives up its place in the order, like a retry. */
+  mayBeOvertaken(record: DeliveryRecord): boolean {
+    return this.#recordsWithUnprovenOutage.has(record);
   }
 
   /** Whether one new message may run despite the pause. */
@@ -75,10 +91,19 @@ export class StalledDeliveries {
     this.#scheduleTrialDelivery();
   }
 
+  /** Call when `onError` takes the error of an output for an outage. @returns false if the message fails alone. */
+  mayWaitForOutage(record: DeliveryRecord, error: Error): boolean {
+    this.#unprovenOutageErrors.add(error);
+    return !this.#falseOutages.isFailureCausedByMessage(record, error);
+  }
+
   /** @param awaitsOutput whether it waits for outgoing messages, which may be those of its batch. */
   set(record: DeliveryRecord, cause: StallCause, awaitsOutput: boolean = hasOutgoingMessages(record)): void {
     this.#stalls.addWaiter(record, stallOfTopic(cause));
-    const rejected = awaitsOutput ? this.#rejectedTopicOf(cause) : undefined;
+    const isUnproven = this.#unprovenOutageErrors.has(cause.error);
+    if (isUnproven) this.#recordsWithUnprovenOutage.add(record);
+    else this.#recordsWithUnprovenOutage.delete(record);
+    const rejected = awaitsOutput && !isUnproven ? this.#rejectedTopicOf(cause) : undefined;
     if (rejected !== undefined) rejected.latestError = cause.error;
     this.#setRejectedTopic(record, rejected);
     if (rejected === undefined ? awaitsOutput : this.#rejectedTopicsNeededByAll.has(rejected)) {
@@ -91,13 +116,16 @@ export class StalledDeliveries {
     if (!this.#stalls.hasWaiters) return;
     this.#stalls.removeWaiter(record);
     this.#recordsCountedTowardsPause.delete(record);
+    this.#recordsWithUnprovenOutage.delete(record);
     this.#setRejectedTopic(record, undefined);
     this.#scheduleTrialDelivery();
   }
 
   /** Call when a delivery is acknowledged. A success shows that the topics rejected before it began are not needed. */
-  acknowledged({ outcome, publishes, startedMs }: PendingSettlement): void {
+  acknowledged(pending: PendingSettlement): void {
+    const { outcome, publishes, startedMs } = pending;
     if (outcome.kind !== 'success') return;
+    if (publishes !== undefined) this.#onOutputPublished(pending);
     this.#lastSuccessfulPublishes = publishes ?? this.#lastSuccessfulPublishes;
     if (this.#rejectedTopicByName.size === 0) return;
     for (const rejected of this.#rejectedTopicsOf(publishes)) rejected.latestError = undefined;
@@ -116,6 +144,17 @@ export class StalledDeliveries {
       if (error !== undefined && !isPermanentError(error)) return { kind: 'transient', error, topic };
     }
     return undefined;
+  }
+
+  #onOutputPublished(pending: PendingSettlement): void {
+    this.#falseOutages.onOutputPublished(pending);
+    if (this.#recordsWithUnprovenOutage.size === 0) return;
+    for (const record of this.#recordsWithUnprovenOutage) {
+      if (!this.#falseOutages.hasLaterRunPublished(record)) continue;
+      this.#recordsWithUnprovenOutage.delete(record);
+      this.#recordsCountedTowardsPause.delete(record);
+    }
+    this.#scheduleTrialDelivery();
   }
 
   #rejectedTopicsOf(publishes: PendingSettlement['publishes'] = []): RejectedTopic[] {
@@ -152,7 +191,8 @@ export class StalledDeliveries {
   }
 
   #scheduleTrialDelivery(): void {
-    if (!this.mustPauseSubscription || this.#rejectedTopicsNeededByAll.size === 0) {
+    const isPauseInDoubt = this.#rejectedTopicsNeededByAll.size > 0 || this.#recordsWithUnprovenOutage.size > 0;
+    if (!this.mustPauseSubscription || !isPauseInDoubt) {
       this.#trialDeliveryAlarm.cancel();
       this.#isTrialDeliveryDue = false;
     } else if (!this.#isTrialDeliveryDue) {

@@ -28,7 +28,6 @@ export class OutgoingMessagePublisher {
   readonly #clock: Clock;
   readonly #calls: TimedCalls;
   readonly #logger: Logger;
-  readonly #isOutageByRule: (error: Error, run: RunObserver | undefined) => boolean;
   /** False until a publish has succeeded, and again after a failure. */
   #isOutputAvailable = false;
 
@@ -40,8 +39,6 @@ export class OutgoingMessagePublisher {
       readonly clock: Clock;
       readonly calls: TimedCalls;
       readonly logger: Logger;
-      /** Applies the handler's error rules to the error of a plugin or a schema. */
-      readonly isOutageByRule: (error: Error, run: RunObserver | undefined) => boolean;
     },
   ) {
     this.#plan = plan;
@@ -50,7 +47,6 @@ export class OutgoingMessagePublisher {
     this.#clock = parts.clock;
     this.#calls = parts.calls;
     this.#logger = parts.logger;
-    this.#isOutageByRule = parts.isOutageByRule;
   }
 
   /** Publishes the encoded messages that have no receipt yet, and waits for their receipts. */
@@ -88,10 +84,9 @@ export class OutgoingMessagePublisher {
     return this.#publishers.publishAll(publishes, observer, { transaction });
   }
 
-  /** Whether the publish should be retried without using an attempt. */
-  isOutage(pending: PendingSettlement, failure: PublishFailure): boolean {
-    if (failure.kind !== 'user-code') return isOutage(failure) && !this.#hasUnknownReplyAddress(pending, failure);
-    return this.#isOutageByRule(failure.error, pending.observer);
+  /** Whether the broker or the topic is at fault, and not the message. */
+  isBrokerOutage(pending: PendingSettlement, failure: PublishFailure): boolean {
+    return isOutage(failure) && !this.#hasUnknownReplyAddress(pending, failure);
   }
 
   /** Whether the missing topic is a reply address that came from the incoming message, not from this worker's code. */

@@ -1,0 +1,141 @@
+// An output that a plugin always rejects, with an error that an `onError` rule takes for an outage.
+import {
+  defineHandler,
+  dependencyDown,
+  fixedBackoff,
+  minutes,
+  on,
+  seconds,
+  success,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Plugin,
+} from 'pulsework';
+import { testFleet, type TestFleet } from 'pulsework/testing';
+import { describe, expect, it } from 'vitest';
+
+class BlobStoreError extends Error {}
+
+const orders = topic<number>('orders');
+const receipts = topic<number>('receipts');
+const WARNING = 'an output keeps reporting an outage';
+
+interface Shape {
+  readonly options?: HandlerOptions;
+  readonly isBatch?: boolean;
+}
+
+function startBilling(isRejected: (order: number) => boolean, { options, isBatch = false }: Shape = {}) {
+  const blobs: Plugin = {
+    name: 'blobs',
+    aroundPublish(request, next) {
+      const order = Number(request.message.properties['order']);
+      if (request.topic.endsWith('receipts') && isRejected(order)) throw new BlobStoreError('the store answered 500');
+      return next(request);
+    },
+  };
+  const charge = ({ payload }: Delivery<number>) =>
+    success(receipts.message(payload, { properties: { order: String(payload) } }));
+  const redelivery = { maxDeliveries: 3, backoff: fixedBackoff(seconds(2)) };
+  const shared = { name: 'charge', subscription: 'billing', source: orders, redelivery, ...options };
+  const handler = isBatch
+    ? defineHandler({ ...shared, batch: { maxMessages: 4 }, handle: (deliveries) => deliveries.map(charge) })
+    : defineHandler({ ...shared, handle: charge });
+  const onError = [on(BlobStoreError, () => dependencyDown('blobs'))];
+  return testFleet({ handlers: [handler], plugins: [blobs], onError }, { workers: 1 });
+}
+
+async function placeOrders(fleet: TestFleet, first: number, last: number, pauseMs: number): Promise<void> {
+  for (let order = first; order <= last; order++) {
+    await fleet.publish(orders, order, { key: `customer-${order}` });
+    if (pauseMs > 0) await fleet.advanceBy(pauseMs);
+  }
+}
+
+function resultOf(fleet: TestFleet) {
+  // A batch that runs again in halves repeats some of its outputs.
+  const published = new Set(fleet.published(receipts).map(({ payload }) => payload));
+  return { published: published.size, dead: fleet.deadLetters(orders).length };
+}
+
+describe.each<Shape & { readonly name: string }>([
+  { name: 'a default handler' },
+  { name: 'a handler with one slot', options: { concurrency: 1 } },
+  { name: 'an ordered handler', options: { ordering: 'key', type: 'key-shared' } },
+  { name: 'a handler with a retry topic', options: { retryTopic: true } },
+  { name: 'a transactional handler', options: { transactional: true } },
+  { name: 'a batch handler', isBatch: true },
+  { name: 'a batch handler with one slot', isBatch: true, options: { concurrency: 1 } },
+])('$name', (shape) => {
+  it('dead-letters the message whose output fails while others are published', async () => {
+    await using fleet = await startBilling((order) => order === 2, shape);
+
+    await placeOrders(fleet, 1, 5, seconds(5));
+    await fleet.advanceBy(minutes(2));
+
+    expect(resultOf(fleet)).toEqual({ published: 4, dead: 1 });
+  });
+
+  it('gets past more such messages than it has slots', async () => {
+    await using fleet = await startBilling((order) => order <= 20, shape);
+
+    await placeOrders(fleet, 1, 20, 0);
+    await fleet.advanceBy(seconds(5));
+    await placeOrders(fleet, 21, 25, seconds(5));
+    await fleet.advanceBy(minutes(3));
+
+    expect(resultOf(fleet)).toEqual({ published: 5, dead: 20 });
+  });
+
+  it('dead-letters nothing in an outage that begins and ends during steady traffic', async () => {
+    let isDown = false;
+    await using fleet = await startBilling(() => isDown, shape);
+
+    await placeOrders(fleet, 1, 3, seconds(5));
+    isDown = true;
+    await placeOrders(fleet, 4, 23, seconds(5));
+    isDown = false;
+    await placeOrders(fleet, 24, 26, seconds(5));
+    await fleet.advanceBy(minutes(2));
+
+    expect(resultOf(fleet)).toEqual({ published: 26, dead: 0 });
+  });
+});
+
+it('the handler warns once of outputs that fail alone', async () => {
+  await using fleet = await startBilling((order) => order % 2 === 0);
+
+  await placeOrders(fleet, 1, 5, seconds(5));
+
+  expect(fleet.logs.filter(({ message }) => message.startsWith(WARNING))).toHaveLength(1);
+});
+
+it('an output that waits through two outages uses no attempt', async () => {
+  let isDown = true;
+  await using fleet = await startBilling(() => isDown);
+  await placeOrders(fleet, 1, 1, minutes(5));
+  await placeOrders(fleet, 2, 2, 100);
+
+  isDown = false;
+  await placeOrders(fleet, 3, 3, seconds(2));
+  expect(resultOf(fleet)).toEqual({ published: 2, dead: 0 });
+  isDown = true;
+  await fleet.advanceBy(minutes(5));
+  isDown = false;
+  await fleet.advanceBy(minutes(2));
+
+  expect(resultOf(fleet)).toEqual({ published: 3, dead: 0 });
+});
+
+it('under an outage rule, an output waits although others are published', async () => {
+  let isDown = true;
+  const options = { outage: [{ dependency: 'blobs', errors: [BlobStoreError] }] };
+  await using fleet = await startBilling((order) => isDown && order === 2, { options });
+
+  await placeOrders(fleet, 1, 5, minutes(1));
+  isDown = false;
+  await fleet.advanceBy(minutes(2));
+
+  expect(resultOf(fleet)).toEqual({ published: 5, dead: 0 });
+});
