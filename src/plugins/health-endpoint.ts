@@ -200,14 +200,12 @@ class HttpHealthEndpoint implements HealthEndpoint {
 
   #readinessReply(): Reply {
     const health = this.#runtime?.health() ?? [];
-    const shown = (text: string | undefined, handler?: string): string | undefined =>
-      text && (this.#runtime?.redact?.(text, handler) ?? text);
+    // The runtime has redacted the reasons and warnings.
     const subscriptions = health.map((each) => ({
       ...each,
-      // The runtime has redacted these two.
       reason: each.reason && truncateErrorText(each.reason),
       warning: each.warning && truncateErrorText(each.warning),
-      fullKey: shown(each.fullKey, each.handler),
+      fullKey: each.fullKey && (this.#runtime?.redact?.(each.fullKey, each.handler) ?? each.fullKey),
     }));
     // The trouble of single workflows must not take a worker out of service.
     const stalls = (this.#runtime?.stalls?.() ?? []).filter(({ subkind }) => subkind !== 'workflow');
@@ -217,7 +215,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
     const reasons = [
       ...(phase === 'running' ? [] : [`the runtime is ${phase.replace('-', ' ')}`]),
       ...subscriptions.flatMap((subscription) => unreadyReason(subscription) ?? []),
-      ...Array.from(otherCauses, (cause) => shown(cause)),
+      ...Array.from(otherCauses, (cause) => truncateErrorText(cause)),
     ];
     const status = reasons.length === 0 ? 'ready' : 'not-ready';
     return jsonReply(reasons.length === 0 ? 200 : 503, { status, reasons, subscriptions });

@@ -2,6 +2,7 @@
 // else all of them.
 import { redactorFor } from '../core/outcome/failure-report.js';
 import { redactText, type Redact } from '../core/outcome/redaction.js';
+import type { StallHealth } from '../ports/runtime-view.js';
 
 /** The fields that say what a log line or a stall is about. */
 export interface Subject {
@@ -58,6 +59,12 @@ export class RedactRules {
   redact(text: string | undefined, subject?: Subject): string | undefined;
   redact(text: string | undefined, subject: Subject = {}): string | undefined {
     return text === undefined ? undefined : redactText(text, this.ruleFor(subject).redact);
+  }
+
+  /** For a report about the whole worker. Applies only the options that the reason has not passed through yet. */
+  sharedReasonOf({ handler, subkind, reason }: StallHealth): string {
+    const { redact: applied, isOwn } = this.ruleFor({ handler, kind: subkind });
+    return isOwn ? [...this.#all].filter((redact) => redact !== applied).reduce(redactText, reason) : reason;
   }
 
   /** The message of an error that belongs to no handler or workflow. */

@@ -1,5 +1,5 @@
 // The recent outcomes, latency and failures of one handler in this worker.
-import { causeOf } from '../../core/outcome/failure-report.js';
+import { causeOf, truncateErrorText } from '../../core/outcome/failure-report.js';
 import { redactedReason } from '../../core/outcome/redacted-error.js';
 import { minutes, seconds } from '../../core/base/options.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
@@ -18,7 +18,7 @@ import { handlerIdentityOf, idempotencyScopeOf } from './handler-identity.js';
 import type { ObservedRunner } from './observed-runner.js';
 import type { HandlerReport, LatencySummary } from './report-types.js';
 import { RecentFailures } from './recent-failures.js';
-import { formatKeyForDisplay, redactAndTruncate } from './display-text.js';
+import { formatKeyForDisplay } from './display-text.js';
 import { REPORT_INTERVAL_MS } from './status-messages.js';
 import { BacklogHistory } from './backlog-history.js';
 
@@ -124,7 +124,7 @@ export class HandlerActivity implements RunListener {
     const runner = this.#runner;
     const { plan } = runner;
     const now = this.#snapshotCounters();
-    const shown = (text: string | undefined): string | undefined => text && redactAndTruncate(text, [plan]);
+    const shown = (text: string | undefined): string | undefined => text && truncateErrorText(text);
     const health = runner.health();
     const { state, reason, warning, pausedBy, dependenciesDown, running, blocked, fullKey, oldestRunMs } = health;
     return {

@@ -5,6 +5,7 @@ import { VERSION } from '../../core/base/version.js';
 import { endsWithin } from '../../core/base/waits.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
+import { truncateErrorText } from '../../core/outcome/failure-report.js';
 import { affectedWorkflowsOf } from '../../ports/affected-workflows.js';
 import type { OutboxHealth, StallHealth, TableHealth } from '../../ports/runtime-view.js';
 import type { Publisher, Stall } from '../../ports/transport.js';
@@ -14,7 +15,6 @@ import { CommandListener } from './command-listener.js';
 import type { ReportRowLimits } from './handler-activity.js';
 import type { ObservedRunner } from './observed-runner.js';
 import type { WorkerReport } from './report-types.js';
-import { redactAndTruncate } from './display-text.js';
 import { CONTROL_TOPIC, MAX_MESSAGE_BYTES, STATUS_TOPIC, encodeReport } from './status-messages.js';
 import { withProvisioningHint } from './topic-follower.js';
 import type { WorkerActivity } from './worker-activity.js';
@@ -84,9 +84,8 @@ export class StatusReporter {
   }
 
   buildReport(limits: ReportRowLimits): WorkerReport {
-    const { environment, status } = this.#options;
-    const { activity, stalls, outboxHealth, runners } = this.#worker;
-    const plans = runners().map(({ plan }) => plan);
+    const { environment, status, redactRules } = this.#options;
+    const { activity, stalls, outboxHealth } = this.#worker;
     const outbox = outboxHealth();
     const tables = this.#worker.tableHealth();
     // One outage stalls many topics with the same reason.
@@ -103,7 +102,7 @@ export class StatusReporter {
       handlers: [...activity.activityByHandler.values()].map((handler) => handler.buildReport(limits)),
       stalls: [...distinctStalls.values()].slice(0, MAX_REPORTED_STALLS).map((stall) => ({
         ...stall,
-        reason: redactAndTruncate(stall.reason, plans),
+        reason: truncateErrorText(redactRules.sharedReasonOf(stall)),
         workflows: affectedWorkflowsOf(stall),
       })),
       outbox: outbox && {
@@ -111,7 +110,7 @@ export class StatusReporter {
         waiting: outbox.waiting,
         oldestMs: outbox.oldestMs,
         refused: outbox.refused,
-        reason: outbox.reason && redactAndTruncate(outbox.reason, plans),
+        reason: outbox.reason && truncateErrorText(outbox.reason),
       },
       ...(tables.length > 0 && { tables }),
       confirmations: this.commandListener.confirmations,
