@@ -133,29 +133,42 @@ function encode(value: unknown, path: Path, above: Set<object>): unknown {
 }
 
 function encodeObject(value: object, path: Path, above: Set<object>): unknown {
-  const encodePart = (part: unknown, name: number | string): unknown => {
-    path.push(name);
-    const encoded = encode(part, path, above);
-    path.pop();
-    return encoded;
-  };
-  if (Array.isArray(value)) return Array.from(value, encodePart);
+  if (Array.isArray(value)) return encodeItems(value, path, above);
   // Unlike `instanceof`, this recognises values from other realms.
-  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
-  if (type === 'Map' || type === 'Set') return taggedValue(type, Array.from(value as Iterable<unknown>, encodePart));
+  const tag = Object.prototype.toString.call(value);
+  if (tag === '[object Object]' && !hasUnserializableState(value)) return encodeFields(value, path, above);
+  const type = tag.slice('[object '.length, -1);
+  if (type === 'Map' || type === 'Set') return taggedValue(type, encodeItems(value as Iterable<unknown>, path, above));
   if (type === 'Date' && !Number.isNaN((value as Date).getTime())) {
     return taggedValue(type, (value as Date).toISOString());
   }
   if (type === 'Uint8Array' || type === 'ArrayBuffer') {
     return taggedValue(Buffer.isBuffer(value) ? 'Buffer' : type, Buffer.from(value as Uint8Array).toString('base64'));
   }
-  if (type !== 'Object' || hasUnserializableState(value)) throw new UnstorableValueError(path, describeValue(value));
+  throw new UnstorableValueError(path, describeValue(value));
+}
+
+function encodeItems(items: Iterable<unknown>, path: Path, above: Set<object>): unknown[] {
+  const encoded: unknown[] = [];
+  for (const item of items) encoded.push(encodePart(item, encoded.length, path, above));
+  return encoded;
+}
+
+function encodeFields(value: object, path: Path, above: Set<object>): unknown {
   const fields: Record<string, unknown> = {};
   for (const name of Object.keys(value)) {
     const part = (value as typeof fields)[name];
-    if (part !== undefined) setField(fields, name, encodePart(part, name));
+    if (part !== undefined) setField(fields, name, encodePart(part, name, path, above));
   }
   return Object.hasOwn(value, TYPE_TAG_KEY) ? taggedValue('Object', Object.entries(fields)) : fields;
+}
+
+function encodePart(part: unknown, name: number | string, path: Path, above: Set<object>): unknown {
+  if (typeof part === 'string' || typeof part === 'boolean') return part;
+  path.push(name);
+  const encoded = encode(part, path, above);
+  path.pop();
+  return encoded;
 }
 
 /** Detects objects that their enumerable fields do not describe. */
@@ -181,7 +194,7 @@ function mapFields(value: object, map: (part: unknown) => unknown): Record<strin
 
 /** Assignment is much faster than `Object.fromEntries`, but is wrong for inherited names such as `__proto__`. */
 function setField(fields: Record<string, unknown>, name: string, value: unknown): void {
-  if (name in fields) {
+  if (name in Object.prototype) {
     Object.defineProperty(fields, name, { value, enumerable: true, writable: true, configurable: true });
   } else fields[name] = value;
 }
