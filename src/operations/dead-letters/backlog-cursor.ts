@@ -8,6 +8,7 @@ import { Alarm } from '../../core/base/timers.js';
 import { comparePositions } from '../../core/client/entry-order.js';
 import { formatMessageId, parseMessageId, sameEntry, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
+import { CAUSE_PROPERTY } from '../../core/outcome/failure-properties.js';
 import type { BacklogExtent, BrowsingSubscription, BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { Clock } from '../../ports/clock.js';
 import type { DeadLetterQueue } from './queues.js';
@@ -173,7 +174,7 @@ export function minEntriesOccupiedBy(
   transport: BrowsingTransport,
 ): number {
   if (id.firstChunk === undefined || sameEntry(id.firstChunk, id)) return 1;
-  const bytes = properties['pulsework-cause'] === undefined ? 0 : (payload?.length ?? 0);
+  const bytes = properties[CAUSE_PROPERTY] === undefined ? 0 : (payload?.length ?? 0);
   return Math.max(2, Math.ceil(bytes / transport.maxMessageBytes));
 }
 

@@ -1,5 +1,6 @@
 // Collects the messages that match a key or an id, with their copies on retry and dead letter topics.
 import { Semaphore } from '../../core/base/semaphore.js';
+import { MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
@@ -177,7 +178,7 @@ export class MessageSearch {
 
   #hasTerm({ id, key, properties }: ReceivedMessage, originId: string, term: string): boolean {
     if (term === originId || term === keyAsString(key) || loggedIdsOf(properties).includes(term)) return true;
-    const ownId = properties['pulsework-message-id'] ?? originId;
+    const ownId = properties[MESSAGE_ID_PROPERTY] ?? originId;
     if (isMessageOf(term, ownId) || this.#starts.some((start) => isMessageOf(start.id, ownId))) return true;
     if (term === formatMessageId(id)) this.originIdOfTerm = originId;
     return false;

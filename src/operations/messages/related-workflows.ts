@@ -1,5 +1,6 @@
 // Finds the workflows that a message came from or went to.
 import { WriterSchemas } from '../../core/client/writer-schemas.js';
+import { CORRELATION_ID_PROPERTY, MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import { formatSortablePosition } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
@@ -36,8 +37,7 @@ export async function findRelatedWorkflows(
   inspection: Inspection,
 ): Promise<MessageStory['workflows']> {
   const { key, properties } = found.message;
-  const [, publisher, publisherId] =
-    /^workflow\/([^/]+)\/([^/]+)\//.exec(properties['pulsework-message-id'] ?? '') ?? [];
+  const [, publisher, publisherId] = /^workflow\/([^/]+)\/([^/]+)\//.exec(properties[MESSAGE_ID_PROPERTY] ?? '') ?? [];
   const related = new Map<string, MessageStory['workflows'][number]>();
   for (const { name, options } of lookup.definitions) {
     const ids = new Set([keyAsString(key)]);
@@ -90,6 +90,6 @@ async function triggeredIdOf(
     redeliveryCount: 0,
     key: keyAsString(key),
     position: formatSortablePosition(id),
-    correlationId: properties['pulsework-correlation-id'],
+    correlationId: properties[CORRELATION_ID_PROPERTY],
   });
 }

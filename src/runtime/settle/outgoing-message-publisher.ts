@@ -2,6 +2,7 @@
 // id, and enforces `publishes`.
 import { isPromise } from '../../core/base/is-promise.js';
 import { PulseworkError, catchIfPromise, isPermanentError, toError } from '../../core/base/errors.js';
+import { CORRELATION_ID_PROPERTY, MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { PreEncodedMessage } from '../../core/records/recorded-outcome.js';
@@ -139,8 +140,8 @@ export class OutgoingMessagePublisher {
   #buildProvenance({ originId, message: { properties } }: DeliveryRecord, index: number): MessageCorrelationIds {
     return {
       messageId: `${originId}/${this.#plan.name}/${index}${replaySuffix({ handler: this.#plan.name, properties })}`,
-      correlationId: properties['pulsework-correlation-id'] ?? originId,
-      causationId: properties['pulsework-message-id'] ?? originId,
+      correlationId: properties[CORRELATION_ID_PROPERTY] ?? originId,
+      causationId: properties[MESSAGE_ID_PROPERTY] ?? originId,
       parentProperties: properties,
     };
   }

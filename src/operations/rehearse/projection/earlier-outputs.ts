@@ -1,5 +1,6 @@
 // Finds what the earlier code produced in a completed run. The store has its result and the inputs of its children. The
 // history does not record messages, so those come from the broker.
+import { MESSAGE_ID_PROPERTY } from '../../../core/message/id-properties.js';
 import { systemClock } from '../../../system/system-clock.js';
 import { WriterSchemas } from '../../../core/client/writer-schemas.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
@@ -69,7 +70,7 @@ export class SentMessages {
     if ((await existingTopics([topic], this.#inspection)).length === 0) return messages;
     let bytes = 0;
     for await (const message of readRecentMessages(topic, this.#sinceMs, MAX_MESSAGES_READ, this.#inspection)) {
-      const id = message.properties['pulsework-message-id'];
+      const id = message.properties[MESSAGE_ID_PROPERTY];
       if (id?.startsWith(this.#idPrefix) !== true) continue;
       bytes += message.payload?.length ?? 0;
       if (bytes > MAX_BYTES_KEPT) break;

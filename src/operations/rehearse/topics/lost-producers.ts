@@ -1,5 +1,6 @@
 // Finds the topics with recent messages that a handler or a workflow of the running release would no longer publish to.
 import { Semaphore } from '../../../core/base/semaphore.js';
+import { MESSAGE_ID_PROPERTY } from '../../../core/message/id-properties.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../../workflow/events/event-message.js';
@@ -125,7 +126,7 @@ async function readSentTopics(
     .filter((topic) => live.topics.includes(topic));
   const topics = [...new Set([...declared, ...live.topics])].filter((topic) => !INTERNAL_TOPIC_PATTERN.test(topic));
   const limit = new Semaphore(CONCURRENT_READS);
-  const idOf = ({ properties }: ReceivedMessage): string => properties['pulsework-message-id'] ?? '';
+  const idOf = ({ properties }: ReceivedMessage): string => properties[MESSAGE_ID_PROPERTY] ?? '';
   const readIds = async (topic: string): Promise<{ readonly topic: string; readonly ids: readonly string[] }> => {
     const ids: string[] = [];
     if ((await traffic.has(topic)) === true) {

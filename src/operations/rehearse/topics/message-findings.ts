@@ -3,6 +3,7 @@ import { toError } from '../../../core/base/errors.js';
 import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { formatMessageId } from '../../../core/message/message-id.js';
 import { originIdOf, readOrigin, readSourceRedrive } from '../../../core/message/origin.js';
+import { REASON_PROPERTY } from '../../../core/outcome/failure-properties.js';
 import { readRetryLetter } from '../../../core/outcome/retry-letter.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
 import { ForeignLetterFilter } from '../../../runtime/receive/foreign-letter-filter.js';
@@ -171,7 +172,7 @@ async function readDeadLetters(
     for await (const letter of readRange(partition, { sinceMs, untilMs: Infinity }, inspection)) {
       if (reasons.size >= MAX_DEAD_LETTERS_READ) return reasons;
       const { originId, originTopic = source } = readOrigin(letter);
-      if (originTopic === source) reasons.set(originId, normalizeReason(letter.properties['pulsework-reason'] ?? ''));
+      if (originTopic === source) reasons.set(originId, normalizeReason(letter.properties[REASON_PROPERTY] ?? ''));
     }
   }
   return reasons;
