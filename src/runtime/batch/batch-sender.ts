@@ -5,6 +5,7 @@ import type { Outcome } from '../../core/outcome/outcome.js';
 import type { Transaction } from '../../ports/transaction.js';
 import { type PublishFailure, worstFailure } from '../base/publish-failure.js';
 import { isNonRetriable } from '../publish/transaction-runner.js';
+import type { SettlementCall } from '../settle/settlement-call.js';
 import { type TransactionGroupMember, countMembersThatFit } from '../settle/transaction-batcher.js';
 import type { TransactionalSettlement } from '../settle/transactional-settlement.js';
 import type { Disposition } from '../state/disposition.js';
@@ -25,7 +26,7 @@ interface Output extends TransactionGroupMember {
 
 /** A broker call that is worth retrying. */
 interface FailedCall {
-  readonly call: string;
+  readonly call: SettlementCall;
   readonly failure: PublishFailure;
 }
 
@@ -185,7 +186,7 @@ export class BatchSender {
         settler.isPublishOutage(record, pendingSettlement, failure),
       )
     ) {
-      return { call: 'publishing', failure };
+      return { call: 'publish-output', failure };
     }
     this.#isRejected = !isTooSlow;
     const outputs = this.#take();

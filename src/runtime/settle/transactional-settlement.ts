@@ -21,13 +21,13 @@ import type { TimedCalls } from '../base/timed-calls.js';
 import type { PublishFailure } from '../base/publish-failure.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import {
-  TRANSACTION_CALL_DESCRIPTIONS,
   classifyCommitFailure,
   isNonRetriable,
   type ObserveTransactionCall,
   type TransactionRunner,
 } from '../publish/transaction-runner.js';
 import { withProducerBatching } from './group-batching.js';
+import { SETTLEMENT_CALL_DESCRIPTIONS, type SettlementCall } from './settlement-call.js';
 import { TransactionBatcher, type TransactionGroupMember } from './transaction-batcher.js';
 import type { Logger } from '../../ports/logger.js';
 import type { TopicConnections } from '../state/topic-connections.js';
@@ -38,20 +38,18 @@ export type TransactionResult =
   /** Nothing was committed and the message is still owned, so the outcome can be retried in a new transaction. */
   | { readonly kind: 'not-published'; readonly failure: PublishFailure }
   /** Call `settleInTransaction` later to finish this transaction or begin another, depending on `pending`. */
-  | { readonly kind: 'retrying-settlement'; readonly call: string; readonly error: Error }
+  | { readonly kind: 'retrying-settlement'; readonly call: SettlementCall; readonly error: Error }
   /** The message will be redelivered, unless the transaction did commit. */
   | {
       readonly kind: 'awaiting-redelivery';
       readonly isAborted: boolean;
       /** Whether the redelivered message settles with this outcome, because only another input was at fault. */
       readonly keepsOutcome: boolean;
-      readonly call: string;
+      readonly call: SettlementCall;
       readonly error: Error;
     };
 
 const COMMITTED: TransactionResult = { kind: 'committed' };
-
-const ACK_CALL_DESCRIPTION = 'acknowledging';
 
 /** A failed publish names its message, so a group is only halved. Other failures need a search for the culprit. */
 const SUBGROUPS_AFTER_PUBLISH_FAILURE = 2;
@@ -157,7 +155,7 @@ export class TransactionalSettlement {
     if (isError(transaction)) {
       resolveAllMembers(members, {
         kind: 'retrying-settlement',
-        call: TRANSACTION_CALL_DESCRIPTIONS.begin,
+        call: 'begin',
         error: transaction,
       });
       return;
@@ -187,7 +185,7 @@ export class TransactionalSettlement {
       if (isError(transaction)) {
         resolveAllMembers(members, {
           kind: 'retrying-settlement',
-          call: TRANSACTION_CALL_DESCRIPTIONS.begin,
+          call: 'begin',
           error: transaction,
         });
       } else if (members.length === 0) await this.#abortBeforeAnyAck(transaction, members);
@@ -264,7 +262,7 @@ export class TransactionalSettlement {
       } else {
         resolveAllMembers(call.members, {
           kind: 'retrying-settlement',
-          call: ACK_CALL_DESCRIPTION,
+          call: 'acknowledge',
           error: call.failure,
         });
       }
@@ -280,7 +278,7 @@ export class TransactionalSettlement {
     for (const id of ids) orderedNegativeAcks?.acknowledging(id);
     try {
       this.#checkStillOwnsPartition(copies);
-      await calls.run(ACK_CALL_DESCRIPTION, () => subscription.acknowledge(ids, { transaction }));
+      await calls.run(SETTLEMENT_CALL_DESCRIPTIONS.acknowledge, () => subscription.acknowledge(ids, { transaction }));
       for (const observer of observers) telemetry.done(observer);
       return { members, ackedMessages: copies, failure: undefined };
     } catch (error) {
@@ -330,10 +328,10 @@ export class TransactionalSettlement {
     const failure = classifyCommitFailure(error, ack.mayBeCommitted);
     if (failure === 'unconfirmed') {
       ack.mayBeCommitted = true;
-      return { kind: 'retrying-settlement', call: TRANSACTION_CALL_DESCRIPTIONS.commit, error };
+      return { kind: 'retrying-settlement', call: 'commit', error };
     }
     const isAborted = failure === 'aborted';
-    return this.#ensureRedelivery(record, ack, { isAborted, call: TRANSACTION_CALL_DESCRIPTIONS.commit, error });
+    return this.#ensureRedelivery(record, ack, { isAborted, call: 'commit', error });
   }
 
   #resultOfAbort(
@@ -344,9 +342,9 @@ export class TransactionalSettlement {
   ): TransactionResult {
     // No commit was requested, so an ended transaction must have been aborted.
     if (error !== undefined && !isNonRetriable(error)) {
-      return { kind: 'retrying-settlement', call: TRANSACTION_CALL_DESCRIPTIONS.abort, error };
+      return { kind: 'retrying-settlement', call: 'abort', error };
     }
-    return this.#ensureRedelivery(record, ack, { isAborted: true, call: ACK_CALL_DESCRIPTION, error: cause });
+    return this.#ensureRedelivery(record, ack, { isAborted: true, call: 'acknowledge', error: cause });
   }
 
   /**
@@ -356,7 +354,7 @@ export class TransactionalSettlement {
   #ensureRedelivery(
     record: DeliveryRecord,
     { message, isHeldByTransaction, isAccepted }: TransactionalAck,
-    { isAborted, ...why }: { readonly isAborted: boolean; readonly call: string; readonly error: Error },
+    { isAborted, ...why }: { readonly isAborted: boolean; readonly call: SettlementCall; readonly error: Error },
   ): TransactionResult {
     const { plan, registry } = this.#options;
     // An unrequested copy may belong to an acknowledged message. Run it only after a known abort.
