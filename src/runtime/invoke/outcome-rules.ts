@@ -1,5 +1,5 @@
-// Converts a handler's result or error to an Outcome. Errors are matched against the handler's `onError`, then `outage`,
-// then the config's `onError`, and are otherwise retried. An invalid outcome fails the run.
+// Converts a handler's result or error to an Outcome. Errors are matched against the rules of `ruleListsInOrder`, and
+// are otherwise retried. An invalid outcome fails the run.
 import { PulseworkError, catchIfPromise, describeValue, toError } from '../../core/base/errors.js';
 import {
   dependencyDown,
@@ -14,6 +14,7 @@ import { ConnectionFailure, listedCausesOf, type ErrorClass } from '../../core/o
 import { causeOf } from '../../core/outcome/failure-report.js';
 import type { Logger } from '../../ports/logger.js';
 import type { HandlerPlan, ResolvedOutageRule } from '../plan/handler-plan.js';
+import { ruleListsInOrder, type RuleList } from '../plan/rule-order.js';
 import { findOutageCause } from '../base/publish-failure.js';
 import { hasErrorClass, isBuiltInErrorClass } from '../../core/base/error-class.js';
 import { tryRead } from '../../core/base/try-read.js';
@@ -37,10 +38,12 @@ const ordinaryClass: ClassFilter = (errorClass) => listedCausesOf(errorClass) ==
 
 export class OutcomeRules {
   readonly #plan: RulesPlan;
+  readonly #ruleLists: readonly RuleList[];
   readonly #missedRules: MissedRules;
 
   constructor(plan: RulesPlan, logger: Logger) {
     this.#plan = plan;
+    this.#ruleLists = ruleListsInOrder(plan);
     this.#missedRules = new MissedRules(plan, logger);
   }
 
@@ -76,16 +79,16 @@ export class OutcomeRules {
 
   /**
    * The option whose rule takes the error of a plugin or a schema, for the output of `success()`, for an outage. No other
-   * outcome applies there: the handler has done its work, so `skip` or `poison` would lose the output.
+   * outcome applies there: the handler has done its work, so `skip` or `poison` would lose the output. An `outage`
+   * rule therefore counts even if an `onError` rule comes before it.
    */
   findOutputOutageOption(error: Error): 'outage' | 'onError' | undefined {
-    const { onError, sharedErrorRules } = this.#plan;
     const matches = ({ errorClass }: ErrorRule): boolean =>
       hasErrorClass(error, errorClass) && isSpecificForOutput(errorClass, error);
     // If a rule throws, the attempt fails with the original error.
     const option = tryRead(() => {
       if (this.#findOutageRule(error, anyClass) !== undefined) return 'outage';
-      const rule = [...onError, ...sharedErrorRules].find(matches);
+      const rule = this.#ruleLists.flatMap(({ source, rules }) => (source === 'outage' ? [] : rules)).find(matches);
       return rule !== undefined && this.#applyRule(rule, error).kind === 'dependency-down' ? 'onError' : undefined;
     });
     if (option === undefined) this.#missedRules.check(error, false);
@@ -96,11 +99,16 @@ export class OutcomeRules {
     try {
       const matches = ({ errorClass }: ErrorRule): boolean =>
         isEligible(errorClass) && hasErrorClass(error, errorClass);
-      const own = this.#plan.onError.find(matches);
-      const outage = own === undefined ? this.#matchOutage(error, isEligible) : undefined;
-      if (outage !== undefined) return outage;
-      const rule = own ?? this.#plan.sharedErrorRules.find(matches);
-      return rule === undefined || hasTimedOut ? undefined : this.#applyRule(rule, error);
+      for (const { source, rules } of this.#ruleLists) {
+        if (source === 'outage') {
+          const outage = this.#matchOutage(error, isEligible);
+          if (outage !== undefined) return outage;
+        } else {
+          const rule = rules.find(matches);
+          if (rule !== undefined) return hasTimedOut ? undefined : this.#applyRule(rule, error);
+        }
+      }
+      return undefined;
     } catch (ruleError) {
       return outcomeForFailedRule(`an onError rule threw: ${toError(ruleError).message}`, error);
     }

@@ -1,27 +1,38 @@
 // Lists a handler's error rules in the order in which they are tried, and finds those that an earlier rule hides.
 import type { ErrorClass } from '../../core/outcome/caused-by.js';
 import { coversClass } from '../../core/outcome/class-coverage.js';
-import type { HandlerPlan } from './handler-plan.js';
+import type { ErrorRule } from '../../core/outcome/outcome.js';
+import type { HandlerPlan, ResolvedOutageRule } from './handler-plan.js';
 
 export type PlannedRules = Pick<HandlerPlan, 'onError' | 'outage' | 'sharedErrorRules'>;
 
+/** The rules of one option: the handler's `onError` or `outage`, or the config's `onError`. */
+export type RuleList =
+  | { readonly source: 'onError' | 'config'; readonly rules: readonly ErrorRule[] }
+  | { readonly source: 'outage'; readonly rules: readonly ResolvedOutageRule[] };
+
 /** One error class of a rule. An `outage` rule with several classes has an entry for each. */
 export interface OrderedRule {
-  /** The handler's option, or the config's `onError`. */
-  readonly source: 'onError' | 'outage' | 'config';
+  readonly source: RuleList['source'];
   readonly errorClass: ErrorClass;
   /** Set for an `outage` rule. */
   readonly dependency?: string;
 }
 
-export function rulesInOrder({ onError, outage, sharedErrorRules }: PlannedRules): readonly OrderedRule[] {
+/** The order in which a handler's rules are tried. */
+export function ruleListsInOrder({ onError, outage, sharedErrorRules }: PlannedRules): readonly RuleList[] {
   return [
-    ...onError.map(({ errorClass }): OrderedRule => ({ source: 'onError', errorClass })),
-    ...outage.flatMap(({ dependency, errors }) =>
-      errors.map((errorClass): OrderedRule => ({ source: 'outage', errorClass, dependency })),
-    ),
-    ...sharedErrorRules.map(({ errorClass }): OrderedRule => ({ source: 'config', errorClass })),
+    { source: 'onError', rules: onError },
+    { source: 'outage', rules: outage },
+    { source: 'config', rules: sharedErrorRules },
   ];
+}
+
+export function rulesInOrder(plan: PlannedRules): readonly OrderedRule[] {
+  return ruleListsInOrder(plan).flatMap(({ source, rules }): OrderedRule[] => {
+    if (source !== 'outage') return rules.map(({ errorClass }) => ({ source, errorClass }));
+    return rules.flatMap(({ dependency, errors }) => errors.map((errorClass) => ({ source, errorClass, dependency })));
+  });
 }
 
 /** The first earlier rule that matches every error of `rule`. @param rule an item of `rules`. */
