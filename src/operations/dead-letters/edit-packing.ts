@@ -55,10 +55,10 @@ async function openPayloadHooks(
   handlers: LocalHandlers | undefined,
 ): Promise<{ plugins: readonly Plugin[]; host: PluginHost; restore: Restore } | undefined> {
   if (handlerPlan === undefined) return undefined;
-  const plugins = [...((handlerPlan.plugins ?? []) as readonly Plugin[]), ...scan.application.plugins].filter(
+  const plugins = [...((handlerPlan.plugins ?? []) as readonly Plugin[]), ...scan.startPlan.plugins].filter(
     (plugin) => plugin.onReceive !== undefined,
   );
-  const { logger, clock } = scan.application.options;
+  const { logger, clock } = scan.startPlan.options;
   const host = new PluginHost([...new Set(plugins)], { logger, clock, closeLimitMs: 0 });
   const hooks = host.payloadRestorerFor(handlerPlan.name);
   if (hooks === undefined) return undefined;

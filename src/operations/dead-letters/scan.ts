@@ -54,7 +54,7 @@ export class Scan {
     return this.backlogs.flatMap(({ cursors }) => cursors);
   }
 
-  get application(): Pick<StartPlan, 'options' | 'plugins'> {
+  get startPlan(): Pick<StartPlan, 'options' | 'plugins'> {
     return this.#startPlan;
   }
 

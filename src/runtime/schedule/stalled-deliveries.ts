@@ -48,14 +48,14 @@ export class StalledDeliveries {
   readonly #recordsWithUnprovenOutage: Set<DeliveryRecord> = new Set();
   #lastSuccessfulPublishes: PendingSettlement['publishes'];
   readonly #trialDeliveryAlarm: Alarm;
-  #isTrialDeliveryDue = false;
+  #needsTrialDelivery = false;
 
   constructor(options: StalledDeliveriesOptions) {
     const { plan, reporter, clock, logger } = options;
     this.#options = options;
     this.#falseOutages = new FalseOutputOutages({ handler: plan.name, clock, logger });
     this.#trialDeliveryAlarm = new Alarm(options.clock, () => {
-      this.#isTrialDeliveryDue = true;
+      this.#needsTrialDelivery = true;
       options.wake();
     });
     const scope = { kind: 'publish', handler: plan.name, subscription: plan.spec.subscription } as const;
@@ -83,11 +83,11 @@ export class StalledDeliveries {
 
   /** Whether one new message may run despite the pause. */
   get needsTrialDelivery(): boolean {
-    return this.#isTrialDeliveryDue;
+    return this.#needsTrialDelivery;
   }
 
   onTrialDeliveryStarted(): void {
-    this.#isTrialDeliveryDue = false;
+    this.#needsTrialDelivery = false;
     this.#scheduleTrialDelivery();
   }
 
@@ -194,8 +194,8 @@ export class StalledDeliveries {
     const isPauseInDoubt = this.#rejectedTopicsNeededByAll.size > 0 || this.#recordsWithUnprovenOutage.size > 0;
     if (!this.mustPauseSubscription || !isPauseInDoubt) {
       this.#trialDeliveryAlarm.cancel();
-      this.#isTrialDeliveryDue = false;
-    } else if (!this.#isTrialDeliveryDue) {
+      this.#needsTrialDelivery = false;
+    } else if (!this.#needsTrialDelivery) {
       this.#trialDeliveryAlarm.ensureSet(TRIAL_DELIVERY_INTERVAL_MS);
     }
   }

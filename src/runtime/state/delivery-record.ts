@@ -34,7 +34,7 @@ export interface FinalFailure {
 export type WaitState = Extract<DeliveryState, 'delayed' | 'retrying-settlement' | 'awaiting-redelivery'>;
 
 /** The state that an in-memory retry keeps across a disconnect. */
-export type RetryState = Pick<DeliveryRecord, 'history' | 'probes' | 'pending' | 'blockedBy'>;
+export type RetryState = Pick<DeliveryRecord, 'history' | 'failedOutageProbeCount' | 'pending' | 'blockedBy'>;
 
 export class DeliveryRecord {
   /** Set while the current run has not called the handler: the only dependencies that its success shows to be up. */
@@ -85,7 +85,7 @@ export class DeliveryRecord {
   }
 
   /** Number of consecutive probes that found the dependency down. */
-  get probes(): number {
+  get failedOutageProbeCount(): number {
     return this.#failedOutageProbeCount;
   }
 
@@ -283,7 +283,7 @@ export class DeliveryRecord {
     this.#dueMs = dueMs;
     if (retry === undefined) return;
     this.#history = retry.history;
-    this.#failedOutageProbeCount = retry.probes;
+    this.#failedOutageProbeCount = retry.failedOutageProbeCount;
     this.#pending = retry.pending;
     this.#blockedBy = retry.blockedBy;
   }

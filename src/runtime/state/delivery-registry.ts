@@ -364,7 +364,7 @@ export class DeliveryRegistry {
 
   /** Drops the payload after a disconnect, but remembers the retry state. */
   suspendUntilRedelivery(record: DeliveryRecord): void {
-    const { history, probes, pending, blockedBy, dueMs } = record;
+    const { history, failedOutageProbeCount, pending, blockedBy, dueMs } = record;
     const { id, connection } = record.message;
     const known = this.#unsettledEntries.get(id);
     if (known instanceof BatchEntry) known.hasSuspendedRetry = true;
@@ -372,7 +372,7 @@ export class DeliveryRegistry {
     this.#suspendedDeliveries.add(id, {
       connectionGeneration: connection,
       retryDueMs: dueMs,
-      retryState: { history, probes, pending, blockedBy },
+      retryState: { history, failedOutageProbeCount, pending, blockedBy },
     });
   }
 

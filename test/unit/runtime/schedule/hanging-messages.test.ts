@@ -6,7 +6,7 @@ import { HangingMessages } from '../../../../src/runtime/schedule/hanging-messag
 import type { DeliveryRecord } from '../../../../src/runtime/state/delivery-record.js';
 
 const runOf = (originId: string, startedMs: number) =>
-  ({ originTopic: 'orders', originId, startedMs, probes: 0 }) as DeliveryRecord;
+  ({ originTopic: 'orders', originId, startedMs, failedOutageProbeCount: 0 }) as DeliveryRecord;
 
 it.each([
   { name: 'waits alone', id: 'd', successAfterMs: minutes(2), isPartial: true },

@@ -80,7 +80,7 @@ export class UnackedLimitMonitor {
   #receivedEntryCount = 0;
   /** Whether the consumer may hold enough unacknowledged messages for a check to find something. */
   #mayHoldUnacked = false;
-  #blocked = false;
+  #isBlocked = false;
   #suspectedBlockCount = 0;
   #lastWarningMs = -Infinity;
   #closed = false;
@@ -100,7 +100,7 @@ export class UnackedLimitMonitor {
   }
 
   get isBlocked(): boolean {
-    return this.#blocked;
+    return this.#isBlocked;
   }
 
   recordReceivedEntry(position: EntryPosition): void {
@@ -137,17 +137,17 @@ export class UnackedLimitMonitor {
     // After a pause of this process, the broker's notice of a removal may still be unread.
     await new Promise<void>((resolve) => this.#context.options.clock.nextTurn(resolve));
     const isQuiet =
-      !this.#hasNewEntrySinceLastCheck && this.#isOpenAndNotSeeking() && (this.#blocked || this.#deps.isStarved());
+      !this.#hasNewEntrySinceLastCheck && this.#isOpenAndNotSeeking() && (this.#isBlocked || this.#deps.isStarved());
     this.#hasNewEntrySinceLastCheck = false;
     if (!isQuiet) this.#suspectedBlockCount = 0;
     // A failing connection is reported elsewhere.
     const cause = isQuiet ? await this.#findBlockCause(pauseMs).catch(() => undefined) : undefined;
     if (this.#closed) return 'finished';
-    this.#blocked = cause !== undefined;
+    this.#isBlocked = cause !== undefined;
     if (cause === undefined) this.#stall.clear();
     else this.#stall.set(cause);
     if (!this.#isCheckNeeded()) return 'finished';
-    return !isQuiet || this.#isActive || this.#blocked ? 'active' : 'unchanged';
+    return !isQuiet || this.#isActive || this.#isBlocked ? 'active' : 'unchanged';
   }
 
   #isOpenAndNotSeeking(): boolean {
