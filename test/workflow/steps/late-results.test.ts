@@ -1,4 +1,4 @@
-// A step with `onCancel: 'rerun'` that returns after its timeout keeps its refund, whatever it has returned.
+// A step with `onCancel: 'rerun'` that returns after its timeout keeps its refund.
 import { fixedBackoff, minutes, poison, seconds, type WorkflowCodec } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { startApplication } from 'pulsework/operations';
@@ -132,78 +132,50 @@ describe('the late result of a stalled attempt', () => {
 
     expect(await order.outcome()).toEqual({ status: 'completed', refunds: [] });
   });
+
+  it('stays encrypted, and is refunded after a restart', async () => {
+    const payment = { card: 'secret-card', paidAt: new Date(0) };
+    const order = await startOrder([stalls(payment), throws], { workflowCodec: testCodec() });
+    await order.restart();
+
+    expect(await order.outcome()).toEqual({ status: 'failed', refunds: [payment] });
+    expect(await order.storedText()).not.toContain('secret-card');
+  });
 });
 
 describe('a cancellation after an attempt has caught its abort', () => {
   const inMap: Code = (flow, charge, options) => flow.map('charge', ['item'], (_, step) => charge(step), options);
   const inScope: Code = (flow, charge, options) => flow.scope('pay', () => oneStep(flow, charge, options));
 
-  describe.each([
+  it.each([
     { name: 'a step', code: oneStep },
     { name: 'a map', code: inMap },
     { name: 'a scope', code: inScope },
-  ])('in $name', ({ code }) => {
-    it('refunds the result of a rerun', async () => {
-      const order = await startOrder([catchesAbort('not paid'), returns('payment')], { options: HOLD, code });
+  ])("refunds the attempt's result in $name", async ({ code }) => {
+    const order = await startOrder([catchesAbort('payment'), throws], { options: HOLD, code });
 
-      await order.act('cancel');
+    await order.act('cancel');
 
-      expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
-    });
-
-    it.each([
-      { name: 'keeps throwing', rerun: throws },
-      { name: 'is declined', rerun: declines },
-      { name: 'keeps timing out', rerun: catchesAbort('payment') },
-      { name: 'catches its abort too', rerun: catchesAbort('not paid') },
-    ])("refunds the attempt's result if the rerun $name", async ({ rerun }) => {
-      const order = await startOrder([catchesAbort('payment'), rerun], { options: HOLD, code });
-
-      await order.act('cancel');
-
-      expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
-    });
+    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
   });
 
-  it('reruns a step that is held by then', async () => {
-    const order = await startOrder([catchesAbort('not paid'), throws, throws, returns('payment')], { options: HOLD });
+  it('refunds that result if the step is held by then', async () => {
+    const order = await startOrder([catchesAbort('payment'), throws], { options: HOLD });
     expect(await order.outcome()).toEqual({ status: 'stuck', refunds: [] });
 
     await order.act('cancel');
 
     expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
   });
-
-  it('prefers that result to the one of a stalled rerun', async () => {
-    const order = await startOrder([catchesAbort('payment'), stalls('no answer'), throws], { options: HOLD });
-
-    await order.act('cancel');
-
-    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
-  });
-
-  it('keeps the result encrypted, and refunds it after a restart', async () => {
-    const payment = { card: 'secret-card', paidAt: new Date(0) };
-    const order = await startOrder([catchesAbort(payment), throws], { options: HOLD, workflowCodec: testCodec() });
-    await order.restart();
-
-    await order.act('cancel');
-
-    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: [payment] });
-    expect(await order.storedText()).not.toContain('secret-card');
-  });
 });
 
-it.each([
-  { rerun: returns('payment'), first: 'not paid' },
-  { rerun: throws, first: 'payment' },
-])('the failure of another branch refunds a step whose aborted attempt returned "$first"', async ({ rerun, first }) => {
+it('the failure of another branch refunds the result of an attempt that has caught its abort', async () => {
   const code: Code = (flow, charge, options) =>
     flow.all([
       oneStep(flow, charge, options),
       flow.sleep('stock', seconds(30)).then(() => flow.step('reserve', declines)),
     ]);
-  const order = await startOrder([catchesAbort(first), rerun], { options: HOLD, code });
+  const order = await startOrder([catchesAbort('payment'), throws], { options: HOLD, code });
 
   expect(await order.outcome()).toEqual({ status: 'failed', refunds: ['payment'] });
 });
@@ -211,6 +183,7 @@ it.each([
 describe('a cancellation refunds a late result without a rerun', () => {
   it.each([
     { name: 'has not read its signal', attempt: ignoresAbort('payment'), options: HOLD },
+    { name: 'has read its signal', attempt: catchesAbort('payment'), options: HOLD },
     { name: 'does not hold', attempt: catchesAbort('payment'), options: {} },
     { name: 'has no onCancel', attempt: catchesAbort('payment'), options: { ...HOLD, onCancel: undefined } },
   ])('if the step $name', async ({ attempt, options }) => {

@@ -3,7 +3,6 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { minutes, seconds } from '../../../core/base/options.js';
 import type {
   CommandEntry,
-  DoubtfulResult,
   EarlierEffects,
   JournalEntry,
   JournalError,
@@ -56,8 +55,8 @@ export class StepCommand extends Command {
   isAskingAgain = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
   late: { readonly value?: unknown } | undefined;
-  /** While the step reruns on a cancellation, a worker that ignores this replays the run in the same way. */
-  doubtful: DoubtfulResult | undefined;
+  /** The same for an attempt that has stalled. It prevents no rerun, and changes no replay. */
+  doubtful: { readonly value?: unknown } | undefined;
   /** An outage has moved the timeout of the current attempt, which happens only once. */
   isTimeoutExtended = false;
   /** In a retry, the progress that the step had made when it failed. */
@@ -133,15 +132,6 @@ export class StepCommand extends Command {
     return this.attempt.kind === 'completed' || this.late !== undefined;
   }
 
-  /** Whether the step reruns only because an abort may have changed its result, which it compensates if the rerun fails. */
-  get isVerifyingResult(): boolean {
-    return this.isRerunning && this.doubtful?.cause === 'abort';
-  }
-
-  get holdsWhenExhausted(): boolean {
-    return (this.step.onExhausted ?? this.context.workflow.options.onStepExhausted) === 'hold';
-  }
-
   /** The scope has promised an end and abandoned the step, which may ignore its signal or crash the worker. */
   get hasOutlivedBoundedScope(): boolean {
     return this.isAbandoned && this.scope?.isWithinBound === true;
@@ -197,8 +187,6 @@ export class StepCommand extends Command {
     if (!this.isUnanswered) this.#requests?.begunAttempts.delete(this.#attempts);
     this.late = late ?? this.late;
     this.doubtful = doubtful ?? this.doubtful;
-    // A deploy has removed `onCancel`, so no rerun will find a better result.
-    if (doubtful?.cause === 'abort' && this.step.rerunsOnCancel !== true) this.late = doubtful.result;
     this.#lastFailureMs = atMs;
     if (spent) this.failures += 1;
     this.uncountedFailures = spent ? 0 : this.uncountedFailures + 1;

@@ -120,7 +120,6 @@ export class StepRun {
           kind: 'timed-out',
           error: toError(this.#timeoutError),
           late: end.kind === 'returned' ? end : undefined,
-          hasReadSignal: this.#hasReadSignal,
         };
       case 'discarded':
         return { kind: 'interrupted' };
