@@ -33,6 +33,7 @@ import {
 import { messageIdOf } from './workflow-ids.js';
 
 type StepRequest = Pick<Delivery, 'properties'>;
+type HandlerAttempt = Partial<Pick<Delivery, 'attempt' | 'maxDeliveries'>>;
 
 /** The workflow step that sent a message. */
 export interface RemoteStepCall {
@@ -48,7 +49,8 @@ export interface RemoteStepCall {
 export interface StepFailureOptions {
   /**
    * `true` retries according to the step's policy, and a number retries after that many milliseconds. Both count as a
-   * failed attempt. An invalid number, such as NaN, is the same as `true`. `false` fails the step permanently.
+   * failed attempt. `false` fails the step permanently. An invalid number, such as NaN, throws, so the handler's policy
+   * retries the request. In the handler's last attempt, it is the same as `true`.
    * @default true
    */
   readonly retry?: boolean | number | undefined;
@@ -93,13 +95,12 @@ export function stepResult(delivery: StepRequest, value?: unknown, ...messages: 
  * return stepFailure(delivery, 'unknown address', { retry: false });
  */
 export function stepFailure(
-  delivery: StepRequest,
+  delivery: StepRequest & HandlerAttempt,
   reason: string | Error,
   options: StepFailureOptions = {},
 ): Success | Retry | RetryAfter | Poison {
-  checkStepFailureArguments(reason, options);
+  checkStepFailureArguments(delivery, reason, options);
   const { retry: requested = true } = options;
-  // The delay may come from a response. Throwing would use up the handler's attempts, which bypasses the step's policy.
   const again = typeof requested === 'number' && !isDurationMs(requested) ? true : requested;
   const address = replyAddressOf(delivery);
   if (address === undefined) return toFailureOutcome(reason, again);
@@ -114,7 +115,7 @@ const STEP_FAILURE_OPTIONS = {
   retry: option.checkedSeparately(),
 } satisfies OptionTable<StepFailureOptions>;
 
-function checkStepFailureArguments(reason: unknown, options: StepFailureOptions): void {
+function checkStepFailureArguments(delivery: HandlerAttempt, reason: unknown, options: StepFailureOptions): void {
   const check = new OptionChecker('stepFailure');
   if (typeof reason !== 'string' && !isError(reason)) {
     check.problem(`"reason" must be a string or an Error, got ${describeValue(reason)}`);
@@ -122,10 +123,16 @@ function checkStepFailureArguments(reason: unknown, options: StepFailureOptions)
   checkOptionsArgument(STEP_FAILURE_OPTIONS, options, check);
   check.throwIfAny();
   const { retry: again } = options;
-  if (again !== undefined && typeof again !== 'boolean' && typeof (again as unknown) !== 'number') {
+  // The delay may come from a response. An error in the last attempt would dead-letter the request, and skip the hold.
+  const isTolerated = typeof again === 'number' && isLastAttempt(delivery);
+  if (again !== undefined && typeof again !== 'boolean' && !isDurationMs(again) && !isTolerated) {
     check.problem(`"retry" must be true, false or milliseconds, got ${describeValue(again)}`);
   }
   check.throwIfAny();
+}
+
+function isLastAttempt({ attempt = 1, maxDeliveries = Infinity }: HandlerAttempt): boolean {
+  return attempt >= maxDeliveries;
 }
 
 /**

@@ -17,11 +17,6 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     wrongResult: 'A negative `retryAfterMs` turned an outage into failed attempts, and then into dead letters.',
   },
   {
-    file: 'test/workflow/flow/misuse.test.ts',
-    test: 'stepFailure rejects invalid arguments',
-    wrongResult: "A negative or NaN delay dead-lettered the request of a remote step, which bypassed the step's hold.",
-  },
-  {
     file: 'test/cli/official-client.pulsar.test.ts',
     test: 'a new project ships an order over TLS with a token, and shuts down cleanly',
     wrongResult: 'The unchanged project of `pulsework init` did not start with `--client official`.',

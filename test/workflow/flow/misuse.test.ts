@@ -233,7 +233,7 @@ it('stepFailure rejects invalid arguments', () => {
 
   expect(() => stepFailure(delivery, null as never)).toThrow('"reason" must be a string or an Error, got null');
   expect(() => stepFailure(delivery, 'x', null as never)).toThrow('"options" must be an object, got null');
-  for (const retry of ['soon', null, new Date()]) {
+  for (const retry of [Number.NaN, -1, Number.MAX_VALUE, 'soon', null, new Date()]) {
     expect(() => stepFailure(delivery, 'x', { retry } as never)).toThrow('"retry" must be true, false or milliseconds');
   }
 });

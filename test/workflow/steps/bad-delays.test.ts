@@ -20,7 +20,7 @@ import {
   workflowEvents,
   type ExtendedFlow,
 } from 'pulsework/workflow';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { play, resume } from '../../support/workflow/timed-run.js';
 
@@ -148,18 +148,21 @@ it('a step that returns an outcome for handlers still fails at once', async () =
 });
 
 describe.each([-5, NaN, Infinity])('stepFailure() with a delay of %d', (delayMs) => {
-  it("uses an attempt of the step, so the step's policy holds the run", async () => {
+  /** The handler has three attempts for each of the step's two. */
+  async function startOrder(failures: number) {
     const charges = topic<string>('charges');
-    let isDown = true;
     let calls = 0;
     const service = defineHandler({
       name: 'charge',
       source: charges,
       subscription: 'payments',
       publishes: [workflowEvents('order')],
+      redelivery: { maxDeliveries: 3 },
       handle: (delivery) => {
         calls += 1;
-        return isDown ? stepFailure(delivery, 'rate limit', { retry: delayMs }) : stepResult(delivery, 'paid');
+        return calls > failures
+          ? stepResult(delivery, 'paid')
+          : stepFailure(delivery, 'rate limit', { retry: delayMs });
       },
     });
     const order = defineWorkflow({
@@ -169,24 +172,37 @@ describe.each([-5, NaN, Infinity])('stepFailure() with a delay of %d', (delayMs)
       onStepExhausted: 'hold',
       run: (flow) => flow.step('charge', { topic: charges, input: 'A-1' }, TWO_ATTEMPTS),
     });
-    await using fleet = await testFleet(
+    const fleet = await testFleet(
       { handlers: [service], workflows: { store: memoryWorkflowStore(), definitions: [order] } },
       { workers: 1 },
     );
-
-    await fleet.workflows.start(order, { id: 'A-1', input: null });
+    onTestFinished(() => fleet.close());
+    const handle = await fleet.workflows.start(order, { id: 'A-1', input: null });
     await fleet.advanceBy(hours(1));
-    expect(await fleet.workflows.describe(order, 'A-1')).toMatchObject({ status: 'stuck' });
-    expect(calls).toBe(2);
-    expect(fleet.deadLetters(charges)).toEqual([]);
+    return { fleet, handle, calls: () => calls, deadLetters: () => fleet.deadLetters(charges) };
+  }
 
-    isDown = false;
-    await fleet.workflows.resume(order, 'A-1');
-    await fleet.advanceBy(seconds(10));
-    expect(await fleet.workflows.describe(order, 'A-1')).toMatchObject({ status: 'completed' });
+  it("uses the handler's attempts first", async () => {
+    const { handle } = await startOrder(2);
+
+    expect(await handle.describe()).toMatchObject({ status: 'completed' });
   });
 
-  it('retries a message that no workflow has sent', () => {
-    expect(stepFailure({ properties: {} }, 'rate limit', { retry: delayMs })).toEqual(retry('rate limit'));
+  it("then uses an attempt of the step, so the step's policy holds the run", async () => {
+    const { fleet, handle, calls, deadLetters } = await startOrder(6);
+    expect(await handle.describe()).toMatchObject({ status: 'stuck' });
+    expect(calls()).toBe(6);
+    expect(deadLetters()).toEqual([]);
+
+    await handle.resume();
+    await fleet.advanceBy(seconds(10));
+
+    expect(await handle.describe()).toMatchObject({ status: 'completed' });
+  });
+
+  it('keeps its reason in the last attempt at a message that no workflow has sent', () => {
+    const delivery = { properties: {}, attempt: 3, maxDeliveries: 3 };
+
+    expect(stepFailure(delivery, 'rate limit', { retry: delayMs })).toEqual(retry('rate limit'));
   });
 });
