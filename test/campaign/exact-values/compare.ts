@@ -83,6 +83,7 @@ function isSameScalar(given: unknown, arrived: unknown, tolerance: Tolerance, ty
   if (tolerance.isValid && before !== undefined && after !== undefined && before !== after) return false;
   // A number in JSON text has no JavaScript type of its own.
   if (given instanceof Digits && typeof arrived !== 'object' && before === after) return true;
+  if (isInfinityReadAsBytes(given, arrived, types)) return true;
   return types.some(({ type, logicalType }) => CONVERSIONS[logicalType ?? type]?.(given, arrived) === true);
 }
 
@@ -116,6 +117,13 @@ const CONVERSIONS: Readonly<Record<string, Conversion>> = {
 /** Java writes NaN and Infinity as strings. */
 function isNonFiniteText(given: unknown, arrived: unknown): boolean {
   return typeof given === 'number' && !Number.isFinite(given) && String(given) === arrived;
+}
+
+/** "Infinity" is also the base64 form of six bytes, so JSON has one text for two values of a union with both types. */
+function isInfinityReadAsBytes(given: unknown, arrived: unknown, types: readonly Declared[]): boolean {
+  const declared = new Set(types.map(({ type, logicalType }) => logicalType ?? type));
+  const hasBothTypes = declared.has('bytes') && (declared.has('double') || declared.has('float'));
+  return hasBothTypes && given === Infinity && arrived instanceof Uint8Array && textOf(arrived) === 'Infinity';
 }
 
 function textOf(value: unknown): string | undefined {
