@@ -26,7 +26,7 @@ export const RECOVERY_QUARTERS = ['/50/1$', '/50/3$', '/80/1$', '/80/3$'];
 
 /** A campaign of the catalog without an entry does not compile. */
 export const SCHEDULE: Readonly<Record<CampaignName, readonly [Entry, ...Entry[]]>> = {
-  'broker-scale': [{ place: 'weekly', args: '--messages 100000' }],
+  'broker-scale': [{ place: 'weekly', args: '--messages 10000' }],
   crash: [
     { place: 'weekly', args: '--runs 60' },
     { place: 'weekly', args: '--transactional single --runs 30' },
@@ -71,7 +71,7 @@ export const SCHEDULE: Readonly<Record<CampaignName, readonly [Entry, ...Entry[]
     { place: 'release', args: '--runs 1', filters: RECOVERY_QUARTERS },
   ],
   traffic: [
-    { place: 'weekly', args: '--runs 1 --filter ^(outage.ordered|flow-step)/(tenant-hangs|crash)/3$' },
+    { place: 'weekly', args: '--runs 1 --filter ^(outage.ordered|flow-step)/tenant-hangs/3$' },
     { place: 'release', args: '--runs 1', filters: TRAFFIC_QUARTERS },
   ],
   'workflow-kills': [

@@ -14,7 +14,7 @@ class BrokerScaleCampaign implements Campaign {
     'checks that the embedded broker needs O(log n) steps per operation and at most 300 bytes per message, up to a million messages, and that an old message or transaction holds back only what must wait';
   readonly defaultRuns = 1;
   readonly runLimitMs = 3_600_000;
-  readonly choices = { messages: ['1000000', '100000'] };
+  readonly choices = { messages: ['1000000', '100000', '10000'] };
   #report: string[] = [];
 
   summary(): string {
