@@ -51,7 +51,9 @@ describe.each<[string, WireConsumerOptions, Script]>([
     const transport = wire({ serviceUrl: server.url, clock, random: () => 0.5, operationTimeoutMs: 0, ...PATIENT });
     const handler = defineHandler({ name: 'idle', source: 'idle', subscription: 's', redact, handle: () => success() });
     const runtime = await Runtime.start({ transport, clock, logger, handlers: [handler] });
-    onTestFinished(() => runtime.close());
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     await transport.client.subscribe(options);
 
     Object.assign(answers, failing);
