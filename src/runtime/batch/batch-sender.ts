@@ -139,7 +139,9 @@ export class BatchSender {
     const byQueue = new Map<string | number, PendingSettlement[]>();
     for (const { member, pendingSettlement } of outputs) {
       const queue = plan.concurrency === 1 ? '' : (member.queue ?? member.index);
-      if (byQueue.get(queue)?.push(pendingSettlement) === undefined) byQueue.set(queue, [pendingSettlement]);
+      const queued = byQueue.get(queue);
+      if (queued === undefined) byQueue.set(queue, [pendingSettlement]);
+      else queued.push(pendingSettlement);
     }
     return worstFailure(
       await Promise.all([...byQueue.values()].map((queue) => outgoingPublisher.publishInOrder(queue, transaction))),
