@@ -127,17 +127,22 @@ function encode(value: unknown, path: Path, above: Set<object>): unknown {
   if (typeof value !== 'object' || value === null) return value === 0 ? 0 : value;
   if (above.has(value)) throw new UnstorableValueError(path, 'a circular reference');
   above.add(value);
-  const encoded = encodeObject(value, path, above);
+  // A further call for each level would lower the depth of nesting that fits on the stack.
+  let encoded: unknown;
+  if (Array.isArray(value)) encoded = encodeItems(value, path, above);
+  else if (consistsOfFields(value)) encoded = encodeFields(value, path, above);
+  else encoded = encodeBuiltIn(value, path, above);
   above.delete(value);
   return encoded;
 }
 
-function encodeObject(value: object, path: Path, above: Set<object>): unknown {
-  if (Array.isArray(value)) return encodeItems(value, path, above);
+function consistsOfFields(value: object): boolean {
+  return Object.prototype.toString.call(value) === '[object Object]' && !hasUnserializableState(value);
+}
+
+function encodeBuiltIn(value: object, path: Path, above: Set<object>): unknown {
   // Unlike `instanceof`, this recognises values from other realms.
-  const tag = Object.prototype.toString.call(value);
-  if (tag === '[object Object]' && !hasUnserializableState(value)) return encodeFields(value, path, above);
-  const type = tag.slice('[object '.length, -1);
+  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
   if (type === 'Map' || type === 'Set') return taggedValue(type, encodeItems(value as Iterable<unknown>, path, above));
   if (type === 'Date' && !Number.isNaN((value as Date).getTime())) {
     return taggedValue(type, (value as Date).toISOString());
@@ -158,7 +163,9 @@ function encodeFields(value: object, path: Path, above: Set<object>): unknown {
   const fields: Record<string, unknown> = {};
   for (const name of Object.keys(value)) {
     const part = (value as typeof fields)[name];
-    if (part !== undefined) setField(fields, name, encodePart(part, name, path, above));
+    if (part === undefined) continue;
+    const encoded = encodePart(part, name, path, above);
+    setField(fields, name, encoded);
   }
   return Object.hasOwn(value, TYPE_TAG_KEY) ? taggedValue('Object', Object.entries(fields)) : fields;
 }

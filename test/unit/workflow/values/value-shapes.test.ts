@@ -23,6 +23,13 @@ it('a field named __proto__ is stored as a field, and does not change the protot
   expect([JSON.stringify(value.body), 'isAdmin' in value.body]).toEqual([json, false]);
 });
 
+it('a chain of 1,700 nested objects can be stored', () => {
+  let chain: unknown = 'end';
+  for (let depth = 0; depth < 1_700; depth++) chain = { next: chain };
+
+  expect(JSON.stringify(toStoredValue(chain, 'the result'))).toBe(JSON.stringify(chain));
+});
+
 class Money {
   readonly #cents = 500;
   euros(): number {
