@@ -6,7 +6,7 @@ import type { HandlerSummary } from './monitor/types.js';
 
 export function workflowOf({ name, spec, definition }: HandlerPlan): HandlerSummary['workflow'] {
   if (spec.subscription === EVENT_SUBSCRIPTION) return { name: name.slice(eventTopicName('').length), role: 'events' };
-  return definition.trigger && { name: definition.trigger.workflow, role: 'trigger' };
+  return definition.triggerTraits && { name: definition.triggerTraits.workflow, role: 'trigger' };
 }
 
 /** A trigger reads "settle, from priced", followed by its subscription if that is its own. Other handlers keep their names. */

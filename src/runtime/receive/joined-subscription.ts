@@ -82,7 +82,7 @@ export function subscribeForHandler(
     deliverUnreadable: true,
     transactionalAcks: plan.transactional !== undefined,
     isUnordered,
-    ...(plan.definition.trigger?.mayLackKeys === true && { mayLackKeys: true }),
+    ...(plan.definition.triggerTraits?.mayLackKeys === true && { mayLackKeys: true }),
     ...anySchemaOptionFor(readers.map(({ codec }) => codec)),
   });
 }

@@ -133,7 +133,7 @@ export class HandlerActivity implements RunListener {
       subscriptionType: plan.spec.type,
       ...(plan.isBroadcast && { isBroadcast: true }),
       idempotencyScope: idempotencyScopeOf(plan) ?? '',
-      signals: plan.definition.trigger?.signals,
+      signals: plan.definition.triggerTraits?.signals,
       ...(plan.routing && {
         routing: {
           types: plan.routing.routes.flatMap(({ types }) => types),

@@ -76,7 +76,7 @@ export function createTriggerHandlers(
         each.kind === 'signal' ? { workflow: name, version: options.version, signal: each.signal } : [],
       ),
     );
-    const trigger: TriggerTraits = {
+    const triggerTraits: TriggerTraits = {
       workflow: name,
       signals: 'group' in shared ? undefined : signals,
       // Signals must keep their order, but starts are independent of each other.
@@ -87,7 +87,7 @@ export function createTriggerHandlers(
         return outcome;
       },
     };
-    return { ...definition, trigger };
+    return { ...definition, triggerTraits };
   });
 }
 

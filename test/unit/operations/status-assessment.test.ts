@@ -17,6 +17,7 @@ import { buildLongWaitItems, buildWorkflowStallItems } from '../../../src/operat
 import { assessStatus } from '../../../src/operations/workers/status-assessment.js';
 import type { HandlerRow } from '../../../src/operations/workers/status-summary.js';
 import { listProblemGroups } from '../../../src/operations/workflows/problem-groups.js';
+import { planStart } from '../../../src/runtime/plan/start-checks.js';
 import { handlerIdentityOf } from '../../../src/runtime/status/handler-identity.js';
 import { sqliteWorkflowStore } from '../../../src/sqlite.js';
 import { FakeClock } from '../../../src/testing.js';
@@ -106,6 +107,16 @@ it('the handlers of a workflow are labelled by their role', () => {
       [{ name: 'settle', role: 'trigger' }, 'settle, from priced'],
     ]),
   );
+});
+
+it('a field named "trigger" that the application adds to a handler does not change its label', () => {
+  const handler = defineHandler({ name: 'nightly', source: 'jobs', subscription: 'main', handle: () => success() });
+  const described = { ...handler, trigger: 'cron' };
+
+  const { plans } = planStart({ transport: embedded(), handlers: [described] });
+
+  expect(plans.map(workflowOf)).toEqual([undefined]);
+  expect(plans.map(handlerLabelOf)).toEqual(['nightly']);
 });
 
 it('the label of a trigger names a subscription of its own', () => {

@@ -87,7 +87,7 @@ function isSuccessor(plan: HandlerPlan, { topic, subscription, consumers }: Live
   const signals = consumers[0]?.signals;
   if (handler === undefined) return plan.spec.subscription === subscription;
   // The triggers of a workflow share a subscription, but the one that is added may do something else.
-  const own = plan.definition.trigger?.signals;
+  const own = plan.definition.triggerTraits?.signals;
   const isOtherTrigger = signals !== undefined && own !== undefined && signalNamesOf(signals) !== signalNamesOf(own);
   const isSameName =
     handler === plan.name || withoutTopic(handler, [topic]) === withoutTopic(plan.name, plan.spec.topics);

@@ -19,5 +19,5 @@ it.each([
 
   const handlers = createTriggerHandlers('job', [runnableWorkflow('job', { triggers })], () => deps, undefined);
 
-  expect(handlers.map((handler) => handler.trigger?.mayLackKeys)).toEqual([mayLackKeys]);
+  expect(handlers.map((handler) => handler.triggerTraits?.mayLackKeys)).toEqual([mayLackKeys]);
 });
