@@ -16,7 +16,7 @@ const NEVER_MS = 2 ** 40;
 const LEASE_LOST = expect.objectContaining({ code: 'WORKFLOW_LEASE_LOST' }) as Error;
 
 /** `time` advances with punctual timers. A leap of `clock` is a stall. */
-async function unacquiredLease() {
+async function unacquiredLease(heartbeatMs = HEARTBEAT_MS) {
   const time = new FakeClock(0);
   const clock = new LeapingClock(time);
   const memory = memoryWorkflowStore();
@@ -34,7 +34,7 @@ async function unacquiredLease() {
   const deps = {
     ...workerParts(WorkflowRecords.of(store, { clock }), clock),
     leaseMs: LEASE_MS,
-    heartbeatMs: HEARTBEAT_MS,
+    heartbeatMs,
     registered: [{ name: KEY.name, version: 1 }],
   };
   const onNews = vi.fn<() => void>();
@@ -42,8 +42,8 @@ async function unacquiredLease() {
   return { lease: new Lease(KEY, deps, onNews), time, clock, renewals, onNews, takeOver };
 }
 
-async function activeLease() {
-  const parts = await unacquiredLease();
+async function activeLease(heartbeatMs = HEARTBEAT_MS) {
+  const parts = await unacquiredLease(heartbeatMs);
   await parts.lease.acquire(undefined, false);
   return parts;
 }
@@ -167,6 +167,23 @@ describe('the steps that a lease allows', () => {
     expect(lease.allowsStep).toBe(true);
   });
 
+  it('a step needs half of the lease even if the heartbeats are frequent', async () => {
+    const { lease, clock } = await activeLease(1_000);
+    clock.leap(LEASE_MS / 2 - 1);
+    expect(lease.allowsStep).toBe(true);
+    clock.leap(1);
+    expect(lease.allowsStep).toBe(false);
+  });
+
+  it('a step waits for a renewal that is in flight but not slow', async () => {
+    const { lease, time, clock, renewals } = await activeLease();
+    renewals.answerMs = NEVER_MS;
+    clock.leap(LEASE_MS / 2);
+    await time.advanceBy(1);
+    expect(renewals.count).toBe(1);
+    expect(lease.allowsStep).toBe(false);
+  });
+
   it('a slow renewal allows steps until the lease expires, even after a stall', async () => {
     const { lease, time, clock, renewals } = await activeLease();
     renewals.answerMs = NEVER_MS;
@@ -186,6 +203,22 @@ describe('the steps that a lease allows', () => {
     clock.leap(leapMs);
     expect(lease.isHeld).toBe(true);
     expect(lease.allowsStep).toBe(allowsStep);
+  });
+
+  it('a delayed renewal still counts while the next one is in flight', async () => {
+    const { lease, time, renewals } = await renewedLease(6_000);
+    await time.advanceBy(HEARTBEAT_MS + 1);
+    expect(renewals.count).toBe(2);
+    expect(lease.allowsStep).toBe(true);
+  });
+
+  it('a stall before a delayed renewal no longer counts', async () => {
+    const { lease, time, clock, renewals } = await activeLease();
+    renewals.answerMs = 6_000;
+    clock.leap(LEASE_MS / 2);
+    await time.advanceBy(6_000);
+    clock.leap(HEARTBEAT_MS);
+    expect(lease.allowsStep).toBe(true);
   });
 
   it('half of the lease is too little before any renewal was delayed or slow', async () => {
@@ -212,6 +245,23 @@ describe('the steps that a lease allows', () => {
     lease.suspendExpiry();
     clock.leap(LEASE_MS);
     expect(lease.allowsStep).toBe(true);
+  });
+
+  it('an expired lease allows a step while its expiry is suspended twice', async () => {
+    const { lease, clock } = await activeLease();
+    lease.suspendExpiry();
+    lease.suspendExpiry();
+    clock.leap(LEASE_MS);
+    expect(lease.allowsStep).toBe(true);
+  });
+
+  it('a stopped lease allows steps while more than half of it is left', async () => {
+    const { lease, time } = await activeLease();
+    lease.stopRenewing();
+    await time.advanceBy(LEASE_MS / 2 - 1);
+    expect(lease.allowsStep).toBe(true);
+    await time.advanceBy(1);
+    expect(lease.allowsStep).toBe(false);
   });
 
   it('a lost lease allows no step', async () => {
