@@ -208,7 +208,7 @@ export class BatchSender {
     if (!this.#isClosed) {
       const delayMs = settler.recordSharedFailure(this.#outputs, call, failure);
       const records = this.#outputs.map(({ record }) => record);
-      scheduler.holdBatch(records, delayMs, failure);
+      scheduler.holdBatch(records, delayMs, failure, () => this.#retryWait?.abort());
       this.#onHeld();
       loop.wake();
       this.#retryWait = new AbortController();

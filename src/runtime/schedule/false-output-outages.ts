@@ -48,6 +48,10 @@ export class FalseOutputOutages {
     return this.#latestPublishedRunMs > (this.#firstFailureMsByOrigin.get(originOf(record)) ?? Infinity);
   }
 
+  forget(record: DeliveryRecord): void {
+    this.#firstFailureMsByOrigin.delete(originOf(record));
+  }
+
   onOutputPublished({ startedMs, failures }: PendingSettlement): void {
     this.#latestPublishedRunMs = Math.max(this.#latestPublishedRunMs, startedMs);
     // An output that waited has succeeded, so the outage was real.

@@ -23,6 +23,9 @@ export interface StalledDeliveriesOptions {
   readonly wake: () => void;
 }
 
+/** Ends the backoff of a waiting delivery. */
+export type RetryNow = () => void;
+
 /** A topic that the broker rejects, and the deliveries that wait for it. */
 interface RejectedTopic {
   readonly name: string;
@@ -45,7 +48,7 @@ export class StalledDeliveries {
   /** The errors of outputs that `onError` took for an outage. */
   readonly #unprovenOutageErrors: WeakSet<Error> = new WeakSet();
   /** The deliveries that count towards the pause with such an error. A trial shows whether they fail alone. */
-  readonly #recordsWithUnprovenOutage: Set<DeliveryRecord> = new Set();
+  readonly #recordsWithUnprovenOutage: Map<DeliveryRecord, RetryNow> = new Map();
   #lastSuccessfulPublishes: PendingSettlement['publishes'];
   readonly #trialDeliveryAlarm: Alarm;
   #needsTrialDelivery = false;
@@ -98,10 +101,15 @@ export class StalledDeliveries {
   }
 
   /** @param awaitsOutput whether it waits for outgoing messages, which may be those of its batch. */
-  set(record: DeliveryRecord, cause: StallCause, awaitsOutput: boolean = hasOutgoingMessages(record)): void {
+  set(
+    record: DeliveryRecord,
+    cause: StallCause,
+    retryNow: RetryNow,
+    awaitsOutput: boolean = hasOutgoingMessages(record),
+  ): void {
     this.#stalls.addWaiter(record, stallOfTopic(cause));
     const isUnproven = this.#unprovenOutageErrors.has(cause.error);
-    if (isUnproven) this.#recordsWithUnprovenOutage.add(record);
+    if (isUnproven) this.#recordsWithUnprovenOutage.set(record, retryNow);
     else this.#recordsWithUnprovenOutage.delete(record);
     const rejected = awaitsOutput && !isUnproven ? this.#rejectedTopicOf(cause) : undefined;
     if (rejected !== undefined) rejected.latestError = cause.error;
@@ -149,11 +157,20 @@ export class StalledDeliveries {
   #onOutputPublished(pending: PendingSettlement): void {
     this.#falseOutages.onOutputPublished(pending);
     if (this.#recordsWithUnprovenOutage.size === 0) return;
-    for (const record of this.#recordsWithUnprovenOutage) {
+    let retryOldest: RetryNow | undefined;
+    for (const [record, retryNow] of this.#recordsWithUnprovenOutage) {
       if (!this.#falseOutages.hasLaterRunPublished(record)) continue;
+      if (record.state === 'running') {
+        // This publish may have begun during the outage, so its failure would prove nothing.
+        this.#falseOutages.forget(record);
+        continue;
+      }
       this.#recordsWithUnprovenOutage.delete(record);
       this.#recordsCountedTowardsPause.delete(record);
+      retryOldest ??= retryNow;
     }
+    // After its backoff, the output could fail in the next outage and take the blame. One success clears all outputs.
+    retryOldest?.();
     this.#scheduleTrialDelivery();
   }
 

@@ -24,17 +24,20 @@ const WARNING = 'an output keeps reporting an outage';
 interface Shape {
   readonly options?: HandlerOptions;
   readonly isBatch?: boolean;
+  /** How long the store takes to fail. */
+  readonly failsAfterMs?: number;
 }
 
-function startBilling(isRejected: (order: number) => boolean, { options, isBatch = false }: Shape = {}) {
-  const blobs: Plugin = {
+function startBilling(isRejected: (order: number) => boolean, { options, isBatch = false, failsAfterMs }: Shape = {}) {
+  const blobs = (sleep: (ms: number) => Promise<unknown>): Plugin => ({
     name: 'blobs',
-    aroundPublish(request, next) {
+    async aroundPublish(request, next) {
       const order = Number(request.message.properties['order']);
-      if (request.topic.endsWith('receipts') && isRejected(order)) throw new BlobStoreError('the store answered 500');
-      return next(request);
+      if (!request.topic.endsWith('receipts') || !isRejected(order)) return next(request);
+      if (failsAfterMs !== undefined) await sleep(failsAfterMs);
+      throw new BlobStoreError('the store answered 500');
     },
-  };
+  });
   const charge = ({ payload }: Delivery<number>) =>
     success(receipts.message(payload, { properties: { order: String(payload) } }));
   const redelivery = { maxDeliveries: 3, backoff: fixedBackoff(seconds(2)) };
@@ -43,7 +46,7 @@ function startBilling(isRejected: (order: number) => boolean, { options, isBatch
     ? defineHandler({ ...shared, batch: { maxMessages: 4 }, handle: (deliveries) => deliveries.map(charge) })
     : defineHandler({ ...shared, handle: charge });
   const onError = [on(BlobStoreError, () => dependencyDown('blobs'))];
-  return testFleet({ handlers: [handler], plugins: [blobs], onError }, { workers: 1 });
+  return testFleet(({ sleep }) => ({ handlers: [handler], plugins: [blobs(sleep)], onError }), { workers: 1 });
 }
 
 async function placeOrders(fleet: TestFleet, first: number, last: number, pauseMs: number): Promise<void> {
@@ -101,6 +104,34 @@ describe.each<Shape & { readonly name: string }>([
 
     expect(resultOf(fleet)).toEqual({ published: 26, dead: 0 });
   });
+
+  it('dead-letters nothing if one output is published in a short gap between two outages', async () => {
+    let isDown = true;
+    await using fleet = await startBilling(() => isDown, shape);
+    await placeOrders(fleet, 1, 2, seconds(150));
+
+    isDown = false;
+    await placeOrders(fleet, 3, 3, 1_500);
+    isDown = true;
+    await fleet.advanceBy(minutes(5));
+    isDown = false;
+    await fleet.advanceBy(minutes(2));
+
+    expect(resultOf(fleet)).toEqual({ published: 3, dead: 0 });
+  });
+});
+
+it.each([false, true])('a publish that times out after the outage uses no attempt (batch: %s)', async (isBatch) => {
+  let isDown = true;
+  const options = { redelivery: { maxDeliveries: 1 } };
+  await using fleet = await startBilling(() => isDown, { options, isBatch, failsAfterMs: seconds(10) });
+  // The second publish is under way after 15 seconds.
+  await placeOrders(fleet, 1, 1, seconds(15));
+
+  isDown = false;
+  await placeOrders(fleet, 2, 2, minutes(2));
+
+  expect(resultOf(fleet)).toEqual({ published: 2, dead: 0 });
 });
 
 it('the handler warns once of outputs that fail alone', async () => {
@@ -114,18 +145,18 @@ it('the handler warns once of outputs that fail alone', async () => {
 it('an output that waits through two outages uses no attempt', async () => {
   let isDown = true;
   await using fleet = await startBilling(() => isDown);
-  await placeOrders(fleet, 1, 1, minutes(5));
-  await placeOrders(fleet, 2, 2, 100);
+  await placeOrders(fleet, 1, 2, minutes(5));
+  await placeOrders(fleet, 3, 3, 100);
 
   isDown = false;
-  await placeOrders(fleet, 3, 3, seconds(2));
-  expect(resultOf(fleet)).toEqual({ published: 2, dead: 0 });
+  await placeOrders(fleet, 4, 4, seconds(2));
+  expect(resultOf(fleet)).toEqual({ published: 3, dead: 0 });
   isDown = true;
   await fleet.advanceBy(minutes(5));
   isDown = false;
   await fleet.advanceBy(minutes(2));
 
-  expect(resultOf(fleet)).toEqual({ published: 3, dead: 0 });
+  expect(resultOf(fleet)).toEqual({ published: 4, dead: 0 });
 });
 
 it('under an outage rule, an output waits although others are published', async () => {
