@@ -25,6 +25,7 @@ export function withPlatform(config: PulseworkConfig, options: PlatformOptions):
     resolve: inversifyResolver(container),
     plugins: [tenantContext(), claimCheck(blobs), errorReporter(sendError), ...(config.plugins ?? [])],
     // An outage of the blob store pauses handlers and triggers, instead of using up their attempts.
+    // A handler that publishes both small and large payloads must also list `BlobStoreDown` in its `outage` option.
     onError: [on(BlobStoreDown, (reason) => dependencyDown('blobs', { reason })), ...(config.onError ?? [])],
   });
 }
