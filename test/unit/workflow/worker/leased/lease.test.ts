@@ -22,10 +22,11 @@ async function unacquiredLease(heartbeatMs = HEARTBEAT_MS) {
   const memory = memoryWorkflowStore();
   await memory.open();
   await memory.start(KEY, { version: 1, seed: 'seed', input: null, attributes: {} }, clock.now());
-  const renewals = { count: 0, answerMs: 0 };
+  const renewals = { count: 0, answerMs: 0, fails: false };
   const store = storeWith(memory, {
     renew: async (key, epoch, request) => {
       renewals.count += 1;
+      if (renewals.fails) throw new Error('the store is down');
       const answer = await memory.renew(key, epoch, request);
       await sleep(clock, renewals.answerMs);
       return answer;
@@ -194,6 +195,14 @@ describe('the steps that a lease allows', () => {
     expect(lease.allowsStep).toBe(false);
   });
 
+  it('a failed renewal counts as slow before the next one begins', async () => {
+    const { lease, time, renewals } = await activeLease();
+    renewals.fails = true;
+    await time.advanceBy(LEASE_MS / 2);
+    expect(renewals.count).toBe(1);
+    expect(lease.allowsStep).toBe(true);
+  });
+
   // The next heartbeat comes 10 s after the answer. A leap beyond it is a stall.
   it.each([
     { name: 'a delayed renewal and no stall', answerMs: 6_000, leapMs: 10_999, allowsStep: true },
@@ -261,6 +270,14 @@ describe('the steps that a lease allows', () => {
     await time.advanceBy(LEASE_MS / 2 - 1);
     expect(lease.allowsStep).toBe(true);
     await time.advanceBy(1);
+    expect(lease.allowsStep).toBe(false);
+  });
+
+  it('a lease that is lost during its acquisition allows no step', async () => {
+    const { lease } = await unacquiredLease();
+    const acquiring = lease.acquire(undefined, false);
+    lease.markLost();
+    await acquiring;
     expect(lease.allowsStep).toBe(false);
   });
 
