@@ -128,7 +128,10 @@ export class StepRun {
 
   #recordHeartbeat(given: unknown, heartbeats: StepHeartbeats, onHeartbeat: () => void): void {
     // The first heartbeat may report the work that was in flight when the signal aborted.
-    if (this.#stopReason !== undefined && ++this.#heartbeatsAfterStop === 2) this.#host.onStopIgnored(this.#stopReason);
+    if (this.#stopReason !== undefined) {
+      this.#heartbeatsAfterStop += 1;
+      if (this.#heartbeatsAfterStop === 2) this.#host.onStopIgnored(this.#stopReason);
+    }
     // An abandoned attempt must not overwrite the progress of its successor.
     if (this.#onAttemptEnd === undefined) return;
     const { command } = this;
