@@ -149,7 +149,7 @@ it('a replay reaches no other subscription', async () => {
   await placeOrders(fleet);
   await replay(fleet);
 
-  expect([charged!.length, audited!.length]).toEqual([18, 9]);
+  expect([charged.length, audited.length]).toEqual([18, 9]);
 });
 
 it('a replay with "again" is incomplete if an unfinished run keeps a trigger from starting a new one', async () => {
