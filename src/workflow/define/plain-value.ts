@@ -155,7 +155,8 @@ function encodeBuiltIn(value: object, path: Path, above: Set<object>): unknown {
 
 function encodeItems(items: Iterable<unknown>, path: Path, above: Set<object>): unknown[] {
   const encoded: unknown[] = [];
-  for (const item of items) encoded.push(encodePart(item, encoded.length, path, above));
+  // An array without a prototype is not iterable.
+  for (const item of Array.from(items)) encoded.push(encodePart(item, encoded.length, path, above));
   return encoded;
 }
 
