@@ -3,6 +3,7 @@
 import { hasErrorClass } from '../../core/base/error-class.js';
 import { tryRead } from '../../core/base/try-read.js';
 import { ConnectionFailure, errorAndCauses, listedCausesOf } from '../../core/outcome/caused-by.js';
+import type { ErrorRule } from '../../core/outcome/outcome.js';
 import type { Logger } from '../../ports/logger.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { rulesInOrder, type OrderedRule, type PlannedRules } from '../plan/rule-order.js';
@@ -16,11 +17,13 @@ const WARNINGS = {
     'an outage rule did not apply, because an onError rule matches that error first; if the error means an outage, put an onError rule that returns dependencyDown() for it before that rule',
   timedOut:
     'an onError rule did not apply, because the run had timed out; if the error means an outage, list it in the handler\'s "outage" option instead',
+  orderedOutput:
+    'an onError rule did not apply to an output, because the handler is ordered; if the error means an outage, list it in the handler\'s "outage" option',
 } as const;
 
 interface Miss {
   readonly kind: keyof typeof WARNINGS;
-  readonly rule?: OrderedRule;
+  readonly rule?: OrderedRule | undefined;
   /** The rule that applied instead. */
   readonly hiddenBy?: OrderedRule;
 }
@@ -44,8 +47,16 @@ export class MissedRules {
     if (this.#rules.length === 0) return;
     // A class can have its own `instanceof`, which may throw.
     const miss = tryRead(() => findMiss(this.#rules, error, hasTimedOut));
-    if (miss === undefined) return;
-    const { kind, rule, hiddenBy } = miss;
+    if (miss !== undefined) this.#warnOnce(miss, error);
+  }
+
+  /** Call when an `onError` rule would hold the output of an ordered handler. */
+  reportOrderedOutput({ errorClass }: ErrorRule, error: Error): void {
+    const rule = this.#rules.find((each) => each.errorClass === errorClass);
+    this.#warnOnce({ kind: 'orderedOutput', rule }, error);
+  }
+
+  #warnOnce({ kind, rule, hiddenBy }: Miss, error: Error): void {
     const key = `${kind} ${rule === undefined ? '' : this.#rules.indexOf(rule)}`;
     if (this.#reported.has(key)) return;
     this.#reported.add(key);

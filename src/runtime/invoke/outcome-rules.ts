@@ -83,16 +83,24 @@ export class OutcomeRules {
    * rule therefore counts even if an `onError` rule comes before it.
    */
   findOutputOutageOption(error: Error): 'outage' | 'onError' | undefined {
-    const matches = ({ errorClass }: ErrorRule): boolean =>
-      hasErrorClass(error, errorClass) && isSpecificForOutput(errorClass, error);
     // If a rule throws, the attempt fails with the original error.
-    const option = tryRead(() => {
-      if (this.#findOutageRule(error, anyClass) !== undefined) return 'outage';
-      const rule = this.#ruleLists.flatMap(({ source, rules }) => (source === 'outage' ? [] : rules)).find(matches);
-      return rule !== undefined && this.#applyRule(rule, error).kind === 'dependency-down' ? 'onError' : undefined;
-    });
-    if (option === undefined) this.#missedRules.check(error, false);
-    return option;
+    if (tryRead(() => this.#findOutageRule(error, anyClass)) !== undefined) return 'outage';
+    const rule = tryRead(() => this.#findOnErrorRuleForOutputOutage(error));
+    if (rule === undefined) {
+      this.#missedRules.check(error, false);
+      return undefined;
+    }
+    if (this.#plan.ordering === 'none') return 'onError';
+    // Only a later output shows that this one fails alone, and an ordered handler may never get to run one.
+    this.#missedRules.reportOrderedOutput(rule, error);
+    return undefined;
+  }
+
+  #findOnErrorRuleForOutputOutage(error: Error): ErrorRule | undefined {
+    const rule = this.#ruleLists
+      .flatMap(({ source, rules }) => (source === 'outage' ? [] : rules))
+      .find(({ errorClass }) => hasErrorClass(error, errorClass) && isSpecificForOutput(errorClass, error));
+    return rule !== undefined && this.#applyRule(rule, error).kind === 'dependency-down' ? rule : undefined;
   }
 
   #match(error: Error, isEligible: ClassFilter, hasTimedOut: boolean): Outcome | undefined {

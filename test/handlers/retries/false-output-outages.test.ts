@@ -65,7 +65,6 @@ function resultOf(fleet: TestFleet) {
 describe.each<Shape & { readonly name: string }>([
   { name: 'a default handler' },
   { name: 'a handler with one slot', options: { concurrency: 1 } },
-  { name: 'an ordered handler', options: { ordering: 'key', type: 'key-shared' } },
   { name: 'a handler with a retry topic', options: { retryTopic: true } },
   { name: 'a transactional handler', options: { transactional: true } },
   { name: 'a batch handler', isBatch: true },
@@ -118,6 +117,50 @@ describe.each<Shape & { readonly name: string }>([
     await fleet.advanceBy(minutes(2));
 
     expect(resultOf(fleet)).toEqual({ published: 3, dead: 0 });
+  });
+});
+
+describe.each<Shape & { readonly name: string }>([
+  { name: 'a handler with partition ordering', options: { ordering: 'partition', type: 'failover' } },
+  { name: 'a handler with key ordering', options: { ordering: 'key', type: 'key-shared' } },
+  { name: 'an ordered batch handler', isBatch: true, options: { ordering: 'key', type: 'key-shared' } },
+])('$name', (shape) => {
+  async function placeOrdersOfOneCustomer(fleet: TestFleet): Promise<void> {
+    for (let order = 1; order <= 5; order++) {
+      await fleet.publish(orders, order, { key: 'customer' });
+      await fleet.advanceBy(seconds(5));
+    }
+    await fleet.advanceBy(minutes(2));
+  }
+
+  it('dead-letters the message whose output always fails, and continues behind it', async () => {
+    await using fleet = await startBilling((order) => order === 2, shape);
+
+    await placeOrdersOfOneCustomer(fleet);
+
+    expect(resultOf(fleet)).toEqual({ published: 4, dead: 1 });
+  });
+
+  it('warns once that the onError rule does not apply to outputs', async () => {
+    await using fleet = await startBilling((order) => order % 2 === 0, shape);
+
+    await placeOrdersOfOneCustomer(fleet);
+
+    const warnings = fleet.logs.filter(({ message }) => message.includes('the handler is ordered'));
+    expect(warnings).toMatchObject([{ level: 'warn', fields: { handler: 'charge', rule: 'BlobStoreError' } }]);
+  });
+
+  it('publishes every output in order after an outage, under an outage rule', async () => {
+    let isDown = true;
+    const options = { ...shape.options, outage: [{ dependency: 'blobs', errors: [BlobStoreError] }] };
+    await using fleet = await startBilling(() => isDown, { ...shape, options });
+
+    await placeOrdersOfOneCustomer(fleet);
+    isDown = false;
+    await fleet.advanceBy(minutes(2));
+
+    expect(fleet.published(receipts).map(({ payload }) => payload)).toEqual([1, 2, 3, 4, 5]);
+    expect(fleet.deadLetters(orders)).toEqual([]);
   });
 });
 
