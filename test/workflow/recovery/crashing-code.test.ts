@@ -55,6 +55,27 @@ it.each<{ place: string; before: (flow: ExtendedFlow, input: unknown) => unknown
   expect((await handle.describe())?.error).toBeUndefined();
 });
 
+it('several looping runs are blocked although they kill each new worker at its start', async () => {
+  const count = 5;
+  const { api, fleet, reports } = await supervisedFleet(({ loop }) => [
+    define('main', async (flow) => {
+      await flow.sleep('wait', seconds(60 + 7 * Number(flow.id)));
+      await loop();
+    }),
+  ]);
+  await fleet.scale(1);
+  for (let id = 0; id < count; id++) await api.start('main', { id: String(id), input: null });
+
+  // Kubernetes restarts a crashing worker after up to five minutes.
+  for (let round = 0; round < 36; round++) {
+    await fleet.advanceBy(minutes(5));
+    for (const worker of fleet.workers) if (!worker.isRunning) await worker.restart().catch(() => undefined);
+  }
+
+  const blockedIds = reports.filter(({ status }) => status === 'blocked').map(({ workflow }) => workflow.id);
+  expect(new Set(blockedIds).size).toBe(count);
+});
+
 it('a run that loops on a result from a pause is blocked', async () => {
   const { api, deathsMs, supervise, superviseUntilBlocked } = await supervisedFleet(({ loop, sleep }) => [
     define('main', async (flow) => {

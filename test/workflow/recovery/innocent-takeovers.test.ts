@@ -73,29 +73,35 @@ it('workers that all die soon after their start block no run', async () => {
   expect(await api.list({ status: 'completed' })).toHaveLength(5);
 });
 
-it.each([3, 4])('a run that has lost %i workers completes although no worker stays up for a lease', async (losses) => {
-  let lossesLeft = losses;
-  const { api, fleet, reports } = await supervisedFleet(({ crash }) => [
-    define('main', async () => {
-      if (lossesLeft === 0) return;
-      lossesLeft -= 1;
-      await crash();
-    }),
-  ]);
-  await fleet.scale(0);
-  const handle = await api.start('main', { id: 'a', input: null });
-
-  // A scheduler starts one worker every four minutes.
-  for (let round = 0; round < 10; round++) {
-    await fleet.scale(1);
-    await fleet.advanceBy(seconds(20));
+it.each([
+  { losses: 3, blocks: 0 },
+  { losses: 4, blocks: 1 },
+])(
+  'a run that has lost $losses workers completes although no worker stays up for a lease',
+  async ({ losses, blocks }) => {
+    let lossesLeft = losses;
+    const { api, fleet, reports } = await supervisedFleet(({ crash }) => [
+      define('main', async () => {
+        if (lossesLeft === 0) return;
+        lossesLeft -= 1;
+        await crash();
+      }),
+    ]);
     await fleet.scale(0);
-    await fleet.advanceBy(seconds(220));
-  }
+    const handle = await api.start('main', { id: 'a', input: null });
 
-  expect(await handle.describe()).toMatchObject({ status: 'completed' });
-  expect(reports.filter(({ status }) => status === 'blocked')).toEqual([]);
-});
+    // A scheduler starts one worker every four minutes.
+    for (let round = 0; round < 10; round++) {
+      await fleet.scale(1);
+      await fleet.advanceBy(seconds(20));
+      await fleet.scale(0);
+      await fleet.advanceBy(seconds(220));
+    }
+
+    expect(await handle.describe()).toMatchObject({ status: 'completed' });
+    expect(reports.filter(({ status }) => status === 'blocked')).toHaveLength(blocks);
+  },
+);
 
 it('a database so slow that leases expire blocks no run', async () => {
   const random = seeded(1);

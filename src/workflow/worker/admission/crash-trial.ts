@@ -61,21 +61,15 @@ export class CrashTrial {
     this.#needsJitter = this.#mayCount && storedCount !== undefined;
   }
 
-  /** How long this worker must leave the run alone. The wait is limited, because every worker may exit early. */
-  get delayMs(): number {
-    if (this.storedCount === undefined) return 0;
-    const limitMs = this.storedCount.lastTryMs + MIN_BLOCK_MS - this.#deps.clock.now();
-    return Math.max(0, Math.min(this.#untilMayRaiseCountMs, limitMs));
-  }
-
   /**
-   * The last count before a block needs a worker that has stayed up for a lease, or a crash loop with any other cause
-   * would block runs.
+   * How long this worker must leave the run alone. The last count before a block waits for a worker that has stayed up for
+   * a lease, or a crash loop with any other cause would block runs. The wait is limited, because every worker may exit early.
    */
-  get #untilMayRaiseCountMs(): number {
+  get delayMs(): number {
     if (this.storedCount?.workerDeaths !== DEATHS_BEFORE_BLOCK - 1) return 0;
     const { clock, leaseMs, queuedCalls } = this.#deps;
-    return Math.max(0, queuedCalls.workerStartedMs + leaseMs - clock.now());
+    const tryMs = Math.min(queuedCalls.workerStartedMs + leaseMs, this.storedCount.lastTryMs + MIN_BLOCK_MS);
+    return Math.max(0, tryMs - clock.now());
   }
 
   /** Runs that are taken over together die with the same worker again, unless a random wait separates their turns. */
@@ -126,9 +120,8 @@ export class CrashTrial {
     if (!this.#mayCount) return;
     this.#mayCount = false;
     const { inbox, lease, record } = this.#leased;
-    const earlierDeaths = this.storedCount?.workerDeaths ?? 0;
     const error = errorWithCrashCount(record, {
-      workerDeaths: this.#untilMayRaiseCountMs > 0 ? earlierDeaths : earlierDeaths + 1,
+      workerDeaths: (this.storedCount?.workerDeaths ?? 0) + 1,
       lastTryMs: this.#deps.clock.now(),
       lastTrySeq: inbox.lastSeenSeq,
     });
