@@ -50,7 +50,7 @@ export interface StepFailureOptions {
   /**
    * `true` retries according to the step's policy, and a number retries after that many milliseconds. Both count as a
    * failed attempt. `false` fails the step permanently. An invalid number, such as NaN, throws, so the handler's policy
-   * retries the request. In the handler's last attempt, it is the same as `true`.
+   * retries the request. In the handler's last retry, it is the same as `true`.
    * @default true
    */
   readonly retry?: boolean | number | undefined;
@@ -124,15 +124,16 @@ function checkStepFailureArguments(delivery: HandlerAttempt, reason: unknown, op
   check.throwIfAny();
   const { retry: again } = options;
   // The delay may come from a response. An error in the last attempt would dead-letter the request, and skip the hold.
-  const isTolerated = typeof again === 'number' && isLastAttempt(delivery);
+  const isTolerated = typeof again === 'number' && isLastRetry(delivery);
   if (again !== undefined && typeof again !== 'boolean' && !isDurationMs(again) && !isTolerated) {
     check.problem(`"retry" must be true, false or milliseconds, got ${describeValue(again)}`);
   }
   check.throwIfAny();
 }
 
-function isLastAttempt({ attempt = 1, maxDeliveries = Infinity }: HandlerAttempt): boolean {
-  return attempt >= maxDeliveries;
+/** In a first attempt, the handler may still catch the error or have a rule for it. */
+function isLastRetry({ attempt = 1, maxDeliveries = Infinity }: HandlerAttempt): boolean {
+  return attempt > 1 && attempt >= maxDeliveries;
 }
 
 /**

@@ -200,6 +200,12 @@ describe.each([-5, NaN, Infinity])('stepFailure() with a delay of %d', (delayMs)
     expect(await handle.describe()).toMatchObject({ status: 'completed' });
   });
 
+  it("throws in a handler's only attempt, where a catch block or an error rule can still choose a delay", () => {
+    const delivery = { properties: {}, attempt: 1, maxDeliveries: 1 };
+
+    expect(() => stepFailure(delivery, 'rate limit', { retry: delayMs })).toThrow('"retry" must be');
+  });
+
   it('keeps its reason in the last attempt at a message that no workflow has sent', () => {
     const delivery = { properties: {}, attempt: 3, maxDeliveries: 3 };
 
