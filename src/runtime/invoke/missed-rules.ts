@@ -18,7 +18,7 @@ const WARNINGS = {
   timedOut:
     'an onError rule did not apply, because the run had timed out; if the error means an outage, list it in the handler\'s "outage" option instead',
   orderedOutput:
-    'an onError rule did not apply to an output, because the handler is ordered; if the error means an outage, list it in the handler\'s "outage" option',
+    'an onError rule did not apply to an output, because the handler keeps its outputs in order; if the error means an outage, list it in the handler\'s "outage" option',
 } as const;
 
 interface Miss {
@@ -50,7 +50,7 @@ export class MissedRules {
     if (miss !== undefined) this.#warnOnce(miss, error);
   }
 
-  /** Call when an `onError` rule would hold the output of an ordered handler. */
+  /** Call when an `onError` rule would hold the output of a handler with `ordering` or a single slot. */
   reportOrderedOutput({ errorClass }: ErrorRule, error: Error): void {
     const rule = this.#rules.find((each) => each.errorClass === errorClass);
     this.#warnOnce({ kind: 'orderedOutput', rule }, error);

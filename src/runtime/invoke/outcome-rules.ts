@@ -24,7 +24,7 @@ import { MissedRules } from './missed-rules.js';
 /** Marks the errors of Inversify. It puts one around the error of a `@postConstruct` method. */
 const INVERSIFY_ERROR = Symbol.for('@inversifyjs/core/InversifyCoreError');
 
-type RulesPlan = Pick<HandlerPlan, 'name' | 'ordering' | 'onError' | 'outage' | 'sharedErrorRules'>;
+type RulesPlan = Pick<HandlerPlan, 'name' | 'ordering' | 'concurrency' | 'onError' | 'outage' | 'sharedErrorRules'>;
 
 /** Selects the error classes whose rules may apply. */
 type ClassFilter = (errorClass: ErrorClass) => boolean;
@@ -90,8 +90,8 @@ export class OutcomeRules {
       this.#missedRules.check(error, false);
       return undefined;
     }
-    if (this.#plan.ordering === 'none') return 'onError';
-    // Only a later output shows that this one fails alone, and an ordered handler may never get to run one.
+    if (this.#plan.ordering === 'none' && this.#plan.concurrency > 1) return 'onError';
+    // Only a later output shows that this one fails alone, and this handler lets no output overtake another.
     this.#missedRules.reportOrderedOutput(rule, error);
     return undefined;
   }

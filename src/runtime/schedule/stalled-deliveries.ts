@@ -73,15 +73,10 @@ export class StalledDeliveries {
   /** With one slot, outgoing messages are stored in input order, so no run may start while earlier ones wait. */
   get holdsBackRuns(): boolean {
     if (this.#recordsCountedTowardsPause.size === 0 || this.#options.plan.concurrency > 1) return false;
-    for (const record of this.#recordsCountedTowardsPause) {
-      if (record.pending !== undefined && !this.mayBeOvertaken(record)) return true;
+    for (const { pending } of this.#recordsCountedTowardsPause) {
+      if (pending !== undefined) return true;
     }
     return false;
-  }
-
-  /** An output that may fail alone gives up its place in the order, like a retry. */
-  mayBeOvertaken(record: DeliveryRecord): boolean {
-    return this.#recordsWithUnprovenOutage.has(record);
   }
 
   /** Whether one new message may run despite the pause. */

@@ -64,11 +64,9 @@ function resultOf(fleet: TestFleet) {
 
 describe.each<Shape & { readonly name: string }>([
   { name: 'a default handler' },
-  { name: 'a handler with one slot', options: { concurrency: 1 } },
   { name: 'a handler with a retry topic', options: { retryTopic: true } },
   { name: 'a transactional handler', options: { transactional: true } },
   { name: 'a batch handler', isBatch: true },
-  { name: 'a batch handler with one slot', isBatch: true, options: { concurrency: 1 } },
 ])('$name', (shape) => {
   it('dead-letters the message whose output fails while others are published', async () => {
     await using fleet = await startBilling((order) => order === 2, shape);
@@ -123,6 +121,9 @@ describe.each<Shape & { readonly name: string }>([
 describe.each<Shape & { readonly name: string }>([
   { name: 'a handler with partition ordering', options: { ordering: 'partition', type: 'failover' } },
   { name: 'a handler with key ordering', options: { ordering: 'key', type: 'key-shared' } },
+  { name: 'a handler with one slot', options: { concurrency: 1 } },
+  { name: 'a handler of a compacted topic', options: { type: 'failover', consumer: { readCompacted: true } } },
+  { name: 'a batch handler with one slot', isBatch: true, options: { concurrency: 1 } },
   { name: 'an ordered batch handler', isBatch: true, options: { ordering: 'key', type: 'key-shared' } },
 ])('$name', (shape) => {
   async function placeOrdersOfOneCustomer(fleet: TestFleet): Promise<void> {
@@ -146,7 +147,7 @@ describe.each<Shape & { readonly name: string }>([
 
     await placeOrdersOfOneCustomer(fleet);
 
-    const warnings = fleet.logs.filter(({ message }) => message.includes('the handler is ordered'));
+    const warnings = fleet.logs.filter(({ message }) => message.includes('the handler keeps its outputs in order'));
     expect(warnings).toMatchObject([{ level: 'warn', fields: { handler: 'charge', rule: 'BlobStoreError' } }]);
   });
 
@@ -162,6 +163,34 @@ describe.each<Shape & { readonly name: string }>([
     expect(fleet.published(receipts).map(({ payload }) => payload)).toEqual([1, 2, 3, 4, 5]);
     expect(fleet.deadLetters(orders)).toEqual([]);
   });
+});
+
+it('a handler with one slot publishes no stale output after a newer one', async () => {
+  let isDown = true;
+  let price = 10;
+  const blobs: Plugin = {
+    name: 'blobs',
+    aroundPublish(request, next) {
+      if (isDown && request.topic.endsWith('receipts')) throw new BlobStoreError('the store answered 500');
+      return next(request);
+    },
+  };
+  const handler = defineHandler({
+    name: 'quote',
+    subscription: 'prices',
+    source: orders,
+    concurrency: 1,
+    handle: () => success(receipts.message(price)),
+  });
+  const onError = [on(BlobStoreError, () => dependencyDown('blobs'))];
+  await using fleet = await testFleet({ handlers: [handler], plugins: [blobs], onError }, { workers: 1 });
+  await placeOrders(fleet, 1, 1, seconds(10));
+
+  isDown = false;
+  price = 20;
+  await placeOrders(fleet, 2, 2, minutes(2));
+
+  expect(fleet.published(receipts).map(({ payload }) => payload)).toEqual([20, 20]);
 });
 
 it.each([false, true])('a publish that times out after the outage uses no attempt (batch: %s)', async (isBatch) => {
