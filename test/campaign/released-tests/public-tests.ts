@@ -6,8 +6,8 @@ import { join } from 'node:path';
 const NOT_BEHAVIOUR =
   /^test\/(architecture|campaign|compat|conformance|consumer|types|unit\/(bench|campaign))\/|\.(browser|npm)\.test\.ts$/;
 const COMPONENT_TEST = /^test\/unit\//;
-/** The campaign runs on the source, and such a test checks the files of the package. */
-const NEEDS_PACKAGE = 'PACKAGE_UNDER_TEST!';
+/** The campaign runs on the source, and such a test needs the files of the package. */
+const NEEDS_PACKAGE = /PACKAGE_UNDER_TEST!|INSTALLED_PROGRAM \?\? ''/;
 const SOURCE_IMPORT = /^import (?!type )([^;]*?) from '(?:\.\.\/)+(?:src|decorators)\/[^']*';/gm;
 const SOURCE_MOCK = /vi\.(?:mock|doMock)\((?:import\()?'(?:\.\.\/)+(?:src|decorators)\//;
 
@@ -46,7 +46,7 @@ export function listPublicTests(release: string, publicNames: ReadonlySet<string
 
 /** A test of the whole product may use an internal helper. A component test that imports one is about that helper. */
 export function isPublicTest(path: string, source: string, publicNames: ReadonlySet<string>): boolean {
-  if (NOT_BEHAVIOUR.test(path) || SOURCE_MOCK.test(source) || source.includes(NEEDS_PACKAGE)) return false;
+  if (NOT_BEHAVIOUR.test(path) || SOURCE_MOCK.test(source) || NEEDS_PACKAGE.test(source)) return false;
   if (!COMPONENT_TEST.test(path)) return true;
   return [...source.matchAll(SOURCE_IMPORT)]
     .flatMap(([, clause = '']) => clause.split(/[{},]/).map((item) => item.trim().split(' ')[0]!))

@@ -57,6 +57,7 @@ it.each([
   ['test/architecture/a.test.ts', '', false],
   ['test/dashboard/a.browser.test.ts', '', false],
   ['test/cli/a.long.test.ts', "join(PACKAGE_UNDER_TEST!, 'dist');", false],
+  ['test/cli/a.long.test.ts', "const CLI = INSTALLED_PROGRAM ?? '';", false],
 ])('%s with %j is a test of public behaviour: %s', (path, source, isPublic) => {
   expect(isPublicTest(path, source, new Set(['success']))).toBe(isPublic);
 });
