@@ -9,9 +9,11 @@ export interface EndedQuote extends Quote {
 
 export async function findPausedQuotes(client: WorkflowClient, orders: readonly number[]): Promise<string[]> {
   const records = await Promise.all(orders.map((order) => client.describe('quote', String(order))));
-  return orders.flatMap((order, index) =>
-    records[index]?.waits.map(({ name }) => name).join() === 'accepted' ? [] : `quote ${order} has not been resumed`,
-  );
+  return orders.flatMap((order, index) => {
+    const { status = 'missing', waits = [], error } = records[index] ?? {};
+    if (waits.map(({ name }) => name).join() === 'accepted') return [];
+    return `quote ${order} has not been resumed: it is ${status}, with ${JSON.stringify({ waits, error })}`;
+  });
 }
 
 /** @param told the lines that the workers have printed */

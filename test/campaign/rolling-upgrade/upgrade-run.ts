@@ -66,7 +66,10 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     const store = postgresWorkflowStore({ pool, schema: place.name });
     const contracts = [workflowContract({ name: 'quote', version: 1, input: z.number() })];
     const client = await WorkflowClient.connect({ runtime, store, contracts });
-    violations.push(...(await untilPassing(() => findPausedQuotes(client, orders))));
+    const paused = await untilPassing(() => findPausedQuotes(client, orders));
+    violations.push(...paused);
+    // Such a quote cannot end, and the timeout of its result would hide all violations.
+    if (paused.length > 0) return [];
     for (const worker of workers.slice(1)) await worker.terminate();
     await replace(0, undefined, true);
     const quotes = await endQuotes(
