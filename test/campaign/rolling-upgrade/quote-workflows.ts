@@ -45,10 +45,12 @@ export function defineQuotes({ api, workflows, isRelease, hasLatePatch, tell }: 
     subscription: 'quotes',
     async handle({ payload }) {
       const run = (await workflows).handle('quote', String(payload));
-      const journal = (await run.describe()) === undefined ? [] : (await run.history()).journal;
-      if (!journal.some(({ kind }) => kind === 'completed')) return api.defer(500);
-      await run.resume();
-      return api.success();
+      const record = await run.describe();
+      const journal = record === undefined ? [] : (await run.history()).journal;
+      const isMeasured = journal.some(({ kind }) => kind === 'completed');
+      // A kill can interrupt the step after its pause. Only a resume runs that step again, which then pauses once more.
+      if (isMeasured || record?.error?.name === 'WorkflowPaused') await run.resume();
+      return isMeasured ? api.success() : api.defer(500);
     },
   });
   return { handlers: [resume], definitions: [quote] };
