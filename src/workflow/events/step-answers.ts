@@ -33,7 +33,6 @@ import {
 import { messageIdOf } from './workflow-ids.js';
 
 type StepRequest = Pick<Delivery, 'properties'>;
-type HandlerAttempt = Partial<Pick<Delivery, 'attempt' | 'maxDeliveries'>>;
 
 /** The workflow step that sent a message. */
 export interface RemoteStepCall {
@@ -50,7 +49,7 @@ export interface StepFailureOptions {
   /**
    * `true` retries according to the step's policy, and a number retries after that many milliseconds. Both count as a
    * failed attempt. `false` fails the step permanently. An invalid number, such as NaN, throws, so the handler's policy
-   * retries the request. In the handler's last retry, it is the same as `true`.
+   * retries the request, and dead-letters it after the last attempt.
    * @default true
    */
   readonly retry?: boolean | number | undefined;
@@ -95,13 +94,12 @@ export function stepResult(delivery: StepRequest, value?: unknown, ...messages: 
  * return stepFailure(delivery, 'unknown address', { retry: false });
  */
 export function stepFailure(
-  delivery: StepRequest & HandlerAttempt,
+  delivery: StepRequest,
   reason: string | Error,
   options: StepFailureOptions = {},
 ): Success | Retry | RetryAfter | Poison {
-  checkStepFailureArguments(delivery, reason, options);
-  const { retry: requested = true } = options;
-  const again = typeof requested === 'number' && !isDurationMs(requested) ? true : requested;
+  checkStepFailureArguments(reason, options);
+  const { retry: again = true } = options;
   const address = replyAddressOf(delivery);
   if (address === undefined) return toFailureOutcome(reason, again);
   const redact = HandlerDelivery.redactRuleOf(delivery);
@@ -115,7 +113,7 @@ const STEP_FAILURE_OPTIONS = {
   retry: option.checkedSeparately(),
 } satisfies OptionTable<StepFailureOptions>;
 
-function checkStepFailureArguments(delivery: HandlerAttempt, reason: unknown, options: StepFailureOptions): void {
+function checkStepFailureArguments(reason: unknown, options: StepFailureOptions): void {
   const check = new OptionChecker('stepFailure');
   if (typeof reason !== 'string' && !isError(reason)) {
     check.problem(`"reason" must be a string or an Error, got ${describeValue(reason)}`);
@@ -123,17 +121,10 @@ function checkStepFailureArguments(delivery: HandlerAttempt, reason: unknown, op
   checkOptionsArgument(STEP_FAILURE_OPTIONS, options, check);
   check.throwIfAny();
   const { retry: again } = options;
-  // The delay may come from a response. An error in the last attempt would dead-letter the request, and skip the hold.
-  const isTolerated = typeof again === 'number' && isLastRetry(delivery);
-  if (again !== undefined && typeof again !== 'boolean' && !isDurationMs(again) && !isTolerated) {
+  if (again !== undefined && typeof again !== 'boolean' && !isDurationMs(again)) {
     check.problem(`"retry" must be true, false or milliseconds, got ${describeValue(again)}`);
   }
   check.throwIfAny();
-}
-
-/** In a first attempt, the handler may still catch the error or have a rule for it. */
-function isLastRetry({ attempt = 1, maxDeliveries = Infinity }: HandlerAttempt): boolean {
-  return attempt > 1 && attempt >= maxDeliveries;
 }
 
 /**

@@ -6,9 +6,9 @@ import {
   hours,
   retry,
   retryAfter,
-  seconds,
   skip,
   topic,
+  type Delivery,
   type Outcome,
 } from 'pulsework';
 import { memoryOutbox, testFleet } from 'pulsework/testing';
@@ -148,8 +148,8 @@ it('a step that returns an outcome for handlers still fails at once', async () =
 });
 
 describe.each([-5, NaN, Infinity])('stepFailure() with a delay of %d', (delayMs) => {
-  /** The handler has three attempts for each of the step's two. */
-  async function startOrder(failures: number) {
+  /** The handler has three attempts for each of the step's two. It answers with the result after its failures. */
+  async function startOrder(failures: number, fail: (delivery: Delivery) => Outcome) {
     const charges = topic<string>('charges');
     let calls = 0;
     const service = defineHandler({
@@ -160,9 +160,7 @@ describe.each([-5, NaN, Infinity])('stepFailure() with a delay of %d', (delayMs)
       redelivery: { maxDeliveries: 3 },
       handle: (delivery) => {
         calls += 1;
-        return calls > failures
-          ? stepResult(delivery, 'paid')
-          : stepFailure(delivery, 'rate limit', { retry: delayMs });
+        return calls > failures ? stepResult(delivery, 'paid') : fail(delivery);
       },
     });
     const order = defineWorkflow({
@@ -182,33 +180,35 @@ describe.each([-5, NaN, Infinity])('stepFailure() with a delay of %d', (delayMs)
     return { fleet, handle, calls: () => calls, deadLetters: () => fleet.deadLetters(charges) };
   }
 
-  it("uses the handler's attempts first", async () => {
-    const { handle } = await startOrder(2);
+  const failWithDelay = (delivery: Delivery) => stepFailure(delivery, 'rate limit', { retry: delayMs });
+
+  it("throws, and so uses the handler's attempts", async () => {
+    const { handle } = await startOrder(2, failWithDelay);
 
     expect(await handle.describe()).toMatchObject({ status: 'completed' });
   });
 
-  it("then uses an attempt of the step, so the step's policy holds the run", async () => {
-    const { fleet, handle, calls, deadLetters } = await startOrder(6);
-    expect(await handle.describe()).toMatchObject({ status: 'stuck' });
-    expect(calls()).toBe(6);
-    expect(deadLetters()).toEqual([]);
+  it("names the invalid delay in the dead letter after the handler's last attempt", async () => {
+    const { handle, deadLetters } = await startOrder(3, failWithDelay);
 
-    await handle.resume();
-    await fleet.advanceBy(seconds(10));
+    expect(await handle.describe()).toMatchObject({ status: 'failed' });
+    expect(deadLetters()).toHaveLength(1);
+    expect(JSON.stringify(deadLetters())).toContain('must be true, false or milliseconds');
+  });
+
+  it("lets a catch block choose another delay, also in the handler's last retry", async () => {
+    const { fleet, handle, calls } = await startOrder(3, (delivery) => {
+      if (delivery.attempt < 3) throw new Error('connection reset');
+      try {
+        return failWithDelay(delivery);
+      } catch {
+        return stepFailure(delivery, 'rate limit', { retry: hours(2) });
+      }
+    });
+    expect(calls()).toBe(3);
+
+    await fleet.advanceBy(hours(2));
 
     expect(await handle.describe()).toMatchObject({ status: 'completed' });
-  });
-
-  it("throws in a handler's only attempt, where a catch block or an error rule can still choose a delay", () => {
-    const delivery = { properties: {}, attempt: 1, maxDeliveries: 1 };
-
-    expect(() => stepFailure(delivery, 'rate limit', { retry: delayMs })).toThrow('"retry" must be');
-  });
-
-  it('keeps its reason in the last attempt at a message that no workflow has sent', () => {
-    const delivery = { properties: {}, attempt: 3, maxDeliveries: 3 };
-
-    expect(stepFailure(delivery, 'rate limit', { retry: delayMs })).toEqual(retry('rate limit'));
   });
 });
