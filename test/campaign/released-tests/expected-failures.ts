@@ -37,6 +37,11 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     wrongResult: 'The report did not say whether `redact` is set, so it hid a handler that had lost its patterns.',
   },
   {
+    file: 'test/examples/examples.pulsar.test.ts',
+    test: 'example 02-retry-and-dead-letter prints the same output on a real broker',
+    wrongResult: 'The report did not say whether `redact` is set, so it hid a handler that had lost its patterns.',
+  },
+  {
     file: 'test/handlers/retries/config-error-rules.test.ts',
     test: "explain lists the rules after a handler's own",
     wrongResult: "The report listed the config's rules before the outage rules, although they are tried after them.",
