@@ -96,7 +96,7 @@ export interface HandlerReport extends HandlerIdentity {
   readonly health: ReportedHealth;
   /** Up to a minute, oldest first. Pulsework 1.2 does not send it. @internal */
   readonly backlogs?: readonly BacklogPoint[] | undefined;
-  /** The entries of the backlog whose messages are all running. Older workers do not send it. @internal */
+  /** The entries of the backlog whose unacknowledged messages are all running. Older workers do not send it. @internal */
   readonly runningEntries?: number | undefined;
   /** Pulsework 1.2 does not send it. @internal */
   readonly fullBuffer?: FullBuffer | undefined;

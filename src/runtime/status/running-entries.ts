@@ -1,17 +1,19 @@
 // Converts a handler's running messages into entries, the unit in which the broker counts a backlog.
+import type { BatchEntry } from '../state/batch-entry.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
+import type { DeliveryRegistry } from '../state/delivery-registry.js';
 
-/** A producer batch counts only if all its messages are running, because the others may still wait. */
-export function countRunningEntries(records: Iterable<DeliveryRecord>): number {
-  const runningByEntry = new Map<string, number>();
-  let entries = 0;
-  for (const { state, message } of records) {
-    if (state !== 'running') continue;
-    const { topic, ledgerId, entryId, batchSize } = message.id;
-    const entry = `${ledgerId}:${entryId}:${topic}`;
-    const running = (runningByEntry.get(entry) ?? 0) + 1;
-    runningByEntry.set(entry, running);
-    if (running >= batchSize) entries += 1;
-  }
-  return entries;
+export function countRunningEntries(registry: DeliveryRegistry): number {
+  const unbatched = registry.deliveriesInMemory().filter(({ message }) => message.id.batchSize <= 1);
+  return countRunning(unbatched) + registry.unsettledBatches().filter(isRunningInFull).length;
+}
+
+/** A producer batch counts only if all its unacknowledged messages are running, because the others may still wait. */
+function isRunningInFull({ id, acknowledgedIndexes, recordByBatchIndex }: BatchEntry): boolean {
+  const running = countRunning([...recordByBatchIndex.values()]);
+  return running > 0 && running + acknowledgedIndexes.size >= id.batchSize;
+}
+
+function countRunning(records: readonly DeliveryRecord[]): number {
+  return records.filter(({ state }) => state === 'running').length;
 }

@@ -92,6 +92,23 @@ it('counts no message as waiting if runs have ended since the last report', asyn
   expect(status).toMatchObject([{ waiting: 0, running: 8 }]);
 });
 
+it.each([
+  { payloads: ['good', 'good', 'good', 'slow'], concurrency: 16, waiting: 0, running: 1 },
+  { payloads: ['slow', 'bad', 'slow', 'good'], concurrency: 16, waiting: 0, running: 2 },
+  { payloads: ['good', 'later', 'slow'], concurrency: 16, waiting: 1, running: 1 },
+  { payloads: ['good', 'slow', 'good'], concurrency: 1, waiting: 1, running: 1 },
+])(
+  'counts $waiting waiting for the producer batch $payloads with concurrency $concurrency',
+  async ({ payloads, concurrency, waiting, running }) => {
+    const { fleet, status } = await start({ concurrency });
+    await fleet.scale(1);
+    const publisher = fleet.workers[0]!.runtime.publisher(topic<string>('orders', { producer: { batching: true } }));
+    await fleet.run(Promise.all(payloads.map((payload) => publisher.publish(payload))));
+
+    expect(await status()).toMatchObject([{ waiting, running }]);
+  },
+);
+
 it("tells an outage from an operator's pause", async () => {
   const { fleet, call, status } = await start();
   await fleet.publish('orders', 'outage');
