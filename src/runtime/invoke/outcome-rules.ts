@@ -24,7 +24,10 @@ import { MissedRules } from './missed-rules.js';
 /** Marks the errors of Inversify. It puts one around the error of a `@postConstruct` method. */
 const INVERSIFY_ERROR = Symbol.for('@inversifyjs/core/InversifyCoreError');
 
-type RulesPlan = Pick<HandlerPlan, 'name' | 'ordering' | 'concurrency' | 'onError' | 'outage' | 'sharedErrorRules'>;
+type RulesPlan = Pick<
+  HandlerPlan,
+  'name' | 'definition' | 'ordering' | 'concurrency' | 'onError' | 'outage' | 'sharedErrorRules'
+>;
 
 /** Selects the error classes whose rules may apply. */
 type ClassFilter = (errorClass: ErrorClass) => boolean;
@@ -90,8 +93,9 @@ export class OutcomeRules {
       this.#missedRules.check(error, false);
       return undefined;
     }
+    // Only a later output shows that this one fails alone, so it may wait only if a later one can arrive and overtake it.
+    if (this.#plan.definition.hasFiniteInput === true) return undefined;
     if (this.#plan.ordering === 'none' && this.#plan.concurrency > 1) return 'onError';
-    // Only a later output shows that this one fails alone, and this handler lets no output overtake another.
     this.#missedRules.reportOrderedOutput(rule, error);
     return undefined;
   }
