@@ -27,8 +27,9 @@ async function start(isBatch: boolean, outcome: Outcome, hasOutageRule = false) 
     name: 'blobs',
     aroundPublish(request, next) {
       const isRejected = request.topic.endsWith('receipts') && request.message.properties['order'] === 'huge';
-      if (isRejected && kit.fleet.clock.now() < state.rejectsUntilMs)
+      if (isRejected && kit.fleet.clock.now() < state.rejectsUntilMs) {
         throw new BlobStoreError('the store answered 413');
+      }
       return next(request);
     },
   };
