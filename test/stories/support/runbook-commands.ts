@@ -21,6 +21,7 @@ const INCIDENT_GUIDES = [
   'tenant-incidents',
   'repair-messages',
   'repair-steps',
+  'late-workflows',
   'repair-workflows',
   'roll-back',
   'correct-a-bad-release',
