@@ -47,9 +47,10 @@ export function causedBy(
 /**
  * Matches an error if it or one of its causes reports a connection that could not be opened or was lost. It knows the
  * errors of Node's sockets and DNS lookups, of `fetch` and of `pg`, including a PostgreSQL restart. It does not match an
- * HTTP status, a rejected certificate, or the timeout of a request unless its code is `ETIMEDOUT`.
+ * HTTP status, a rejected certificate, or the timeout of a request unless its code is `ETIMEDOUT`. For an `outage` rule,
+ * prefer `ServiceOutage`, which knows more clients.
  * @example
- * const outage = [{ dependency: 'database', errors: [ConnectionFailure] }];
+ * const isUnreachable = (error: unknown) => error instanceof ConnectionFailure;
  */
 export class ConnectionFailure extends Error {}
 
@@ -61,7 +62,7 @@ class FailedConnection extends Error {
 
 matchByCauses(ConnectionFailure, 'ConnectionFailure', [FailedConnection]);
 
-/** The codes and classes that a class from this file looks for. Undefined for an ordinary class. */
+/** The codes and classes that a class from `matchByCauses` looks for. Undefined for an ordinary class. */
 export function listedCausesOf(errorClass: ErrorClass): readonly Cause[] | undefined {
   if (!Object.hasOwn(errorClass, LISTED_CAUSES)) return undefined;
   return Reflect.get(errorClass, LISTED_CAUSES) as readonly Cause[];
@@ -79,7 +80,7 @@ export function errorAndCauses(error: Error): readonly Error[] {
 }
 
 /** Overrides `instanceof` for the class. Its own instances still match, and its subclasses keep the ordinary check. */
-function matchByCauses(errorClass: ErrorClass, name: string, causes: readonly Cause[]): void {
+export function matchByCauses(errorClass: ErrorClass, name: string, causes: readonly Cause[]): void {
   const isListed = (error: Error): boolean =>
     isOrdinaryInstance(error, errorClass) || causes.some((cause) => hasCodeOrClass(error, cause));
   Object.defineProperties(errorClass, {

@@ -2,8 +2,9 @@
 // error, or let a timeout count as an attempt, on purpose.
 import { hasErrorClass } from '../../core/base/error-class.js';
 import { tryRead } from '../../core/base/try-read.js';
-import { ConnectionFailure, errorAndCauses, listedCausesOf } from '../../core/outcome/caused-by.js';
+import { errorAndCauses, listedCausesOf } from '../../core/outcome/caused-by.js';
 import type { ErrorRule } from '../../core/outcome/outcome.js';
+import { ServiceOutage } from '../../core/outcome/service-outage.js';
 import type { Logger } from '../../ports/logger.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { rulesInOrder, type OrderedRule, type PlannedRules } from '../plan/rule-order.js';
@@ -12,7 +13,7 @@ const WARNINGS = {
   wrapped:
     'an error rule did not apply, because its class matches only a cause of the thrown error; to match causes too, wrap the class in causedBy()',
   connection:
-    'a connection failed, but no outage rule matches that error, so messages use up their attempts; if every message needs that connection, add ConnectionFailure to the rule',
+    'a connection failed, but no outage rule matches that error, so messages use up their attempts; if every message needs that connection, add ServiceOutage to the rule',
   shadowed:
     'an outage rule did not apply, because an onError rule matches that error first; if the error means an outage, put an onError rule that returns dependencyDown() for it before that rule',
   timedOut:
@@ -80,7 +81,7 @@ function findMiss(rules: readonly OrderedRule[], error: Error, hasTimedOut: bool
   const ofCause = rules.find(({ errorClass }) => errors.some((each) => hasErrorClass(each, errorClass)));
   if (ofCause !== undefined) return { kind: 'wrapped', rule: ofCause };
   const hasOutageRule = rules.some(({ source }) => source === 'outage');
-  return hasOutageRule && error instanceof ConnectionFailure ? { kind: 'connection' } : undefined;
+  return hasOutageRule && error instanceof ServiceOutage ? { kind: 'connection' } : undefined;
 }
 
 /**

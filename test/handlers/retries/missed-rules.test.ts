@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import {
   ConnectionFailure,
+  ServiceOutage,
   causedBy,
   days,
   defineHandler,
@@ -19,16 +20,19 @@ import {
   type HandlerOptions,
 } from 'pulsework';
 import { testRuntime } from 'pulsework/testing';
+import { Stripe } from 'stripe';
 import { expect, it } from 'vitest';
 import { billing, orders, receipts } from '../../stories/support/shop.js';
+import { stripeAt } from '../../support/fixtures/stripe-client.js';
 import { problemLog } from '../../support/problem-log.js';
-import { refusedFetch } from '../../support/servers/http-service.js';
+import { errorOf, refusedFetch, stoppedService } from '../../support/servers/http-service.js';
 
 class Down extends Error {}
 
 const outage = [{ dependency: 'bank', errors: [Down] }];
 const pause = on(Down, () => dependencyDown('bank'));
 const refusal = await refusedFetch();
+const stripeRefusal = await errorOf(stripeAt(await stoppedService()).customers.list());
 const wrapped = new Error('the query failed', { cause: new Down() });
 
 /** A line of the log goes on with indented fields. */
@@ -55,7 +59,7 @@ interface Case {
 }
 
 const CAUSE = /matches only a cause.*causedBy\(\).*rule: 'Down'/;
-const CONNECTION = /no outage rule matches.*add ConnectionFailure/;
+const CONNECTION = /no outage rule matches.*add ServiceOutage/;
 const TIMEOUT = /had timed out.*"outage".*rule: 'Down'/;
 const SHADOWED = /onError rule matches that error first.*rule: 'ConnectionFailure'.*hiddenBy: 'TypeError'/;
 const connectionOutage = [{ dependency: 'bank', errors: [ConnectionFailure] }];
@@ -87,6 +91,12 @@ it.each<Case & { warning: RegExp }>([
     name: 'a failed connection with another code',
     handle: throwing(refusal),
     options: { outage: [{ dependency: 'bank', errors: [causedBy('ENOTFOUND')] }] },
+    warning: CONNECTION,
+  },
+  {
+    name: 'an outage that ConnectionFailure does not know',
+    handle: throwing(stripeRefusal),
+    options: { outage: connectionOutage },
     warning: CONNECTION,
   },
   {
@@ -135,6 +145,16 @@ it.each<Case>([
       outage: connectionOutage,
       onError: [on(ConnectionFailure, () => dependencyDown('bank')), on(TypeError, retry)],
     },
+  },
+  {
+    name: 'an outage that ServiceOutage matches',
+    handle: throwing(stripeRefusal),
+    options: { outage: [{ dependency: 'bank', errors: [ServiceOutage] }] },
+  },
+  {
+    name: 'an outage that a rule for ConnectionFailure leaves to a later rule',
+    handle: throwing(stripeRefusal),
+    options: { outage: [...connectionOutage, { dependency: 'stripe', errors: [Stripe.errors.StripeConnectionError] }] },
   },
   { name: 'a rule that applies', handle: throwing(new Down()), options: { outage } },
   { name: 'an outage after a timeout', handle: hanging(new Down()), options: { outage, timeoutMs } },

@@ -5,6 +5,7 @@ import { NestFactory } from '@nestjs/core';
 import { Container, inject, injectable, postConstruct } from 'inversify';
 import {
   ConnectionFailure,
+  ServiceOutage,
   RuntimeRef,
   TransportError,
   causedBy,
@@ -278,8 +279,8 @@ describe.each(['constructor', 'factory'] as const)('an error of a request-scoped
   });
 });
 
-describe('a rule for ConnectionFailure', () => {
-  const onError = [on(ConnectionFailure, () => skip("the customer's endpoint is gone"))];
+describe.each([ConnectionFailure, ServiceOutage])('a rule for $name', (errorClass) => {
+  const onError = [on(errorClass, () => skip("the customer's endpoint is gone"))];
 
   it("applies to the handler's own call", async () => {
     const refusal = await refusedFetch();

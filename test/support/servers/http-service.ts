@@ -4,11 +4,16 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 
-/** `reset` and `close` end the connection after the request has arrived, and `cut` in the middle of the response. */
-type Behaviour = 'answer' | 'reset' | 'close' | 'cut' | 503;
+/**
+ * `reset` and `close` end the connection after the request has arrived, and `cut` in the middle of the response.
+ * `cut last` does so in a response that has a length and `Connection: close`. A number is an HTTP status.
+ */
+type Behaviour = 'answer' | 'reset' | 'close' | 'cut' | 'cut last' | 'hang' | number;
 
 export class HttpService {
   behaviour: Behaviour = 'answer';
+  /** The body of each complete response. */
+  responseBody = '';
   /** The bodies of the requests that were answered with 200. */
   readonly bodies: string[] = [];
   /** Counts every request that has arrived whole. */
@@ -60,12 +65,18 @@ export class HttpService {
       case 'cut':
         response.write('the first half', () => request.socket.end());
         return;
-      case 503:
-        response.writeHead(503).end();
+      case 'cut last':
+        response.writeHead(200, { connection: 'close', 'content-length': 100 });
+        response.write('the first half', () => request.socket.end());
+        return;
+      case 'hang':
         return;
       case 'answer':
         this.bodies.push(body);
-        response.end();
+        response.end(this.responseBody);
+        return;
+      default:
+        response.writeHead(this.behaviour).end(this.responseBody);
     }
   }
 }
