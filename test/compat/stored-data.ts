@@ -1,9 +1,18 @@
 // Archives of the data that a release stored, and the report that the same release printed after resuming from them.
-import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { gunzipSync, gzipSync } from 'node:zlib';
+import { brotliCompressSync, brotliDecompressSync, constants, gunzipSync } from 'node:zlib';
 import Database from 'libsql';
 import { days } from '../../src/index.js';
 import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';
@@ -22,6 +31,7 @@ export const COMMIT_BY_VERSION = {
   '1.5.0': '5931a704',
   '1.6.0': '2bf3beae',
   '1.7.0': 'ee226efd',
+  '1.8.0': '561143c6',
 } as const;
 export const RELEASES = Object.values(COMMIT_BY_VERSION);
 export type Release = (typeof RELEASES)[number];
@@ -43,7 +53,19 @@ export function archive(release: Release, dir: string, database: Database): void
     (name) => !name.endsWith('-shm') && statSync(join(dir, name)).isFile(),
   );
   const files = names.map((name) => [name, readFileSync(join(dir, name), 'hex')]);
-  writeFileSync(releaseFile(release, `${database}-data.json.gz`), gzipSync(JSON.stringify(files), { level: 9 }));
+  // A write-ahead log repeats its pages far apart, which only a large window finds.
+  const params = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS };
+  const packed = brotliCompressSync(JSON.stringify(files), { params });
+  writeFileSync(releaseFile(release, `${database}-data.json.br`), packed);
+}
+
+/** Returns the name and the hexadecimal content of each file. The archives up to 1.7.0 use gzip. */
+function archivedFiles(release: Release, database: Database): [string, string][] {
+  const path = releaseFile(release, `${database}-data.json`);
+  const json = existsSync(`${path}.br`)
+    ? brotliDecompressSync(readFileSync(`${path}.br`))
+    : gunzipSync(readFileSync(`${path}.gz`));
+  return JSON.parse(json.toString()) as [string, string][];
 }
 
 export function releasedReport(release: Release, database: Database): object {
@@ -79,8 +101,7 @@ async function restoreDump(dir: string, postgres: PostgresPlace): Promise<void> 
 export async function resumeStoredData(release: Release, postgres?: PostgresPlace): Promise<unknown> {
   const dir = mkdtempSync(join(tmpdir(), 'pulsework-compat-'));
   try {
-    const packed = readFileSync(releaseFile(release, `${postgres ? 'postgres' : 'sqlite'}-data.json.gz`));
-    for (const [name, hex] of JSON.parse(gunzipSync(packed).toString()) as [string, string][]) {
+    for (const [name, hex] of archivedFiles(release, postgres ? 'postgres' : 'sqlite')) {
       mkdirSync(dirname(join(dir, name)), { recursive: true });
       writeFileSync(join(dir, name), hex, 'hex');
     }
