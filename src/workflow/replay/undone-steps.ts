@@ -1,0 +1,72 @@
+// A retry or fork keeps the result of a step that a scope has compensated, because it expects that scope to fail again.
+// This file checks that expectation: the code must not go on with such a result, and the step is not compensated twice.
+import { hasEnded, type KeptTurn } from '../../core/records/workflow-journal.js';
+import { describeCommand, type Command } from './command.js';
+import { StepCommand } from './commands/step.js';
+import type { EarlierRunHost } from './earlier-run.js';
+
+type Host = Pick<EarlierRunHost, 'record' | 'block'>;
+
+export class UndoneSteps {
+  readonly #host: Host;
+  /** By command number, from their kept result until their compensation is requested. */
+  readonly #steps: Map<number, Command> = new Map();
+  /** The compensations of those steps, which have nothing left to undo. */
+  #spentCompensations: Command[] = [];
+
+  constructor(host: Host) {
+    this.#host = host;
+  }
+
+  /** Call when a command receives the result of a kept turn. */
+  received(turn: KeptTurn, command: Command): void {
+    if (turn.isUndone === true) this.#steps.set(command.at, command);
+  }
+
+  /** Call for each command that the code issues. */
+  issued(command: Command): void {
+    const undoes = command instanceof StepCommand ? command.entryFields()?.undoes : undefined;
+    if (undoes === undefined || !this.#steps.has(undoes)) return;
+    this.#steps.delete(undoes);
+    this.#spentCompensations.push(command);
+  }
+
+  /** The open compensations that must complete without running. One that an older worker has begun must finish. */
+  spentCompensations(): readonly Command[] {
+    this.#spentCompensations = this.#spentCompensations.filter(
+      ({ state, attempts }) => state === 'open' && attempts === 0,
+    );
+    return this.#spentCompensations;
+  }
+
+  /** Call before new work runs. @returns whether the workflow is blocked */
+  blockBeforeNewWork(): boolean {
+    return this.#blockIfUsed(() => true);
+  }
+
+  /** Another branch may publish while a scope is still on its way to its earlier failure. */
+  blockBeforePublish(publish: Command): boolean {
+    return this.#blockIfUsed(({ scope }) => scope?.phase !== 'running' || scope.contains(publish.scope));
+  }
+
+  /** A scope that is still running when the method returns has given its results to no one. */
+  blockBeforeReturn(): boolean {
+    return this.#blockIfUsed(({ scope }) => scope?.phase !== 'running');
+  }
+
+  #blockIfUsed(isUsed: (step: Command) => boolean): boolean {
+    // A run that has ended must still answer queries.
+    if (hasEnded(this.#host.record.status)) return false;
+    const step = [...this.#steps.values()].find((each) => !isInStoppedScope(each) && isUsed(each));
+    if (step === undefined) return false;
+    this.#host.block(
+      `the code goes on with the result of ${describeCommand(step)}, which an earlier run has compensated; terminate the workflow, and retry it to repeat that work`,
+    );
+    return true;
+  }
+}
+
+/** Such a scope is about to compensate its steps. */
+function isInStoppedScope({ scope }: Command): boolean {
+  return scope !== undefined && (!scope.acceptsCommands || scope.reason !== undefined);
+}
