@@ -63,6 +63,7 @@ interface Rerun extends Target {
 }
 
 interface RerunPreview {
+  readonly restart?: string;
   readonly warning?: string;
   readonly newKeys?: string;
   readonly saferStarts: readonly { readonly at: number; readonly step: string }[];
@@ -73,7 +74,7 @@ export function useRerunPreview(rerun: Rerun | undefined): Poll<RerunPreview> {
 }
 
 export function PreviewNotice({ preview: { data, error } }: { readonly preview: Poll<RerunPreview> }): VNode | null {
-  const text = error?.message ?? [data?.warning, data?.newKeys].filter(Boolean).join(' ');
+  const text = error?.message ?? [data?.restart, data?.warning, data?.newKeys].filter(Boolean).join(' ');
   return text === '' ? null : <Notice tone="warn">{text}</Notice>;
 }
 

@@ -54,7 +54,7 @@ function RetryDialog({ workflow, onClose }: Props & { readonly onClose: () => vo
     >
       <PreviewNotice preview={preview} />
       {starts.length > 0 && (
-        <Field label="Retry from" hint="Choose the step that the cleanup undoes. Every later step runs again too.">
+        <Field label="Retry from" hint="Choose the step that was undone. Every later step runs again too.">
           <select value={from} onChange={(event) => setFrom(event.currentTarget.value)}>
             <option value="">where the workflow stopped</option>
             {starts.map(({ at, step }) => (

@@ -14,6 +14,9 @@ const NO_RISK: RerunPreview = {
     stepsInDoubt: [],
     childrenInDoubt: [],
     lostChildren: [],
+    compensated: [],
+    keptUndone: [],
+    replacedChildren: [],
     hasCancelledScope: false,
   },
 };
