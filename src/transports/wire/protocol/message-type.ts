@@ -131,10 +131,11 @@ export class MessageType<T extends object> implements FieldCodec<T> {
     return message;
   }
 
-  /** Writes the fields without a length before them. */
+  /** Writes the object's own fields, without a length before them. */
   writeFields(writer: ProtoWriter, message: T): void {
     const values = message as Readonly<Record<string, unknown>>;
-    for (const name in values) {
+    // With `for…in`, Node 24 and 26 discard and recompile this method without end.
+    for (const name of Object.keys(values)) {
       const value = values[name];
       if (value === undefined) continue;
       const column = this.#byName.get(name);
