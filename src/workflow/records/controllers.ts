@@ -2,7 +2,7 @@
 // again.
 import { PulseworkError } from '../../core/base/errors.js';
 import { ignoreUnreadableData, isUnreadableData } from '../../core/records/workflow-codec.js';
-import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { WorkflowFilter, WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { commandsOf, decodeController, type ControllerSnapshot } from './controller-record.js';
 import { recordNameOf, type ControllerKind } from './record-kinds.js';
 import { Runs } from './runs.js';
@@ -118,12 +118,13 @@ export class Controllers<State, Command> {
     return (await this.#calls.read('reading workflow events', ({ plain }) => plain.inbox(key, 0))).length;
   }
 
-  /** A state that this process cannot decode has none of its fields. */
+  /** Omits controllers that are being deleted. A state that this process cannot decode has none of its fields. */
   async list(
     workflow: string,
     limit: number,
   ): Promise<readonly (ControllerOutline & { readonly state: Partial<State> })[]> {
-    const filter = { name: recordNameOf(this.#kind, workflow), limit };
+    // This runs for each trigger message. Without a status, PostgreSQL would plan one query for every status.
+    const filter: WorkflowFilter = { name: recordNameOf(this.#kind, workflow), status: 'running', limit };
     const records = await this.#calls.read(LABELS[this.#kind].reading, ({ store }) => store.list(filter));
     return records.map((record) => ({ ...outlineOf(record), state: record.input as Partial<State> }));
   }
