@@ -1,10 +1,12 @@
-// "Pause while the database is down" in docs/guides/outages.md, with the real `pg`, Drizzle and PostgreSQL.
+// "Pause while the database is down" in docs/guides/outages.md, with the real `pg`, Drizzle, Prisma and
+// PostgreSQL. The `newest` campaign has the same story for Prisma 7 and ioredis.
 import { drizzle } from 'drizzle-orm/node-postgres';
 import { integer, pgTable, text } from 'drizzle-orm/pg-core';
 import type pg from 'pg';
-import { ConnectionFailure, success, topic, type Delivery, type ErrorRule } from 'pulsework';
+import { ConnectionFailure, ServiceOutage, success, topic, type Delivery, type ErrorRule } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
-import { describe, expect } from 'vitest';
+import { describe, expect, onTestFinished } from 'vitest';
+import { newPrismaClient } from '../../support/fixtures/prisma-client.js';
 import { errorOf } from '../../support/servers/http-service.js';
 import type { PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
 import { test } from '../../support/servers/postgres/private-postgres.js';
@@ -37,7 +39,7 @@ function withPg(postgres: PostgresPlace): new () => object {
 
 function withDrizzle(postgres: PostgresPlace): new () => object {
   const database = drizzle(poolIn(postgres));
-  @Handler({ subscription: 'records', outage: [{ dependency: 'database', errors: [ConnectionFailure] }] })
+  @Handler({ subscription: 'records', outage: [{ dependency: 'database', errors: [ServiceOutage] }] })
   class OrderRecords {
     @Subscribe(topic<Order>('orders'))
     async save({ payload }: Delivery<Order>) {
@@ -83,6 +85,61 @@ describe.each([
       expect(rows.map(({ id }) => id)).toEqual(THREE_ORDERS);
     },
   );
+});
+
+test('the sample keeps every valid order while a failover leaves the server read-only', async ({ postgres }) => {
+  await createTable(postgres);
+  const admin = await postgres.pool.connect();
+  const setReadOnly = async (value: 'on' | 'off') => {
+    await admin.query(`ALTER SYSTEM SET default_transaction_read_only = ${value}`);
+    await admin.query('SELECT pg_reload_conf()');
+    const setting = async () => (await admin.query<object>('SHOW default_transaction_read_only')).rows;
+    await expect.poll(setting).toEqual([{ default_transaction_read_only: value }]);
+  };
+  const worker = await startOrderWorker(withPg(postgres));
+
+  await setReadOnly('on');
+  try {
+    for (const id of THREE_ORDERS) await worker.place({ id, cents: 100 });
+    await worker.failures(1);
+  } finally {
+    await setReadOnly('off');
+    admin.release();
+  }
+  await worker.place({ id: 'invalid', cents: -1 });
+
+  await expect.poll(() => worker.deadLetters).toEqual(['invalid']);
+  await worker.successes(3);
+});
+
+test('a handler that uses Prisma dead-letters only the invalid order through a stopped server', async ({
+  postgres,
+  server,
+}) => {
+  await createTable(postgres);
+  const prisma = await newPrismaClient(postgres.url);
+  onTestFinished(() => prisma.$disconnect());
+  const insert = `INSERT INTO ${postgres.schema}.orders VALUES ($1, $2) ON CONFLICT DO NOTHING`;
+  @Handler({ subscription: 'records', outage: [{ dependency: 'database', errors: [ServiceOutage] }] })
+  class OrderRecords {
+    @Subscribe(topic<Order>('orders'))
+    async save({ payload: { id, cents } }: Delivery<Order>) {
+      await prisma.$queryRawUnsafe(insert, id, cents);
+      return success();
+    }
+  }
+  const worker = await startOrderWorker(OrderRecords);
+
+  await server!.crash();
+  for (const id of THREE_ORDERS) await worker.place({ id, cents: 100 });
+  await worker.failures(1);
+  await server!.recover();
+  await worker.place({ id: 'invalid', cents: -1 });
+
+  await expect.poll(() => worker.deadLetters).toEqual(['invalid']);
+  await worker.successes(3);
+  const { rows } = await poolIn(postgres).query<Order>('SELECT id FROM orders ORDER BY id');
+  expect(rows.map(({ id }) => id)).toEqual(THREE_ORDERS);
 });
 
 test('a mistake in a statement is no ConnectionFailure, even in the class of connection errors', async ({

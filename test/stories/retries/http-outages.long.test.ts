@@ -1,6 +1,6 @@
 // "Pause while a dependency is down" in docs/guides/retries.md, with real HTTP clients and a real server.
 import axios from 'axios';
-import { ConnectionFailure, hours, minutes, success, topic, type Delivery, type Plugin } from 'pulsework';
+import { ServiceOutage, hours, minutes, success, topic, type Delivery, type Plugin } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { testRuntime } from 'pulsework/testing';
 import { defineWorkflow } from 'pulsework/workflow';
@@ -17,7 +17,7 @@ function withFetch(warehouseUrl: string, declared: object = {}): new () => objec
 }
 
 function withAxios(warehouseUrl: string): new () => object {
-  @Handler({ subscription: 'reservations', outage: [{ dependency: 'warehouse', errors: [ConnectionFailure] }] })
+  @Handler({ subscription: 'reservations', outage: [{ dependency: 'warehouse', errors: [ServiceOutage] }] })
   class Reservations {
     @Subscribe(topic<{ id: string; items: string[] }>('orders'))
     async reserve({ payload: { id, items } }: Delivery<{ id: string; items: string[] }>) {
