@@ -8,6 +8,7 @@ import { ServiceOutage } from '../../core/outcome/service-outage.js';
 import type { Logger } from '../../ports/logger.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { rulesInOrder, type OrderedRule, type PlannedRules } from '../plan/rule-order.js';
+import type { RuleMatches } from './rule-matches.js';
 
 const WARNINGS = {
   wrapped:
@@ -44,11 +45,11 @@ export class MissedRules {
   }
 
   /** Call for each thrown error that was not taken for an outage. */
-  check(error: Error, hasTimedOut: boolean): void {
+  check(matches: RuleMatches, hasTimedOut: boolean): void {
     if (this.#rules.length === 0) return;
     // A class can have its own `instanceof`, which may throw.
-    const miss = tryRead(() => findMiss(this.#rules, error, hasTimedOut));
-    if (miss !== undefined) this.#warnOnce(miss, error);
+    const miss = tryRead(() => findMiss(this.#rules, matches, hasTimedOut));
+    if (miss !== undefined) this.#warnOnce(miss, matches.error);
   }
 
   /** Call when an `onError` rule would hold the output of a handler with `ordering` or a single slot. */
@@ -70,15 +71,17 @@ export class MissedRules {
   }
 }
 
-function findMiss(rules: readonly OrderedRule[], error: Error, hasTimedOut: boolean): Miss | undefined {
-  const matched = rules.find(({ errorClass }) => hasErrorClass(error, errorClass));
+function findMiss(rules: readonly OrderedRule[], matches: RuleMatches, hasTimedOut: boolean): Miss | undefined {
+  // This is not always the rule that applied, which can be one for `Error`.
+  const matched = rules.find(({ errorClass }) => matches.has(errorClass));
   if (matched !== undefined) {
-    const shadowed = findShadowedOutageRule(rules, matched, error);
+    const shadowed = findShadowedOutageRule(rules, matched, matches);
     if (shadowed !== undefined) return { kind: 'shadowed', rule: shadowed, hiddenBy: matched };
     return hasTimedOut && matched.source !== 'outage' ? { kind: 'timedOut', rule: matched } : undefined;
   }
-  const errors = errorAndCauses(error);
-  const ofCause = rules.find(({ errorClass }) => errors.some((each) => hasErrorClass(each, errorClass)));
+  const { error } = matches;
+  const causes = errorAndCauses(error).filter((each) => each !== error);
+  const ofCause = rules.find(({ errorClass }) => causes.some((each) => hasErrorClass(each, errorClass)));
   if (ofCause !== undefined) return { kind: 'wrapped', rule: ofCause };
   const hasOutageRule = rules.some(({ source }) => source === 'outage');
   return hasOutageRule && error instanceof ServiceOutage ? { kind: 'connection' } : undefined;
@@ -91,9 +94,9 @@ function findMiss(rules: readonly OrderedRule[], error: Error, hasTimedOut: bool
 function findShadowedOutageRule(
   rules: readonly OrderedRule[],
   matched: OrderedRule,
-  error: Error,
+  matches: RuleMatches,
 ): OrderedRule | undefined {
   const looksAtCauses = ({ errorClass }: OrderedRule): boolean => listedCausesOf(errorClass) !== undefined;
   if (matched.source !== 'onError' || looksAtCauses(matched)) return undefined;
-  return rules.find((rule) => rule.source === 'outage' && looksAtCauses(rule) && hasErrorClass(error, rule.errorClass));
+  return rules.find((rule) => rule.source === 'outage' && looksAtCauses(rule) && matches.has(rule.errorClass));
 }

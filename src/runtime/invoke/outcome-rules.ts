@@ -20,6 +20,7 @@ import { hasErrorClass, isBuiltInErrorClass } from '../../core/base/error-class.
 import { tryRead } from '../../core/base/try-read.js';
 import { RoundedKeyError } from '../base/rounded-integers.js';
 import { MissedRules } from './missed-rules.js';
+import { RuleMatches } from './rule-matches.js';
 
 /** Marks the errors of Inversify. It puts one around the error of a `@postConstruct` method. */
 const INVERSIFY_ERROR = Symbol.for('@inversifyjs/core/InversifyCoreError');
@@ -63,21 +64,23 @@ export class OutcomeRules {
   fromError(thrown: unknown): Outcome {
     const error = toError(thrown);
     if (hasErrorClass(error, RoundedKeyError)) return undecodableOutcome(error);
-    const outcome = this.#match(error, classFilterFor(error), false) ?? retry(error);
-    if (outcome.kind !== 'dependency-down') this.#missedRules.check(error, false);
+    const matches = new RuleMatches(error);
+    const outcome = this.#match(matches, classFilterFor(error), false) ?? retry(error);
+    if (outcome.kind !== 'dependency-down') this.#missedRules.check(matches, false);
     return outcome;
   }
 
   /** The outage that a run reports with an error after its timeout, if any. A matching `onError` rule gives none. */
   fromErrorAfterTimeout(error: Error): Outcome | undefined {
-    const outcome = this.#match(error, classFilterFor(error), true);
-    if (outcome === undefined) this.#missedRules.check(error, true);
+    const matches = new RuleMatches(error);
+    const outcome = this.#match(matches, classFilterFor(error), true);
+    if (outcome === undefined) this.#missedRules.check(matches, true);
     return outcome;
   }
 
   /** The outcome of the first rule that matches an error of the idempotency or effect store, if any. */
   fromStoreError(error: Error): Outcome | undefined {
-    return this.#match(error, ordinaryClass, false);
+    return this.#match(new RuleMatches(error), ordinaryClass, false);
   }
 
   /**
@@ -86,11 +89,12 @@ export class OutcomeRules {
    * rule therefore counts even if an `onError` rule comes before it.
    */
   findOutputOutageOption(error: Error): 'outage' | 'onError' | undefined {
+    const matches = new RuleMatches(error);
     // If a rule throws, the attempt fails with the original error.
-    if (tryRead(() => this.#findOutageRule(error, anyClass)) !== undefined) return 'outage';
-    const rule = tryRead(() => this.#findOnErrorRuleForOutputOutage(error));
+    if (tryRead(() => this.#findOutageRule(matches, anyClass)) !== undefined) return 'outage';
+    const rule = tryRead(() => this.#findOnErrorRuleForOutputOutage(matches));
     if (rule === undefined) {
-      this.#missedRules.check(error, false);
+      this.#missedRules.check(matches, false);
       return undefined;
     }
     // Only a later output shows that this one fails alone, so it may wait only if a later one can arrive and overtake it.
@@ -100,23 +104,24 @@ export class OutcomeRules {
     return undefined;
   }
 
-  #findOnErrorRuleForOutputOutage(error: Error): ErrorRule | undefined {
+  #findOnErrorRuleForOutputOutage(matches: RuleMatches): ErrorRule | undefined {
+    const { error } = matches;
     const rule = this.#ruleLists
       .flatMap(({ source, rules }) => (source === 'outage' ? [] : rules))
-      .find(({ errorClass }) => hasErrorClass(error, errorClass) && isSpecificForOutput(errorClass, error));
+      .find(({ errorClass }) => matches.has(errorClass) && isSpecificForOutput(errorClass, error));
     return rule !== undefined && this.#applyRule(rule, error).kind === 'dependency-down' ? rule : undefined;
   }
 
-  #match(error: Error, isEligible: ClassFilter, hasTimedOut: boolean): Outcome | undefined {
+  #match(matches: RuleMatches, isEligible: ClassFilter, hasTimedOut: boolean): Outcome | undefined {
+    const { error } = matches;
     try {
-      const matches = ({ errorClass }: ErrorRule): boolean =>
-        isEligible(errorClass) && hasErrorClass(error, errorClass);
+      const applies = ({ errorClass }: ErrorRule): boolean => isEligible(errorClass) && matches.has(errorClass);
       for (const { source, rules } of this.#ruleLists) {
         if (source === 'outage') {
-          const outage = this.#matchOutage(error, isEligible);
+          const outage = this.#matchOutage(matches, isEligible);
           if (outage !== undefined) return outage;
         } else {
-          const rule = rules.find(matches);
+          const rule = rules.find(applies);
           if (rule !== undefined) return hasTimedOut ? undefined : this.#applyRule(rule, error);
         }
       }
@@ -137,20 +142,21 @@ export class OutcomeRules {
     return outcomeForFailedRule(`the onError rule for ${rule.errorClass.name} ${fault}`, error);
   }
 
-  #matchOutage(error: Error, isEligible: ClassFilter): Outcome | undefined {
-    const rule = this.#findOutageRule(error, isEligible);
+  #matchOutage(matches: RuleMatches, isEligible: ClassFilter): Outcome | undefined {
+    const { error } = matches;
+    const rule = this.#findOutageRule(matches, isEligible);
     if (rule === undefined) return outcomeForPublishOutage(error);
     return dependencyDown(rule.dependency, { retryAfterMs: rule.retryAfterMs, reason: error });
   }
 
-  #findOutageRule(error: Error, isEligible: ClassFilter): ResolvedOutageRule | undefined {
+  #findOutageRule(matches: RuleMatches, isEligible: ClassFilter): ResolvedOutageRule | undefined {
     const { outage } = this.#plan;
     if (outage.length === 0) return undefined;
     // Other wrappers stay opaque, because programs wrap errors on purpose.
-    const thrown = INVERSIFY_ERROR in error ? [error, causeOf(error)] : [error];
-    const matches = (errorClass: ErrorClass): boolean =>
-      isEligible(errorClass) && thrown.some((each) => hasErrorClass(each, errorClass));
-    return outage.find(({ errors }) => errors.some(matches));
+    const unwrapped = INVERSIFY_ERROR in matches.error ? [causeOf(matches.error)] : [];
+    const applies = (errorClass: ErrorClass): boolean =>
+      isEligible(errorClass) && (matches.has(errorClass) || unwrapped.some((each) => hasErrorClass(each, errorClass)));
+    return outage.find(({ errors }) => errors.some(applies));
   }
 
   /** Describes an invalid outcome. The text is appended to the handler's name. */

@@ -174,6 +174,23 @@ it.each<Case>([
   expect(ruleWarnings(problems())).toEqual([]);
 });
 
+it('tests a thrown error against each class only once', async () => {
+  const asked: unknown[] = [];
+  class Counted extends Error {
+    static override [Symbol.hasInstance](value: unknown): boolean {
+      asked.push(value);
+      return false;
+    }
+  }
+  const bug = new Error('a bug');
+  await using kit = await testRuntime(billing(throwing(bug), { onError: [on(Counted, poison)] }));
+
+  await kit.publish(orders, 'A');
+  await kit.clock.advanceUntil(() => kit.outcomes().length === 1);
+
+  expect(asked).toEqual([bug]);
+});
+
 it('warns about the error of a batch handler', async () => {
   const { logger, problems } = problemLog();
   const shared = { name: 'charge', subscription: 'billing', source: orders, outage };
