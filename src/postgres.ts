@@ -10,9 +10,11 @@ import type { PostgresQuerier } from './stores/postgres/database/postgres-client
 import {
   ignoredUrlSchema,
   resolvePostgresAttemptOptions,
+  resolvePostgresEffectsOptions,
   resolvePostgresOptions,
   resolvePostgresOutboxOptions,
   type PostgresAttemptOptions,
+  type PostgresEffectsOptions,
   type PostgresOutboxOptions,
   type PostgresStoreOptions,
 } from './stores/postgres/database/postgres-options.js';
@@ -86,11 +88,13 @@ export function postgresOutbox(options: PostgresOutboxOptions): AsyncOutbox<Post
  * transaction. Size the pool for one connection per concurrent run, plus those of the other stores that share it.
  * Commits are durable: these transactions override `synchronous_commit = off`.
  * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const store = postgresEffects({ pool, guardTransactions: true });
  */
-export function postgresEffects(options: PostgresStoreOptions): EffectStore<PostgresQuerier> {
-  const settings = resolvePostgresOptions('postgresEffects', options, systemClock);
+export function postgresEffects(options: PostgresEffectsOptions): EffectStore<PostgresQuerier> {
+  const settings = resolvePostgresEffectsOptions(options, systemClock);
   warnOfUrlSchema(options);
-  return new PostgresEffectStore(settings);
+  return new PostgresEffectStore({ ...settings, yieldToEventLoop: waitForRealEventLoopTurn });
 }
 
 /**

@@ -39,12 +39,23 @@ export interface EffectStore<Tx extends object> {
   purgeExpired?(): Promise<boolean>;
 }
 
+/** The `guardTransactions` option of a built-in store. With `on`, `tx` is never reused. @internal */
+export type TransactionGuard = 'on' | 'off' | 'unset';
+
 /** @advanced */
 export interface EffectTransaction<Tx extends object> {
   /** The handle for the user's writes. The user must not commit or roll back. It may be reused later. */
   readonly tx: Tx;
   /** Set if the user committed an earlier transaction for this key, which therefore has no outcome. */
   readonly followsUserCommit?: boolean | undefined;
+  /** @internal */
+  readonly guard?: TransactionGuard | undefined;
+  /**
+   * Calls `listener` whenever `tx` is used after `commit` or `rollback`. If the store still runs that statement, it
+   * passes a promise of its end, which must not reject. A shutdown waits for it.
+   * @internal
+   */
+  onLateUse?(listener: (ended?: Promise<void>) => void): void;
   /** Whether the user has committed this transaction through `tx`. Called after `commit` or `rollback`. */
   wasCommittedByUser?(): Promise<boolean>;
   /**

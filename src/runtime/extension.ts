@@ -1,6 +1,7 @@
 // Lets an internal layer add handlers to a running runtime and take part in its shutdown.
 import type { NondeterminismDetector } from '../ports/nondeterminism-detector.js';
 import type { RuntimeStall, StallReporter } from '../ports/operation-stall-tracker.js';
+import type { TransactionMonitor } from './effects/transaction-monitor.js';
 import type { MemoryHolder } from './memory-warning.js';
 import type { ResolvedRuntimeOptions, RuntimeOptions } from './plan/runtime-options.js';
 import type { Publishers } from './publish/publishers.js';
@@ -34,6 +35,7 @@ export interface ExtensionContext {
   readonly plugins: PluginHost;
   readonly telemetry: TelemetryHost;
   readonly stalls: StallReporter<RuntimeStall>;
+  readonly transactionMonitor: TransactionMonitor;
   readonly globalGuard: NondeterminismDetector;
   readonly fullName: (name: string) => string;
 }

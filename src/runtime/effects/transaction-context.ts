@@ -16,7 +16,7 @@ export interface TransactionDeliveryContext {
 
 const contextByTransaction = new WeakMap<object, TransactionDeliveryContext>();
 
-/** Must be paired with `clearTransactionContext`, because connections are reused. */
+/** Must be paired with `clearTransactionContext` if `tx` is reused, as a connection is. */
 export function setTransactionContext(tx: object, origin: TransactionDeliveryContext): void {
   contextByTransaction.set(tx, origin);
 }

@@ -8,6 +8,7 @@ import { createRecordMatcher, type OutcomeRewrite, type RecordMatch } from '../.
 
 interface MemoryTransaction {
   onCommit(effect: () => void): void;
+  onLateUse?(listener: () => void): void;
   commit(): void;
   rollback(): void;
 }
@@ -55,14 +56,20 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
     const tx = this.#createTransaction();
     let isOpen = true;
     let isCommitted = false;
+    let isAborted = false;
+    let lateUseListener: (() => void) | undefined;
     tx.onCommit(() => (isCommitted = true));
+    // As on PostgreSQL, the statements of a handler that has timed out do not count as late.
+    tx.onLateUse?.(() => {
+      if (!isOpen && !isAborted) lateUseListener?.();
+    });
     const end = (): void => {
       // Another transaction may hold the key by now.
       if (isOpen) this.#transactionEndByKey.delete(key);
       isOpen = false;
       ended();
     };
-    const abort = (): void => {
+    const rollBack = (): void => {
       tx.rollback();
       end();
     };
@@ -70,14 +77,20 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
       kind: 'begun',
       transaction: {
         tx,
+        onLateUse: (listener) => {
+          lateUseListener = listener;
+        },
         commit: async (recorded) => {
           tx.commit();
           if (!isCommitted) throw rolledBackByHandlerError(this.name);
           this.#recordedOutcomes.set(key, recorded);
           end();
         },
-        rollback: async () => abort(),
-        abort,
+        rollback: async () => rollBack(),
+        abort: () => {
+          isAborted = true;
+          rollBack();
+        },
       },
     };
   }

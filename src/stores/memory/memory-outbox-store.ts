@@ -21,6 +21,7 @@ export class MemoryOutboxTransaction {
   readonly #commitCallbacks: (() => void)[] = [];
   readonly #commitRows: (rows: readonly StoredOutboxRow[]) => void;
   #hasEnded = false;
+  #lateUseListener: (() => void) | undefined;
 
   constructor(commit: (rows: readonly StoredOutboxRow[]) => void) {
     this.#commitRows = commit;
@@ -29,6 +30,7 @@ export class MemoryOutboxTransaction {
   /** @throws PulseworkError ILLEGAL_STATE once it was committed or rolled back. */
   append(row: StoredOutboxRow): void {
     if (this.#hasEnded) {
+      this.#lateUseListener?.();
       throw new PulseworkError('ILLEGAL_STATE', 'the transaction has ended; call begin() to start a new one');
     }
     this.#rows.push(row);
@@ -36,7 +38,13 @@ export class MemoryOutboxTransaction {
 
   /** Calls `effect` on commit. Use it to simulate database writes in a test. */
   onCommit(effect: () => void): void {
+    if (this.#hasEnded) this.#lateUseListener?.();
     this.#commitCallbacks.push(effect);
+  }
+
+  /** Reports each write that arrives after the commit or the rollback. @internal */
+  onLateUse(listener: () => void): void {
+    this.#lateUseListener = listener;
   }
 
   commit(): void {

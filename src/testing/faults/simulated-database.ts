@@ -15,6 +15,7 @@ import { interceptMethods } from './intercept-methods.js';
 const LOCAL_METHODS: ReadonlySet<string> = new Set([
   'close',
   'onNews',
+  'onLateUse',
   'end',
   'rollback',
   'abort',

@@ -13,7 +13,7 @@ export interface TransactionalStepOptions<Done, Tx extends object> extends Omit<
   StepOptions<Done, StepCancelMode>,
   'compensate'
 > {
-  /** The database of the step: `postgresEffects({ pool })` or `sqliteEffects({ database })`. */
+  /** The database of the step: `postgresEffects()` or `sqliteEffects()`. */
   readonly effects: EffectStore<Tx>;
   /** As for any step. A local compensation has a transaction of its own in the same database. @default none */
   readonly compensate?:

@@ -32,7 +32,9 @@ export type CompensationArgument = NonNullable<StepOptions<never>['compensate']>
 type StepOptionsArgument = StepOptions<never, StepCancelMode> & { readonly effects?: EffectStore<object> | undefined };
 
 const DEFAULT_POLICY = resolveRedeliveryPolicy(undefined);
-const EFFECTS_OPTION = { effects: option.methods(['open', 'begin'], 'e.g. postgresEffects({ pool })') };
+const EFFECTS_OPTION = {
+  effects: option.methods(['open', 'begin'], 'e.g. postgresEffects({ pool, guardTransactions: true })'),
+};
 
 /** @throws ConfigurationError listing every problem */
 export function createStepSpec(name: string, work: StepArgument, options?: StepOptionsArgument): StepSpec {

@@ -14,6 +14,7 @@ import { sharesWriteLock } from '../../ports/write-lock.js';
 import type { TimedCalls } from '../../runtime/base/timed-calls.js';
 import { rollBackIfStarted } from '../../runtime/effects/effects.js';
 import { startPurgingExpiredKeys } from '../../runtime/effects/expired-key-purger.js';
+import type { TransactionMonitor } from '../../runtime/effects/transaction-monitor.js';
 import type { StoredChunk } from '../events/stream-items.js';
 
 /** A record must outlast a pause or an outage of the workers, however short `retentionMs` is. */
@@ -39,6 +40,7 @@ export interface StepEffectStoresOptions {
   readonly codec: WorkflowCodec | undefined;
   readonly retentionMs: number;
   readonly workflowStore: object;
+  readonly transactionMonitor: TransactionMonitor;
   /** The test kit puts the store behind a simulated connection. */
   readonly connect: ((store: Store) => Store) | undefined;
 }
@@ -46,6 +48,7 @@ export interface StepEffectStoresOptions {
 export class StepEffectStores {
   /** How long the record of a commit is kept. */
   readonly ttlMs: number;
+  readonly transactionMonitor: TransactionMonitor;
   readonly #options: StepEffectStoresOptions;
   readonly #opened: WeakMap<Store, Promise<Store>> = new WeakMap();
   readonly #shareByPool: WeakMap<object, Semaphore> = new WeakMap();
@@ -54,6 +57,7 @@ export class StepEffectStores {
 
   constructor(options: StepEffectStoresOptions) {
     this.#options = options;
+    this.transactionMonitor = options.transactionMonitor;
     this.ttlMs = Math.min(MAX_RECORD_TTL_MS, Math.max(MIN_RECORD_TTL_MS, options.retentionMs));
   }
 

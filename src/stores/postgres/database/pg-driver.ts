@@ -12,7 +12,9 @@ export interface PgClient extends PostgresClient {
   readonly connection?: {
     readonly stream?: Partial<Pick<Socket, 'remoteAddress' | 'remotePort' | 'cork'>> & { destroy(error?: Error): void };
     on?(event: 'readyForQuery', listener: (message: { readonly status: string }) => void): unknown;
+    on?(event: 'commandComplete', listener: (message: { readonly text: string }) => void): unknown;
     off?(event: 'readyForQuery', listener: (message: { readonly status: string }) => void): unknown;
+    off?(event: 'commandComplete', listener: (message: { readonly text: string }) => void): unknown;
   };
   readonly activeQuery?: { readonly text?: string } | null;
   readonly _activeQuery?: { readonly text?: string } | null;

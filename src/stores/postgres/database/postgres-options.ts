@@ -2,6 +2,7 @@
 import { assertValidOptions, option, type OptionTable } from '../../../core/base/option-table.js';
 import type { OptionChecker } from '../../../core/base/options.js';
 import { CLOCK_METHODS, type Clock } from '../../../ports/clock.js';
+import type { TransactionGuard } from '../../../ports/effect-store.js';
 import type { PgPool } from './pg-driver.js';
 import type { PostgresPool } from './postgres-client.js';
 import { PostgresDatabase } from './postgres-database.js';
@@ -39,6 +40,17 @@ export interface PostgresOutboxOptions extends PostgresStoreOptions {
   readonly notify?: boolean | undefined;
 }
 
+export interface PostgresEffectsOptions extends PostgresStoreOptions {
+  /**
+   * Makes `tx` a view for one transaction, instead of the pool's own client. A statement that arrives after the
+   * transaction has ended, for example from a failed `Promise.all`, then commits only if that transaction did.
+   * Otherwise it can be written twice, be lost or join another transaction. Set `false` only if your code recognises a
+   * connection by `tx`, or keeps `tx` for later messages.
+   * @default off, with a warning
+   */
+  readonly guardTransactions?: boolean | undefined;
+}
+
 const DEFAULT_SCHEMA = 'pulsework';
 const DEFAULT_MAX_ATTEMPT_RECORDS = 100_000;
 /** PostgreSQL truncates longer identifiers. */
@@ -66,6 +78,11 @@ const OUTBOX_OPTIONS = {
   notify: option.boolean(),
 } satisfies OptionTable<PostgresOutboxOptions>;
 
+const EFFECTS_OPTIONS = {
+  ...STORE_OPTIONS,
+  guardTransactions: option.boolean(),
+} satisfies OptionTable<PostgresEffectsOptions>;
+
 /** @throws ConfigurationError listing every problem */
 export function resolvePostgresOptions(
   subject: string,
@@ -92,6 +109,17 @@ export function resolvePostgresOutboxOptions(
 ): PostgresSettings & { readonly notifies: boolean } {
   assertValidOptions('postgresOutbox', OUTBOX_OPTIONS, options, '{ pool }');
   return { ...settingsOf(options, systemClock), notifies: options.notify ?? true };
+}
+
+/** @throws ConfigurationError listing every problem */
+export function resolvePostgresEffectsOptions(
+  options: PostgresEffectsOptions,
+  systemClock: Clock,
+): PostgresSettings & { readonly guard: TransactionGuard } {
+  assertValidOptions('postgresEffects', EFFECTS_OPTIONS, options, '{ pool }');
+  const settings = settingsOf(options, systemClock);
+  if (options.guardTransactions === undefined) return { ...settings, guard: 'unset' };
+  return { ...settings, guard: options.guardTransactions ? 'on' : 'off' };
 }
 
 /**

@@ -1,27 +1,20 @@
 // A PostgreSQL EffectStore. Writes an idempotency record in the handler's transaction. A second transaction for the
 // same key waits on the row lock and sees the record once the first commits.
-import { PulseworkError } from '../../../core/base/errors.js';
+import type { PulseworkError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
-import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
-import { rolledBackByHandlerError } from '../../../ports/effect-errors.js';
-import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../../ports/effect-store.js';
+import type { EffectAnswer, EffectStore, EffectTimes, TransactionGuard } from '../../../ports/effect-store.js';
 import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../../ports/idempotency-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../../ports/store-database.js';
-import { IdempotencyStatements, type RunStatement, type TransactionStatus } from './idempotency-statements.js';
+import { IdempotencyStatements, type RunStatement } from './idempotency-statements.js';
+import { COMMIT_DURABLY_SQL } from './late-statements.js';
+import { PostgresTransaction } from './postgres-transaction.js';
 import { toIndexableKey } from '../database/indexable-key.js';
-import { attachLateChannels, detachLateChannels } from '../database/late-notifications.js';
 import type { PostgresQuerier } from '../database/postgres-client.js';
 import { beginLongTransactionSql, type PostgresConnection } from '../database/postgres-connection.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
 import type { PostgresSettings } from '../database/postgres-options.js';
-import {
-  PERMISSION_DENIED,
-  isTransactionConflict,
-  isCommitOutcomeUnknown,
-  sqlState,
-  toPostgresStoreError,
-} from '../database/postgres-errors.js';
+import { PERMISSION_DENIED, isTransactionConflict, sqlState } from '../database/postgres-errors.js';
 
 /** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
 const EFFECT_CLAIM_OWNER = 'effects';
@@ -29,15 +22,17 @@ const EFFECT_CLAIM_OWNER = 'effects';
 const COMMITS_BETWEEN_PURGES = 100;
 /** A claim may wait for a lock. The server has this much longer to respond. */
 const CLAIM_QUERY_TIMEOUT_MARGIN_MS = seconds(10);
-/**
- * Transaction-local settings. The commit must be durable, because the message is acknowledged afterwards. Any
- * `synchronous_commit` value other than `off` is kept.
- */
+/** Transaction-local settings. The commit must be durable, because the message is acknowledged afterwards. */
 const CONFIGURE_TRANSACTION_SQL = `SELECT current_setting('lock_timeout') AS lock_timeout, set_config('lock_timeout', $1, true),
   txid_current()::text AS id,
-  CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END`;
+  ${COMMIT_DURABLY_SQL}`;
 const CONFIGURE_AND_READ_PID_SQL = `${CONFIGURE_TRANSACTION_SQL}, pg_backend_pid()::text AS pid`;
 const RESTORE_LOCK_TIMEOUT_SQL = `SELECT set_config('lock_timeout', $1, true)`;
+
+export interface PostgresEffectSettings extends PostgresSettings {
+  readonly guard: TransactionGuard;
+  readonly yieldToEventLoop: () => Promise<void>;
+}
 
 export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   readonly name: string;
@@ -45,13 +40,17 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
   readonly #findClaimSql: string;
+  readonly #guard: TransactionGuard;
+  readonly #yieldToEventLoop: () => Promise<void>;
   #commitCount = 0;
   #mayReadPid = true;
 
-  constructor({ database, schema }: PostgresSettings) {
+  constructor({ database, schema, guard, yieldToEventLoop }: PostgresEffectSettings) {
     this.name = database.name;
     this[STORE_DATABASE_KEY] = database;
     this.#database = database;
+    this.#guard = guard;
+    this.#yieldToEventLoop = yieldToEventLoop;
     this.#statements = new IdempotencyStatements(schema);
     // The status of the id would prove nothing, because a promoted standby gives the ids that it missed to others.
     this.#findClaimSql = `SELECT FROM ${quoteIdentifier(schema)}.idempotency
@@ -68,6 +67,9 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
     let transactionId = '';
     const transaction = new PostgresTransaction(connection, {
       storeName: this.name,
+      guard: this.#guard,
+      connect: () => this.#database.connect('sending a late statement'),
+      yieldToEventLoop: this.#yieldToEventLoop,
       recordOutcome: (run, outcome) =>
         this.#statements.recordInTransaction(run, { key, owner: EFFECT_CLAIM_OWNER, transactionId }, outcome, ttlMs),
       isClaimCommitted: async () => {
@@ -148,90 +150,4 @@ function retryDelayMsIfKeyLocked(error: PulseworkError, waitMs: number): number 
   // Under `repeatable read` or `serializable`, only a new transaction can see what was committed during the wait.
   if (isTransactionConflict(error.cause)) return 0;
   return error.code === 'STORE_LOCKED' ? waitMs : undefined;
-}
-
-interface TransactionDependencies {
-  readonly storeName: string;
-  readonly recordOutcome: (run: RunStatement, outcome: RecordedOutcome) => Promise<TransactionStatus>;
-  readonly isClaimCommitted: () => Promise<boolean>;
-  readonly onCommitted: () => void;
-}
-
-class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
-  followsUserCommit = false;
-  readonly #connection: PostgresConnection;
-  readonly #deps: TransactionDependencies;
-  readonly #lateChannels: Set<string> = new Set();
-  #statusBeforeCommit: TransactionStatus | undefined;
-  #isCommitting = false;
-
-  constructor(connection: PostgresConnection, deps: TransactionDependencies) {
-    this.#connection = connection;
-    this.#deps = deps;
-  }
-
-  get tx(): PostgresQuerier {
-    return this.#connection.client;
-  }
-
-  deferNotifications(): void {
-    attachLateChannels(this.tx, this.#lateChannels);
-  }
-
-  async commit(outcome: RecordedOutcome): Promise<void> {
-    detachLateChannels(this.tx, this.#lateChannels);
-    const run: RunStatement = (doing, text, values) =>
-      this.#connection.query(text, values).catch((error: unknown) => {
-        throw toPostgresStoreError(this.#deps.storeName, doing, error);
-      });
-    // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
-    this.#statusBeforeCommit = await this.#deps.recordOutcome(run, outcome);
-    if (this.#statusBeforeCommit === 'aborted') throw rolledBackByHandlerError(this.#deps.storeName);
-    this.#isCommitting = true;
-    try {
-      await this.#connection.commit();
-    } catch (error) {
-      this.#connection.close();
-      throw this.#toCommitError(error);
-    }
-    await this.#notifyAndRelease();
-    this.#deps.onCommitted();
-  }
-
-  async rollback(): Promise<void> {
-    detachLateChannels(this.tx, this.#lateChannels);
-    // A COMMIT that is in flight cannot be rolled back.
-    if (this.#isCommitting) this.#connection.close();
-    await this.#connection.rollback();
-    // The handler may have sent its own COMMIT.
-    await this.#notifyAndRelease();
-  }
-
-  async wasCommittedByUser(): Promise<boolean> {
-    const status = this.#statusBeforeCommit;
-    return status === undefined ? this.#deps.isClaimCommitted() : status === 'committed';
-  }
-
-  abort(): void {
-    this.#connection.abort(new Error('the handler timed out'));
-  }
-
-  /** Waits, because a shutdown stops the relay once the handlers have ended. The relay's slow poll makes up for a failure. */
-  async #notifyAndRelease(): Promise<void> {
-    for (const channel of this.#lateChannels) await this.#connection.tryNotify(channel);
-    this.#connection.release();
-  }
-
-  /** Converts the error from a failed COMMIT. */
-  #toCommitError(thrown: unknown): PulseworkError {
-    const known = toPostgresStoreError(this.#deps.storeName, 'committing', thrown);
-    if (!isCommitOutcomeUnknown(thrown)) return known;
-    return new PulseworkError(
-      'STORE_COMMIT_UNKNOWN',
-      `${known.message}; the next attempt checks whether the commit succeeded`,
-      {
-        cause: known.cause,
-      },
-    );
-  }
 }

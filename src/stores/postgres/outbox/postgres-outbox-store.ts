@@ -8,6 +8,7 @@ import { COPY_REPAIR_ADVICE, STORE_DATABASE_KEY, type StoreDatabase } from '../.
 import type { RunStatement } from '../idempotency/idempotency-statements.js';
 import { OutboxSleep, mayUseSleepLocks } from './outbox-sleep.js';
 import { OutboxStatements } from './outbox-statements.js';
+import { isClientView } from '../database/client-view.js';
 import type { PgPool } from '../database/pg-driver.js';
 import type { PostgresQuerier } from '../database/postgres-client.js';
 import { PostgresConnection, sessionIdleTimeoutSql } from '../database/postgres-connection.js';
@@ -90,7 +91,9 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
   }
 
   async appendWhenReady(tx: PostgresQuerier, records: Promise<readonly OutboxRecord[]>): Promise<void> {
-    if (!(await this.#statements.appendWhenReady(requireQuerier(tx), records))) {
+    const isAppended = await this.#statements.appendWhenReady(requireQuerier(tx), records);
+    // On a guarded `tx`, the message is dropped with a warning, like any other late write after a rollback.
+    if (!isAppended && !isClientView(tx)) {
       throw new PulseworkError('ILLEGAL_STATE', 'the transaction was rolled back during outbox.add; await that call');
     }
     this.#checkRightsIfUnopened();

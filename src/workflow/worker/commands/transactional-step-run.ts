@@ -12,6 +12,7 @@ import type { Clock } from '../../../ports/clock.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../../ports/effect-store.js';
 import type { Logger } from '../../../ports/logger.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
+import type { TransactionOwner } from '../../../runtime/effects/transaction-monitor.js';
 import type { RunningStep } from '../../define/definition.js';
 import { fromStoredValue } from '../../define/plain-value.js';
 import type { StoredChunk } from '../../events/stream-items.js';
@@ -168,15 +169,13 @@ export class TransactionalStepRun {
     return { kind: 'returned', value: poison(new PulseworkError('ILLEGAL_STATE', message, { cause })) };
   }
 
+  get #owner(): TransactionOwner {
+    return { workflow: this.#host.record.name, step: describeCommand(this.#command), store: this.#store.name };
+  }
+
   #warn(message: string, error?: Error): void {
     const { deps, record } = this.#host;
-    const about = {
-      workflow: record.name,
-      id: record.id,
-      step: describeCommand(this.#command),
-      store: this.#store.name,
-    };
-    deps.logger.warn(message, { ...about, ...(error && { error }) });
+    deps.logger.warn(message, { ...this.#owner, id: record.id, ...(error && { error }) });
   }
 
   #endInDoubt(error: Error): AttemptEnd {
@@ -222,6 +221,8 @@ export class TransactionalStepRun {
     transaction: Transaction,
     [run, ...rest]: StartArguments,
   ): Promise<{ readonly end: AttemptEnd; readonly stillRunning: Promise<unknown> | undefined }> {
+    const { deps, record } = this.#host;
+    deps.effectStores.transactionMonitor.watch(transaction, this.#owner, { id: record.id });
     let running: Promise<unknown> | undefined;
     const abort = (): void => transaction.abort?.();
     const runWithTransaction = (context: RunningStep): Promise<unknown> => {

@@ -12,6 +12,7 @@ import { FakeClock } from 'pulsework/testing';
 import { expect } from 'vitest';
 import { PreEncodedMessage } from '../../../../src/core/records/recorded-outcome.js';
 import type { IdempotentRunContext } from '../../../../src/runtime/effects/idempotent.js';
+import { TransactionMonitor } from '../../../../src/runtime/effects/transaction-monitor.js';
 
 export const LEASE_MS = 3_000;
 export const TTL_MS = 60_000;
@@ -29,11 +30,13 @@ export class IdempotencyWorld {
   context(process = 'host/1'): IdempotentRunContext {
     const log = (level: string) => (message: string, fields?: LogFields) =>
       void this.logged.push({ level, message, fields });
+    const logger = { debug: log('debug'), info: log('info'), warn: log('warn'), error: log('error') };
     return {
       clock: this.clock,
       // Without time limits: their timers would hide those of the leases.
       calls: { run: (_what, call) => call(), acquire: (_what, call) => call() },
-      logger: { debug: log('debug'), info: log('info'), warn: log('warn'), error: log('error') },
+      logger,
+      transactionMonitor: new TransactionMonitor(logger),
       run: { signal: this.aborts.signal, interruption: undefined, limit: () => undefined },
       ruled: () => undefined,
       processName: process,
