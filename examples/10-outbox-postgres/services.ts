@@ -1,14 +1,5 @@
 // A shop that stores orders, and a handler that charges them. Each commits its rows and messages together.
-import {
-  ConnectionFailure,
-  days,
-  effects,
-  fixedBackoff,
-  success,
-  topic,
-  type Delivery,
-  type PayloadOf,
-} from 'pulsework';
+import { ServiceOutage, days, effects, fixedBackoff, success, topic, type Delivery, type PayloadOf } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { postgresEffects, postgresOutbox } from 'pulsework/postgres';
 import { z } from 'zod';
@@ -24,6 +15,8 @@ export const outbox = postgresOutbox({ pool, schema: pulseworkSchema });
 /** Handles a customer request. The row and the message share one transaction. */
 export async function placeOrder(id: string, customer: string, cents: number, inStock: boolean): Promise<void> {
   const client = await pool.connect();
+  // The pool's listener covers only idle connections.
+  client.on('error', console.error);
   try {
     await client.query('BEGIN');
     await client.query('INSERT INTO placed VALUES ($1, $2, $3)', [id, customer, cents]);
@@ -35,17 +28,19 @@ export async function placeOrder(id: string, customer: string, cents: number, in
     await client.query('ROLLBACK');
     console.log(`${id} was not placed: ${(error as Error).message}`);
   } finally {
+    client.off('error', console.error);
     client.release();
   }
 }
 
-const once = effects(orders, { store: postgresEffects({ pool, schema: pulseworkSchema }), ttlMs: days(30) });
+const store = postgresEffects({ pool, schema: pulseworkSchema, guardTransactions: true });
+const once = effects(orders, { store, ttlMs: days(30) });
 let failures = 1;
 
 @Handler({
   subscription: 'billing',
   redelivery: { backoff: fixedBackoff(100) },
-  outage: [{ dependency: 'database', errors: [ConnectionFailure] }],
+  outage: [{ dependency: 'database', errors: [ServiceOutage] }],
 })
 export class Billing {
   @Subscribe(orders, { effects: once, publishes: [receipts] })

@@ -16,10 +16,14 @@ export interface Database {
   close(): Promise<void>;
 }
 
+function logLostConnection({ message }: Error): void {
+  console.error(`database connection lost: ${message}`);
+}
+
 /** Connects on first use. Pulsework keeps its tables in a second schema. */
 export function postgresDatabase(schema = 'shop'): Database {
   const pool = new pg.Pool({ connectionString: process.env['POSTGRES_URL'] });
-  pool.on('error', ({ message }) => console.error(`database connection lost: ${message}`));
+  pool.on('error', logLostConnection);
   const stores = { pool, schema: `${schema}_pulsework` };
   const outbox = postgresOutbox(stores);
   const orders = `${schema}.orders`;
@@ -28,6 +32,8 @@ export function postgresDatabase(schema = 'shop'): Database {
     workflowStore: postgresWorkflowStore(stores),
     async place(order) {
       const client = await pool.connect();
+      // The pool's listener covers only idle connections.
+      client.on('error', logLostConnection);
       try {
         await client.query('BEGIN');
         const insert = `INSERT INTO ${orders} VALUES ($1, $2) ON CONFLICT DO NOTHING`;
@@ -39,6 +45,7 @@ export function postgresDatabase(schema = 'shop'): Database {
         await client.query('ROLLBACK');
         throw error;
       } finally {
+        client.off('error', logLostConnection);
         client.release();
       }
     },

@@ -26,7 +26,7 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     healthEndpoint: ['HealthEndpointOptions'],
   },
   stores: {
-    PostgreSQL: ['PostgresStoreOptions', 'PostgresAttemptOptions', 'PostgresOutboxOptions'],
+    PostgreSQL: ['PostgresStoreOptions', 'PostgresAttemptOptions', 'PostgresOutboxOptions', 'PostgresEffectsOptions'],
     SQLite: ['SqliteTableOptions', 'SqliteAttemptOptions', 'SqliteUserDatabaseOptions'],
     File: ['FileAttemptStoreOptions'],
   },

@@ -1,4 +1,4 @@
-// A pool without an `error` listener ends the process when PostgreSQL closes an idle connection, and users copy samples.
+// Users copy samples. A pool or a client without an `error` listener ends the process when PostgreSQL closes a connection.
 import { expect, it } from 'vitest';
 import { documentSamples } from './markdown.js';
 import { repositoryFiles, textOf } from './source-files.js';
@@ -8,13 +8,23 @@ const ERROR_LISTENER = /\.on\('error'/g;
 
 const countOf = (pattern: RegExp, text: string): number => text.match(pattern)?.length ?? 0;
 
+const programs = repositoryFiles
+  .filter((path) => /^(examples|src\/cli\/templates)\/.+\.ts$/.test(path))
+  .map((name) => ({ name, text: textOf(name) }));
+const samples = [...documentSamples(), ...programs];
+
 it('every pool in the manual, the examples and the project templates has an error listener', () => {
-  const programs = repositoryFiles
-    .filter((path) => /^(examples|src\/cli\/templates)\/.+\.ts$/.test(path))
-    .map((name) => ({ name, text: textOf(name) }));
-  const withPool = [...documentSamples(), ...programs].filter(({ text }) => countOf(POOL, text) > 0);
+  const withPool = samples.filter(({ text }) => countOf(POOL, text) > 0);
   const unsafe = withPool.filter(({ text }) => countOf(ERROR_LISTENER, text) < countOf(POOL, text));
 
   expect(withPool.length).toBeGreaterThan(10);
   expect(unsafe.map(({ name }) => name)).toEqual([]);
+});
+
+it('every postgresEffects in them sets guardTransactions', () => {
+  const withStore = samples.filter(({ text }) => text.includes('postgresEffects({'));
+  const unguarded = withStore.filter(({ text }) => /postgresEffects\(\{(?!.*guardTransactions: true)/.test(text));
+
+  expect(withStore.length).toBeGreaterThan(3);
+  expect(unguarded.map(({ name }) => name)).toEqual([]);
 });
