@@ -15,6 +15,7 @@ import { CliError, EXIT, EXIT_CODES_HELP, type ExitCode } from './exit-codes.js'
 import type { ProcessHost } from './host.js';
 import { findConfig, loadConfig, loadHandlers } from './load-config.js';
 import { Output } from './output.js';
+import { targetUseOf } from './target-uses.js';
 
 export interface CommandSpec {
   readonly description: string;
@@ -36,6 +37,7 @@ interface CommonOptions {
   readonly url?: string;
   readonly json?: boolean;
   readonly yes?: boolean;
+  readonly print?: boolean;
 }
 
 /** Launchers such as npx forward a Ctrl-C that this process has already received. */
@@ -49,6 +51,8 @@ export class Cli {
   readonly #cleanups: (() => unknown)[] = [];
   #options: CommonOptions = {};
   #config: Promise<PulseworkConfig> | undefined;
+  /** The namespace that would apply without `--namespace`. Set when the config has loaded. */
+  #configuredNamespace: string | undefined;
   #interruptController: AbortController | undefined;
 
   constructor(host: ProcessHost) {
@@ -70,7 +74,26 @@ export class Cli {
     if (spec.destructive === true) command.option('-y, --yes', 'do not ask for confirmation');
     return command
       .addHelpText('after', `\nExamples:\n  ${spec.examples.join('\n  ')}\n\n${EXIT_CODES_HELP}`)
-      .hook('preAction', () => void (this.#options = command.opts()));
+      .hook('preAction', () => {
+        this.#options = command.opts();
+        return this.#printTarget(command, spec);
+      });
+  }
+
+  /** A container's terminal merges both streams, so `--json` and `--print` get no further output. */
+  async #printTarget(command: Command, { connectsToBroker = true }: CommandSpec): Promise<void> {
+    const use = targetUseOf(command);
+    if (use === undefined || this.host.stderr.isTTY !== true || this.isJsonOutput || this.#options.print) return;
+    const modules = command.registeredArguments[0]?.name() === 'modules' ? command.args : [];
+    // The command itself reports a config that does not load.
+    const config = await (modules.length > 0 ? this.loadApplication(modules) : this.config()).catch(() => undefined);
+    if (config === undefined) return;
+    const { describeTarget } = await import('./target.js');
+    const lines = describeTarget(config, use, {
+      brokerUrl: connectsToBroker ? this.brokerUrl : undefined,
+      configuredNamespace: this.#configuredNamespace,
+    });
+    for (const line of lines) this.out.printToStderr(line);
   }
 
   get isJsonOutput(): boolean {
@@ -234,7 +257,8 @@ export class Cli {
     const file = findConfig(this.host, this.#options.config);
     if (isDevBroker(this.host.cwd, this.brokerUrl)) this.host.setVariable?.(DEV_VARIABLE, '1');
     const config = file === undefined ? {} : await loadConfig(this.host, file);
-    const namespace = this.#options.namespace ?? (this.host.env['PULSEWORK_NAMESPACE'] || config.namespace);
+    this.#configuredNamespace = this.host.env['PULSEWORK_NAMESPACE'] || config.namespace;
+    const namespace = this.#options.namespace ?? this.#configuredNamespace;
     const { defineConfig } = await import('../operations/config.js');
     return defineConfig({ ...config, namespace });
   }

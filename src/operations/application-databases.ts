@@ -10,11 +10,21 @@ export interface DatabaseUse {
   readonly handlerPlan?: HandlerPlan | undefined;
 }
 
+export interface StoreUse extends Omit<DatabaseUse, 'database'> {
+  readonly store: { readonly name?: string };
+}
+
 export function listDatabaseUses(config: PulseworkConfig, plans: readonly HandlerPlan[]): readonly DatabaseUse[] {
-  const useOf = (feature: DatabaseUse['feature'], store: object | undefined, plan?: HandlerPlan): DatabaseUse[] => {
-    const database = store && databaseOf(store);
-    return database === undefined ? [] : [{ database, feature, handlerPlan: plan }];
-  };
+  return listStoreUses(config, plans).flatMap(({ store, ...use }) => {
+    const database = databaseOf(store);
+    return database === undefined ? [] : { database, ...use };
+  });
+}
+
+/** Includes the stores that have no database server. */
+export function listStoreUses(config: PulseworkConfig, plans: readonly HandlerPlan[]): readonly StoreUse[] {
+  const useOf = (feature: StoreUse['feature'], store: StoreUse['store'] | undefined, plan?: HandlerPlan): StoreUse[] =>
+    store === undefined ? [] : [{ store, feature, handlerPlan: plan }];
   return [
     ...useOf('attemptStore', config.attemptStore),
     ...useOf('outbox', config.outbox?.store),
