@@ -1,9 +1,20 @@
-// Warns that a cancellation may leave the effect of a failing step behind.
+// Warns that a cancellation may abort a cleanup, or leave the effect of a failing step behind.
 import type { VNode } from 'preact';
 import type { WorkflowSelection } from '../../src/operations/workflows/bulk-actions.js';
 import { plural } from '../frame/format.js';
 import { Notice } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';
+
+export function SecondCancellation({
+  alreadyCancelled = [],
+}: Pick<WorkflowSelection, 'alreadyCancelled'>): VNode | null {
+  if (alreadyCancelled.length === 0) return null;
+  return (
+    <Notice tone="warn" title="Another cancellation can abort the cleanup, including a refund">
+      {`Already cancelled or timed out: ${alreadyCancelled.map(({ id }) => id).join(', ')}.`}
+    </Notice>
+  );
+}
 
 export function StepsAtRisk({ workflows }: Pick<WorkflowSelection, 'workflows'>): VNode | null {
   // A selected parent also lists the steps of its selected children.
@@ -30,5 +41,10 @@ export function StepsAtRisk({ workflows }: Pick<WorkflowSelection, 'workflows'>)
 export function CancelWarning({ name, id }: { readonly name: string; readonly id: string }): VNode {
   const { data, error } = usePoll<WorkflowSelection>('workflows/selection', { action: 'cancel', name, id }, 60_000);
   if (error !== undefined) return <Notice tone="warn">{`Cannot check for failing steps: ${error.message}`}</Notice>;
-  return <StepsAtRisk workflows={data?.workflows ?? []} />;
+  return (
+    <>
+      <SecondCancellation alreadyCancelled={data?.alreadyCancelled} />
+      <StepsAtRisk workflows={data?.workflows ?? []} />
+    </>
+  );
 }

@@ -10,6 +10,7 @@ import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { CancelWarning } from './cancel-warning.js';
 import { ATTRIBUTE, StateBadge, TONES, WorkflowLink } from './labels.js';
+import { MarkDoneAction } from './mark-done-action.js';
 import { Timeline } from './timeline.js';
 import { DroppedStarts, ForkPoint, PauseAction } from './repair-controls.js';
 import { RetryAction } from './retry-dialog.js';
@@ -187,6 +188,9 @@ function Actions({ workflow, hasChildren }: Props & { readonly hasChildren: bool
   return (
     <>
       {workflow.canRetry && <RetryAction workflow={workflow} />}
+      {workflow.stuckCompensations?.map((compensation) => (
+        <MarkDoneAction key={`${workflow.run}/${compensation.stepNumber}`} workflow={workflow} {...compensation} />
+      ))}
       {workflow.endedMs === undefined && <RunningActions workflow={workflow} />}
       {workflow.status === 'terminated' && hasChildren && <StopChildrenAction workflow={workflow} />}
       <RecordActions workflow={workflow} />
@@ -278,6 +282,7 @@ function RunningActions({ workflow: { name, id, createdMs, signals, isPaused } }
         done="Termination requested"
       >
         <p>The workflow ends at once. No compensation runs, and by default its children keep running.</p>
+        <p>A remote step whose request was sent can still run, and nothing undoes it.</p>
         <label>
           <input type="checkbox" name="children" /> Also terminate its attached children
         </label>

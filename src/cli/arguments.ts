@@ -78,3 +78,8 @@ export function rejectRepeatedFilters(command: Command, names: readonly string[]
   }
   return command;
 }
+
+/** Reads the name or number of a workflow's step. */
+export function parseStep(text: string): string | number {
+  return /^\d+$/.test(text) ? Number(text) : text;
+}

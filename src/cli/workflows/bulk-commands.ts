@@ -1,9 +1,10 @@
-// `pulsework workflows retry-all | cancel-all | run-retries`.
+// `pulsework workflows resume-all | retry-all | cancel-all | run-retries`.
 import type { Command } from 'commander';
 import { WORKFLOW_STATUSES } from '../../core/records/workflow-journal.js';
 import {
   BULK_ACTIONS,
   MAX_SELECTED_WORKFLOWS,
+  RESUMABLE_STATUSES,
   performBulkAction,
   selectWorkflows,
   type BulkAction,
@@ -11,16 +12,31 @@ import {
 } from '../../operations/workflows/bulk-actions.js';
 import type { Cli } from '../cli.js';
 import { addBulkOptions, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';
-import { createStepsAtRiskFinder, describeStepsAtRisk } from './cancel-warning.js';
+import { createStepsAtRiskFinder, describeSecondCancellation, describeStepsAtRisk } from './cancel-warning.js';
 import { openWorkflowOperations } from './client.js';
 import { pausedTypeNotes } from './pause-commands.js';
 
 const MISSED_FORKS_NOTE =
   'There are too many later workflows to find every unrecorded fork. A retry repeats the work of a fork.';
 
+const NOTE_BY_RESUME_OBSTACLE = {
+  paused: 'it is paused. Only "pulsework workflows resume" with its id continues it.',
+  'crashes-workers': 'it crashes its workers. Deploy corrected code, and pass --include-crashing.',
+};
+
+interface Flags extends BulkFlags {
+  readonly includeCrashing?: boolean;
+}
+
 const WORDING_BY_BULK_ACTION = {
+  resume: {
+    description: 'Continue the stuck and blocked workflows of a type. Never restarts an ended one.',
+    verb: 'Resume',
+    past: 'Resumed',
+    none: 'No workflows to resume.',
+  },
   retry: {
-    description: 'Retry the failed workflows of a type, and resume the stuck ones.',
+    description: 'Restart the failed workflows of a type. For stuck ones, use resume-all.',
     verb: 'Retry',
     past: 'Retried',
     none: 'No workflows to retry.',
@@ -48,27 +64,29 @@ export function addBulkCommands(group: Command, cli: Cli): void {
       examples,
       destructive: true,
     });
-    addBulkOptions(command, cli, WORKFLOW_STATUSES).action((name: string, flags: BulkFlags) =>
-      runBulkAction(cli, action, name, flags),
-    );
+    addBulkOptions(command, cli, action === 'resume' ? RESUMABLE_STATUSES : WORKFLOW_STATUSES);
+    if (action === 'resume') command.option('--include-crashing', 'also try the workflows that crash their workers');
+    command.action((name: string, flags: Flags) => runBulkAction(cli, action, name, flags));
   }
 }
 
-async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: BulkFlags): Promise<void> {
+async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: Flags): Promise<void> {
   const { verb, past, none } = WORDING_BY_BULK_ACTION[action];
   const operations = await openWorkflowOperations(cli);
   const finder = createStepsAtRiskFinder(operations, flags);
-  const selection = await selectWorkflows(operations, action, filterOf(name, flags), MAX_SELECTED_WORKFLOWS, finder);
-  const { workflows, hasMore, mayMissForks, leftOutCancelled } = selection;
+  const filter = { ...filterOf(name, flags), includesCrashing: flags.includeCrashing };
+  const selection = await selectWorkflows(operations, action, filter, MAX_SELECTED_WORKFLOWS, finder);
+  const { workflows, hasMore, mayMissForks, leftOutCancelled, leftOut } = selection;
   // A selected parent also lists the steps of its selected children.
   const allSteps = workflows.flatMap((workflow) => workflow.stepsAtRisk ?? []);
   const stepsAtRisk = [...new Map(allSteps.map((step) => [step.idempotencyKey, step])).values()];
   await runBulkJob(cli, flags, {
     workflows,
     hasMore,
-    fields: { leftOutCancelled, ...(stepsAtRisk.length > 0 && { stepsAtRisk }) },
+    fields: { leftOutCancelled, leftOut, ...(stepsAtRisk.length > 0 && { stepsAtRisk }) },
     notes: [
       ...notesOn(selection),
+      ...describeSecondCancellation(selection.alreadyCancelled ?? []),
       ...describeStepsAtRisk(stepsAtRisk, finder),
       ...(mayMissForks ? [MISSED_FORKS_NOTE] : []),
       ...(workflows.length > 0 ? await pausedTypeNotes(operations, name) : []),
@@ -82,11 +100,12 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
   });
 }
 
-function* notesOn({ workflows, leftOutCancelled = [] }: WorkflowSelection): Generator<string> {
+function* notesOn({ workflows, leftOutCancelled = [], leftOut = [] }: WorkflowSelection): Generator<string> {
   for (const { id, repeats, newKeys, wasCancelled } of workflows) {
     for (const warning of [wasCancelled && 'It was cancelled, and the retry revives it.', repeats, newKeys]) {
       if (warning !== undefined) yield `${id}: ${warning}`;
     }
   }
   for (const { id } of leftOutCancelled) yield `Left out ${id}: it was cancelled. Only --id selects it.`;
+  for (const { id, reason } of leftOut) yield `Left out ${id}: ${NOTE_BY_RESUME_OBSTACLE[reason]}`;
 }

@@ -1,8 +1,9 @@
-// The warning of `workflows cancel` and `cancel-all` about steps that may have moved money.
+// The warnings of `workflows cancel` and `cancel-all` about cleanups, and about steps that may have moved money.
 import { pluralizeCount } from '../../core/base/pluralize.js';
 import { listSome } from '../../operations/workflows/rerun-warnings.js';
 import { StepsAtRiskFinder, type StepAtRisk } from '../../operations/workflows/steps-at-risk.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
 
 const MAX_DESCENDANTS_WITHOUT_QUESTION = 20;
 const SKIPPED_DESCENDANTS_NOTE = `Only ${MAX_DESCENDANTS_WITHOUT_QUESTION} children were checked for steps that may have moved money. The workers log the idempotency key of each held or failing step that has a compensation.`;
@@ -13,6 +14,15 @@ export function createStepsAtRiskFinder(
   { yes, dryRun }: { readonly yes?: boolean | undefined; readonly dryRun?: boolean | undefined },
 ): StepsAtRiskFinder {
   return new StepsAtRiskFinder(operations, yes && !dryRun ? MAX_DESCENDANTS_WITHOUT_QUESTION : Infinity);
+}
+
+/** @returns one line however many workflows there are, or none */
+export function describeSecondCancellation(alreadyCancelled: readonly WorkflowKey[]): string[] {
+  if (alreadyCancelled.length === 0) return [];
+  const ids = listSome(alreadyCancelled.map(({ id }) => JSON.stringify(id)));
+  return [
+    `warning: already cancelled or timed out: ${ids}. Another cancellation can abort the cleanup in a catch or finally block, including a refund.`,
+  ];
 }
 
 export function describeStepsAtRisk(steps: readonly StepAtRisk[], finder: StepsAtRiskFinder): string[] {

@@ -72,6 +72,6 @@ async function stuckWorkflowNotes(operations: WorkflowOperations, name: string):
   const total = stuck.reduce((sum, { count }) => sum + count, 0);
   if (total === 0) return [];
   return [
-    `${pluralizeCount(total, 'workflow stays', 'workflows stay')} stuck. Use "pulsework workflows retry-all ${name} --status stuck".`,
+    `${pluralizeCount(total, 'workflow stays', 'workflows stay')} stuck. Use "pulsework workflows resume-all ${name}".`,
   ];
 }

@@ -1,6 +1,7 @@
 // `pulsework workflows show`: the timeline and the values of one run.
 import type { Command } from 'commander';
 import { redactText } from '../../core/outcome/redaction.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
 import { toJson } from '../../operations/json-text.js';
 import {
   MAX_CHILDREN_SHOWN,
@@ -10,7 +11,11 @@ import {
 } from '../../operations/workflows/related-runs.js';
 import { runDetailsOf } from '../../operations/workflows/run-details.js';
 import { buildWorkflowSpans } from '../../operations/workflows/spans.js';
+import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { workflowTimeline } from '../../workflow/client/timeline.js';
+import { hasOpenPause } from '../../workflow/pauses/pauses.js';
+import type { InboxItem } from '../../workflow/records/inbox-item.js';
 import type { Cli } from '../cli.js';
 import { openStoreOnlyWorkflowOperations } from './client.js';
 
@@ -45,10 +50,26 @@ function describeRelatedRuns(related: RelatedRuns): string[] {
   ];
 }
 
+/** The timeline has only the requests that the run has read. A run that is rolling back reads no cancellation. */
+async function listStoredRequests(
+  operations: WorkflowOperations,
+  record: WorkflowRecord,
+  inbox: readonly InboxItem[],
+): Promise<string[]> {
+  const hasCancellation = inbox.some(({ kind }) => kind === 'cancel');
+  if (record.status === 'failed') {
+    return hasCancellation || (await operations.hasLateCancellation(record)) ? ['cancel'] : [];
+  }
+  if (hasEnded(record.status)) return [];
+  return [...(hasCancellation ? ['cancel'] : []), ...(hasOpenPause(inbox) ? ['pause'] : [])];
+}
+
 async function show(cli: Cli, name: string, id: string): Promise<void> {
   const operations = await openStoreOnlyWorkflowOperations(cli);
   const history = await operations.clientFor(name).history(name, id);
-  const details = runDetailsOf(history, await operations.inboxOf(history.record));
+  const inbox = await operations.inboxOf(history.record);
+  const details = runDetailsOf(history, inbox);
+  const requests = await listStoredRequests(operations, history.record, inbox);
   const related = await findRelatedRuns(operations, history.record, buildWorkflowSpans(history));
   const waitingStarts = await operations.clientFor(name).waitingStartsOf(history.record);
   const { input, attributes, parent, result } = history.record;
@@ -62,6 +83,7 @@ async function show(cli: Cli, name: string, id: string): Promise<void> {
     { ...history.record, ...details, ...related, ...(waitingStarts.length > 0 && { waitingStarts }) },
     () => {
       cli.out.printMultiline(`${workflowTimeline(history)}\n`);
+      for (const request of requests) cli.out.printLine(`stored request: ${request}`);
       for (const line of describeRelatedRuns(related)) cli.out.printLine(line);
       for (const [label, value] of Object.entries({ input, attributes, parent, result })) {
         if (value !== undefined) cli.out.printLine(`${label}: ${toJson(value)}`);

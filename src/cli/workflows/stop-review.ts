@@ -3,20 +3,24 @@ import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import { redactText } from '../../core/outcome/redaction.js';
 import { toJson } from '../../operations/json-text.js';
 import type { WorkflowAction } from '../../operations/workflows/actions.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { listSome } from '../../operations/workflows/rerun-warnings.js';
+import { findAlreadyCancelled, findUnansweredRemoteSteps } from '../../operations/workflows/stop-warnings.js';
+import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeDamage } from '../../workflow/client/terminate-children.js';
-import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
+import { describeSecondCancellation } from './cancel-warning.js';
 
 /** @returns the fields for `--json` */
 export async function reviewStop(
   cli: Cli,
-  client: WorkflowClient,
+  operations: WorkflowOperations,
   record: WorkflowRecord,
   action: WorkflowAction,
 ): Promise<object> {
+  const client = operations.clientFor(record.name);
   const { redact } = await cli.loadWorkflowsConfig();
   const warnOfUncheckedStarts = (error: unknown): undefined => {
     ignoreDamagedOrUnreadable(error);
@@ -29,15 +33,32 @@ export async function reviewStop(
     );
   }
   const dropped = starts.length > 0 ? { droppedStarts: starts } : {};
-  if (action.kind !== 'terminate' || action.children !== true) return dropped;
+  if (action.kind !== 'terminate') {
+    const alreadyCancelled = await findAlreadyCancelled(operations, [record]);
+    for (const line of describeSecondCancellation(alreadyCancelled)) cli.out.printToStderr(line);
+    return dropped;
+  }
+  await warnOfRemoteSteps(cli, operations, record);
+  if (action.children !== true) return dropped;
   const { children, unreached, damaged } = await client.childrenOf(record).catch(rejectUnreadableFamily);
-  for (const child of children) cli.out.printToStderr(`This also terminates ${describeKey(child)}.`);
+  for (const child of children) {
+    cli.out.printToStderr(`This also terminates ${describeKey(child)}.`);
+    await warnOfRemoteSteps(cli, operations, child);
+  }
   for (const child of unreached) {
     cli.out.printToStderr(`The child ${describeKey(child)} is in another store or has not started.`);
   }
   for (const child of damaged) cli.out.printToStderr(`The child ${describeDamage(child)}.`);
   if (damaged.length > 0) cli.exitCode = EXIT.failed;
   return { ...dropped, children, unreached, ...(damaged.length > 0 && { damaged }) };
+}
+
+async function warnOfRemoteSteps(cli: Cli, operations: WorkflowOperations, key: WorkflowKey): Promise<void> {
+  const steps = await findUnansweredRemoteSteps(operations, key);
+  if (steps.length === 0) return;
+  cli.out.printToStderr(
+    `warning: a remote step of ${describeKey(key)} can still run after the termination, and nothing undoes it: ${listSome(steps)}. Check with its service.`,
+  );
 }
 
 /** Without the parent's history, no child is known. */

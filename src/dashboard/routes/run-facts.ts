@@ -1,6 +1,6 @@
 // Adds to a workflow's record what only its journal, its inbox or its code can say.
 import { seconds } from '../../core/base/options.js';
-import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
+import { ignoreDamagedOrUnreadable, ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import { describeErrorOrWait } from '../../operations/workflows/descriptions.js';
 import { describeFailingStep } from '../../operations/workflows/failing-steps.js';
@@ -8,6 +8,7 @@ import { startMessageOf } from '../../operations/workflows/start-message.js';
 import type { WorkflowOperations, WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { hasOpenPause } from '../../workflow/pauses/pauses.js';
+import { stuckCompensationsOf } from '../../workflow/records/stuck-commands.js';
 import { postRoute, type Route } from '../route.js';
 import { previewText } from '../value-preview.js';
 import { parseJsonValue } from './workflow-changes.js';
@@ -36,7 +37,21 @@ export async function runFactsOf(operations: WorkflowOperations, record: Workflo
     isPaused: hasOpenPause(inbox ?? []),
     queries: operations.queryNamesOf(record),
     startMessage: startMessageOf(record),
+    stuckCompensations: await readStuckCompensations(operations, record).catch(ignoreOutOfReach),
   };
+}
+
+async function readStuckCompensations(
+  operations: WorkflowOperations,
+  { name, id, status }: WorkflowRecord,
+): Promise<RunFacts['stuckCompensations']> {
+  if (status !== 'stuck') return undefined;
+  const { journal } = await operations.clientFor(name).history(name, id);
+  return stuckCompensationsOf(journal).map(({ stepName, stepNumber, hasUnansweredRequest }) => ({
+    stepName: previewText(stepName, operations.redactRuleFor(name)),
+    stepNumber,
+    hasUnansweredRequest,
+  }));
 }
 
 /** A query runs the application's code, whose answer may contain a callback token. It is therefore treated as a change. */

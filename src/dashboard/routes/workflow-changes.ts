@@ -28,11 +28,16 @@ const ACTION_PARSER_BY_KIND: Readonly<Record<WorkflowAction['kind'], (request: R
     request.addLogFields({ signal });
     return { kind: 'signal', signal, eventId, payload: parseJsonValue(request, 'payload') };
   },
-  retry: (request) => ({ kind: 'retry', from: parseResumePoint(request) }),
+  retry: (request) => ({ kind: 'retry', from: parseStep(request, 'from') }),
   fork: (request) => {
     const id = request.text('forkId');
     request.addLogFields({ forkId: id });
     return { kind: 'fork', id, ...parseForkPoint(request) };
+  },
+  'mark-done': (request) => {
+    const step = parseStep(request, 'step');
+    if (step === undefined) throw new HttpError(400, '"step" must be the name or number of a step');
+    return { kind: 'mark-done', step, run: request.optionalNumber('run') };
   },
   cancel: () => ({ kind: 'cancel' }),
   pause: () => ({ kind: 'pause' }),
@@ -93,15 +98,16 @@ function isChecked({ params }: RouteRequest, name: string): boolean {
 }
 
 export function parseForkPoint(request: RouteRequest): { from: string | number | undefined; withSignals: boolean } {
-  return { from: parseResumePoint(request), withSignals: isChecked(request, 'withSignals') };
+  return { from: parseStep(request, 'from'), withSignals: isChecked(request, 'withSignals') };
 }
 
-function parseResumePoint(request: RouteRequest): string | number | undefined {
-  const given = request.params['from'];
+/** Reads the name or number of a step. */
+function parseStep(request: RouteRequest, parameter: string): string | number | undefined {
+  const given = request.params[parameter];
   const isName = typeof given === 'string' && !/^\d*$/.test(given);
-  const from = isName ? given : request.optionalNumber('from');
-  request.addLogFields({ from });
-  return from;
+  const step = isName ? given : request.optionalNumber(parameter);
+  request.addLogFields({ [parameter]: step });
+  return step;
 }
 
 function parseAttributes(request: RouteRequest): Readonly<Record<string, string>> | undefined {

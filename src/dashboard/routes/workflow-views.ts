@@ -14,6 +14,7 @@ import type { Span, SpanAttempt } from '../../operations/workflows/spans.js';
 import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { containsNonJsonType, fromStoredValue } from '../../workflow/define/plain-value.js';
+import type { StuckCompensation } from '../../workflow/records/stuck-commands.js';
 import { waitsForSignal } from '../../workflow/replay/command.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
@@ -42,6 +43,8 @@ export interface RunFacts {
   /** Suggestions for a query's name. */
   readonly queries: readonly string[];
   readonly startMessage: StartMessage | undefined;
+  /** Absent unless the workflow is stuck. */
+  readonly stuckCompensations?: readonly Omit<StuckCompensation, 'at' | 'error'>[] | undefined;
 }
 
 interface ValuePreviews {

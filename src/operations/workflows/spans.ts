@@ -102,7 +102,11 @@ class SpanBuilder {
     } else if (entry.kind === 'cancelled' || entry.kind === 'resumed') this.#addEvent(entry.kind, entry.atMs);
     else if (entry.kind !== 'ended') {
       const span = this.#spanByCommandOrUpdateId.get(entry.at);
-      if (span !== undefined) applyEntryToSpan(span, entry);
+      if (span === undefined) return;
+      applyEntryToSpan(span, entry);
+      if (entry.kind === 'completed' && entry.isDoneByHand === true && entry.keptMs === undefined) {
+        this.#addEvent(`compensation of ${span.name} done by hand`, entry.atMs);
+      }
     }
   }
 

@@ -71,6 +71,9 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
     if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined) {
       return [line(['timed out', describeTimeout(entry.timeoutMs, entry.graceMs)])];
     }
+    if (entry.kind === 'completed' && entry.isDoneByHand === true && entry.keptMs === undefined) {
+      return [line([describeWait({ command: 'compensate', name: commands[entry.at]?.name ?? '' }), 'done by hand'])];
+    }
     const entryAwaits = 'at' in entry ? awaits.get(entry.at) : undefined;
     if (entryAwaits === 'token') return [];
     const flag = waitFlagsOf(entryAwaits);

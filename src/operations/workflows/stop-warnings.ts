@@ -1,0 +1,35 @@
+// Finds the harm of a second cancellation and of a termination. An unreadable history gets no warning, because it must
+// not keep an operator from stopping the workflow.
+import { redactText } from '../../core/outcome/redaction.js';
+import { ignoreDamagedOrUnreadable, ignoreOutOfReach } from '../../core/records/damaged-data.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { commandsWithUnansweredRequest } from '../../workflow/records/unanswered-requests.js';
+import { describeWait } from '../../workflow/replay/command.js';
+import { describeIfRegistered } from './related-runs.js';
+import type { WorkflowOperations } from './workflow-operations.js';
+
+/** Another cancellation rejects the waits of the code that has caught the first one. */
+export async function findAlreadyCancelled(
+  operations: WorkflowOperations,
+  workflows: readonly Pick<WorkflowRecord, 'name' | 'id' | 'status'>[],
+): Promise<WorkflowKey[]> {
+  const cancelled: WorkflowKey[] = [];
+  for (const { name, id, status } of workflows) {
+    // The history of a blocked workflow may be too large to load.
+    if (hasEnded(status) || status === 'blocked') continue;
+    if (await operations.hasCancellation({ name, id }).catch(ignoreDamagedOrUnreadable)) cancelled.push({ name, id });
+  }
+  return cancelled;
+}
+
+/** Describes the remote steps and compensations whose request a termination cannot take back. */
+export async function findUnansweredRemoteSteps(operations: WorkflowOperations, key: WorkflowKey): Promise<string[]> {
+  const record = await describeIfRegistered(operations, key).catch(ignoreOutOfReach);
+  if (record === undefined || hasEnded(record.status) || record.status === 'blocked') return [];
+  const history = await operations.clientFor(key.name).history(key.name, key.id).catch(ignoreOutOfReach);
+  const steps = commandsWithUnansweredRequest(history?.journal ?? []).map(({ command, name }) =>
+    redactText(describeWait({ command, name }), operations.redactRuleFor(key.name)),
+  );
+  return [...new Set(steps)];
+}

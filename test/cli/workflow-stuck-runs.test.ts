@@ -1,0 +1,240 @@
+// `resume-all`, `mark-done`, and what the commands say about a run that was cancelled or has a remote step.
+import { PassThrough } from 'node:stream';
+import { minutes, seconds } from 'pulsework';
+import { memoryWorkflowStore } from 'pulsework/workflow';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { running, startFleet } from '../stories/support/story.js';
+import { runCli, startCli, type CliSetup } from '../support/fixtures/run-cli.js';
+import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
+import { define } from '../support/workflow/fleet-tools.js';
+import { storeWith } from '../support/workflow/store-with.js';
+import { stuckRefunds } from '../support/workflow/stuck-refunds.js';
+import { supervisedFleet } from '../support/workflow/supervised-fleet.js';
+
+let dev: DevBroker;
+
+beforeAll(async () => {
+  dev = await startDevBroker();
+});
+afterAll(() => dev.close());
+
+/** No handler answers the remote requests. The refunds work again when this returns. */
+async function withOrders(...ids: readonly string[]) {
+  const { ledger, order } = stuckRefunds();
+  const workflowStore = memoryWorkflowStore();
+  const fleet = await startFleet(running(order), { workers: 1, workflowStore });
+  const settle = () => fleet.advanceBy(minutes(2));
+  for (const id of ids) await fleet.workflows.start(order, { id, input: null });
+  await settle();
+  ledger.down.delete('refund');
+  // The workers' clock is virtual, so a command must take its time from the store.
+  const now = async () => fleet.clock.now();
+  const store = storeWith(workflowStore, { name: 'shared', close: async () => undefined, now });
+  const setup = { env: { PULSAR_URL: dev.serviceUrl }, config: { workflows: { store, definitions: [order] } } };
+  const start = (line: string, extra?: CliSetup) => startCli(['workflows', ...line.split(' ')], { ...setup, ...extra });
+  const run = (line: string, extra?: CliSetup) => start(line, extra).done;
+  /** Makes `change` while the question is open, and then agrees. */
+  const confirmAfter = async (line: string, change: () => Promise<unknown>) => {
+    const stdin = new PassThrough();
+    const command = start(line, { tty: true, stdin });
+    await expect.poll(() => command.output.stderr, { timeout: 30_000 }).toContain('[y/N]');
+    await change();
+    stdin.end('y\n');
+    return command.done;
+  };
+  return { fleet, ledger, run, confirmAfter, settle };
+}
+
+describe('`resume-all`', () => {
+  it('continues the stuck runs, and its repeat restarts none', async () => {
+    const { ledger, run, settle } = await withOrders('plain', 'held', 'waiting');
+    ledger.down.clear();
+
+    expect((await run('resume-all order --yes')).stdout).toContain('Resumed 2 workflows.');
+    const beforeWorkers = await run('resume-all order --yes');
+    await settle();
+    const afterWorkers = await run('resume-all order --yes');
+    await settle();
+
+    for (const repeat of [beforeWorkers, afterWorkers]) {
+      expect(repeat).toMatchObject({ code: 0, stdout: '', stderr: expect.stringContaining('No workflows to resume.') });
+    }
+    expect(ledger.of('plain')).toEqual(['reserve', 'charge', 'refund', 'release']);
+    expect(ledger.of('held')).toEqual(['reserve', 'ship']);
+  });
+
+  it.each(['', ' --id plain', ' --include-crashing'])('%s neither counts nor resumes a paused run', async (flag) => {
+    const { fleet, ledger, run, settle } = await withOrders('plain');
+    await fleet.workflows.pause('order', 'plain');
+
+    const result = await run(`resume-all order --yes --json${flag}`);
+    await settle();
+
+    expect(result).toMatchObject({ code: 0, stderr: expect.stringContaining('Left out plain: it is paused.') });
+    expect(result.json()).toEqual([
+      { completed: 0, skipped: [], hasMore: false, leftOut: [{ name: 'order', id: 'plain', reason: 'paused' }] },
+    ]);
+    expect(ledger.of('plain')).toEqual(['reserve', 'charge']);
+  });
+
+  it('skips the runs that are paused or end while its question is open', async () => {
+    const { fleet, ledger, confirmAfter, settle } = await withOrders('plain-1', 'plain-2');
+
+    const { code, stderr } = await confirmAfter('resume-all order', async () => {
+      await fleet.workflows.pause('order', 'plain-1');
+      await fleet.workflows.resume('order', 'plain-2');
+      await settle();
+    });
+    await settle();
+
+    expect(code).toBe(1);
+    expect(stderr).toMatch(/Skipped: .*"plain-1" is not resumed, because it is paused/);
+    expect(stderr).toMatch(/Skipped: .*"plain-2" has already ended/);
+    expect(ledger.of('plain-1')).toEqual(['reserve', 'charge']);
+    expect(ledger.of('plain-2')).toEqual(['reserve', 'charge', 'refund', 'release']);
+  });
+
+  it.each([
+    ['resume-all order --dry-run', 0],
+    ['resume-all order', 2],
+    ['resume-all order --yes --status failed', 2],
+  ])('`%s` changes nothing, and exits with %i', async (line, code) => {
+    const { ledger, run, settle } = await withOrders('plain');
+
+    expect(await run(line)).toMatchObject({ code });
+
+    await settle();
+    expect(ledger.of('plain')).toEqual(['reserve', 'charge']);
+  });
+
+  it('tries a run that crashes its workers only on request, and again after an earlier resume', async () => {
+    const { api, contracts, store, superviseUntilBlocked } = await supervisedFleet(({ loop }) => [
+      define('approval', async (flow) => {
+        await flow.sleep('remind', seconds(1));
+        await loop();
+      }),
+    ]);
+    await api.start('approval', { id: 'a', input: null });
+    await superviseUntilBlocked();
+    const setup = { env: { PULSAR_URL: dev.serviceUrl }, config: { workflows: { store, definitions: contracts } } };
+    const resumeAll = (...flags: string[]) => runCli(['workflows', 'resume-all', 'approval', '--yes', ...flags], setup);
+
+    expect(await resumeAll('--status', 'blocked')).toMatchObject({
+      code: 0,
+      stdout: '',
+      stderr: expect.stringContaining('Left out a: it crashes its workers.'),
+    });
+    expect((await resumeAll('--include-crashing')).stdout).toContain('Resumed 1 workflow.');
+    expect((await resumeAll('--id', 'a')).stdout).toContain('Resumed 1 workflow.');
+  });
+});
+
+it('`start` advises `resume` for the id of a stuck run', async () => {
+  const { run } = await withOrders('plain');
+
+  expect((await run('start order plain null')).stderr).toContain('or resume it with "pulsework workflows resume"');
+});
+
+describe('`mark-done`', () => {
+  it('has a dry run, needs a confirmation, and refuses a repeat', async () => {
+    const { ledger, run, settle } = await withOrders('plain');
+
+    expect(await run('mark-done order plain charge --dry-run')).toMatchObject({
+      code: 0,
+      stdout: 'Would mark the compensation of "charge" in workflow "order" "plain" as done.\n',
+      stderr: expect.not.stringContaining('can still run'),
+    });
+    expect(await run('mark-done order plain charge')).toMatchObject({ code: 2 });
+    expect((await run('mark-done order plain 1 --yes --json')).json()).toEqual([
+      { name: 'order', id: 'plain', step: 'charge', dryRun: false, action: 'compensation marked as done' },
+    ]);
+    await settle();
+
+    expect(await run('mark-done order plain charge --yes')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('already has the compensation of "charge" marked as done'),
+    });
+    expect(ledger.of('plain')).toEqual(['reserve', 'charge', 'release']);
+    expect((await run('show order plain')).stdout).toMatch(/compensation of "charge" +done by hand/);
+  });
+
+  it('refuses a held step, also in a dry run', async () => {
+    const { run } = await withOrders('held');
+
+    expect(await run('mark-done order held ship --dry-run')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('is held at "ship"'),
+    });
+  });
+
+  it('warns that the unanswered request of a remote compensation can still run', async () => {
+    const { run } = await withOrders('remote');
+
+    expect((await run('mark-done order remote charge --dry-run')).stderr).toContain('its handler can still run it');
+  });
+
+  it('refuses a run that was retried while its question was open', async () => {
+    const { fleet, ledger, confirmAfter, settle } = await withOrders('plain');
+
+    const result = await confirmAfter('mark-done order plain charge', async () => {
+      await fleet.workflows.resume('order', 'plain').then(settle);
+      ledger.down.add('refund');
+      await fleet.workflows.retry('order', 'plain').then(settle);
+    });
+
+    expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining('has been retried or replaced') });
+    expect(await fleet.workflows.describe('order', 'plain')).toMatchObject({ status: 'stuck' });
+  });
+});
+
+describe('the warnings of `cancel`', () => {
+  const SECOND = /^warning: already cancelled or timed out: "loan"\. Another cancellation can abort the cleanup/m;
+
+  it('begin with the second cancellation, whether or not a worker has read the first', async () => {
+    const { run, settle } = await withOrders('loan', 'waiting');
+
+    expect(await run('cancel order loan --yes')).toMatchObject({ code: 0, stderr: expect.not.stringMatching(SECOND) });
+    expect((await run('cancel order loan --dry-run')).stderr).toMatch(SECOND);
+    await settle();
+
+    for (const line of ['cancel order loan', 'cancel-all order']) {
+      const { stderr } = await run(line, { tty: true, stdin: 'n\n' });
+      expect(stderr.split(/^Cancel /m)[0]).toMatch(SECOND);
+    }
+    expect((await run('cancel order loan --dry-run --json')).json()).toEqual([
+      { name: 'order', id: 'loan', status: 'running', action: 'cancel', dryRun: true },
+    ]);
+  });
+
+  it.each([
+    { id: 'asking', step: 'step "credit"' },
+    { id: 'remote', step: 'compensation of "charge"' },
+    { id: 'waiting', step: undefined },
+  ])('name the remote work that can outlive the termination of the $id order', async ({ id, step }) => {
+    const { run } = await withOrders(id);
+
+    const { code, stderr } = await run(`cancel order ${id} --terminate --yes`);
+
+    expect(code).toBe(0);
+    expect(/can still run after the termination, and nothing undoes it: (.*)\. Check/.exec(stderr)?.[1]).toBe(step);
+  });
+});
+
+it('`show` prints a stored cancellation and a pause until they no longer apply', async () => {
+  const { fleet, ledger, run, settle } = await withOrders('plain', 'waiting');
+  const requestsOf = async (id: string) => (await run(`show order ${id}`)).stdout.match(/^stored request.*/gm);
+  expect(await requestsOf('plain')).toBeNull();
+
+  for (const id of ['plain', 'waiting']) {
+    await fleet.workflows.pause('order', id);
+    await fleet.workflows.cancel('order', id);
+    await settle();
+    expect(await requestsOf(id)).toEqual(['stored request: cancel', 'stored request: pause']);
+    await fleet.workflows.resume('order', id);
+  }
+  await settle();
+
+  expect(ledger.of('plain')).toContain('release');
+  expect(await requestsOf('plain')).toEqual(['stored request: cancel']);
+  expect(await requestsOf('waiting')).toBeNull();
+});
