@@ -140,3 +140,41 @@ test('doctor reports an error when the stores need session locks but PgBouncer i
 
   expect(await problems(postgres, pool)).toEqual([expect.stringMatching('^error pool.*transaction mode')]);
 });
+
+test("doctor names a role's full connection limit", async ({ postgres }) => {
+  const { role, url } = await postgres.newRole();
+  await postgres.pool.query(`ALTER ROLE ${role} CONNECTION LIMIT 1`);
+  await postgres.newPool({ connectionString: url }).query('SELECT');
+
+  expect(await problems(postgres, postgres.newPool({ connectionString: url }))).toContainEqual(
+    expect.stringMatching("^error database: the database's connection limit is full: .*for role.*CONNECTION LIMIT"),
+  );
+});
+
+test("doctor names the server's full connection limit", async ({ postgres }) => {
+  const { url } = await postgres.newRole();
+  const sessions: pg.PoolClient[] = [];
+  const crowd = postgres.newPool({ connectionString: url, max: 10_000 });
+  try {
+    await expect(async () => {
+      for (;;) sessions.push(await crowd.connect());
+    }).rejects.toThrow('remaining connection slots');
+
+    expect(await problems(postgres, postgres.newPool({ connectionString: url }))).toContainEqual(
+      expect.stringMatching("^error database: the database's connection limit is full: .*slots.*max_connections"),
+    );
+  } finally {
+    for (const session of sessions) session.release(true);
+  }
+});
+
+test("doctor names PgBouncer's full connection limit", async ({ postgres, skip }) => {
+  const missing = pgbouncerMissing();
+  skip(missing !== undefined, missing);
+  const connectionString = await startPgBouncer(postgres.url, 'max_client_conn = 1');
+  await postgres.newPool({ connectionString }).query('SELECT');
+
+  expect(await problems(postgres, postgres.newPool({ connectionString }))).toContainEqual(
+    expect.stringMatching("^error database: the database's connection limit is full: .*pooler's max_client_conn"),
+  );
+});

@@ -3,6 +3,7 @@ import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { planStart } from '../../runtime/plan/start-checks.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
+import { isConnectionLimitReached, isQuotaExceeded } from '../../transports/wire/network/server-errors.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
 import { resolveFullTopicName, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
@@ -16,6 +17,7 @@ import {
   withPassedChecks,
   type Finding,
 } from './finding.js';
+import { exceedsBlockingQuota, fullTopicError, fullTopicWarning, hasBlockingQuota } from './full-topics.js';
 import { missingRetentionFindings } from './missing-retention.js';
 import { producerLimitFindings } from './producer-limit-findings.js';
 import { replicationFindings } from './replication-findings.js';
@@ -73,10 +75,7 @@ export async function diagnose(
       resolveFullTopicName({ namespace: config.namespace }, 'lookup'),
     ]);
   } catch (error) {
-    const fix = hasCode(error, 'AUTHENTICATION_FAILED')
-      ? 'check PULSAR_TOKEN or the other credentials'
-      : 'check PULSAR_URL and the PULSAR_TLS_* variables, and that the broker is running';
-    return [createFinding('connection', 'error', toError(error).message, fix)];
+    return [connectionFinding(toError(error))];
   }
   const uses: TopicUse[] = [];
   for (const plan of plans) {
@@ -106,6 +105,17 @@ export async function diagnose(
       ? []
       : [createNote('topics', `the whole application was checked, but with "only" ${describeSelection(selection)}`)]),
   ];
+}
+
+function connectionFinding(error: Error): Finding {
+  if (isConnectionLimitReached(error)) {
+    const fix = 'close other clients, or raise brokerMaxConnections or brokerMaxConnectionsPerIp on the broker';
+    return createFinding('connection', 'error', `the broker's connection limit is full: ${error.message}`, fix);
+  }
+  const fix = hasCode(error, 'AUTHENTICATION_FAILED')
+    ? 'check PULSAR_TOKEN or the other credentials'
+    : 'check PULSAR_URL and the PULSAR_TLS_* variables, and that the broker is running';
+  return createFinding('connection', 'error', error.message, fix);
 }
 
 class Doctor {
@@ -181,7 +191,8 @@ class Doctor {
       }
     } catch (error) {
       const { message } = toError(error);
-      if (hasCode(error, 'NOT_ALLOWED')) this.#reportPermissionDenied(use, 'access');
+      if (isConnectionLimitReached(toError(error))) this.#add(connectionFinding(toError(error)));
+      else if (hasCode(error, 'NOT_ALLOWED')) this.#reportPermissionDenied(use, 'access');
       else if (hasCode(error, 'NOT_SUPPORTED')) {
         this.#addFinding('topics', 'error', message, 'upgrade the brokers, or rename the topic');
       } else if (hasCode(error, 'CONNECTION_LOST')) {
@@ -243,6 +254,7 @@ class Doctor {
   async #checkClassicTopic(use: TopicUse, exists: boolean | undefined): Promise<TopicPolicies | undefined> {
     const policies = await this.#policiesOf(use.topic, exists !== false);
     await this.#checkExistence(use, exists, policies ?? {});
+    if (exists === true && policies !== undefined) await this.#checkBacklogQuota(use.topic, policies);
     if (exists === true && !isInput(use)) await this.#checkTopicNotTerminated(use, policies !== undefined);
     return policies;
   }
@@ -276,6 +288,14 @@ class Doctor {
     return false;
   }
 
+  async #checkBacklogQuota(topic: string, policies: TopicPolicies): Promise<void> {
+    if (!hasBlockingQuota(policies)) return;
+    if (!exceedsBlockingQuota(await this.#policies.fetchBacklogUsage(topic), policies)) return;
+    const warning = fullTopicWarning(topic);
+    // Another use of the topic may have found the error.
+    if (!this.#findings.has(findingKey(warning))) this.#add(warning);
+  }
+
   /** Without the admin API, only a rejected producer shows that a topic is terminated. */
   async #checkTopicNotTerminated({ topic, role }: TopicUse, hasAdmin: boolean): Promise<void> {
     const isTerminated =
@@ -286,7 +306,8 @@ class Doctor {
         .then(
           () => false,
           (error: unknown) => {
-            if (isUnanswered(error)) throw error;
+            if (isQuotaExceeded(toError(error))) this.#add(fullTopicError(topic));
+            else if (isUnanswered(error)) throw error;
             return hasCode(error, 'TOPIC_TERMINATED');
           },
         ));
@@ -365,6 +386,8 @@ class Doctor {
         const { message } = toError(error);
         if (/not authorized/i.test(message)) {
           this.#reportPermissionDenied(use, action === 'produce' ? 'produce to' : 'consume from');
+        } else if (isQuotaExceeded(toError(error))) {
+          this.#add(fullTopicError(topic));
         } else if (isUnanswered(error)) {
           this.#addFinding('permissions', 'error', message, 'check the broker, and run doctor again');
         }
@@ -419,8 +442,12 @@ class Doctor {
   }
 
   #add(found: Finding): undefined {
-    this.#findings.set(found.check + found.message, found);
+    this.#findings.set(findingKey(found), found);
   }
+}
+
+function findingKey({ check, message }: Finding): string {
+  return check + message;
 }
 
 function hasCode(error: unknown, code: PulseworkError['code']): boolean {

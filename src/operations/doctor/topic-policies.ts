@@ -65,6 +65,12 @@ interface SubscriptionStats {
   readonly replicated?: boolean;
 }
 
+/** From the statistics of a partition. Older brokers do not report the age. */
+export interface BacklogUsage {
+  readonly backlogSize?: number;
+  readonly oldestBacklogMessageAgeSeconds?: number;
+}
+
 interface InternalStats {
   readonly state?: string;
   readonly partitions?: Readonly<Record<string, InternalStats>>;
@@ -129,6 +135,15 @@ export class PolicyReader {
       | InternalStats
       | undefined;
     return stats && [stats, ...Object.values(stats.partitions ?? {})].some(({ state }) => state === 'Terminated');
+  }
+
+  /** One element per partition. Empty if the admin API does not tell. */
+  async fetchBacklogUsage(topic: string): Promise<readonly BacklogUsage[]> {
+    const stats = (await this.#getStats(topic, 'stats').catch(undefinedIfAbsentOrDenied)) as
+      | (BacklogUsage & { readonly partitions?: Readonly<Record<string, BacklogUsage>> })
+      | undefined;
+    if (stats === undefined) return [];
+    return stats.partitions === undefined ? [stats] : Object.values(stats.partitions);
   }
 
   /** The entries in a subscription's backlog. 0 if the topic is missing. */

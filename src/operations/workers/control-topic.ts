@@ -4,12 +4,11 @@ import { hours } from '../../core/base/options.js';
 import type { OperatorCommand } from '../../runtime/status/report-types.js';
 import { CONTROL_SUBSCRIPTION, CONTROL_TOPIC, encodeCommand } from '../../runtime/status/status-messages.js';
 import { withProvisioningHint } from '../../runtime/status/topic-follower.js';
+import { isQuotaExceeded } from '../../transports/wire/network/server-errors.js';
 import type { StatusChannel, WorkerStatusWatcher } from './worker-status-watcher.js';
 
 /** Covers wrong clocks, and workers that must still read a resume after a disconnect. */
 const EXTRA_COMMAND_RETENTION_MS = hours(24);
-/** The broker's answer under the policies `producer_request_hold` and `producer_exception`. */
-const QUOTA_EXCEEDED_TEXT = 'ProducerBlockedQuotaExceeded';
 
 /**
  * @param onReplaceBacklog called before a step that must not be interrupted.
@@ -26,7 +25,7 @@ export async function publishCommand(
     return false;
   } catch (thrown) {
     const error = toError(thrown);
-    if (!error.message.includes(QUOTA_EXCEEDED_TEXT)) throw withProvisioningHint(error);
+    if (!isQuotaExceeded(error)) throw withProvisioningHint(error);
     onReplaceBacklog?.();
     await publishInNewBacklog(watch, command);
     return true;
@@ -55,7 +54,7 @@ async function publishInNewBacklog({ channel, pauses }: WorkerStatusWatcher, com
       const text = `${message}; the broker may delete the stored pauses, so pause these handlers again: ${names.join(', ')}`;
       throw new TransportError('BROKER_ERROR', text, { retriable: true, cause });
     });
-    if (!message.includes(QUOTA_EXCEEDED_TEXT)) throw cause;
+    if (!isQuotaExceeded(toError(cause))) throw cause;
     // The readers of Pulsework 1.0 workers count towards the quota.
     const text = `${message}; raise this topic's quota with "pulsar-admin topicPolicies set-backlog-quota"`;
     throw new TransportError('BROKER_ERROR', text, { retriable: false, cause });

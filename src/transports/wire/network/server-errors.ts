@@ -52,6 +52,7 @@ const ERROR_MAPPINGS: readonly ErrorMapping[] = [
 
 export const SERVER_ERROR_NUMBERS = {
   unknown: 0,
+  authorization: 4,
   serviceNotReady: 6,
   quotaExceeded: 8,
   checksum: 9,
@@ -68,6 +69,7 @@ export function serverError(subject: string, number: number, message: string | u
   const reason = forwarded ?? message ?? '';
   const mapping =
     notAllowedMapping(number, reason) ??
+    missingActionMapping(number, reason) ??
     ERROR_MAPPINGS[reclassifyServerError(number, reason, forwarded !== undefined)] ??
     retriableMapping(`error ${number}`);
   const detail = reason === '' ? '' : `, "${reason}"`;
@@ -87,6 +89,17 @@ function notAllowedMapping(number: number, reason: string): ErrorMapping | undef
     );
   }
   return reason.includes('subscribe rate limit') ? retriableMapping('NotAllowedError') : undefined;
+}
+
+/** Either action allows a lookup, so only the refusal of a producer or a consumer tells which one is missing. */
+function missingActionMapping(number: number, reason: string): ErrorMapping | undefined {
+  if (number !== SERVER_ERROR_NUMBERS.authorization) return undefined;
+  const request = /not authorized to (produce|subscribe)/i.exec(reason)?.[1]?.toLowerCase();
+  if (request === undefined) return undefined;
+  const action = request === 'produce' ? 'produce' : 'consume';
+  // A grant replaces the role's earlier actions on the topic.
+  const remedy = `grant this role the "${action}" permission, together with the actions that it already has`;
+  return permanentMapping('AuthorizationError', 'NOT_ALLOWED', remedy);
 }
 
 /** Two permanent errors arrive with the number of a transient one. */
@@ -113,6 +126,16 @@ export function isServiceNotReady(error: Error): boolean {
 /** Whether `serverError` created the error for a backlog quota with the policy `producer_exception`. */
 export function isQuotaException(error: Error): boolean {
   return error.message.includes('the broker answered ProducerBlockedQuotaExceededException');
+}
+
+/** Whether `serverError` created the error for a backlog quota with either policy that blocks producers. */
+export function isQuotaExceeded(error: Error): boolean {
+  return error.message.includes('ProducerBlockedQuotaExceeded');
+}
+
+/** Whether `serverError` created the error for `brokerMaxConnections` or `brokerMaxConnectionsPerIp`. */
+export function isConnectionLimitReached(error: Error): boolean {
+  return error.message.includes('Reached the maximum number of connections');
 }
 
 /** The role that subscription names must start with, if a namespace with `subscriptionAuthMode=Prefix` caused the error. */
