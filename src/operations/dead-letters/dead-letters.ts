@@ -61,6 +61,7 @@ export class DeadLetters {
       ]);
     }
     this.#transport = transport as BrowsingTransport;
+    this.#transport.noteTopics?.(this.#startPlan.plans.flatMap(({ spec }) => spec.topics));
   }
 
   /**

@@ -1,11 +1,10 @@
 // Finds the dead letter queues of an application, without creating topics.
 import { ConfigurationError, PulseworkError } from '../../core/base/errors.js';
-import { groupBy } from '../../core/base/group-by.js';
-import { deadLetterTopicName, fullTopicName, partitionOf, withoutPartition } from '../../core/message/topic-name.js';
+import { deadLetterTopicName, fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
-import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
+import type { TopicDirectory } from './topic-directory.js';
 import type { DeadLetterQuery } from './types.js';
 
 /** A dead letter topic with the subscription that retains its letters. */
@@ -18,49 +17,6 @@ export interface DeadLetterQueue {
   readonly plans: readonly HandlerPlan[];
   /** Whether this queue accounts for a handler's letters. Each subscription of a shared topic receives them all. */
   readonly ownsLettersOf: (plan: HandlerPlan | undefined) => boolean;
-}
-
-/** Lists each namespace once. */
-export class TopicDirectory {
-  readonly #transport: BrowsingTransport;
-  readonly #isScalableByTopic: Map<string, Promise<boolean>> = new Map();
-  readonly #partitionsByNamespace: Map<string, Promise<ReadonlyMap<string, readonly string[]>>> = new Map();
-
-  constructor(transport: BrowsingTransport) {
-    this.#transport = transport;
-  }
-
-  async list(namespace: string): Promise<ReadonlySet<string>> {
-    return new Set((await this.#partitionsByTopic(namespace)).keys());
-  }
-
-  /** In order. A topic that is not partitioned, or does not exist, is its own only partition. */
-  async partitionsOf(topic: string): Promise<readonly string[]> {
-    const names = (await this.#partitionsByTopic(namespaceOf(topic))).get(topic) ?? [];
-    const partitions = names.filter((name) => name !== topic).sort((a, b) => partitionOf(a) - partitionOf(b));
-    return partitions.length === 0 ? [topic] : partitions;
-  }
-
-  async has(topic: string): Promise<boolean> {
-    if ((await this.#partitionsByTopic(namespaceOf(topic))).has(withoutPartition(topic))) return true;
-    // The broker's list omits scalable topics.
-    const isScalable =
-      this.#isScalableByTopic.get(topic) ?? this.#transport.hasScalableTopic?.(topic) ?? Promise.resolve(false);
-    this.#isScalableByTopic.set(topic, isScalable);
-    return isScalable;
-  }
-
-  #partitionsByTopic(namespace: string): Promise<ReadonlyMap<string, readonly string[]>> {
-    const topics =
-      this.#partitionsByNamespace.get(namespace) ??
-      this.#transport.listTopics(namespace).then((names) => groupBy(names, withoutPartition));
-    this.#partitionsByNamespace.set(namespace, topics);
-    return topics;
-  }
-}
-
-function namespaceOf(topic: string): string {
-  return topic.split('/').slice(2, 4).join('/');
 }
 
 /** Sorted by topic, so that concurrent operations lock their queues in the same order. */
@@ -79,11 +35,21 @@ export async function findQueues(
   const wanted = plansForHandler(start.plans, query.handler ?? undefined);
   const queues: DeadLetterQueue[] = [];
   for (const [topic, plans] of [...writers].sort(([a], [b]) => (a < b ? -1 : 1))) {
-    if (plans.some((plan) => wanted.includes(plan)) && (await directory.has(topic))) {
+    if (plans.some((plan) => wanted.includes(plan)) && (await hasDeadLetterTopic(topic, plans, directory))) {
       queues.push(...queuesOfTopic(topic, plans, start.plans, undefined));
     }
   }
   return queues;
+}
+
+/** `provision` grants nothing on the topic of handlers that publish no dead letters. An earlier grant stays valid. */
+async function hasDeadLetterTopic(
+  topic: string,
+  plans: readonly HandlerPlan[],
+  directory: TopicDirectory,
+): Promise<boolean> {
+  if (plans.some(({ deadLetter }) => deadLetter === 'publish')) return directory.has(topic);
+  return (await directory.hasIfAllowed(topic)) === true;
 }
 
 /** The queues that could retain an imported letter. The topic need not exist. @throws ConfigurationError */

@@ -1,7 +1,7 @@
 // Chooses where a redrive via the source publishes a letter, so that the handler that failed receives it.
 import { partitionName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import type { TopicDirectory } from './queues.js';
+import type { TopicDirectory } from './topic-directory.js';
 import type { StoredLetter } from './stored-letter.js';
 
 /** Returns a topic or a partition, or the reason why the handler might not receive the message. */

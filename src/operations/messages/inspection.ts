@@ -10,12 +10,14 @@ import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import { handlerIdentityOf, isSameHandler } from '../../runtime/status/handler-identity.js';
 import type { HandlerReport } from '../../runtime/status/report-types.js';
-import { TopicDirectory } from '../dead-letters/queues.js';
+import { TopicDirectory } from '../dead-letters/topic-directory.js';
+import { namespaceOf } from '../doctor/topic-uses.js';
+import { namespaceGrantCommand } from '../missing-grant.js';
 import { listSubscribedTopics } from '../monitor/broker-stats-poll.js';
 import { waitUntilCaughtUp } from '../workers/worker-commands.js';
 import { WorkerStatusWatcher } from '../workers/worker-status-watcher.js';
 import { readPartitionState, type PartitionState } from './partition-state.js';
-import { retryTopicsOf } from './retry-topics.js';
+import { retryTopicsOf, type DeniedRetryTopic } from './retry-topics.js';
 import { ALL_TIME, readRange } from './topic-range.js';
 import type { Findings } from './types.js';
 
@@ -37,6 +39,7 @@ export class Inspection {
     this.transport = start.options.transport as BrowsingTransport;
     this.clock = start.options.clock;
     this.signal = signal;
+    this.transport.noteTopics?.(start.plans.flatMap(({ spec }) => spec.topics));
     this.directory = new TopicDirectory(this.transport);
   }
 
@@ -83,9 +86,21 @@ export class Inspection {
     return (await Promise.all(topics.map((topic) => this.partitionsOf(topic)))).flat();
   }
 
+  /** Not a shortfall: `provision` never revokes a grant, so the topic is missing, or this role's workers never used it. */
+  onDeniedRetryTopic({ topic, wasUsed }: DeniedRetryTopic): void {
+    const subject = wasUsed ? `the earlier retry topic ${topic}` : 'retry topics that the config does not name';
+    const grant = namespaceGrantCommand(namespaceOf(topic));
+    this.note(`Did not check ${subject}, because that needs this grant: ${grant}`);
+  }
+
   /** Fixes the moment that `isAcknowledged` describes for these partitions. Otherwise its first call does. */
   async readAcknowledgements(partitions: readonly string[]): Promise<void> {
     for (const partition of partitions) await this.#stateOf(partition);
+  }
+
+  /** Makes the next call of `isAcknowledged` ask the broker again. */
+  forgetAcknowledgements(partition: string): void {
+    this.#stateByPartition.delete(partition);
   }
 
   /** Undefined if that is not known. */

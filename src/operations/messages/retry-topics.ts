@@ -8,12 +8,20 @@ import {
   type RetryIndexRecord,
 } from '../../runtime/plan/former-retry-topics.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import type { TopicDirectory } from '../dead-letters/queues.js';
+import type { TopicDirectory } from '../dead-letters/topic-directory.js';
+
+export interface DeniedRetryTopic {
+  readonly topic: string;
+  /** False for a default name, which no release may ever have used. */
+  readonly wasUsed: boolean;
+}
 
 export interface RetryTopicLookup {
   readonly transport: BrowsingTransport;
   readonly directory: TopicDirectory;
   readonly signal: AbortSignal;
+  /** Called for each topic that is left out because the role has no grant on it. */
+  onDeniedRetryTopic?(denied: DeniedRetryTopic): void;
 }
 
 /** The topics need not exist. */
@@ -24,15 +32,21 @@ export async function retryTopicsOf(
 ): Promise<readonly string[]> {
   const current = plan.retry?.spec.topics ?? [];
   if (!canReadFormerRetryTopics(plan, lookup.transport)) return current;
-  const former = formerRetryTopics(plan, await readRetryIndex(retryIndexTopic(namespace, plan), lookup));
-  return [...current, ...former.filter(({ isOwn }) => isOwn).map(({ topic }) => topic)];
+  const records = await readRetryIndex(retryIndexTopic(namespace, plan), lookup);
+  const topics = [...current];
+  for (const { topic, isOwn } of formerRetryTopics(plan, records)) {
+    if (!isOwn) continue;
+    if ((await lookup.directory.hasIfAllowed(topic)) !== undefined) topics.push(topic);
+    else lookup.onDeniedRetryTopic?.({ topic, wasUsed: records.some((record) => record.topic === topic) });
+  }
+  return topics;
 }
 
-async function readRetryIndex(
-  topic: string,
-  { transport, directory, signal }: RetryTopicLookup,
-): Promise<RetryIndexRecord[]> {
-  const reader = (await directory.has(topic)) ? await transport.reader?.(topic, 'earliest') : undefined;
+async function readRetryIndex(topic: string, lookup: RetryTopicLookup): Promise<RetryIndexRecord[]> {
+  const { transport, directory, signal } = lookup;
+  const exists = await directory.hasIfAllowed(topic);
+  if (exists === undefined) lookup.onDeniedRetryTopic?.({ topic, wasUsed: false });
+  const reader = exists === true ? await transport.reader?.(topic, 'earliest') : undefined;
   if (reader === undefined) return [];
   try {
     const records: RetryIndexRecord[] = [];

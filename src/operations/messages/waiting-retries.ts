@@ -10,6 +10,7 @@ import { retrySubscriptionSpec, type HandlerPlan } from '../../runtime/plan/hand
 import { handlerIdentityOf } from '../../runtime/status/handler-identity.js';
 import { sendCommand } from '../workers/worker-commands.js';
 import type { Inspection } from './inspection.js';
+import { RetriesLock } from './retries-lock.js';
 import { ALL_TIME, readRange, type TimeRange } from './topic-range.js';
 import type { RetriesOptions, RetriesResult, WaitingMessage } from './types.js';
 
@@ -128,20 +129,23 @@ async function advanceLetters(
     consumerName: start.context.consumerName('retries'),
   };
   const consumerByTopic = new Map<string, Subscription>();
+  const lock = new RetriesLock(inspection, subscription);
   try {
     for await (const [message, { dueMs }] of letters) {
       const { id, key, payload, unreadable } = message;
       const schema = await schemas.schemaOfMessage(message);
+      const isDelayed = (): boolean => (dueMs || (message.deliverAtMs ?? 0)) > clock.now() + NEARLY_DUE_MS;
+      const hasCursor = (await inspection.isAcknowledged(subscription, id)) !== undefined;
+      if (hasCursor && isDelayed() && !(await lock.hold(id.topic))) return;
+      const isAcknowledged = await inspection.isAcknowledged(subscription, id);
+      // Another command has replaced the letter, or it came due while this one waited for the lock.
+      if (isAcknowledged === true) continue;
       // Without the cursor, a repeated command would copy the same letter again.
-      if (
-        unreadable !== undefined ||
-        schema === 'deleted' ||
-        (await inspection.isAcknowledged(subscription, id)) === undefined
-      ) {
+      if (unreadable !== undefined || schema === 'deleted' || isAcknowledged === undefined) {
         inspection.noteShortfall(`Skipped retries on ${id.topic} that are unreadable or may have run already.`);
         continue;
       }
-      if ((dueMs || (message.deliverAtMs ?? 0)) > clock.now() + NEARLY_DUE_MS) {
+      if (isDelayed()) {
         const topic = withoutPartition(id.topic);
         const consumer =
           consumerByTopic.get(topic) ?? (await transport.subscribe(retrySubscriptionSpec(spec, [topic])));
@@ -158,6 +162,6 @@ async function advanceLetters(
       count(1);
     }
   } finally {
-    await Promise.all([...consumerByTopic.values(), copies].map((each) => each.close()));
+    await Promise.all([...consumerByTopic.values(), copies, lock].map((each) => each.close()));
   }
 }

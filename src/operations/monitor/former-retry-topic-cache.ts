@@ -4,10 +4,12 @@ import { endsWithin } from '../../core/base/waits.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
-import { TopicDirectory } from '../dead-letters/queues.js';
+import { TopicDirectory } from '../dead-letters/topic-directory.js';
 import { retryTopicsOf } from '../messages/retry-topics.js';
 
 const REFRESH_INTERVAL_MS = minutes(1);
+/** The broker logs each refusal, and a role with the grants of `provision` gets some for every handler. */
+const REFRESH_INTERVAL_AFTER_DENIAL_MS = minutes(30);
 /** A slow lookup must not hold up the other figures. A later poll uses its result. */
 const MAX_WAIT_MS = seconds(1);
 
@@ -30,20 +32,20 @@ export class FormerRetryTopicCache {
   async #refresh({ plans, options }: StartPlan): Promise<void> {
     const transport = options.transport as BrowsingTransport;
     const directory = new TopicDirectory(transport);
+    let intervalMs = REFRESH_INTERVAL_MS;
+    const onDeniedRetryTopic = (): void => {
+      intervalMs = REFRESH_INTERVAL_AFTER_DENIAL_MS;
+    };
+    const lookup = { transport, directory, signal: this.#signal, onDeniedRetryTopic };
     const lookUp = async (plan: HandlerPlan): Promise<void> => {
       const former: string[] = [];
-      for (const topic of await retryTopicsOf(plan, options.namespace, {
-        transport,
-        directory,
-        signal: this.#signal,
-      })) {
+      for (const topic of await retryTopicsOf(plan, options.namespace, lookup)) {
         if (plan.retry?.spec.topics.includes(topic) !== true && (await directory.has(topic))) former.push(topic);
       }
       this.#topicsByHandler.set(plan.name, former);
     };
     this.#nextRefreshMs = Infinity;
-    // A role with grants on single topics cannot list the namespace.
     await Promise.allSettled(plans.map(lookUp));
-    this.#nextRefreshMs = options.clock.elapsedMs() + REFRESH_INTERVAL_MS;
+    this.#nextRefreshMs = options.clock.elapsedMs() + intervalMs;
   }
 }

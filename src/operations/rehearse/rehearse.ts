@@ -11,6 +11,7 @@ import { EVENT_SUBSCRIPTION } from '../../workflow/events/event-message.js';
 import { defineConfig, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
 import { dateOption } from '../dead-letters/query.js';
 import { Inspection } from '../messages/inspection.js';
+import { isDenied } from '../missing-grant.js';
 import { resolveSelection } from '../selection.js';
 import { WorkflowHandlers } from '../workflow-handlers.js';
 import { isUnacceptedWarning, withAcceptance } from './base/acceptance.js';
@@ -218,6 +219,9 @@ function removedStoreFindings(
 
 function brokerFailure(error: unknown): RehearsalFinding {
   const failure = failedCheck('handlers', 'the messages, schemas and handlers', error);
+  if (isDenied(error)) {
+    return { ...failure, check: 'connection', fix: 'add the missing grant, or rehearse with a role that has it' };
+  }
   const isConnection = [error, toError(error).cause].some(
     (each) => each instanceof PulseworkError && CONNECTION_CODES.includes(each.code),
   );

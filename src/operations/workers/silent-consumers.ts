@@ -6,7 +6,7 @@ import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import { isSameHandler } from '../../runtime/status/handler-identity.js';
 import type { HandlerIdentity } from '../../runtime/status/report-types.js';
 import { isAdminAccessDenied } from '../admin-answers.js';
-import { TopicDirectory } from '../dead-letters/queues.js';
+import { TopicDirectory } from '../dead-letters/topic-directory.js';
 import {
   broadcastSubscriptionsOf,
   listSubscribedTopics,

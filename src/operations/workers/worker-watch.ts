@@ -4,7 +4,7 @@ import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { handlerIdentityOf } from '../../runtime/status/handler-identity.js';
 import type { CommandAction } from '../../runtime/status/report-types.js';
-import { TopicDirectory } from '../dead-letters/queues.js';
+import { TopicDirectory } from '../dead-letters/topic-directory.js';
 import { retryTopicsOf, type RetryTopicLookup } from '../messages/retry-topics.js';
 import { findPlan } from './status-assessment.js';
 import { buildStatusSummary, type HandlerRow, type StatusSummary } from './status-summary.js';
@@ -47,8 +47,7 @@ export class WorkerWatch {
     const topics =
       plan === undefined
         ? sources.map((source) => retryTopicName(source, subscription))
-        : // A role with grants on single topics cannot list the namespace.
-          await retryTopicsOf(plan, this.#namespace, this.#lookup).catch(() => plan.retry?.spec.topics);
+        : await retryTopicsOf(plan, this.#namespace, this.#lookup).catch(() => plan.retry?.spec.topics);
     let count = 0;
     for (const topic of topics ?? []) {
       count += (await this.#lookup.transport.backlogOf?.(topic, subscription).catch(zeroIfNotAllowed)) ?? 0;

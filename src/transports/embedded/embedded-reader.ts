@@ -31,15 +31,17 @@ export class EmbeddedReader implements TopicReader {
     this.#subscription = subscription;
   }
 
+  /** @param nameSuffix ends the name of the subscription, which admits one reader. Unique by default. */
   static async open(
     deps: EmbeddedReaderDependencies,
     topic: string,
     start: ReaderStart,
     { readerName, deliverUnreadable, acceptsAnySchema }: ReaderOptions,
+    nameSuffix: string = deps.broker.newProducerName(),
   ): Promise<EmbeddedReader> {
-    const name = READER_SUBSCRIPTION_PREFIX + deps.broker.newProducerName();
+    const name = READER_SUBSCRIPTION_PREFIX + nameSuffix;
     // A reader that was killed may have left a subscription of this name.
-    deleteSubscription(deps.broker, topic, name);
+    deleteUnusedSubscription(deps.broker, topic, name);
     const subscription = await deps.subscribe({
       topics: [topic],
       subscription: name,
@@ -97,7 +99,7 @@ export class EmbeddedReader implements TopicReader {
     forget(this);
     await this.#subscription.close();
     if (broker.isOpen) {
-      for (const topic of this.#subscription.topics()) deleteSubscription(broker, topic, this.#subscriptionName);
+      for (const topic of this.#subscription.topics()) deleteUnusedSubscription(broker, topic, this.#subscriptionName);
     }
   }
 
@@ -118,7 +120,7 @@ export class EmbeddedReader implements TopicReader {
   }
 }
 
-function deleteSubscription(broker: EmbeddedBroker, topic: string, name: string): void {
+function deleteUnusedSubscription(broker: EmbeddedBroker, topic: string, name: string): void {
   // `partitionsOf` would create a topic that was deleted.
   const partitions = broker.hasTopic(topic)
     ? [topic]
@@ -126,7 +128,7 @@ function deleteSubscription(broker: EmbeddedBroker, topic: string, name: string)
       ? broker.partitionsOf(topic)
       : [];
   for (const partition of partitions) {
-    if (broker.hasTopic(partition) && broker.stats(partition).subscriptions.has(name)) {
+    if (broker.hasTopic(partition) && broker.stats(partition).subscriptions.get(name)?.consumers.length === 0) {
       broker.deleteSubscription(partition, name);
     }
   }

@@ -305,12 +305,16 @@ export class EmbeddedTransport implements Transport {
   }
 
   /** @internal */
-  async reader(
-    topic: string,
-    start: ReaderStart,
-    _prefetch?: number,
-    options: ReaderOptions = {},
-  ): Promise<TopicReader> {
+  reader(topic: string, start: ReaderStart, _prefetch?: number, options: ReaderOptions = {}): Promise<TopicReader> {
+    return this.#openReader(topic, start, options);
+  }
+
+  /** @internal */
+  exclusiveReader(partition: string, name: string): Promise<TopicReader> {
+    return this.#openReader(partition, 'latest', { deliverUnreadable: true, acceptsAnySchema: true }, name);
+  }
+
+  async #openReader(topic: string, start: ReaderStart, options: ReaderOptions, name?: string): Promise<TopicReader> {
     if (!this.broker.isOpen) await this.#openBroker('reader');
     const subscribe = (spec: SubscriptionSpec): Promise<EmbeddedSubscription> => this.subscribe(spec);
     if (options.readCompacted === true && !this.#compactedTopics.has(topic)) {
@@ -318,7 +322,7 @@ export class EmbeddedTransport implements Transport {
       this.#compactedTopics.add(topic);
     }
     const forget = (closed: EmbeddedReader): void => void this.#openResources.delete(closed);
-    const reader = await EmbeddedReader.open({ broker: this.broker, subscribe, forget }, topic, start, options);
+    const reader = await EmbeddedReader.open({ broker: this.broker, subscribe, forget }, topic, start, options, name);
     this.#openResources.add(reader);
     if (this.#closed) await reader.close();
     return reader;

@@ -2,7 +2,7 @@
 import { isSchemaRejection } from '../../core/client/message-copies.js';
 import { DelayedDeliveryBuffer } from './standalone/delayed-delivery-buffer.js';
 import { fullTopicName, isScalableTopic, withDomain } from '../../core/message/topic-name.js';
-import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
+import { READER_SUBSCRIPTION_PREFIX, supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { TransportObserver } from '../../ports/transport.js';
 import { ClusterInspector } from './cluster/cluster-inspector.js';
@@ -157,9 +157,21 @@ export class WireClient {
    * const reader = await client.reader({ topic: 'orders', start: 'earliest' });
    * const first = await reader.read(AbortSignal.timeout(5_000));
    */
-  async reader(options: WireReaderOptions): Promise<WireReader> {
+  reader(options: WireReaderOptions): Promise<WireReader> {
+    return this.#openReader(options, undefined);
+  }
+
+  /** See `BrowsingTransport.exclusiveReader`. @internal */
+  exclusiveReader(topic: string, name: string): Promise<WireReader> {
+    const options = { topic, start: 'latest', prefetch: 1, deliverUnreadable: true, acceptsAnySchema: true } as const;
+    return this.#openReader(options, READER_SUBSCRIPTION_PREFIX + name);
+  }
+
+  /** @param fixedSubscription replaces the random name of the reader's subscription. */
+  async #openReader(options: WireReaderOptions, fixedSubscription: string | undefined): Promise<WireReader> {
     this.#checkOpen();
     const resolved = resolveReaderOptions(options, this.#context.options.random);
+    const name = fixedSubscription ?? resolved.spec.subscription;
     this.#resolveTopic(options.topic);
     await this.#connect();
     const open = (subscription: string): Promise<WireReader> =>
@@ -168,10 +180,10 @@ export class WireClient {
         { ...resolved, spec: { ...resolved.spec, subscription } },
         (closed) => void this.#openResources.delete(closed),
       );
-    const reader = await open(resolved.spec.subscription).catch((error: unknown) => {
+    const reader = await open(name).catch((error: unknown) => {
       const role = requiredSubscriptionPrefix(error);
       if (role === undefined) throw error;
-      return open(`${role}-${resolved.spec.subscription}`);
+      return open(`${role}-${name}`);
     });
     return this.#trackResource(reader);
   }

@@ -90,6 +90,16 @@ export class WireTransport implements Transport {
     return this.client.listTopics(namespace);
   }
 
+  /** @internal */
+  noteTopics(topics: readonly string[]): void {
+    this.client.inspector.noteTopics(topics);
+  }
+
+  /** @internal */
+  listPartitions(topic: string): Promise<readonly string[] | undefined> {
+    return this.client.inspector.listPartitions(topic);
+  }
+
   isTopicMissing(topic: string): Promise<boolean> {
     return this.client.isTopicMissing(topic);
   }
@@ -111,6 +121,11 @@ export class WireTransport implements Transport {
   /** @internal */
   reader(topic: string, start: ReaderStart, prefetch?: number, options?: ReaderOptions): Promise<TopicReader> {
     return this.client.reader({ ...options, topic, start, prefetch });
+  }
+
+  /** @internal */
+  exclusiveReader(partition: string, name: string): Promise<TopicReader> {
+    return this.client.exclusiveReader(partition, name);
   }
 
   /** Subscribes as the compactor does, because a worker may have no access to the admin API. @internal */

@@ -71,6 +71,12 @@ export interface LiveSubscriptions {
 /** @throws if the broker or its admin API fails */
 export async function readLiveSubscriptions(inspection: Inspection): Promise<LiveSubscriptions> {
   const { start, transport, directory, signal } = inspection;
+  // A role that may not list these would see nothing of what only the running release uses.
+  const sourceNamespaces = start.plans
+    .flatMap(({ spec }) => spec.topics)
+    .filter((topic) => !isNonPersistentTopic(topic))
+    .map(namespaceOf);
+  for (const namespace of new Set([start.options.namespace, ...sourceNamespaces])) await directory.list(namespace);
   const sourcesByPlan = new Map<HandlerPlan, readonly string[]>();
   for (const plan of start.plans) {
     sourcesByPlan.set(plan, await existingTopics(await listSubscribedTopics(plan.spec, directory), inspection));

@@ -43,8 +43,13 @@ export class ClusterInspector {
 
   /** Connects once, without retries. @param topics needed to find a broker through an HTTP service URL. */
   async connect(topics: Iterable<string>): Promise<void> {
-    for (const topic of topics) this.#context.pool.discovery?.note(topic);
+    this.noteTopics(topics);
     await this.#context.pool.toService();
+  }
+
+  /** See `BrowsingTransport.noteTopics`. @internal */
+  noteTopics(topics: Iterable<string>): void {
+    for (const topic of topics) this.#context.pool.discovery?.note(topic);
   }
 
   /** Connects to the address that the topic's broker advertises. */
@@ -61,6 +66,19 @@ export class ClusterInspector {
     if (isScalableTopic(topic)) return false;
     if (features.supportsGetPartitionedMetadataWithoutAutoCreation !== true) return undefined;
     return (await this.#fetchPartitionCount(topic)) !== undefined;
+  }
+
+  /** See `BrowsingTransport.listPartitions`. @throws TransportError NOT_ALLOWED @internal */
+  async listPartitions(topic: string): Promise<readonly string[] | undefined> {
+    if (!topic.startsWith('persistent://')) return [];
+    const { pool, options } = this.#context;
+    pool.discovery?.note(topic);
+    const { features } = await retryTransient(() => pool.toService(), options);
+    if (features.supportsGetPartitionedMetadataWithoutAutoCreation !== true) return undefined;
+    if ((await this.segmentsOf(topic)) !== undefined) return [];
+    const count = await this.#fetchPartitionCount(topic);
+    if (count === undefined) return [];
+    return count === 0 ? [topic] : Array.from({ length: count }, (_, index) => partitionName(topic, index));
   }
 
   /** Ends with a broker's first answer. Retrying an error of the topic would look like a broker that is silent. */

@@ -1,0 +1,28 @@
+// Recognises a request that the role may not make, and names the grant that it lacks.
+import { PulseworkError, TransportError } from '../core/base/errors.js';
+import { shellQuote } from '../core/base/text.js';
+import { isConnectionLimitReached } from '../transports/wire/network/server-errors.js';
+
+export function isDenied(error: unknown): boolean {
+  return error instanceof PulseworkError && error.code === 'NOT_ALLOWED' && !isConnectionLimitReached(error);
+}
+
+/** The role may list a namespace with any grant on it, so this replaces no earlier grant of a role that may not. */
+export function namespaceGrantCommand(namespace: string): string {
+  return `pulsar-admin namespaces grant-permission ${shellQuote(namespace)} --role <role> --actions consume`;
+}
+
+export function namespaceDeniedError(namespace: string, cause: unknown): TransportError {
+  const remedy = `let an administrator run: ${namespaceGrantCommand(namespace)}`;
+  return deniedError(`the role may not list the topics of ${namespace}; ${remedy}`, cause);
+}
+
+export function topicDeniedError(topic: string, cause: unknown): TransportError {
+  const grant = `pulsar-admin topics grant-permission ${shellQuote(topic)} --role <role> --actions consume`;
+  const remedy = `let an administrator run "pulsework provision --role <role>", or for a topic outside the config: ${grant}`;
+  return deniedError(`the role has no grant on ${topic}; ${remedy}`, cause);
+}
+
+function deniedError(message: string, cause: unknown): TransportError {
+  return new TransportError('NOT_ALLOWED', message, { retriable: false, cause });
+}
