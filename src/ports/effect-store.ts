@@ -39,7 +39,7 @@ export interface EffectStore<Tx extends object> {
   purgeExpired?(): Promise<boolean>;
 }
 
-/** The `guardTransactions` option of a built-in store. With `on`, `tx` is never reused. @internal */
+/** The `guardTransactions` option of a built-in store. With `on`, `tx` is never reused. */
 export type TransactionGuard = 'on' | 'off' | 'unset';
 
 /** @advanced */
