@@ -10,6 +10,7 @@ import {
   type BulkAction,
   type WorkflowSelection,
 } from '../../operations/workflows/bulk-actions.js';
+import { describeRestart } from '../../operations/workflows/rerun-warnings.js';
 import type { Cli } from '../cli.js';
 import { addBulkOptions, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';
 import { createStepsAtRiskFinder, describeSecondCancellation, describeStepsAtRisk } from './cancel-warning.js';
@@ -81,7 +82,8 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
   const allSteps = workflows.flatMap((workflow) => workflow.stepsAtRisk ?? []);
   const stepsAtRisk = [...new Map(allSteps.map((step) => [step.idempotencyKey, step])).values()];
   await runBulkJob(cli, flags, {
-    workflows,
+    // The notes name the compensated work, and scripts compare the rows of the JSON.
+    workflows: workflows.map(({ compensated: _compensated, ...row }) => row),
     hasMore,
     fields: { leftOutCancelled, leftOut, ...(stepsAtRisk.length > 0 && { stepsAtRisk }) },
     notes: [
@@ -108,4 +110,6 @@ function* notesOn({ workflows, leftOutCancelled = [], leftOut = [] }: WorkflowSe
   }
   for (const { id } of leftOutCancelled) yield `Left out ${id}: it was cancelled. Only --id selects it.`;
   for (const { id, reason } of leftOut) yield `Left out ${id}: ${NOTE_BY_RESUME_OBSTACLE[reason]}`;
+  const restart = describeRestart(workflows.map(({ compensated }) => compensated));
+  if (restart !== undefined) yield `${restart} To continue only stuck workflows, use "pulsework workflows resume-all".`;
 }
