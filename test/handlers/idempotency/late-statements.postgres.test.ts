@@ -312,22 +312,25 @@ describe('the worker', () => {
     },
   );
 
-  test('needs no statement to see that a handler with a savepoint has not committed', async ({ postgres }) => {
-    const shop = await openShop(postgres, true);
-    const { transaction, tx } = await shop.begin();
-    await tx.query('SAVEPOINT one; ROLLBACK TO one; RELEASE one');
-    await transaction.rollback();
+  test('needs no second connection to see that a failed handler has not committed', async ({ postgres }) => {
+    const shop = await openShop(postgres, false);
+    const onAcquire = vi.fn();
+    const runtime = await shop.handle(['A'], async (tx) => {
+      await tx.query('SAVEPOINT one; ROLLBACK TO one; RELEASE one');
+      shop.pool.on('acquire', onAcquire);
+      return poison('no such customer');
+    });
+    await runtime.drain();
     await shop.pool.end();
 
-    expect(await transaction.wasCommittedByUser?.()).toBe(false);
+    expect(onAcquire).not.toHaveBeenCalled();
+    expect(shop.countWarnings(COMMIT_WARNING)).toBe(0);
   });
 
   test('sees a COMMIT that begins the next transaction at once', async ({ postgres }) => {
     const shop = await openShop(postgres, true);
-    const { transaction, tx } = await shop.begin();
-    await tx.query('COMMIT AND CHAIN');
-    await transaction.rollback();
+    await shop.handle(['A'], (tx) => tx.query('COMMIT AND CHAIN').then(() => poison('no such customer')));
 
-    expect(await transaction.wasCommittedByUser?.()).toBe(true);
+    await expect.poll(() => shop.countWarnings(COMMIT_WARNING)).toBe(1);
   });
 });

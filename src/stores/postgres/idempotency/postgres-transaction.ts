@@ -22,6 +22,7 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   followsUserCommit = false;
   readonly tx: PostgresQuerier;
   readonly guard: TransactionGuard;
+  hasSeenCommit: boolean | undefined;
   readonly #connection: PostgresConnection;
   readonly #deps: TransactionDependencies;
   readonly #lateChannels: Set<string> = new Set();
@@ -29,10 +30,6 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   readonly #lateStatements: LateStatements | undefined;
   /** The statements of an aborted transaction are not late. They fail on its closed connection. */
   #state: 'open' | 'ended' | 'aborted' = 'open';
-  /** The transaction commands that the server has confirmed, whoever sent them. */
-  #hasSeenCommit = false;
-  #hasSeenRollback = false;
-  #isCertainlyRolledBack = false;
   #statusBeforeCommit: TransactionStatus | undefined;
   #isCommitting = false;
 
@@ -43,8 +40,7 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
     this.#lateStatements = deps.guard === 'on' ? new LateStatements(deps) : undefined;
     this.tx = this.#lateStatements === undefined ? connection.client : this.#createView(this.#lateStatements);
     connection.watchCommandTags((tag) => {
-      this.#hasSeenCommit ||= tag === 'COMMIT';
-      this.#hasSeenRollback ||= tag === 'ROLLBACK';
+      this.hasSeenCommit ||= tag === 'COMMIT';
     });
   }
 
@@ -82,15 +78,12 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
     // A COMMIT that is in flight cannot be rolled back.
     if (this.#isCommitting) this.#connection.close();
     await this.#connection.rollback();
-    // A lost connection may have lost the answer to a COMMIT, and another driver may not report the tags.
-    this.#isCertainlyRolledBack ||= this.#connection.isOpen && this.#hasSeenRollback && !this.#hasSeenCommit;
     this.#lateStatements?.reportEnd(this.#isCommitting ? 'unknown' : 'rolled back');
     // The handler may have sent its own COMMIT.
     await this.#notifyAndRelease();
   }
 
   async wasCommittedByUser(): Promise<boolean> {
-    if (this.#isCertainlyRolledBack) return false;
     const status = this.#statusBeforeCommit;
     return status === undefined ? this.#deps.isClaimCommitted() : status === 'committed';
   }
