@@ -20,12 +20,13 @@ export function withoutCompensatedResults(
   origin: Origin,
 ): readonly KeptTurn[] {
   const trustsOrigin = !hasMissedCompensation(journal, origin);
-  const distrusted: Places = new Set(trustsOrigin ? [] : origin.inherited.map(({ place }) => place));
+  const requested: Places = new Set(journal.filter(isCommandEntry).map(origin.placeOf));
   // A compensation after the failure may have been its consequence, so its scope may now succeed.
   const keptCompensations: Places = new Set(
     turns
-      .filter((turn) => isFinishedCompensation(turn) && turn.isAfterFailure !== true && !distrusted.has(turn.place))
-      .map(({ place }) => place),
+      .filter((turn) => isFinishedCompensation(turn) && turn.isAfterFailure !== true)
+      .map(({ place }) => place)
+      .filter((place) => trustsOrigin || requested.has(place)),
   );
   const staysUndone = findCompensatedSteps(journal, origin, keptCompensations, trustsOrigin);
   // A child that was undone must not resume.
@@ -61,7 +62,8 @@ function findCompensatedSteps(
 
 /**
  * Whether a retry has received the result of an undone step, but not that of its compensation. Its scope may have
- * succeeded. Kept turns do not say which compensation belongs to which step, so all such steps then run again.
+ * succeeded. Kept turns do not say which compensation belongs to which step, so each undone step then runs again,
+ * unless this run has requested its compensation.
  */
 function hasMissedCompensation(journal: readonly JournalEntry[], { inherited, placeOf }: Origin): boolean {
   const completed = readCommandHistories(journal).filter(({ lastEntry }) => lastEntry.kind === 'completed');
