@@ -6,6 +6,7 @@ import { z } from 'zod';
 import { expectAccessible, screenshots, useBrowser } from '../support/browser.js';
 import { confirmAction, openShop, showsStatus } from '../support/workflow/dashboard-shop.js';
 import { define, withCleanup } from '../support/workflow/fleet-tools.js';
+import { PayingShop } from '../support/workflow/paying-shop.js';
 import { createRepairShop } from '../support/workflow/repair-shop.js';
 
 const browser = useBrowser();
@@ -30,6 +31,35 @@ test('the retry dialog shows a skipped cleanup, and offers the step that avoids 
 
   await showsStatus(page, 'completed');
   expect([world.created, world.servers.size]).toEqual([2, 0]);
+});
+
+test('the retry dialogs name the compensated steps, and offer the one that a scope has undone', async (context) => {
+  const shop = new PayingShop();
+  const { board, workflows, reaches } = await openShop(context, { definitions: [shop.order] });
+  await workflows.start('order', { id: 'A-1', input: null });
+  await reaches('order', 'A-1', 'failed');
+  shop.isFixed = true;
+  const page = await browser.open(context, board, '/workflows');
+  const dialog = page.locator('dialog');
+  const kept = dialog.getByText('A scope has compensated step "charge"');
+
+  for (const button of ['Retry all matches', 'Retry 1 selected']) {
+    await page.getByRole('button', { name: button }).click();
+    await dialog.getByText('Compensated work of 1 ended workflow runs again: step "reserve".').waitFor();
+    await kept.waitFor();
+    await page.keyboard.press('Escape');
+    await page.getByLabel('Select this page').check();
+  }
+  await page.getByRole('link', { name: 'A-1', exact: true }).click();
+  await page.getByRole('button', { name: 'Retry', exact: true }).click();
+  await dialog.getByText('Compensated work runs again, with new idempotency keys: step "reserve".').waitFor();
+  await kept.waitFor();
+  await dialog.getByLabel('Retry from').selectOption({ label: 'step "charge"' });
+  await dialog.getByText('keys: step "reserve", step "charge".').waitFor();
+  await dialog.getByRole('button', { name: 'Retry', exact: true }).click();
+
+  await showsStatus(page, 'completed');
+  expect(shop.ledger.slice(-3)).toEqual(['reserve 2', 'charge 2', 'ship 1']);
 });
 
 test('the fork dialog names the signals that the fork would wait for, and can deliver them', async (context) => {

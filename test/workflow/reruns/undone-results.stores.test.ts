@@ -1,0 +1,190 @@
+// A retry keeps a step that a scope has compensated, but never goes on with its result or compensates it again.
+import { minutes } from 'pulsework';
+import type { ExtendedFlow, WorkflowsOptions } from 'pulsework/workflow';
+import { expect } from 'vitest';
+import { NO_SCANS, define, withCleanup } from '../../support/workflow/fleet-tools.js';
+import { PayingShop } from '../../support/workflow/paying-shop.js';
+import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual-fleet.js';
+
+type Code = (flow: ExtendedFlow, shop: PayingShop) => Promise<unknown>;
+
+/** Starts an order. Each action returns the status and the ledger entries that have followed it. */
+async function startOrder(fleet: VirtualFleet, code: Code, firstMs = minutes(1)) {
+  const shop = new PayingShop((ms) => fleet.pause(ms));
+  const definitions: WorkflowsOptions['definitions'] = [
+    define('order', (flow) => code(flow, shop)),
+    define('payment', async (flow) => {
+      const charge = await shop.pay(flow, 'balance');
+      await shop.work(flow, 'clear', { seconds: 10 });
+      return charge;
+    }),
+  ];
+  const workflows = await fleet.worker(definitions, NO_SCANS);
+  const handle = await workflows.start('order', { id: 'A', input: null });
+  await fleet.advanceBy(firstMs);
+  const act = async (call: Promise<unknown>, ms = minutes(1), id = 'A') => {
+    shop.ledger.length = 0;
+    await Promise.all([call, fleet.advanceBy(ms)]);
+    return [(await workflows.describe('order', id))?.status, ...shop.ledger];
+  };
+  return {
+    shop,
+    handle,
+    act,
+    retry: (from?: string, ms?: number) => act(handle.retry({ from }), ms),
+    terminate: () => act(handle.terminate({ children: true })),
+    preview: (from?: string) => workflows.previewRetry('order', 'A', { from }),
+  };
+}
+
+const fulfil: Code = (flow, shop) => shop.fulfil(flow);
+
+function bookHotel(flow: ExtendedFlow, shop: PayingShop): Promise<unknown> {
+  const firstChoice = flow.scope('first choice', async () => {
+    await shop.pay(flow, 'hotel');
+    await shop.work(flow, 'confirm', { seconds: 4, failsOn: 1 });
+  });
+  return firstChoice.catch(() => shop.pay(flow, 'hostel'));
+}
+
+inVirtualTime('a retry after a fix blocks before it ships on a refund, and the next retry charges', async (fleet) => {
+  const { shop, handle, retry, terminate, preview } = await startOrder(fleet, fulfil);
+  shop.isFixed = true;
+
+  expect(await retry()).toEqual(['blocked', 'reserve 2']);
+  expect((await handle.describe())?.error?.message).toContain('step "charge", which an earlier run has compensated');
+  await terminate();
+  expect(await preview()).toEqual([]);
+  expect(await retry()).toEqual(['completed', 'charge 2', 'ship 1']);
+});
+
+inVirtualTime('a fork after a fix blocks too', async (fleet) => {
+  const { shop, handle, act } = await startOrder(fleet, fulfil);
+  shop.isFixed = true;
+
+  expect(await act(handle.fork({ id: 'B' }), minutes(1), 'B')).toEqual(['blocked', 'reserve 2']);
+});
+
+inVirtualTime('the "from" that the preview names charges and ships in one retry', async (fleet) => {
+  const { shop, retry, preview } = await startOrder(fleet, fulfil);
+  shop.isFixed = true;
+
+  expect(await preview()).toEqual(['compensated step "charge", which runs again only from "charge"']);
+  expect(await retry('charge')).toEqual(['completed', 'reserve 2', 'charge 2', 'ship 1']);
+});
+
+inVirtualTime('a retry of a scope that fails again neither charges nor refunds its step', async (fleet) => {
+  const { retry } = await startOrder(fleet, fulfil);
+
+  expect(await retry()).toEqual(['failed', 'reserve 2', 'refund reserve 2']);
+});
+
+for (const [use, goOn] of [
+  ['returns', async () => undefined],
+  ['publishes', (flow) => flow.publish('paid', null)],
+  ['starts a child', (flow) => flow.child('payment', null)],
+] as const satisfies readonly (readonly [string, Code])[]) {
+  inVirtualTime(
+    `a retry blocks before it ${use} on a refund, also if the fix removes the compensation`,
+    async (fleet) => {
+      const { shop, retry } = await startOrder(fleet, async (flow, shop) => {
+        await shop.pay(flow, 'reserve');
+        const paying = flow.scope('pay', async () => {
+          await (shop.isFixed ? shop.work(flow, 'charge') : shop.pay(flow, 'charge'));
+          if (!shop.isFixed) throw new Error('unknown country');
+          await goOn(flow);
+        });
+        await paying.catch(() => shop.work(flow, 'apologize', { failsOn: 1 }));
+      });
+      shop.isFixed = true;
+
+      expect(await retry()).toEqual(['blocked', 'reserve 2']);
+      expect(fleet.broker.topics()).not.toContain(fleet.broker.fullName('paid'));
+    },
+  );
+}
+
+inVirtualTime('the repair of a blocked retry does not book an abandoned choice again', async (fleet) => {
+  const { shop, retry, terminate } = await startOrder(fleet, async (flow, shop) => {
+    await bookHotel(flow, shop);
+    await shop.fulfil(flow);
+  });
+  shop.isFixed = true;
+
+  expect(await retry()).toEqual(['blocked', 'hostel 2', 'reserve 2']);
+  await terminate();
+  expect(await retry()).toEqual(['completed', 'charge 2', 'ship 1']);
+});
+
+inVirtualTime('a retry that fails beside an undone step does not refund it again', async (fleet) => {
+  const { retry } = await startOrder(fleet, async (flow, shop) => {
+    await flow.all([shop.pay(flow, 'flight', { seconds: 2, failsOn: 2 }), bookHotel(flow, shop)]);
+    await shop.work(flow, 'mail', { failsOn: 1 });
+  });
+
+  expect(await retry()).toEqual(['failed']);
+  const [status, ...ledger] = await retry();
+  expect(status).toBe('completed');
+  expect(ledger.filter((entry) => entry?.includes('hotel'))).toEqual(['hotel 2', 'refund hotel 2']);
+});
+
+inVirtualTime('a branch can publish beside a scope that has yet to fail again', async (fleet) => {
+  const { retry } = await startOrder(fleet, async (flow, shop) => {
+    const flight = shop.pay(flow, 'flight', { seconds: 2, failsOn: 2 }).catch(() => flow.publish('news', 'no flight'));
+    await flow.all([flight, bookHotel(flow, shop)]);
+    await shop.work(flow, 'mail', { failsOn: 1 });
+  });
+
+  expect(await retry()).toEqual(['completed', 'hostel 2', 'mail 2']);
+});
+
+inVirtualTime('the method can return while a scope with an undone step still waits', async (fleet) => {
+  const { retry } = await startOrder(fleet, async (flow, shop) => {
+    const upgrade = () => shop.pay(flow, 'deposit').then(() => flow.signal('approved'));
+    const flight = shop.pay(flow, 'flight', { seconds: 2, failsOn: 2 });
+    const booking = flow.all([flight, flow.scope('upgrade', upgrade, { timeoutMs: 10_000 }).catch(() => undefined)]);
+    if (await booking.catch(() => false)) await shop.work(flow, 'mail', { failsOn: 1 });
+  });
+
+  expect(await retry()).toEqual(['completed']);
+});
+
+inVirtualTime('a second retry does not wait for a child that the first never restarted', async (fleet) => {
+  const code: Code = (flow, shop) => {
+    const paying = flow.scope('fulfil', () =>
+      flow.all([
+        shop.pay(flow, 'deposit'),
+        flow.child('payment', null, { compensate: shop.refund }),
+        shop.work(flow, 'label', { seconds: 2, failsOn: 1 }),
+      ]),
+    );
+    return withCleanup(paying, () => shop.work(flow, 'unlock', { failsOn: 1, onCancel: 'finish' }));
+  };
+  const { retry, terminate } = await startOrder(fleet, code, 3_000);
+  await terminate();
+
+  expect(await retry()).toEqual(['failed', 'refund deposit 1']);
+  expect(await retry()).toEqual(['failed', 'unlock 2']);
+});
+
+inVirtualTime('a termination with children accepts a child whose start the retry holds back', async (fleet) => {
+  const { retry, terminate } = await startOrder(fleet, (flow, shop) =>
+    flow.all([
+      flow.child('payment', null),
+      shop.pay(flow, 'charge', { seconds: 5 }),
+      shop.work(flow, 'label', { seconds: 6, failsOn: 1 }),
+    ]),
+  );
+
+  expect(await retry(undefined, 1_000)).toEqual(['running']);
+  expect((await terminate())[0]).toBe('terminated');
+});
+
+inVirtualTime('the preview names a terminated child only if "from" starts it over', async (fleet) => {
+  const { retry, terminate, preview } = await startOrder(fleet, (flow) => flow.child('payment', null), 3_000);
+  await terminate();
+
+  expect(await preview()).toEqual([]);
+  expect(await preview('payment')).toEqual(['interrupted child "payment"']);
+  expect(await retry('payment')).toContain('balance 2');
+});
