@@ -1,6 +1,6 @@
 name: Newest
 
-# The campaign pins nothing, so a new release of npm, the compiler or a peer can fail it without a commit.
+# The campaign pins nothing, so a new release of npm, the compiler, a peer or a client can fail it without a commit.
 on:
   schedule:
     - cron: '17 5 * * 1'
@@ -18,6 +18,8 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: latest
-      - run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends postgresql
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends postgresql pgbouncer
+      # Redis, MySQL and MongoDB come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       - run: npm ci
       - run: npm run campaign -- newest

@@ -3,6 +3,7 @@ import { readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { PostgresServer } from '../../support/servers/postgres/postgres-server.js';
+import { tryClients } from './clients.js';
 import type { NewestLab } from './newest-lab.js';
 import { followTutorial } from './tutorial.js';
 
@@ -74,4 +75,5 @@ export const CASES: Readonly<Record<string, (lab: NewestLab) => Promise<void>>> 
   'tsc-init': tscInit,
   nestjs,
   prisma,
+  clients: async (lab) => tryClients(lab, await newModuleProject(lab, 'clients')),
 };

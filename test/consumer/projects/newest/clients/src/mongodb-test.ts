@@ -1,0 +1,42 @@
+// The MongoDB driver and Mongoose, with a real server.
+import { describe } from 'node:test';
+import { MongoClient, type Collection, type MongoClientOptions } from 'mongodb';
+import mongoose from 'mongoose';
+import { LOST_SERVERS } from './ports.js';
+import { ServerProcess } from './server-process.js';
+import { HOST, doesNotMatch, matches } from './trials.js';
+
+const server = await ServerProcess.mongodb();
+const impatient = { serverSelectionTimeoutMS: 1_000 };
+
+const urlOf = (port: number): string => `mongodb://${HOST}:${port}/shop`;
+const ordersAt = (port: number, options: MongoClientOptions = {}): Collection<{ _id: string }> =>
+  new MongoClient(urlOf(port), options).db().collection('orders');
+
+describe('Mongoose', () => {
+  for (const [fault, open] of LOST_SERVERS) {
+    matches(fault, async () => mongoose.createConnection(urlOf(await open()), impatient).asPromise());
+  }
+  doesNotMatch('an invalid document', /ValidationError/, () => {
+    const connection = mongoose.createConnection(urlOf(server.port));
+    return connection.model('Receipt', new mongoose.Schema({ cents: { type: Number, min: 1 } })).create({ cents: -1 });
+  });
+});
+
+describe('the MongoDB driver', () => {
+  for (const [fault, open] of LOST_SERVERS) matches(fault, async () => ordersAt(await open(), impatient).findOne());
+  doesNotMatch('a duplicate key', /E11000/, () => ordersAt(server.port).insertMany([{ _id: 'A' }, { _id: 'A' }]));
+  // Its code is that of gRPC's UNAVAILABLE.
+  doesNotMatch('a type mismatch', /code: 14\b/, () =>
+    new MongoClient(urlOf(server.port)).db().command({ find: 'orders', limit: 'many' }),
+  );
+  doesNotMatch('a slow query', /MongoNetworkTimeoutError/, () =>
+    ordersAt(server.port, { socketTimeoutMS: 1_000 }).findOne({ $where: 'sleep(5000)' }),
+  );
+  matches('a server that has stopped since the last query', async () => {
+    const orders = ordersAt(server.port, impatient);
+    await orders.findOne();
+    await server.stop();
+    return orders.findOne();
+  });
+});
