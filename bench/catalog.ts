@@ -11,6 +11,7 @@ import { relayBenchmarks } from './outbox/relay-benchmark.js';
 import { routingBenchmark } from './runtime/routing-benchmark.js';
 import { runtimeBenchmark } from './runtime/runtime-benchmark.js';
 import { scaleBenchmarks } from './scale/scale-benchmark.js';
+import { scopeBenchmark } from './runtime/scope-benchmark.js';
 import { startupBenchmark } from './package/startup-benchmark.js';
 import { tableBenchmark } from './wire/table-benchmark.js';
 import { telemetryBenchmark } from './telemetry/telemetry-benchmark.js';
@@ -23,6 +24,7 @@ import { avroBenchmark } from './worker/avro-benchmark.js';
 import { dashboardBenchmarks } from './worker/dashboard-benchmark.js';
 import { latencyBenchmarks } from './worker/latency-benchmark.js';
 import { memoryBenchmark } from './worker/memory-benchmark.js';
+import { projectBenchmarks } from './worker/project-benchmark.js';
 import { publishBenchmark } from './worker/publish-benchmark.js';
 import { segmentsBenchmark } from './worker/segments-benchmark.js';
 import { shareBenchmark } from './worker/share-benchmark.js';
@@ -34,6 +36,7 @@ import { workflowBenchmark } from './workflow/workflow-benchmark.js';
 import { workflowSleepersBenchmark } from './workflow/workflow-sleepers-benchmark.js';
 
 export const BENCHMARKS: readonly Benchmark[] = [
+  ...projectBenchmarks,
   ...throughputBenchmarks,
   avroBenchmark,
   decodingBenchmark,
@@ -45,6 +48,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   memoryBenchmark,
   runtimeBenchmark,
   routingBenchmark,
+  scopeBenchmark,
   orderingBenchmark,
   telemetryBenchmark,
   heldBenchmark,

@@ -17,7 +17,7 @@ async function run({ names, json }: BenchArguments): Promise<void> {
       console.error(`skipped ${benchmark.name}: ${missing}`);
       continue;
     }
-    console.error(`measuring ${benchmark.name}`);
+    console.error(`measuring ${benchmark.name} on Node ${process.versions.node}`);
     rows.push(
       ...rowsOf(benchmark, await sample(root, { ...benchmark, variants: benchmark.variants.filter(isMeasured) })),
     );
@@ -37,9 +37,10 @@ async function sample(root: string, benchmark: Benchmark): Promise<Map<string, M
   const samples = new Map(benchmark.variants.map(({ name }) => [name, [] as Measurement[]]));
   for (let generation = 0; generation < benchmark.processes; generation++) {
     const children = new Map<string, Pick<VariantProcess, 'measure' | 'end'>>();
-    for (const { name, measure } of benchmark.variants) {
+    for (const variant of benchmark.variants) {
+      const { name, measure } = variant;
       if (benchmark.startsOwnProcesses === true) children.set(name, { measure, end: () => Promise.resolve() });
-      else children.set(name, await VariantProcess.start(root, benchmark.name, name));
+      else children.set(name, await VariantProcess.start(root, benchmark.name, variant));
     }
     for (let round = 0; round < benchmark.rounds; round++) {
       for (const [name, child] of children) samples.get(name)?.push(await child.measure());

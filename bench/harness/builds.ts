@@ -1,4 +1,6 @@
 // Loads the package from this checkout, or from the checkout that PULSEWORK_BENCH_OTHER_BUILD names.
+import type * as Decorators from '../../decorators/index.js';
+import type * as Inversify from '../../decorators/inversify.js';
 import type * as Avro from '../../src/avro.js';
 import type * as Embedded from '../../src/embedded.js';
 import type * as Core from '../../src/index.js';
@@ -20,6 +22,11 @@ interface EntryPoints {
   readonly workflow: typeof Workflow;
 }
 
+interface DecoratorEntryPoints {
+  readonly index: typeof Decorators;
+  readonly inversify: typeof Inversify;
+}
+
 export const OTHER_BUILD = 'PULSEWORK_BENCH_OTHER_BUILD';
 /** Where the compiled code keeps the other checkout. */
 export const OTHER_BUILD_FOLDER = 'other';
@@ -30,8 +37,18 @@ export function otherBuildProblem(): string | undefined {
 }
 
 export function loadEntryPoint<Name extends keyof EntryPoints>(name: Name, build: Build): Promise<EntryPoints[Name]> {
-  const folder = build === 'this build' ? '.' : OTHER_BUILD_FOLDER;
-  return import(`../../${folder}/src/${name}.js`) as Promise<EntryPoints[Name]>;
+  return import(`../../${folderOf(build)}/src/${name}.js`) as Promise<EntryPoints[Name]>;
+}
+
+export function loadDecorators<Name extends keyof DecoratorEntryPoints>(
+  name: Name,
+  build: Build,
+): Promise<DecoratorEntryPoints[Name]> {
+  return import(`../../${folderOf(build)}/decorators/${name}.js`) as Promise<DecoratorEntryPoints[Name]>;
+}
+
+function folderOf(build: Build): string {
+  return build === 'this build' ? '.' : OTHER_BUILD_FOLDER;
 }
 
 /** A variant, and the same variant on the other build, which is one more baseline for the first. */

@@ -7,7 +7,7 @@ import { buildSync } from 'esbuild';
 import { OTHER_BUILD, OTHER_BUILD_FOLDER } from './builds.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const SOURCES = ['src', 'decorators', 'bench'].map((folder) => `${folder}/**/*.ts`);
+const PACKAGE_SOURCES = ['src/**/*.ts', 'decorators/**/*.ts'];
 /** Inside the package, so that its dependencies are found. */
 const CACHE = join(ROOT, 'node_modules', '.cache');
 
@@ -18,10 +18,10 @@ export function compiledCode(): string {
   process.once('exit', () => rmSync(outdir, { recursive: true, force: true }));
   process.once('SIGINT', () => process.exit(130));
   writeFileSync(join(outdir, 'package.json'), '{ "type": "module" }\n');
-  compile(ROOT, SOURCES, outdir);
+  compile(ROOT, [...PACKAGE_SOURCES, 'bench/**/*.ts'], outdir);
   // Its `dist` is bundled, so it would differ from this build in more than its source.
   const other = process.env[OTHER_BUILD];
-  if (other !== undefined) compile(resolve(other), ['src/**/*.ts'], join(outdir, OTHER_BUILD_FOLDER));
+  if (other !== undefined) compile(resolve(other), PACKAGE_SOURCES, join(outdir, OTHER_BUILD_FOLDER));
   return outdir;
 }
 

@@ -41,8 +41,9 @@ export function rowsOf(benchmark: Benchmark, samples: Samples): Row[] {
       };
       rows.push(row);
       if (unit.startsWith('ns/')) {
-        rows.push(perSecond(row), ...otherBaselines.flatMap((other) => rateAgainst(other, row, samples)));
+        rows.push(perSecond(row), ...otherBaselines.flatMap((other) => against(other, row, samples)).map(perSecond));
       }
+      if (unit.startsWith('cpu-ns/')) rows.push(...otherBaselines.flatMap((other) => against(other, row, samples)));
       if (!comparable || !lessBaseline) continue;
       const less = values.map((value, round) => value - (baselineValues[round] ?? NaN));
       const difference = { name: benchmark.name, variant: `${variant}, less ${baseline}`, unit };
@@ -52,11 +53,11 @@ export function rowsOf(benchmark: Benchmark, samples: Samples): Row[] {
   return rows;
 }
 
-/** The rate of `row` relative to another baseline, if that was measured. */
-function rateAgainst(baseline: string, row: Row, samples: Samples): Row[] {
+/** `row` relative to another baseline, if that was measured. */
+function against(baseline: string, row: Row, samples: Samples): Row[] {
   if (!samples.has(baseline)) return [];
   const values = (variant: string): number[] => valuesOf(samples.get(variant) ?? [], row.unit);
-  return [perSecond({ ...row, ...comparedWith(baseline, pairedRatios(values(row.variant), values(baseline))) })];
+  return [{ ...row, ...comparedWith(baseline, pairedRatios(values(row.variant), values(baseline))) }];
 }
 
 type Comparison = Pick<Row, 'baseline' | 'ratio' | 'ratioP10' | 'ratioP90'>;

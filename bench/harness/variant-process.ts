@@ -1,29 +1,38 @@
 // The parent's side of a variant's process. A child that fails ends the whole run: a benchmark with holes is none.
 import { fork, type ChildProcess } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Measurement } from './variant.js';
+import { deoptimizationFlags, findRepeatedDeoptimizations } from './deoptimizations.js';
+import type { Measurement, Variant } from './variant.js';
 
 export type ChildMessage = { readonly ready: true } | { readonly measurement: Measurement };
 
 export class VariantProcess {
   readonly #child: ChildProcess;
-  readonly #name: string;
+  readonly #variant: Variant;
+  /** Exists only if the variant limits its deoptimizations. */
+  readonly #traceFile: string;
 
-  private constructor(child: ChildProcess, name: string) {
-    this.#child = child;
-    this.#name = name;
-  }
-
-  /** @param root where the compiled code is. Resolves when the variant is warm. */
-  static async start(root: string, benchmark: string, variant: string): Promise<VariantProcess> {
-    const child = fork(join(root, 'bench', 'harness', 'child.js'), [benchmark, variant], {
-      // A profile of the parent alone would tell nothing: `node --cpu-prof` is meant for the children.
-      execArgv: ['--expose-gc', ...process.execArgv.filter((flag) => flag.startsWith('--cpu-prof'))],
+  private constructor(root: string, benchmark: string, variant: Variant) {
+    this.#variant = variant;
+    this.#traceFile = join(root, `deoptimizations-${randomUUID()}`);
+    this.#child = fork(join(root, 'bench', 'harness', 'child.js'), [benchmark, variant.name], {
+      execArgv: [
+        '--expose-gc',
+        // A profile of the parent alone would tell nothing: `node --cpu-prof` is meant for the children.
+        ...process.execArgv.filter((flag) => flag.startsWith('--cpu-prof')),
+        ...(variant.maxDeoptimizations === undefined ? [] : deoptimizationFlags(this.#traceFile)),
+      ],
       // Nothing but the report may reach standard output.
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     });
-    const started = new VariantProcess(child, variant);
+  }
+
+  /** @param root where the compiled code is. Resolves when the variant is warm. */
+  static async start(root: string, benchmark: string, variant: Variant): Promise<VariantProcess> {
+    const started = new VariantProcess(root, benchmark, variant);
     await started.#answer();
     return started;
   }
@@ -33,7 +42,7 @@ export class VariantProcess {
     this.#child.send('measure');
     const message = await answer;
     if ('measurement' in message) return message.measurement;
-    throw new Error(`${this.#name} sent no measurement`);
+    throw new Error(`${this.#variant.name} sent no measurement`);
   }
 
   /** Lets the child end by itself, so that a profiler in it can write its file. */
@@ -41,12 +50,20 @@ export class VariantProcess {
     const exited = once(this.#child, 'exit');
     this.#child.disconnect();
     await exited;
+    this.#checkDeoptimizations();
+  }
+
+  #checkDeoptimizations(): void {
+    const { name, maxDeoptimizations } = this.#variant;
+    if (maxDeoptimizations === undefined) return;
+    const repeated = findRepeatedDeoptimizations(readFileSync(this.#traceFile, 'utf8'), maxDeoptimizations);
+    if (repeated.length > 0) throw new Error(`in "${name}", ${repeated.join(', and ')} (limit ${maxDeoptimizations})`);
   }
 
   #answer(): Promise<ChildMessage> {
     return new Promise((resolve, reject) => {
       const exited = (code: number | null): void =>
-        reject(new Error(`the process of "${this.#name}" ended with ${code}`));
+        reject(new Error(`the process of "${this.#variant.name}" ended with ${code}`));
       this.#child.once('exit', exited);
       this.#child.once('message', (message) => {
         this.#child.off('exit', exited);

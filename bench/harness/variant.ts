@@ -11,10 +11,12 @@ export interface Variant {
   readonly measure: () => Promise<Measurement>;
   /** The name of the variant that this one is compared with. */
   readonly baseline?: string | undefined;
-  /** Other variants to compare the rate with. */
+  /** Other variants to compare the rate and the CPU time with. */
   readonly otherBaselines?: readonly string[] | undefined;
   /** Runs in the parent. Returns the reason why this variant must be skipped, if any. */
   readonly unavailable?: (() => string | undefined) | undefined;
+  /** The benchmark fails if V8 deoptimizes one function of this variant's process more often. */
+  readonly maxDeoptimizations?: number | undefined;
   /** Report what it takes beyond its baseline, too. */
   readonly lessBaseline?: boolean | undefined;
 }

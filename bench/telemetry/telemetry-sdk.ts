@@ -1,5 +1,5 @@
 // The SDK as a service registers it, in the process of one variant: spans that are sampled go to a batch processor, and
-// nowhere from there; metrics are read when asked for.
+// by default nowhere from there; metrics are read when asked for.
 import { context, metrics, propagation, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { ExportResultCode, W3CTraceContextPropagator, type ExportResult } from '@opentelemetry/core';
@@ -41,11 +41,11 @@ let tracing: TracerProvider | undefined;
 let reader: OnDemandReader | undefined;
 
 /** Once in a process, however often it is called. */
-export function registerTracing(sampledShare = SAMPLED_SHARE): void {
+export function registerTracing(sampledShare = SAMPLED_SHARE, exporter: SpanExporter = NOWHERE): void {
   if (tracing !== undefined) return;
   tracing = new TracerProvider({
     sampler: new ParentBasedSampler({ root: new TraceIdRatioBasedSampler(sampledShare) }),
-    spanProcessors: [new BatchSpanProcessor({ exporter: NOWHERE })],
+    spanProcessors: [new BatchSpanProcessor({ exporter })],
   });
   trace.setGlobalTracerProvider(tracing);
   propagation.setGlobalPropagator(new W3CTraceContextPropagator());

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { Codec, HandlerOptions, Logger, Plugin } from '../../src/index.js';
 import { loadEntryPoint, type Build } from '../harness/builds.js';
 import { registerMetrics, registerTracing } from '../telemetry/telemetry-sdk.js';
-import { outputOf, type Consume } from './jobs.js';
+import { charge, outputOf, type Consume } from './jobs.js';
 import { Order, QUIET } from './setup.js';
 
 export interface HandlerJob {
@@ -47,7 +47,7 @@ export function handler(
       subscription: randomUUID(),
       publishes: publishes === undefined ? undefined : [output],
       handle: async (delivery) => {
-        if (options.timeoutMs !== undefined) delivery.signal.throwIfAborted();
+        if (options.timeoutMs !== undefined) await charge(delivery.signal);
         round.count();
         return publishes === undefined ? success() : success(output.message(delivery.payload));
       },

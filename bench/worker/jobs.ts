@@ -1,12 +1,12 @@
 // The work that every compared consumer does for a message, and the rules of the hand-written loops.
-import { SpanKind, context, metrics, propagation, trace } from '@opentelemetry/api';
+import { SpanKind, context, propagation, trace } from '@opentelemetry/api';
 import type { z } from 'zod';
-import { registerMetrics, registerTracing } from '../telemetry/telemetry-sdk.js';
-import type { Round } from './round.js';
+import { registerTracing } from '../telemetry/telemetry-sdk.js';
+import type { CountingRound } from './round.js';
 import { Order } from './setup.js';
 
 /** Reads a topic with a new subscription until the round is over. */
-export type Consume = (serviceUrl: string, topicName: string, round: Round) => Promise<void>;
+export type Consume = (serviceUrl: string, topicName: string, round: CountingRound) => Promise<void>;
 
 /** Runs the work for one message in a span. */
 export type InSpan = (properties: Readonly<Record<string, string>>, work: () => void) => void;
@@ -23,9 +23,18 @@ export function readOrder(bytes: Uint8Array): z.infer<typeof Order> {
   return Order.parse(JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()));
 }
 
+export function writeOrder(order: z.infer<typeof Order>): Buffer {
+  return Buffer.from(JSON.stringify(Order.parse(order)));
+}
+
 /** Validates the input and the output, as a handler does. */
 export function copyOrder(bytes: Uint8Array): Buffer {
-  return Buffer.from(JSON.stringify(Order.parse(readOrder(bytes))));
+  return writeOrder(readOrder(bytes));
+}
+
+/** Stands in for a service call, which takes the signal of its message. */
+export async function charge(signal: AbortSignal): Promise<void> {
+  signal.throwIfAborted();
 }
 
 /** Each process has its own output topic, because the compared consumers use different producer options. */
@@ -48,20 +57,7 @@ export function consumerSpans(topicName: string, subscription: string): InSpan {
   };
 }
 
-/** Returns a function that counts a message, and records its duration. */
-export function consumerMetrics(topicName: string, subscription: string): (startedMs: number) => void {
-  registerMetrics();
-  const meter = metrics.getMeter('loop');
-  const consumed = meter.createCounter('messaging.client.consumed.messages');
-  const duration = meter.createHistogram('messaging.process.duration');
-  const attributes = attributesOf(topicName, subscription);
-  return (startedMs) => {
-    consumed.add(1, attributes);
-    duration.record((performance.now() - startedMs) / 1_000, attributes);
-  };
-}
-
-function attributesOf(topicName: string, subscription: string): Record<string, string> {
+export function attributesOf(topicName: string, subscription: string): Record<string, string> {
   return {
     'messaging.system': 'pulsar',
     'messaging.operation.name': 'process',

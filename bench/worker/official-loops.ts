@@ -2,25 +2,16 @@
 import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 import type * as Official from 'pulsar-client';
-import {
-  HANDLER_TIMEOUT_MS,
-  InFlight,
-  MAX_PUBLISHES,
-  consumerMetrics,
-  consumerSpans,
-  copyOrder,
-  outputOf,
-  readOrder,
-  type Consume,
-} from './jobs.js';
-import type { Round } from './round.js';
+import { InFlight, MAX_PUBLISHES, consumerSpans, copyOrder, outputOf, readOrder, type Consume } from './jobs.js';
+import { ProjectLoop, type LoopClient } from './project-job.js';
+import type { CountingRound } from './round.js';
 
 interface Session {
   readonly client: Official.Client;
   readonly consumer: Official.Consumer;
   readonly topicName: string;
   readonly subscription: string;
-  readonly round: Round;
+  readonly round: CountingRound;
 }
 
 function loadOfficialClient(): typeof Official {
@@ -79,29 +70,23 @@ export const tracedOfficialLoop: Consume = loop(async ({ consumer, topicName, su
   await acknowledged;
 });
 
-/** Gives each message a timeout with a signal, and records metrics. */
+/** Batches its publishes, which favours this loop over a handler with default options. */
 export function projectOfficialLoop(isTraced: boolean): Consume {
-  return loop(async ({ consumer, topicName, subscription, round }) => {
-    const inSpan = isTraced ? consumerSpans(topicName, subscription) : undefined;
-    const record = consumerMetrics(topicName, subscription);
-    let acknowledged: Promise<unknown> | undefined;
-    while (!round.isOver) {
-      const message = await consumer.receive();
-      const startedMs = performance.now();
-      const controller = new AbortController();
-      const timer = setTimeout(() => controller.abort(), HANDLER_TIMEOUT_MS);
-      const work = (): void => {
-        readOrder(message.getData());
-        controller.signal.throwIfAborted();
-      };
-      if (inSpan === undefined) work();
-      else inSpan(message.getProperties(), work);
-      clearTimeout(timer);
-      acknowledged = consumer.acknowledge(message);
-      record(startedMs);
-      round.count();
-    }
-    await acknowledged;
+  return loop(async ({ client, consumer, ...session }) => {
+    const producer = await client.createProducer({
+      topic: outputOf(session.topicName),
+      blockIfQueueFull: true,
+      batchingEnabled: true,
+    });
+    const calls: LoopClient<Official.Message> = {
+      receive: () => consumer.receive(),
+      payloadOf: (message) => message.getData(),
+      propertiesOf: (message) => message.getProperties(),
+      publish: (data, properties) => producer.send({ data, properties }),
+      acknowledge: (message) => consumer.acknowledge(message),
+    };
+    await new ProjectLoop(calls, { ...session, isTraced }).run();
+    await producer.close();
   });
 }
 

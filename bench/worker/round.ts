@@ -1,4 +1,5 @@
-// Times one round of draining a backlog. WorkerBenchmark.java applies the same rules.
+// Times one round of draining a backlog. WorkerBenchmark.java applies the same rules as `Round`.
+import { deferred } from '../../src/core/base/waits.js';
 import { Stopwatch } from '../harness/stopwatch.js';
 import type { Measurement } from '../harness/variant.js';
 
@@ -7,6 +8,9 @@ export const LEAD_IN_MS = 200;
 /** A round ends after this time, or with the backlog. */
 export const ROUND_MS = 700;
 const MESSAGES_PER_TIME_CHECK = 50;
+
+/** What a consumer sees of its round. */
+export type CountingRound = Pick<Round, 'started' | 'result' | 'isOver' | 'count'>;
 
 export class Round {
   readonly result: Promise<Measurement>;
@@ -49,6 +53,45 @@ export class Round {
     } else if (this.#seen >= this.#backlog || nowMs >= this.#startMs + this.#durationMs) {
       this.#isOver = true;
       this.#finish(this.#stopwatch.perMessage(this.#seen - this.#untimedMessages));
+    }
+  }
+}
+
+/** Counts messages instead of time, so that a slow consumer gets the same warm-up as a fast one. */
+export class FixedRound implements CountingRound {
+  readonly #start = deferred();
+  readonly #finish = deferred<Measurement>();
+  readonly #stopwatch = new Stopwatch();
+  readonly #warmUpMessages: number;
+  readonly #timedMessages: number;
+  #seen = 0;
+
+  constructor(warmUpMessages: number, timedMessages: number) {
+    this.#warmUpMessages = warmUpMessages;
+    this.#timedMessages = timedMessages;
+  }
+
+  /** Resolves when timing starts. */
+  get started(): Promise<void> {
+    return this.#start.promise;
+  }
+
+  get result(): Promise<Measurement> {
+    return this.#finish.promise;
+  }
+
+  get isOver(): boolean {
+    return this.#seen >= this.#warmUpMessages + this.#timedMessages;
+  }
+
+  /** Call once per validated message. */
+  count(): void {
+    this.#seen += 1;
+    if (this.#seen === this.#warmUpMessages) {
+      this.#stopwatch.restart();
+      this.#start.resolve();
+    } else if (this.#seen === this.#warmUpMessages + this.#timedMessages) {
+      this.#finish.resolve(this.#stopwatch.perMessage(this.#timedMessages));
     }
   }
 }

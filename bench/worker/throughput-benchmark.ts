@@ -15,7 +15,6 @@ import {
 import {
   acknowledgingOfficialLoop,
   officialClientProblem,
-  projectOfficialLoop,
   publishingOfficialLoop,
   tracedOfficialLoop,
 } from './official-loops.js';
@@ -48,7 +47,7 @@ export const throughputBenchmarks: readonly Benchmark[] = [
   ...[BATCHED, UNBATCHED].map((backlog) => ordered({ backlog: { ...backlog, keyed: true }, eachWayMs: 1 })),
   ...[BATCHED, UNBATCHED].map((backlog) => publishing({ backlog, eachWayMs: 1 })),
   traced({ backlog: BATCHED, eachWayMs: 1 }),
-  ...[false, true].map((isTraced) => newProject({ backlog: BATCHED, eachWayMs: 1 }, isTraced)),
+  singleOptions({ backlog: BATCHED, eachWayMs: 1 }),
   transactional({ backlog: { ...BATCHED, transactions: true }, eachWayMs: 1 }),
 ];
 
@@ -96,27 +95,18 @@ function traced(source: Source): Benchmark {
   ]);
 }
 
-/** The options that `pulsework init` writes. Without traces, further variants show the cost of each. */
-function newProject(source: Source, isTraced: boolean): Benchmark {
-  const timeout = { timeoutMs: HANDLER_TIMEOUT_MS };
-  const job = { metrics: true, status: true, ...(isTraced && { sampledShare: 1 }) };
-  const parts = [
-    variant(source, 'only the timeout', handler(timeout)),
-    variant(source, 'only metrics', handler({}, { metrics: true })),
-    ...handlerVariants(source, 'only an own logger', {}, { logger: OWN_LOGGER }),
-    variant(source, 'no options', handler({})),
+/** What each option adds to a handler that only acknowledges. */
+function singleOptions(source: Source): Benchmark {
+  const bare = variant(source, 'no options', handler({}));
+  const withOption = [
+    variant(source, 'timeout', handler({ timeoutMs: HANDLER_TIMEOUT_MS })),
+    variant(source, 'metrics', handler({}, { metrics: true })),
+    ...handlerVariants(source, 'own logger', {}, { logger: OWN_LOGGER }),
   ];
-  const variants = [
-    ...handlerVariants(source, 'handler, options of init', timeout, job),
-    ...handlerVariants(source, 'handler, options of init, own logger', timeout, { ...job, logger: OWN_LOGGER }),
-    officialLoop(source, projectOfficialLoop(isTraced)),
-    ...(isTraced ? [] : parts),
-  ];
-  return benchmark(
-    `worker/init/${isTraced ? 'traced' : 'untraced'}`,
-    source,
-    variants.map((each) => ({ ...each, baseline: undefined })),
-  );
+  return benchmark('worker/options', source, [
+    { ...bare, baseline: undefined },
+    ...withOption.map((each) => ({ ...each, baseline: bare.name, lessBaseline: true })),
+  ]);
 }
 
 /** The official client has no transactions. */

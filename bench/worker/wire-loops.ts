@@ -15,14 +15,15 @@ import {
   readOrder,
   type Consume,
 } from './jobs.js';
-import type { Round } from './round.js';
+import { ProjectLoop, type LoopClient } from './project-job.js';
+import type { CountingRound } from './round.js';
 
 interface Session {
   readonly client: WireClient;
   readonly consumer: WireConsumer;
   readonly topicName: string;
   readonly subscription: string;
-  readonly round: Round;
+  readonly round: CountingRound;
 }
 
 const { signal } = new AbortController();
@@ -81,6 +82,21 @@ export function publishingWireLoop(options: WirePublisherOptions = {}): Consume 
     }
     await publishes.allEnded();
     await acknowledged;
+  });
+}
+
+/** Does not batch its publishes, like a handler with default options. */
+export function projectWireLoop(isTraced: boolean): Consume {
+  return loop(async ({ client, consumer, ...session }) => {
+    const publisher = await client.publisher(outputOf(session.topicName), { batching: false });
+    const calls: LoopClient<ReceivedMessage | undefined> = {
+      receive: () => consumer.receive(signal),
+      payloadOf: (message) => checked(message).payload,
+      propertiesOf: (message) => checked(message).properties,
+      publish: (payload, properties) => publisher.publish({ payload, properties }),
+      acknowledge: (message) => consumer.acknowledge([checked(message).id]),
+    };
+    await new ProjectLoop(calls, { ...session, isTraced }).run();
   });
 }
 

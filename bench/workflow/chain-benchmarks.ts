@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import pg from 'pg';
-import { otherBuildProblem } from '../harness/builds.js';
+import { otherBuildProblem, type Build } from '../harness/builds.js';
 import { quantile } from '../harness/statistics.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { prepareBroker, requiredVariable } from '../wire/wire-broker.js';
@@ -12,6 +12,7 @@ import { startDbos, startDbosClient, startPulsework, startPulseworkClient } from
 import { runLoad, type Load, type LoadResult } from './chain-load.js';
 import { fillStore } from './full-store.js';
 import { restateProblem, startRestateClient } from './restate-engine.js';
+import { startTriggeredDbos, startTriggeredPulsework } from './triggered-engines.js';
 import { preparePostgres } from './workflow-places.js';
 
 const BUSY = { inFlight: 64, durationMs: 1_500 };
@@ -44,6 +45,7 @@ export const chainBenchmarks: readonly Benchmark[] = [
     'workflow/dbos',
     [SHORT, LONG, { ...SHORT, stepMs: 1 }, { ...LONG, stepMs: 1 }].flatMap((chain) => compared({ chain, ...BUSY })),
   ),
+  benchmark('workflow/triggered', triggered(SHORT_BUSY)),
   benchmark(
     'workflow/client',
     [SHORT, LONG].flatMap((chain) => againstDbos({ chain, ...BUSY }, dbosClient, pulseworkClient)),
@@ -118,6 +120,24 @@ function againstRestate(
 function compared(load: Load): readonly Variant[] {
   const other = variant(`${label(load.chain)}, other build`, otherBuild, load, `${label(load.chain)}, Pulsework`);
   return [...againstDbos(load, dbos, pulsework), { ...other, unavailable: otherBuildProblem }];
+}
+
+/** Each workflow is started by a message, as in a project from `pulsework init`. */
+function triggered(load: Load): readonly Variant[] {
+  const onBuild =
+    (build: Build): StartFleet =>
+    (schema) =>
+      startTriggeredPulsework(schema, build).then(oneWorker);
+  const other = variant(
+    `${label(load.chain)}, other build`,
+    onBuild('other build'),
+    load,
+    `${label(load.chain)}, Pulsework`,
+  );
+  return [
+    ...againstDbos(load, (schema) => startTriggeredDbos(schema).then(oneWorker), onBuild('this build')),
+    { ...other, unavailable: otherBuildProblem },
+  ].map((each) => ({ ...each, warmUpRounds: SHARED_WARM_UP_ROUNDS }));
 }
 
 function variant(name: string, start: StartFleet, load: Load, baseline?: string): Variant {

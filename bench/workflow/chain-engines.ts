@@ -1,5 +1,6 @@
 // The same chain of steps on Pulsework and on DBOS. Both use default options and a pool of ten connections.
 import { randomUUID } from 'node:crypto';
+import type * as DbosSdk from '@dbos-inc/dbos-sdk';
 import pg from 'pg';
 import { z } from 'zod';
 import type { Runtime } from '../../src/index.js';
@@ -10,7 +11,7 @@ import { SHAPES, countOf, step, type Chain, type Engine } from './chain.js';
 
 const POOL_SIZE = 10;
 const Item = z.object({ sku: z.string(), name: z.string(), cents: z.number(), isListed: z.boolean() });
-const ChainInput = z.object({
+export const ChainInput = z.object({
   steps: z.number(),
   stepMs: z.number(),
   shape: z.enum(SHAPES).optional(),
@@ -22,7 +23,7 @@ const DBOS_QUEUE_POLL_MS = 20;
 /** The interval at which a `WorkflowClient` polls for results that it was not told about. DBOS's default is 1 s. */
 const DBOS_RESULT_POLL_MS = 40;
 
-async function connect(schema: string, build: Build): Promise<{ runtime: Runtime; store: WorkflowStore }> {
+export async function connect(schema: string, build: Build): Promise<{ runtime: Runtime; store: WorkflowStore }> {
   const core = await loadEntryPoint('index', build);
   const { postgresWorkflowStore } = await loadEntryPoint('postgres', build);
   const { wire } = await loadEntryPoint('wire', build);
@@ -67,12 +68,19 @@ export async function startPulseworkClient(name: string, build: Build = 'this bu
 /** Starts workflows directly, which is faster in DBOS than starting them through a queue. */
 export async function startDbos(schema: string): Promise<Engine> {
   const { DBOS } = await import('@dbos-inc/dbos-sdk');
-  const run = async (input: Chain): Promise<number> => {
-    let sum = 0;
-    for (let n = 0; n < input.steps; n++) sum += countOf(await DBOS.runStep(() => step(input), { name: 'one' }));
-    return sum;
-  };
-  const chain = DBOS.registerWorkflow(run, { name: 'chain' });
+  const chain = DBOS.registerWorkflow((input: Chain) => runDbosSteps(DBOS, input), { name: 'chain' });
+  await launchDbos(DBOS, schema);
+  return async (input) => (await DBOS.startWorkflow(chain, { workflowID: randomUUID() })(input)).getResult();
+}
+
+export async function runDbosSteps(DBOS: typeof DbosSdk.DBOS, input: Chain): Promise<number> {
+  let sum = 0;
+  for (let n = 0; n < input.steps; n++) sum += countOf(await DBOS.runStep(() => step(input), { name: 'one' }));
+  return sum;
+}
+
+/** Register the workflows first. */
+export async function launchDbos(DBOS: typeof DbosSdk.DBOS, schema: string): Promise<void> {
   DBOS.setConfig({
     name: 'bench',
     systemDatabaseUrl: requiredVariable('POSTGRES_URL'),
@@ -82,7 +90,6 @@ export async function startDbos(schema: string): Promise<Engine> {
     logLevel: 'error',
   });
   await DBOS.launch();
-  return async (input) => (await DBOS.startWorkflow(chain, { workflowID: randomUUID() })(input)).getResult();
 }
 
 /** Also runs the workflows that `startDbosClient` enqueues. */

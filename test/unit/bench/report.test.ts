@@ -57,6 +57,20 @@ it("a benchmark's ns/message is also reported as messages/s, with the percentile
   expect(rates[1]?.ratioP90).toBeCloseTo(1 / 2.2);
 });
 
+it('the CPU time is also compared with each further baseline that was measured', () => {
+  const benchmark = benchmarkOf({ name: 'whole', baseline: 'bare', otherBaselines: ['peer', 'skipped'] });
+  const samples = samplesOf({
+    whole: [{ 'cpu-ns/message': 60 }],
+    bare: [{ 'cpu-ns/message': 30 }],
+    peer: [{ 'cpu-ns/message': 120 }],
+  });
+
+  expect(rowsOf(benchmark, samples)).toMatchObject([
+    { baseline: 'bare', ratio: 2 },
+    { baseline: 'peer', ratio: 0.5 },
+  ]);
+});
+
 it("lessBaseline adds a report row with each round's baseline sample subtracted", () => {
   const benchmark = benchmarkOf({}, { name: 'held', baseline: 'bare', lessBaseline: true });
   const samples = samplesOf({ bare: [{ bytes: 40 }, { bytes: 90 }], held: [{ bytes: 160 }, { bytes: 210 }] });
