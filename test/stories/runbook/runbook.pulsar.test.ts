@@ -250,7 +250,7 @@ function application(pool: pg.Pool) {
   return { state, handlers: [index, ...counters], ingest };
 }
 
-test('every incident of the runbook has a story, and at most five commands', ({ expect }) => {
+test('every selected incident of the runbook has a story, and at most five commands', ({ expect }) => {
   expect(playedHeadings.toSorted()).toEqual([...INCIDENTS.keys()].toSorted());
   expect([...INCIDENTS].filter(([, commands]) => commands.length > 5)).toEqual([]);
 });
@@ -269,15 +269,19 @@ incident(
     const { state, handlers, ingest } = application(site.pool);
     const { runtime, workflows } = await site.deploy(handlers, ingest);
     const publish = (key: string) => runtime.publisher(documents).publish(key, { key });
+    site.env['SINCE'] = new Date(Date.now() - 1_000).toISOString();
     await Promise.all(Array.from({ length: 20 }, (_, n) => publish(`doc-${n}`)));
     await expect.poll(() => state, WAIT).toMatchObject({ audited: 20, outputs: 20, ingested: 19 });
     await expect.poll(() => run('find doc-7'), WAIT).not.toMatch(/waiting|running/);
 
+    site.env['UNTIL'] = new Date().toISOString();
     expect(await next()).toMatch(/ingest doc-7: completed.*index +acknowledged/s);
     state.isFixed = true;
     expect(await run('replay --handler index --since 1h --yes', 1)).toContain('20 suppressed');
     expect(await next()).toContain('Would replay 20 messages');
-    expect(await next()).toContain('Replayed 20 of 20');
+    const replay = site.commands.shift()!;
+    expect(await run(replay)).toContain('Replayed 20 of 20');
+    expect(await run(replay)).toContain('Replayed 0 of 20: 20 suppressed');
     expect([...state.index.values()].filter(Boolean)).toHaveLength(20);
     await expect.poll(() => state, WAIT).toMatchObject({ audited: 20, outputs: 40, ingested: 19 });
 
@@ -609,9 +613,9 @@ incident(
 
 incident(
   'status shows a backlog and stuck workflows, and their work is then done once',
-  ['Find out why a backlog grows'],
+  ['Find out why a backlog grows', 'Resume a stuck workflow'],
   async (site, expect) => {
-    const keys = Array.from({ length: 20 }, (_, at) => `doc-${40 + at}`);
+    const keys = Array.from({ length: 20 }, (_, at) => `A-${at}`);
     const work: Record<string, string[]> = {};
     const note = (key: string, entry: string) => (work[key] ??= []).push(entry);
     let isFixed = false;
@@ -621,8 +625,8 @@ incident(
       subscription: 'index',
       handle: ({ payload }) => (note(payload, 'index'), success()),
     });
-    const ingest = defineWorkflow({
-      name: 'ingest',
+    const checkout = defineWorkflow({
+      name: 'checkout',
       version: 1,
       input: z.string(),
       onStepExhausted: 'hold',
@@ -633,20 +637,27 @@ incident(
         await flow.step('extract', extract, { redelivery: { maxDeliveries: 1 } });
       },
     });
-    const { runtime, workflows } = await site.deploy([index], ingest);
+    const { runtime, workflows } = await site.deploy([index], checkout);
     await expect.poll(() => site.run('status'), WAIT).toMatch(/^index/m);
     await site.run('pause index');
     for (const key of keys) await runtime.publisher(documents).publish(key, { key });
     await expect.poll(() => workflows.list({ status: 'stuck' }), WAIT).toHaveLength(20);
 
-    expect(await site.next()).toMatch(/^index +paused +1 +20 .*ingest: 20 stuck workflows/ms);
+    expect(await site.next()).toMatch(/^index +paused +1 +20 .*checkout: 20 stuck workflows/ms);
     await site.next();
     await expect.poll(() => work, WAIT).toEqual(each(keys, ['store', 'index']));
-    for (const text of ['doc-42', 'no parser']) expect(await site.next()).toContain(text);
+    for (const text of ['A-1', 'no parser']) expect(await site.next()).toContain(text);
     isFixed = true;
-    expect(await site.next()).toContain('Retried 20 workflows');
+    const [resumeOne = '', dryRun = '', resumeAll = ''] = site.commands.splice(0);
+    await site.run(resumeOne);
+    await expect.poll(() => workflows.list({ status: 'completed' }), WAIT).toHaveLength(1);
+    expect(await site.run(dryRun)).toContain('19 workflows');
+    expect(await site.run(resumeAll)).toContain('Resumed 19 workflows');
+    await expect.poll(() => workflows.list({ status: 'completed' }), WAIT).toHaveLength(20);
 
-    await expect.poll(() => work, WAIT).toEqual(each(keys, ['store', 'index', 'extract']));
+    expect(await site.run(resumeOne, 1)).toContain('has already ended');
+    expect(await site.run(resumeAll)).toContain('No workflows to resume');
+    expect(work).toEqual(each(keys, ['store', 'index', 'extract']));
   },
 );
 
@@ -728,7 +739,7 @@ incident(
     expect(await size()).toBeGreaterThan(fullSize * 0.9);
 
     const env = { PATH: process.env['PATH'], ...site.env };
-    await promisify(execFile)('sh', ['-c', `${site.commands.shift()} "$DATABASE_URL"`], { env });
+    await promisify(execFile)('sh', ['-c', site.commands.shift()!], { env });
     await complete(range(41, 80));
     expect(await size()).toBeLessThan(fullSize * 1.5);
   },
@@ -748,7 +759,7 @@ incident(
     const { runtime } = await site.deploy(
       [
         defineHandler({
-          name: 'crm',
+          name: 'Crm.sync',
           source: mails,
           subscription: 'crm',
           handle: (mail) => call(mail).then(() => success()),
@@ -762,9 +773,15 @@ incident(
         run: (flow) => flow.step('call', call),
       }),
     );
+    await expect.poll(() => site.run('status'), WAIT).toMatch(/^Crm.sync/m);
+    for (const state of ['paused', 'running']) {
+      await site.next();
+      await expect.poll(() => site.run('status'), WAIT).toMatch(new RegExp(`^Crm.sync +${state}`, 'm'));
+    }
+    expect(await site.next()).toContain('0 dead letters');
 
     const env = { PATH: process.env['PATH'], ...site.env };
-    await promisify(execFile)('sh', ['-c', `${site.commands.shift()} "$DATABASE_URL"`], { env });
+    await promisify(execFile)('sh', ['-c', site.commands.shift()!], { env });
     const beganMs = performance.now();
     await Promise.all(range(1, 20).map((key) => runtime.publisher(mails).publish(key, { key })));
 

@@ -11,8 +11,11 @@ import * as zod from 'zod';
 import { ROOT } from '../../support/repository-root.js';
 
 const guide = (name: string) => readFileSync(join(ROOT, `docs/guides/${name}.md`), 'utf8');
+/** A block in a numbered step is indented, and loses that indentation here. */
 const blocksOf = (text: string, language: string) =>
-  [...text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)\n\`\`\``, 'gms'))].map(([, code]) => code!);
+  [...text.matchAll(new RegExp(`^( *)\`\`\`${language}\n(.*?)\n\\1\`\`\``, 'gms'))].map(([, indent, code]) =>
+    code!.replaceAll(new RegExp(`^${indent}`, 'gm'), ''),
+  );
 
 const INCIDENT_GUIDES = [
   'runbook',
@@ -36,6 +39,36 @@ const COVERED_ELSEWHERE = new Set([
   'Replay the messages of one tenant',
   'Pause, retry or cancel the workflows of one tenant',
   'A workflow step ran twice',
+  // test/stories/runbook/refund-by-hand.test.ts
+  'Skip a compensation that was done by hand',
+]);
+/** No story runs the commands of these sections. test/architecture/incident-commands.test.ts checks their syntax. */
+const WITHOUT_STORY = new Set([
+  'Prepare before you go on call',
+  'A dependency is down',
+  'The worker keeps crashing',
+  'All workers were down',
+  'A backlog quota is exceeded',
+  "Pulsar's disk is filling",
+  'A backlog has disappeared',
+  'Discard a backlog',
+  'Pause or slow one tenant',
+  'A message ran twice',
+  "A slow handler's message is redelivered",
+  'Old messages run again after a deploy',
+  'A failing message blocks its key',
+  'Cancel runs that should not have started',
+  'A cancelled workflow does not end',
+  'A workflow did not start',
+  'A workflow waits for a signal',
+  'A scheduled run is missing',
+  'A scheduled job ran twice',
+  'Find out why a run is blocked',
+  'Retry or fork a workflow',
+  '# Roll back a release',
+  'Return to a version with new triggers',
+  'The database is down',
+  'The database is slow',
 ]);
 
 /** An indented line continues a command. */
@@ -49,9 +82,11 @@ export function commandsBySection(name: string): (readonly [string, string[]])[]
     .filter(([, commands]) => commands.length > 0);
 }
 
-/** The commands of each section that has a block of them, by its heading. */
+/** The commands that the stories on Pulsar run, by the heading of their section. */
 export const INCIDENTS = new Map([
-  ...INCIDENT_GUIDES.flatMap(commandsBySection).filter(([heading]) => !COVERED_ELSEWHERE.has(heading)),
+  ...INCIDENT_GUIDES.flatMap(commandsBySection).filter(
+    ([heading]) => !COVERED_ELSEWHERE.has(heading) && !WITHOUT_STORY.has(heading),
+  ),
   ...commandsBySection('personal-data').filter(([heading]) => heading === "Erase a customer's data"),
 ]);
 
