@@ -147,6 +147,16 @@ test('a command that needs another grant names it, and works once it is granted'
   expect((await service.run('find mail-001')).stderr).not.toContain('Did not check');
 });
 
+test('find names the grant on a dead letter topic that only another service reads', LIMIT, async ({ broker }) => {
+  const service = await newService(broker, 'unread');
+  service.config = { ...service.config, handlers: [service.handler({ deadLetterSubscription: false })] };
+  await service.run(`provision --role ${ROLE}`, AS_ADMIN);
+
+  const refused = await service.run('find mail-001', { code: 3 });
+
+  expect(refused.stderr).toMatch(/mails-mailer-DLQ.* grant this role the "consume" permission/);
+});
+
 test.for(['producer_request_hold', 'producer_exception'])(
   'doctor names a topic that is full under the policy %s',
   LIMIT,

@@ -39,7 +39,7 @@ export class MailService {
     this.config = { namespace, handlers: [this.handler()], status: true, logger: consoleLogger({ level: 'silent' }) };
   }
 
-  handler(options: Pick<HandlerOptions, 'retryTopic'> = {}) {
+  handler(options: Pick<HandlerOptions, 'retryTopic' | 'deadLetterSubscription'> = {}) {
     return defineHandler({
       name: 'mail',
       source: mails,
