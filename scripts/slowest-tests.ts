@@ -210,6 +210,8 @@ export const SLOWEST_TESTS: readonly string[] = [
   'test/workflow/reruns/retry-and-update.test.ts',
   'test/workflow/reruns/retry-crashes.stores.test.ts',
   'test/workflow/reruns/retry-rule.stores.test.ts',
+  'test/workflow/reruns/undone-results.sampled.test.ts',
+  'test/workflow/reruns/undone-results.stores.test.ts',
   'test/workflow/schedules/schedules.test.ts',
   'test/workflow/signals/callbacks.test.ts',
   'test/workflow/signals/chunk-writes.test.ts',

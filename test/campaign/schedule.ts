@@ -52,6 +52,10 @@ export const SCHEDULE: Readonly<Record<CampaignName, readonly [Entry, ...Entry[]
   'stopped-sagas': [{ place: 'weekly', args: '--runs 3' }],
   'transaction-kills': [{ place: 'weekly', args: '--runs 2' }],
   transactions: [{ place: 'weekly', args: '--runs 100' }],
+  'undone-results': [
+    { place: 'weekly', args: '--runs 150' },
+    { place: 'release', args: '--runs 30 --store postgres' },
+  ],
   'workflow-backlog': [
     { place: 'weekly', args: '--case outage --timers 100' },
     { place: 'weekly', args: '--case restart --overdue 1000' },
