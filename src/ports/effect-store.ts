@@ -54,7 +54,7 @@ export interface EffectTransaction<Tx extends object> {
   readonly hasSeenCommit?: boolean | undefined;
   /**
    * Calls `listener` whenever `tx` is used after `commit` or `rollback`. If the store still runs that statement, it
-   * passes a promise of its end, which must not reject. A shutdown waits for it.
+   * passes a promise of its end, which must not reject. A shutdown waits for it. A second call replaces the listener.
    * @internal
    */
   onLateUse?(listener: (ended?: Promise<void>) => void): void;

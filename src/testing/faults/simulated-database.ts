@@ -3,7 +3,7 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
-import type { EffectAnswer } from '../../ports/effect-store.js';
+import type { EffectAnswer, EffectTransaction } from '../../ports/effect-store.js';
 import type { OutboxLead, OutboxSummary } from '../../ports/outbox-store.js';
 import { addBuiltInTraits } from '../../ports/store-traits.js';
 import type { DueQuestion, WorkflowStore } from '../../ports/workflow-store.js';
@@ -106,16 +106,20 @@ export class SimulatedDatabase {
     }
     const answer = method === 'begin' ? (result as EffectAnswer<object>) : undefined;
     if (answer?.kind !== 'begun') return result;
-    return {
-      ...answer,
-      transaction: this.#guard(answer.transaction, processClock, () => answer.transaction.rollback()),
-    };
+    const { transaction } = answer;
+    return { ...answer, transaction: this.#guard(transaction, processClock, () => rollBackLost(transaction)) };
   }
 
   async #findNextDueMs(beforeMs: number): Promise<number> {
     const due = await this.#workflowStore?.due({ names: [...this.#scannedNames], beforeMs, limit: 1 });
     return due?.[0]?.wakeMs ?? beforeMs;
   }
+}
+
+/** The handler or step may still be running, so its next writes are not late. */
+function rollBackLost(transaction: EffectTransaction<object>): Promise<void> {
+  transaction.onLateUse?.(() => undefined);
+  return transaction.rollback();
 }
 
 function showsActivity(method: string, result: unknown): boolean {

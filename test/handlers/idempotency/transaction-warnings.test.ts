@@ -4,6 +4,7 @@ import { days, defineHandler, effects, poison, success, topic, type Outcome } fr
 import { sqliteEffects } from 'pulsework/sqlite';
 import { memoryOutbox, testFleet, testRuntime, testWorkflow, type MemoryOutboxTransaction } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';
+import { deferred } from '../../../src/core/base/waits.js';
 import { problemLog } from '../../support/problem-log.js';
 import { captureWarnings } from '../../support/process-warnings.js';
 import { define } from '../../support/workflow/fleet-tools.js';
@@ -65,6 +66,21 @@ describe('a late write to the memory store', () => {
     await fleet.advanceBy(1_500);
 
     leaked[0]!.onCommit(() => undefined);
+
+    expect(warnings).toEqual([]);
+  });
+
+  it('does not count as late if an outage has ended the transaction of a running handler', async () => {
+    const warnings = captureWarnings(LATE_WARNING);
+    const outcome = deferred<Outcome>();
+    const { handler, leaked } = leakingHandler(() => outcome.promise);
+    await using fleet = await testFleet({ handlers: [handler] }, { workers: 1 });
+    await fleet.publish(orders, 'A');
+    await fleet.advanceBy(100);
+
+    fleet.isolateDatabase();
+    leaked[0]!.onCommit(() => undefined);
+    outcome.resolve(success());
 
     expect(warnings).toEqual([]);
   });
