@@ -1,5 +1,6 @@
 // Statements that outlive their transaction on PostgreSQL: the view of `guardTransactions`, its warnings and the shutdown.
 import { once } from 'node:events';
+import { Readable } from 'node:stream';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import pg from 'pg';
 import { Runtime, days, defineHandler, effects, poison, success, topic, type Delivery, type Outcome } from 'pulsework';
@@ -112,6 +113,23 @@ describe('a late statement on a guarded tx', () => {
     await expect(tx.query('SELECT')).rejects.toThrow('sending a late statement');
     expect(String(await new Promise((resolve) => tx.query('SELECT', resolve)))).toContain('sending a late statement');
     expect(String(await once(tx.query(new pg.Query('SELECT')), 'error'))).toContain('sending a late statement');
+  });
+
+  test('is not sent if it is a stream that was destroyed while it waited', async ({ postgres }) => {
+    const shop = await openShop(postgres, true, { max: 1 });
+    const { transaction, tx } = await shop.begin();
+    await transaction.commit(DONE);
+    const query = new pg.Query(shop.insertSql('stream'));
+    const stream = Object.assign(new Readable(), {
+      submit: (connection: pg.Connection) => query.submit(connection),
+      handleCommandComplete: (): void => undefined,
+      handleReadyForQuery: (): void => undefined,
+    });
+
+    tx.query(stream).destroy();
+    await shop.insert(tx, 'next');
+
+    expect(await shop.lines()).toEqual(['next']);
   });
 
   test('still fails after a timeout', async ({ postgres }) => {

@@ -18,6 +18,8 @@ type Callback = (error: Error | null, result?: unknown) => void;
 /** A query of `pg` that speaks the protocol itself, such as a cursor or a COPY. It reports its own results. */
 interface CustomQuery {
   callback?: Callback | undefined;
+  /** Set on a readable stream that was destroyed before its end. */
+  readonly readableAborted?: boolean;
   submit(connection: unknown): void;
   handleError?(error: Error): void;
 }
@@ -65,15 +67,16 @@ export class LateStatements {
   }
 
   #submit(query: CustomQuery): void {
-    let isSubmitted = false;
+    let isWaiting = true;
     const result = this.#enqueue((connection) => {
-      void sendOnClient(connection, [query]);
-      isSubmitted = true;
+      // A stream that was destroyed while it waited would never close its cursor, which would keep the connection.
+      if (query.readableAborted !== true) void sendOnClient(connection, [query]);
+      isWaiting = false;
       // This waits in the queue until the query has ended, and fails if the query did.
       return connection.query('SELECT');
     });
     result.catch((error: unknown) => {
-      if (!isSubmitted) query.handleError?.(toError(error));
+      if (isWaiting) query.handleError?.(toError(error));
     });
   }
 
