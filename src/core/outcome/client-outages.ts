@@ -49,8 +49,10 @@ const PATTERNS_BY_CLIENT: Readonly<Record<string, readonly Pattern[]>> = {
   MongoDB: [{ name: /^(Mongo(ose)?ServerSelectionError|MongoNetworkError|PoolClearedOnNetworkError)$/ }],
   // Other libraries have a `ConnectionError` too, but no count of attempts at this path.
   Elasticsearch: [{ name: /^ConnectionError$/, 'meta.meta.attempts': /^\d+$/, message: ELASTICSEARCH_SOCKET_MESSAGE }],
-  gRPC: [{ code: /^14$/, message: /^14 UNAVAILABLE: / }],
-  nodemailer: [{ code: /^(ESOCKET|ECONNECTION|EDNS)$/ }],
+  // The client also reports a proxy's 429, 502 and 504 as UNAVAILABLE.
+  gRPC: [{ code: /^14$/, message: /^14 UNAVAILABLE: (?!Received HTTP status code (429|502|504))/ }],
+  // A server can reject one email with a permanent reply, such as 552, and close before the end of that line.
+  nodemailer: [{ code: /^(ESOCKET|ECONNECTION|EDNS)$/, message: /^(?!Connection closed unexpectedly: 5\d\d)/ }],
 };
 
 const PATTERNS: readonly Pattern[] = Object.values(PATTERNS_BY_CLIENT).flat();

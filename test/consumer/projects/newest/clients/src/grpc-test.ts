@@ -1,4 +1,7 @@
 // The gRPC client, with a real server.
+import { once } from 'node:events';
+import { createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
 import { describe } from 'node:test';
 import { promisify } from 'node:util';
 import { Client, Server, ServerCredentials, credentials, status, type handleUnaryCall } from '@grpc/grpc-js';
@@ -14,6 +17,13 @@ function serve(handle: handleUnaryCall<Buffer, Buffer>): Promise<number> {
   return promisify(server.bindAsync.bind(server))(`${HOST}:0`, ServerCredentials.createInsecure());
 }
 
+/** A proxy that answers with an HTTP status, and without a gRPC status. */
+async function proxyPort(httpStatus: number): Promise<number> {
+  const proxy = createServer((_request, response) => response.writeHead(httpStatus).end());
+  await once(proxy.listen(0, HOST), 'listening');
+  return (proxy.address() as AddressInfo).port;
+}
+
 function call(port: number, deadline = Infinity): Promise<unknown> {
   const client = new Client(`ipv4:${HOST}:${port}`, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
   return new Promise((resolve, reject) => {
@@ -25,6 +35,10 @@ function call(port: number, deadline = Infinity): Promise<unknown> {
 
 describe('gRPC', () => {
   for (const [fault, open] of LOST_SERVERS) matches(fault, async () => call(await open()));
+  matches("a proxy's 503", async () => call(await proxyPort(503)));
+  for (const httpStatus of [429, 502, 504]) {
+    doesNotMatch(`a proxy's ${httpStatus}`, /14 UNAVAILABLE/, async () => call(await proxyPort(httpStatus)));
+  }
   doesNotMatch('an invalid argument', /INVALID_ARGUMENT/, async () =>
     call(await serve((_call, answer) => answer({ code: status.INVALID_ARGUMENT }))),
   );

@@ -13,6 +13,14 @@ function rejectRecipients(socket: Socket): void {
   );
 }
 
+function rejectAndClose(socket: Socket): void {
+  socket.write('220 ready\r\n');
+  createInterface(socket).on('line', (line) => {
+    if (line.startsWith('MAIL')) socket.end('552 message too large');
+    else socket.write('250 OK\r\n');
+  });
+}
+
 function send(port: number): Promise<unknown> {
   const transport = createTransport({ host: HOST, port, name: 'localhost' });
   return transport.sendMail({ from: 'shop@example.com', to: 'nobody@example.com', text: 'Your receipt' });
@@ -21,4 +29,7 @@ function send(port: number): Promise<unknown> {
 describe('Nodemailer', () => {
   for (const [fault, open] of LOST_SERVERS) matches(fault, async () => send(await open()));
   doesNotMatch('an unknown recipient', /EENVELOPE/, async () => send(await tcpPort(rejectRecipients)));
+  doesNotMatch('a rejection that closes the connection', /ECONNECTION/, async () =>
+    send(await tcpPort(rejectAndClose)),
+  );
 });
