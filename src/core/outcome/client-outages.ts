@@ -47,6 +47,8 @@ const PATTERNS_BY_CLIENT: Readonly<Record<string, readonly Pattern[]>> = {
   ioredis: [{ message: /^(Reached the max retries per request limit|Stream isn't writeable and)/ }],
   'node-redis': [{ message: /^(The client is offline|Socket closed unexpectedly|Command timed out .* to be sent)$/ }],
   MongoDB: [{ name: /^(Mongo(ose)?ServerSelectionError|MongoNetworkError|PoolClearedOnNetworkError)$/ }],
+  // The operation waited for a connection, and was never sent.
+  Mongoose: [{ name: /^MongooseError$/, message: / buffering timed out after \d+ms$/ }],
   // Other libraries have a `ConnectionError` too, but no count of attempts at this path.
   Elasticsearch: [{ name: /^ConnectionError$/, 'meta.meta.attempts': /^\d+$/, message: ELASTICSEARCH_SOCKET_MESSAGE }],
   // The client also reports a proxy's 429, 502 and 504 as UNAVAILABLE.
@@ -57,8 +59,8 @@ const PATTERNS_BY_CLIENT: Readonly<Record<string, readonly Pattern[]>> = {
 
 const PATTERNS: readonly Pattern[] = Object.values(PATTERNS_BY_CLIENT).flat();
 
-/** Where Sequelize and Prisma keep the error of their driver. */
-const DRIVER_ERROR_PATHS: readonly string[] = ['original', 'meta.driverAdapterError'];
+/** Where Sequelize, Prisma and a bulk write of MongoDB keep the error of their driver. */
+const DRIVER_ERROR_PATHS: readonly string[] = ['original', 'meta.driverAdapterError', 'errorResponse'];
 
 const STRIPE_CONNECTION_ERROR: Pattern = { type: /^StripeConnectionError$/ };
 

@@ -2,9 +2,9 @@
 import { describe } from 'node:test';
 import { MongoClient, type Collection, type MongoClientOptions } from 'mongodb';
 import mongoose from 'mongoose';
-import { LOST_SERVERS } from './ports.js';
+import { LOST_SERVERS, refusingPort } from './ports.js';
 import { ServerProcess } from './server-process.js';
-import { HOST, doesNotMatch, matches } from './trials.js';
+import { HOST, doesNotMatch, ignore, matches } from './trials.js';
 
 const server = await ServerProcess.mongodb();
 const impatient = { serverSelectionTimeoutMS: 1_000 };
@@ -17,6 +17,11 @@ describe('Mongoose', () => {
   for (const [fault, open] of LOST_SERVERS) {
     matches(fault, async () => mongoose.createConnection(urlOf(await open()), impatient).asPromise());
   }
+  matches('an operation that waits for the first connection', async () => {
+    const connection = mongoose.createConnection(urlOf(await refusingPort())).on('error', ignore);
+    const schema = new mongoose.Schema({}, { bufferTimeoutMS: 500, autoCreate: false, autoIndex: false });
+    return connection.model('Receipt', schema).create({});
+  });
   doesNotMatch('an invalid document', /ValidationError/, () => {
     const connection = mongoose.createConnection(urlOf(server.port));
     return connection.model('Receipt', new mongoose.Schema({ cents: { type: Number, min: 1 } })).create({ cents: -1 });
@@ -33,10 +38,11 @@ describe('the MongoDB driver', () => {
   doesNotMatch('a slow query', /MongoNetworkTimeoutError/, () =>
     ordersAt(server.port, { socketTimeoutMS: 1_000 }).findOne({ $where: 'sleep(5000)' }),
   );
+  const orders = ordersAt(server.port, impatient);
   matches('a server that has stopped since the last query', async () => {
-    const orders = ordersAt(server.port, impatient);
     await orders.findOne();
     await server.stop();
     return orders.findOne();
   });
+  matches('a bulk write to that stopped server', () => orders.insertMany([{ _id: 'B' }]));
 });
