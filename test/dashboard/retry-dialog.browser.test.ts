@@ -35,9 +35,10 @@ test('the retry dialog shows a skipped cleanup, and offers the step that avoids 
 
 test('the retry dialogs name the compensated steps, and offer the one that a scope has undone', async (context) => {
   const shop = new PayingShop();
-  const { board, workflows, reaches } = await openShop(context, { definitions: [shop.order] });
-  await workflows.start('order', { id: 'A-1', input: null });
-  await reaches('order', 'A-1', 'failed');
+  const purchase = define('purchase', (flow) => shop.fulfil(flow));
+  const { board, workflows, reaches } = await openShop(context, { definitions: [purchase] });
+  await workflows.start(purchase, { id: 'A-1', input: null });
+  await reaches('purchase', 'A-1', 'failed');
   shop.isFixed = true;
   const page = await browser.open(context, board, '/workflows');
   const dialog = page.locator('dialog');
