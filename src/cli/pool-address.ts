@@ -10,13 +10,17 @@ interface PoolWithSettings {
   readonly Client?: new (options: object) => Address;
 }
 
-/** Returns `host:port/database`, or undefined for another driver and for settings that `pg` rejects. */
+/** `pg` takes most of a malformed connection string, such as one in quotes, for the name of the database. */
+const CONNECTION_STRING_SYNTAX = /[@=:/]/;
+
+/** Returns `host:port/database`, or undefined for another driver and for malformed settings. */
 export function addressOfPool({ Client, options }: PoolWithSettings): string | undefined {
   if (Client === undefined || options === undefined) return undefined;
   try {
     // A client resolves the URL and the PG* variables. A user's `stream` function could open a socket.
     const { host, port, database } = new Client({ ...options, stream: undefined });
-    return host === undefined ? undefined : `${host}:${port}/${database}`;
+    if (host === undefined || CONNECTION_STRING_SYNTAX.test(database ?? '')) return undefined;
+    return `${host}:${port}/${database}`;
   } catch {
     // The first query reports the settings.
     return undefined;

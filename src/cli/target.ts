@@ -1,10 +1,12 @@
 // Describes the broker, namespace and databases on which a command is about to act.
+import { withoutCredentials } from '../core/base/errors.js';
 import { DEFAULT_NAMESPACE } from '../core/message/topic-name.js';
 import { listStoreUses, type StoreUse } from '../operations/application-databases.js';
 import { planApplication } from '../operations/application-plan.js';
 import type { PulseworkConfig } from '../operations/config.js';
 import { databaseOf } from '../ports/store-database.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
+import { parsePulsarOrHttpUrl } from '../transports/wire/network/service-url.js';
 import { addressOfPool } from './pool-address.js';
 import type { TargetUse } from './target-uses.js';
 
@@ -25,7 +27,7 @@ export function describeTarget(
   const lines: string[] = [];
   if (changes) {
     const parts = [
-      ...(brokerUrl === undefined ? [] : [`broker ${withoutCredentials(brokerUrl)}`]),
+      ...(brokerUrl === undefined ? [] : [`broker ${describeBroker(brokerUrl)}`]),
       `namespace ${namespace}`,
       ...new Set(listUsedStores(config, stores).map(({ store }) => `database ${describeStore(store)}`)),
     ];
@@ -62,7 +64,7 @@ function describeStore(store: StoreUse['store']): string {
   return address === undefined ? name : `${address} (${name})`;
 }
 
-/** Removes the user, password and query of a URL. `URL` cannot parse a list of brokers. */
-function withoutCredentials(text: string): string {
-  return text.replace(/:\/\/.*@/, '://').replace(/(:\/\/[^?]*)\?.*/, '$1');
+/** A valid URL has no credentials. An invalid one may have them anywhere. */
+function describeBroker(url: string): string {
+  return typeof parsePulsarOrHttpUrl(url) === 'string' ? 'with an invalid URL' : withoutCredentials(url);
 }

@@ -73,7 +73,7 @@ describe('the target line', () => {
     ],
     workflows: { store: postgresWorkflowStore({ pool: orders }), definitions: [order] },
   };
-  const brokerUrl = 'pulsar://ann:s3@cret@127.0.0.1:6650,127.0.0.1:6651?token=s3cret';
+  const brokerUrl = 'pulsar://127.0.0.1:6650,127.0.0.1:6651';
   const BEGINNING = 'Target: broker pulsar://127.0.0.1:6650,127.0.0.1:6651, namespace public/default';
   const ORDERS = 'database 127.0.0.1:5433/orders (postgres pulsework)';
 
@@ -84,5 +84,33 @@ describe('the target line', () => {
     const connection = { brokerUrl, configuredNamespace: undefined };
 
     expect(describeTarget(config, { changes: true, stores }, connection)).toEqual([line]);
+  });
+
+  it.each([
+    'pulsar://ann:s3@cret@127.0.0.1:6650,127.0.0.1:6651?token=s3cret',
+    'pulsar://127.0.0.1:6650?token=a@s3cret',
+    'pulsar://127.0.0.1:6650;token=s3cret',
+    'ann:s3cret@127.0.0.1:6650',
+  ])('does not print the invalid broker URL %s', (url) => {
+    const connection = { brokerUrl: url, configuredNamespace: undefined };
+
+    expect(describeTarget({}, { changes: true, stores: 'none' }, connection)).toEqual([
+      'Target: broker with an invalid URL, namespace public/default.',
+    ]);
+  });
+
+  it.each([
+    '"postgres://ann:s3cret@127.0.0.1/orders"',
+    ' postgres://ann:s3cret@127.0.0.1/orders',
+    'postgres://ann:12/s3cret@127.0.0.1/orders',
+    'host=127.0.0.1 password=s3cret dbname=orders',
+  ])('does not print the malformed connection string %s', (connectionString) => {
+    const store = postgresWorkflowStore({ pool: new pg.Pool({ connectionString }) });
+    const malformed = { workflows: { store, definitions: [order] } };
+    const connection = { brokerUrl: undefined, configuredNamespace: undefined };
+
+    expect(describeTarget(malformed, { changes: true, stores: 'workflows' }, connection)).toEqual([
+      'Target: namespace public/default, database postgres pulsework.',
+    ]);
   });
 });
