@@ -42,7 +42,7 @@ async function withOrders(...ids: readonly string[]) {
     stdin.end('y\n');
     return command.done;
   };
-  return { fleet, ledger, run, confirmAfter, settle };
+  return { fleet, ledger, order, store, run, confirmAfter, settle };
 }
 
 describe('`resume-all`', () => {
@@ -217,6 +217,18 @@ describe('the warnings of `cancel`', () => {
 
     expect(code).toBe(0);
     expect(/can still run after the termination, and nothing undoes it: (.*)\. Check/.exec(stderr)?.[1]).toBe(step);
+  });
+
+  it('do not prevent the termination of a run whose history cannot be read', async () => {
+    const { fleet, order, store, run, settle } = await withOrders('asking');
+    const failing = storeWith(store, { read: () => Promise.reject(new Error('statement timeout')) });
+    const config = { workflows: { store: failing, definitions: [order] } };
+
+    const result = await run('cancel order asking --terminate --yes', { config });
+    await settle();
+
+    expect(result).toMatchObject({ code: 0, stderr: expect.stringContaining('could not be checked for remote steps') });
+    expect(await fleet.workflows.describe('order', 'asking')).toMatchObject({ status: 'terminated' });
   });
 });
 

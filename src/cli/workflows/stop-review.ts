@@ -1,4 +1,5 @@
 // Shows what a cancellation or termination affects besides the run itself, before the operator confirms it.
+import { toError } from '../../core/base/errors.js';
 import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import { redactText } from '../../core/outcome/redaction.js';
 import { toJson } from '../../operations/json-text.js';
@@ -53,8 +54,13 @@ export async function reviewStop(
   return { ...dropped, children, unreached, ...(damaged.length > 0 && { damaged }) };
 }
 
+/** A termination needs no history, so a failed read must not prevent it. */
 async function warnOfRemoteSteps(cli: Cli, operations: WorkflowOperations, key: WorkflowKey): Promise<void> {
-  const steps = await findUnansweredRemoteSteps(operations, key);
+  const steps = await findUnansweredRemoteSteps(operations, key).catch((error: unknown) => {
+    const reason = redactText(toError(error).message, operations.redactRuleFor(key.name));
+    cli.out.printToStderr(`warning: ${describeKey(key)} could not be checked for remote steps: ${reason}`);
+    return [];
+  });
   if (steps.length === 0) return;
   cli.out.printToStderr(
     `warning: a remote step of ${describeKey(key)} can still run after the termination, and nothing undoes it: ${listSome(steps)}. Check with its service.`,
