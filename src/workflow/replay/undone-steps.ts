@@ -1,6 +1,7 @@
 // A retry or fork keeps the result of a step that a scope has compensated, because it expects that scope to fail again.
 // This file checks that expectation: the code must not go on with such a result, and the step is not compensated twice.
 import { hasEnded, type KeptTurn } from '../../core/records/workflow-journal.js';
+import type { CancellationScope } from './cancellation-scope.js';
 import { describeCommand, type Command } from './command.js';
 import { StepCommand } from './commands/step.js';
 import type { EarlierRunHost } from './earlier-run.js';
@@ -46,18 +47,22 @@ export class UndoneSteps {
 
   /** Another branch may publish while a scope is still on its way to its earlier failure. */
   blockBeforePublish(publish: Command): boolean {
-    return this.#blockIfUsed(({ scope }) => scope?.phase !== 'running' || scope.contains(publish.scope));
+    return this.#blockIfUsed((owner) => owner.contains(publish.scope));
   }
 
   /** A scope that is still running when the method returns has given its results to no one. */
   blockBeforeReturn(): boolean {
-    return this.#blockIfUsed(({ scope }) => scope?.phase !== 'running');
+    return this.#blockIfUsed(() => false);
   }
 
-  #blockIfUsed(isUsed: (step: Command) => boolean): boolean {
+  /** @param isUsedIn decides for a step whose scope is still running */
+  #blockIfUsed(isUsedIn: (owner: CancellationScope) => boolean): boolean {
     // A run that has ended must still answer queries.
     if (hasEnded(this.#host.record.status)) return false;
-    const step = [...this.#steps.values()].find((each) => !isInStoppedScope(each) && isUsed(each));
+    const step = [...this.#steps.values()].find(({ scope }) => {
+      const owner = findOwner(scope);
+      return owner === undefined || (!isStopped(owner) && isUsedIn(owner));
+    });
     if (step === undefined) return false;
     this.#host.block(
       `the code goes on with the result of ${describeCommand(step)}, which an earlier run has compensated; terminate the workflow, and retry it to repeat that work`,
@@ -66,7 +71,12 @@ export class UndoneSteps {
   }
 }
 
+/** A scope that has returned leaves its steps to the enclosing scope. Returns undefined if they now belong to the run. */
+function findOwner(scope: CancellationScope | undefined): CancellationScope | undefined {
+  return scope?.phase === 'completed' ? findOwner(scope.parent) : scope;
+}
+
 /** Such a scope is about to compensate its steps. */
-function isInStoppedScope({ scope }: Command): boolean {
-  return scope !== undefined && (!scope.acceptsCommands || scope.reason !== undefined);
+function isStopped(scope: CancellationScope): boolean {
+  return !scope.acceptsCommands || scope.reason !== undefined;
 }

@@ -149,6 +149,38 @@ inVirtualTime('the method can return while a scope with an undone step still wai
   expect(await retry()).toEqual(['completed']);
 });
 
+for (const [action, goOn] of [
+  ['publish', (flow) => flow.publish('news', 'no flight').then(() => flow.sleep('linger', 20_000))],
+  ['return', async () => undefined],
+] as const satisfies readonly (readonly [string, Code])[]) {
+  inVirtualTime(`the method can ${action} while the scope around a step's own scope still waits`, async (fleet) => {
+    const { retry } = await startOrder(fleet, async (flow, shop) => {
+      const upgrade = () => flow.scope('pay', () => shop.pay(flow, 'deposit')).then(() => flow.signal('approved'));
+      const flight = shop.pay(flow, 'flight', { seconds: 2, failsOn: 2 });
+      const booking = flow.all([flight, flow.scope('upgrade', upgrade, { timeoutMs: 10_000 }).catch(() => undefined)]);
+      if (await booking.catch(() => false)) await shop.work(flow, 'mail', { failsOn: 1 });
+      else await goOn(flow);
+    });
+
+    expect(await retry()).toEqual(['completed']);
+  });
+}
+
+inVirtualTime('a retry blocks before an enclosing scope publishes on a refund', async (fleet) => {
+  const { shop, retry } = await startOrder(fleet, async (flow, shop) => {
+    const paying = flow.scope('fulfil', async () => {
+      const charge = await flow.scope('pay', () => shop.pay(flow, 'charge'));
+      if (!shop.isFixed) throw new Error('unknown country');
+      await flow.publish('paid', charge);
+    });
+    await paying.catch(() => shop.work(flow, 'apologize', { failsOn: 1 }));
+  });
+  shop.isFixed = true;
+
+  expect(await retry()).toEqual(['blocked']);
+  expect(fleet.broker.topics()).not.toContain(fleet.broker.fullName('paid'));
+});
+
 inVirtualTime('a second retry does not wait for a child that the first never restarted', async (fleet) => {
   const code: Code = (flow, shop) => {
     const paying = flow.scope('fulfil', () =>
