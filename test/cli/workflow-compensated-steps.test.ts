@@ -21,7 +21,7 @@ beforeAll(async () => {
 afterAll(() => dev.close());
 
 /** Each type has the failed workflows "a" and "b". */
-async function failedOrders() {
+async function failedOrders(names = ['order', 'plain', 'parent', 'free']) {
   const shop = new PayingShop();
   const definitions = [
     shop.order,
@@ -30,11 +30,12 @@ async function failedOrders() {
       throw flow.failure('no stock');
     }),
     define('parent', (flow) => flow.child('plain', null)),
+    define('basket', (flow) => flow.child('order', null, { id: `of-${flow.id}` })),
     define('free', (flow) => Promise.reject(flow.failure('no stock'))),
   ];
   const workflowStore = memoryWorkflowStore();
   const fleet = await startFleet(running(...definitions), { workers: 1, workflowStore });
-  for (const name of ['order', 'plain', 'parent', 'free']) {
+  for (const name of names) {
     for (const id of ['a', 'b']) await fleet.workflows.start(name, { id, input: null });
   }
   await fleet.advanceBy(seconds(1));
@@ -86,6 +87,16 @@ it('a dry run names the repeated and the kept steps', async () => {
   const { stdout, stderr } = await run('retry order a --dry-run');
 
   expect([stdout, stderr]).toEqual([`${KEEPS}\n`, expect.stringContaining(`${REPEATS} step "reserve".`)]);
+});
+
+it("a dry run names the step that a child's scope has compensated, unless the child starts over", async () => {
+  const { run } = await failedOrders(['basket']);
+
+  const plain = await run('retry basket a --dry-run');
+  const fromChild = await run('retry basket a --dry-run --from order');
+
+  expect(plain.stdout).toContain('A scope has compensated step "charge" of child "order" "of-a" (from "charge")');
+  expect(fromChild.stdout).toBe('Only failed and undone work would run again.\n');
 });
 
 it('`retry-all` names the repeated steps once, and the JSON has no field for them', async () => {
