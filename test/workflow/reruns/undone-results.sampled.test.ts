@@ -21,6 +21,12 @@ test('no generated program goes on with a compensated result, or compensates it 
   expect(outcomes).toContain('blocked on an undone result at some point');
 });
 
+test('a retry is planned although earlier retries have run the same commands in another order', async () => {
+  const seedWithCycleOfTurns = 5735;
+
+  expect(await new UndoneResultsCampaign().run(seedWithCycleOfTurns, 0, { check: 'ledger' })).toEqual([]);
+});
+
 test('the ledger finds both faults in the release that had them', async (context) => {
   context.skip(!IS_FULL, 'builds an earlier release');
   skipWithoutCommit(context, UNCHECKED_RELEASE);
