@@ -6,7 +6,7 @@ import { describeCommand, type Command } from './command.js';
 import { StepCommand } from './commands/step.js';
 import type { EarlierRunHost } from './earlier-run.js';
 
-type Host = Pick<EarlierRunHost, 'record' | 'block'>;
+type Host = Pick<EarlierRunHost, 'record' | 'commands' | 'block'>;
 
 export class UndoneSteps {
   readonly #host: Host;
@@ -40,9 +40,14 @@ export class UndoneSteps {
     return this.#spentCompensations;
   }
 
-  /** Call before new work runs. @returns whether the workflow is blocked */
+  /**
+   * Call before new work runs. Another branch may go on while a scope only waits, as it did before its earlier failure.
+   * @returns whether the workflow is blocked
+   */
   blockBeforeNewWork(): boolean {
-    return this.#blockIfUsed(() => true);
+    return this.#blockIfUsed((owner) =>
+      this.#host.commands.some((each) => each.state === 'open' && !isRepeatedWait(each) && owner.contains(each.scope)),
+    );
   }
 
   /** Another branch may publish while a scope is still on its way to its earlier failure. */
@@ -74,6 +79,11 @@ export class UndoneSteps {
 /** A scope that has returned leaves its steps to the enclosing scope. Returns undefined if they now belong to the run. */
 function findOwner(scope: CancellationScope | undefined): CancellationScope | undefined {
   return scope?.phase === 'completed' ? findOwner(scope.parent) : scope;
+}
+
+/** A command has a place only if the earlier run issued it too. */
+function isRepeatedWait({ isWait, place }: Command): boolean {
+  return isWait && place !== undefined;
 }
 
 /** Such a scope is about to compensate its steps. */

@@ -166,6 +166,36 @@ for (const [action, goOn] of [
   });
 }
 
+/** Holds a room until a flight is booked. The retry's flight is declined, so it books another. */
+const holdUntilBooked: Code = async (flow, shop) => {
+  let isBooked = false;
+  const flight = shop
+    .pay(flow, 'flight', { seconds: 2, failsOn: 2 })
+    .catch(() => shop.pay(flow, 'other flight'))
+    .then(() => (isBooked = true));
+  const room = flow.scope('room', async () => {
+    await shop.pay(flow, 'hold');
+    await flow.condition('booked', () => isBooked);
+    if (!shop.isFixed) throw new Error('not needed');
+    await shop.work(flow, 'check in');
+  });
+  await flow.all([flight, room.catch(() => undefined)]);
+  await shop.work(flow, 'mail', { failsOn: 1 });
+};
+
+inVirtualTime('another branch can take a new path while a scope with an undone step only waits', async (fleet) => {
+  const { retry } = await startOrder(fleet, holdUntilBooked);
+
+  expect(await retry()).toEqual(['completed', 'other flight 1', 'mail 2']);
+});
+
+inVirtualTime('a retry blocks when that scope goes on after its wait', async (fleet) => {
+  const { shop, retry } = await startOrder(fleet, holdUntilBooked);
+  shop.isFixed = true;
+
+  expect(await retry()).toEqual(['blocked', 'other flight 1']);
+});
+
 inVirtualTime('a retry blocks before an enclosing scope publishes on a refund', async (fleet) => {
   const { shop, retry } = await startOrder(fleet, async (flow, shop) => {
     const paying = flow.scope('fulfil', async () => {
