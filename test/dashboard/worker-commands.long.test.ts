@@ -217,7 +217,7 @@ it('the resume of a type names the command for its held workflows', async () => 
   const { stderr } = await run('workflows resume order');
 
   const [, advice] = /1 workflow stays stuck. Use "pulsework (.*)"/.exec(stderr)!;
-  expect((await run(`${advice} --yes`)).stdout).toContain('Retried 1 workflow');
+  expect((await run(`${advice} --yes`)).stdout).toContain('Resumed 1 workflow');
 });
 
 it('`pulsework status` counts the retries in a retry topic that the config has renamed', async () => {

@@ -10,4 +10,10 @@ export interface ExpectedFailure {
   readonly wrongResult: string;
 }
 
-export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [];
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
+  {
+    file: 'test/dashboard/worker-commands.long.test.ts',
+    test: 'the resume of a type names the command for its held workflows',
+    wrongResult: 'The note advised `retry-all` for stuck runs, which also ends the pause of a run and refunds it.',
+  },
+];
