@@ -16,7 +16,9 @@ export function explainDifference(earlier: Outcome, current: Outcome): string | 
     const explanation = explainPlans(plan, current.plans[number], earlier.events.slice(0, plan.eventCount));
     if (explanation !== undefined) return explanation;
   }
-  return undefined;
+  // After a fix, that release blocked a retry whose scope no longer requested its compensation at the same point.
+  const wasBlocked = earlier.hasGoneOnWithRefund && earlier.events[index] === '[blocked]';
+  return wasBlocked ? 'went on where the earlier release blocked' : undefined;
 }
 
 function explainPlans(earlier: Plan, current: Plan | undefined, events: readonly string[]): string | undefined {
