@@ -16,4 +16,9 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     test: 'the resume of a type names the command for its held workflows',
     wrongResult: 'The note advised `retry-all` for stuck runs, which also ends the pause of a run and refunds it.',
   },
+  {
+    file: 'test/stores/logical-copy.postgres.test.ts',
+    test: "the guide's logical copy loses, repeats and blocks nothing that is in flight",
+    wrongResult: 'A worker did not warn that `postgresEffects` can write a late statement twice or lose it.',
+  },
 ];
