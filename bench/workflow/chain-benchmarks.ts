@@ -122,7 +122,7 @@ function compared(load: Load): readonly Variant[] {
   return [...againstDbos(load, dbos, pulsework), { ...other, unavailable: otherBuildProblem }];
 }
 
-/** Each workflow is started by a message, as in a project from `pulsework init`. */
+/** Each workflow is started by a message on Pulsar. */
 function triggered(load: Load): readonly Variant[] {
   const onBuild =
     (build: Build): StartFleet =>
