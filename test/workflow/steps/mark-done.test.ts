@@ -128,7 +128,7 @@ describe('a refusal', () => {
     expect(await handle.history()).toEqual(before);
   });
 
-  it('of a repeat leaves the next stuck refund alone', async () => {
+  it('leaves the next stuck refund alone when the call is repeated', async () => {
     const { ledger, markDone, statusSoon } = await withStuckOrder('twice');
     ledger.down.add('refund');
     await markDone(2);
