@@ -17,6 +17,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'settle',
     'publish',
     'hooks',
+    'warnings',
     'plan',
     'effects',
     'state',

@@ -8,7 +8,7 @@ import { explainHandler } from '../../runtime/explain/explanation.js';
 import { retryIndexRecordOf, retryIndexTopic } from '../../runtime/plan/former-retry-topics.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { TablePlan } from '../../runtime/plan/table-plans.js';
-import { deadLetterTopics } from '../../runtime/plan/destination-warnings.js';
+import { deadLetterTopics } from '../../runtime/plan/dead-letter-topics.js';
 import { CONTROL_SUBSCRIPTION, CONTROL_TOPIC, STATUS_TOPIC } from '../../runtime/status/status-messages.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { readDefinitions } from '../../workflow/define/workflow-plans.js';

@@ -2,9 +2,7 @@
 import type { HandlerOptions } from '../../core/handler/handler-definition.js';
 import type { OptionChecker } from '../../core/base/options.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
-import type { Logger } from '../../ports/logger.js';
 import type { Transport } from '../../ports/transport.js';
-import type { HandlerPlan } from './handler-plan.js';
 
 export function checkOrdering(
   options: HandlerOptions,
@@ -30,16 +28,6 @@ export function checkOrdering(
   }
   checkFairnessWithKeyOrdering(options, check);
   checkOrderedNegativeAck(options, transport, check);
-}
-
-/** The next worker can see that the start of a partition is withheld, but not that the start of a key is. */
-export function warnAboutTransactionalKeyOrder(plan: HandlerPlan, logger: Logger): void {
-  if (plan.transactional === undefined || plan.definition.options.ordering !== 'key') return;
-  const alternative = plan.spec.type === 'key-shared' ? '' : ', or "ordering: partition"';
-  logger.warn(
-    `with "transactional", a crash can break the order of a key; use "effects" with an outbox${alternative}`,
-    { handler: plan.name },
-  );
 }
 
 /** Rejects a quota that would have no effect. */

@@ -3,7 +3,7 @@ import { OptionChecker } from '../../core/base/options.js';
 import { checkScalableConsumer } from '../../core/message/scalable-topic-options.js';
 import { isScalableTopic } from '../../core/message/topic-name.js';
 import type { HandlerPlan } from './handler-plan.js';
-import { deadLetterTopics } from './destination-warnings.js';
+import { deadLetterTopics } from './dead-letter-topics.js';
 
 export function scalableTopicProblems(plan: HandlerPlan): readonly string[] {
   const check = new OptionChecker(`handler ${JSON.stringify(plan.name)}`);

@@ -1,7 +1,7 @@
 // Compares the handlers of the new release with the subscriptions and the running workers.
 import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { defaultIdempotencyScope } from '../../../runtime/effects/idempotency-key.js';
-import { deadLetterTopics } from '../../../runtime/plan/destination-warnings.js';
+import { deadLetterTopics } from '../../../runtime/plan/dead-letter-topics.js';
 import { isRetryIndexTopic } from '../../../runtime/plan/former-retry-topics.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
 import { PER_TYPE_SCOPE_SUFFIX, classicName, idempotencyScopeOf } from '../../../runtime/status/handler-identity.js';

@@ -5,8 +5,8 @@ import type { ErrorClass } from '../../core/outcome/caused-by.js';
 import { coversClass, isEquivalentClass } from '../../core/outcome/class-coverage.js';
 import type { Plugin } from '../../ports/plugin.js';
 import { declaredOptionsOf, type DeclaredOptions } from './declared-options.js';
-import type { HandlerPlan } from './handler-plan.js';
-import { rulesInOrder, type OrderedRule } from './rule-order.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import { rulesInOrder, type OrderedRule } from '../plan/rule-order.js';
 
 const LIST_OPTIONS = ['redact', 'outage', 'onError', 'plugins'] as const;
 const SINGLE_OPTIONS = ['idempotent', 'effects', 'timeoutMs'] as const;

@@ -2,8 +2,8 @@
 import { isEquivalentClass } from '../../core/outcome/class-coverage.js';
 import type { Logger } from '../../ports/logger.js';
 import { findDroppedProtections } from './dropped-protections.js';
-import { findHidingRule, rulesInOrder, type OrderedRule } from './rule-order.js';
-import type { StartPlan } from './start-checks.js';
+import { findHidingRule, rulesInOrder, type OrderedRule } from '../plan/rule-order.js';
+import type { StartPlan } from '../plan/start-checks.js';
 
 const DROPPED_WARNING =
   'options declared for a handler do not apply, because they are replaced and not merged; repeat them in its @Subscribe or @Handler';

@@ -3,7 +3,7 @@
 import { ONE_COPY_REMEDY, isMarkedByAnotherCopy } from '../../core/base/package-copies.js';
 import { isTopic } from '../../core/message/topic.js';
 import type { Logger } from '../../ports/logger.js';
-import type { HandlerPlan } from './handler-plan.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
 
 /** @param running the handlers that have started earlier. A runtime warns only once. */
 export function warnAboutOtherCopies(

@@ -1,5 +1,5 @@
 // Logs which features of a worker on the official client use the built-in client.
-import type { StartPlan } from './start-checks.js';
+import type { StartPlan } from '../plan/start-checks.js';
 
 const NOTICE = 'subscriptions and publishes use the official client; the listed features use the built-in client';
 

@@ -1,6 +1,6 @@
 // Warns at start about handlers that would take each other's work for their own duplicates.
 import type { Logger } from '../../ports/logger.js';
-import type { HandlerPlan } from './handler-plan.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
 
 /** Stores are compared by name, because two store objects can use one table. */
 export function warnAboutSharedScopes(plans: readonly HandlerPlan[], logger: Logger): void {

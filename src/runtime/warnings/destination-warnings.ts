@@ -2,8 +2,9 @@
 // keeps the broker from deleting dead letter topics.
 import { isNonPersistentTopic } from '../../core/message/topic-name.js';
 import { catchIfPromise } from '../../core/base/errors.js';
-import type { HandlerPlan } from './handler-plan.js';
-import type { ResolvedRuntimeOptions } from './runtime-options.js';
+import { deadLetterTopics } from '../plan/dead-letter-topics.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
+import type { ResolvedRuntimeOptions } from '../plan/runtime-options.js';
 
 /** Returns at once. The broker is asked in the background, so a slow answer does not delay the start. */
 export function warnAboutDestinations(
@@ -37,13 +38,4 @@ export function warnAboutDestinations(
   const { deadLetterSubscription } = plan;
   if (deadLetterSubscription === undefined) return;
   for (const topic of letterTopics) catchIfPromise(retain(topic, deadLetterSubscription));
-}
-
-/** The dead letter topics for messages of `sources`, including a fallback topic. */
-export function deadLetterTopics(plan: HandlerPlan, sources: readonly string[]): ReadonlySet<string> {
-  const { deadLetter, deadLetterTopic, onDeadLetterRefused: rule } = plan;
-  if (deadLetter !== 'publish') return new Set();
-  // Without a source, only an explicit `deadLetterTopic` yields a full name.
-  const topics = [...sources, ''].map(deadLetterTopic).filter((topic) => topic.includes('://'));
-  return new Set(typeof rule === 'object' ? [...topics, rule.fallbackTopic] : topics);
 }
