@@ -1,7 +1,7 @@
 // The workflow API for handlers that run outside a worker, as in a redrive. It takes no lease and runs no step.
 import { PulseworkError } from '../core/base/errors.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../ports/workflow-store.js';
-import { normalizeResolver } from '../runtime/plan/handler-classes.js';
+import { normalizeResolver } from '../runtime/plan/handler-resolver.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { systemGlobalGuard } from '../system/global-guard.js';
 import { connectClientHost, type ClientHost } from '../workflow/client/client-host.js';

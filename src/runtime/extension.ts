@@ -7,7 +7,7 @@ import type { ResolvedRuntimeOptions, RuntimeOptions } from './plan/runtime-opti
 import type { Publishers } from './publish/publishers.js';
 import type { PluginHost } from './hooks/plugin-host.js';
 import type { TelemetryHost } from './hooks/telemetry-host.js';
-import { normalizeResolver, type HandlerResolver } from './plan/handler-classes.js';
+import { normalizeResolver, type HandlerResolver } from './plan/handler-resolver.js';
 
 export interface RuntimeExtension {
   readonly handlers: RuntimeOptions['handlers'];

@@ -3,7 +3,7 @@
 import { formatDuration } from '../../core/base/format-duration.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { CrashConsequence, ExplanationSettings, WaitExplanation } from './explanation-types.js';
-import { rerunsInBatches } from '../plan/crash-reruns.js';
+import { rerunsInBatches } from '../invoke/crash-reruns.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js';
 

@@ -18,72 +18,25 @@ import { MISTAKE_WARNINGS } from '../../core/handler/mistake-warnings.js';
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import { withoutUndefined, OptionChecker } from '../../core/base/options.js';
 import { isTopic } from '../../core/message/topic.js';
-import type { Logger } from '../../ports/logger.js';
 import type { Plugin } from '../../ports/plugin.js';
-import { startFailedError } from '../base/lifecycle.js';
-import { RunScope, type MessageScope, type ScopedService } from './message-scope.js';
 import { looksMinified, withStableIdempotencyScope } from './minified-classes.js';
 import { isRoute } from './routes.js';
-import { singletonGate } from './singleton-gate.js';
 
-/** The class passed to a resolver, typed so that `new handlerClass(bank)` compiles. It may be abstract. @advanced */
-// oxlint-disable-next-line typescript/no-explicit-any -- only the resolver knows the constructor parameters
-export type ResolvableClass = new (...args: any[]) => object;
-
-/**
- * Creates instances of handler classes. Use the object form to clean up at shutdown.
- * @example
- * await Runtime.start({ transport, handlers: [Billing], resolve: (HandlerClass) => new HandlerClass(bank) });
- */
-export type HandlerResolver =
-  | ((handlerClass: ResolvableClass) => object | Promise<object>)
-  | {
-      resolve(handlerClass: ResolvableClass): object | Promise<object>;
-      /** Creates the instance for one run of a message-scoped class. @default `resolve` */
-      resolveScoped?(handlerClass: ResolvableClass, scope: MessageScope): object | Promise<object>;
-      /**
-       * Called at startup, unless the class declares `scope: 'singleton'`. Returns true if the class needs an instance
-       * per message. Throwing fails startup.
-       * @param declared whether the class declares `scope: 'message'`, which applies regardless of the result.
-       */
-      isScoped?(handlerClass: ResolvableClass, declared: boolean): boolean | Promise<boolean>;
-      /** Creates the shared services of a message-scoped class. Called again after a failure. @internal */
-      createSingletons?(handlerClass: ResolvableClass): Promise<void>;
-      /** Returns the request-scoped services of a workflow class, once it has been resolved twice. @internal */
-      scopedServicesOf?(workflowClass: ResolvableClass): readonly ScopedService[];
-      /** Whether the container ignores injections that the class inherits. @internal */
-      lacksInheritedInjections?(subclass: ResolvableClass): Promise<boolean>;
-      /** Returns the `RuntimeRef` or `WorkflowsRef` that it injects, so that an application started from a config sets it. */
-      reference?(referenceClass: new () => object): object | undefined | Promise<object | undefined>;
-      /** Called once, after the handlers and workflows have stopped. The runtime can still publish. */
-      close?(): void | Promise<void>;
-    };
-
-/** The handlers of one class. Call `resolve` or `bind` before running them. */
+/** The handlers of one class. Bind them before running them, as `resolveClassHandlers` does. */
 export interface ClassHandlers {
   readonly handlerClass: HandlerClass;
+  /** The `name` of `@Handler`, or the name of the class. */
+  readonly name: string;
+  readonly scope: ClassOptions['scope'];
+  readonly methods: readonly HandlerMethod[];
   readonly definitions: readonly HandlerDefinition[];
   /** Binds the handlers to `instance`. @throws PulseworkError START_FAILED if a method is missing. */
   bind(instance: object): void;
-  /** Binds the handlers to a single instance, or to an instance per run if the class is message-scoped. */
-  resolve(resolver: Resolver, logger: Logger): Promise<void>;
-  /**
-   * For a command that must fail instead of waiting for a singleton. Call after `resolve`, once the references are set.
-   * @throws PulseworkError START_FAILED
-   */
-  createSingletons(): Promise<void> | undefined;
+  /** Binds the handlers to a function that creates an instance for each run. */
+  bindScoped(call: ScopedCall): void;
 }
 
-/** A `HandlerResolver` with its defaults. */
-export interface Resolver {
-  resolve(handlerClass: HandlerClass): object | Promise<object>;
-  resolveScoped(handlerClass: HandlerClass, scope: MessageScope): object | Promise<object>;
-  isScoped(handlerClass: HandlerClass, declared: boolean): Promise<boolean>;
-  createSingletons(handlerClass: HandlerClass): Promise<void> | undefined;
-  scopedServicesOf(workflowClass: HandlerClass): readonly ScopedService[];
-  lacksInheritedInjections(subclass: HandlerClass): Promise<boolean> | false;
-  close(): Promise<void>;
-}
+export type ScopedCall = (method: string | symbol, input: unknown) => Promise<unknown>;
 
 /** The options of `@Handler`. */
 type ClassOptions = NonNullable<HandlerClassDefinition['defaults']> & {
@@ -158,24 +111,6 @@ function describeMissingHandlerDecorator(candidate: object): string {
     : 'it has no decorators; put @Handler on it and @Subscribe on its methods';
 }
 
-/** Normalises a resolver. The default calls `new`. */
-export function normalizeResolver(given: HandlerResolver = (handlerClass) => new handlerClass()): Resolver {
-  const resolver = typeof given === 'object' ? given : { resolve: given };
-  return {
-    resolve: (handlerClass: ResolvableClass) => resolver.resolve(handlerClass),
-    resolveScoped: (handlerClass: ResolvableClass, scope) =>
-      resolver.resolveScoped === undefined
-        ? resolver.resolve(handlerClass)
-        : resolver.resolveScoped(handlerClass, scope),
-    isScoped: async (handlerClass: ResolvableClass, declared) =>
-      (await resolver.isScoped?.(handlerClass, declared)) === true || declared,
-    createSingletons: (handlerClass: ResolvableClass) => resolver.createSingletons?.(handlerClass),
-    scopedServicesOf: (workflowClass: ResolvableClass) => resolver.scopedServicesOf?.(workflowClass) ?? [],
-    lacksInheritedInjections: (subclass: ResolvableClass) => resolver.lacksInheritedInjections?.(subclass) ?? false,
-    close: async () => resolver.close?.(),
-  };
-}
-
 function describeArgumentCount(count: number): string {
   return `${count} ${pluralize(count, 'argument')}`;
 }
@@ -194,8 +129,7 @@ function createClassHandlers(
   const { name, scope, ...defaults } = options;
   const isMinified = name === undefined && looksMinified(handlerClass.name);
   let instance: HandlerInstance = {};
-  let scopedResolver: Resolver | undefined;
-  let callScoped: ((method: string | symbol, input: unknown) => Promise<unknown>) | undefined;
+  let callScoped: ScopedCall | undefined;
   const definitions = methods.map((each) => {
     const { method } = each;
     const handle = (input: unknown): unknown =>
@@ -209,43 +143,14 @@ function createClassHandlers(
   const bind = (resolved: object): void => {
     instance = validateInstance(handlerClass, resolved, methods);
   };
-  const resolve = async (resolver: Resolver, logger: Logger): Promise<void> => {
-    if (hasStrayWorkflowMethod(handlerClass)) {
-      logger.warn(MISTAKE_WARNINGS.strayWorkflowMethod, { handler: name ?? handlerClass.name });
-    }
-    if (await resolver.lacksInheritedInjections(handlerClass)) {
-      logger.warn(MISTAKE_WARNINGS.inheritedInjections, { handler: name ?? handlerClass.name });
-    }
-    if (scope === 'singleton' || !(await resolver.isScoped(handlerClass, scope === 'message'))) {
-      bind(await resolver.resolve(handlerClass));
-      return;
-    }
-    scopedResolver = resolver;
-    const awaitSingletons = singletonGate(
-      name ?? handlerClass.name,
-      () => resolver.createSingletons(handlerClass),
-      logger,
-    );
-    callScoped = async (method, input) => {
-      const run = new RunScope(input);
-      const outage = await awaitSingletons(run);
-      if (outage !== undefined) return outage;
-      try {
-        const resolved = run.use(await resolver.resolveScoped(handlerClass, run));
-        return await validateInstance(handlerClass, resolved, methods)[method]?.(input);
-      } finally {
-        await run.dispose(logger);
-      }
-    };
+  const bindScoped = (call: ScopedCall): void => {
+    callScoped = call;
   };
-  const createSingletons = (): Promise<void> | undefined =>
-    scopedResolver?.createSingletons(handlerClass)?.catch((error: unknown) => {
-      throw startFailedError(`a singleton of class ${handlerClass.name} could not be created`, error);
-    });
-  return { handlerClass, definitions, bind, resolve, createSingletons };
+  return { handlerClass, name: name ?? handlerClass.name, scope, methods, definitions, bind, bindScoped };
 }
 
-function validateInstance(
+/** @throws PulseworkError START_FAILED unless the resolver has returned an object with every method. */
+export function validateInstance(
   handlerClass: HandlerClass,
   resolved: unknown,
   methods: readonly HandlerMethod[],

@@ -2,7 +2,7 @@
 import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { hasEnded, isCommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
-import { normalizeResolver, type HandlerResolver } from '../../runtime/plan/handler-classes.js';
+import { normalizeResolver, type HandlerResolver } from '../../runtime/plan/handler-resolver.js';
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { systemClock } from '../../system/system-clock.js';

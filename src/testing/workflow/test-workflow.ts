@@ -12,7 +12,7 @@ import type { EffectStore } from '../../ports/effect-store.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Telemetry } from '../../ports/telemetry.js';
 import type { DueWorkflow, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
-import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
+import type { HandlerResolver } from '../../runtime/plan/handler-resolver.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import type { DrainReport, Runtime } from '../../runtime/runtime.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';

@@ -8,7 +8,7 @@ import { MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import { bindRuntimeAndWorkflowsRefs } from '../../operations/references.js';
 import type { EffectStore } from '../../ports/effect-store.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowRecord, type WorkflowStore } from '../../ports/workflow-store.js';
-import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
+import type { HandlerResolver } from '../../runtime/plan/handler-resolver.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { Runtime } from '../../runtime/runtime.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';

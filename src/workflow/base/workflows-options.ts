@@ -12,7 +12,7 @@ import { checkRedact, type Redact } from '../../core/outcome/redaction.js';
 import type { EffectStore } from '../../ports/effect-store.js';
 import type { NondeterminismDetector } from '../../ports/nondeterminism-detector.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowKey, type WorkflowStore } from '../../ports/workflow-store.js';
-import type { HandlerResolver } from '../../runtime/plan/handler-classes.js';
+import type { HandlerResolver } from '../../runtime/plan/handler-resolver.js';
 import { resolverOptionSpec } from '../../runtime/plan/runtime-options.js';
 import { internalsOf, type Runtime } from '../../runtime/runtime.js';
 import { DETERMINISM_GUARD_MODES, type DeterminismGuard } from '../define/determinism.js';

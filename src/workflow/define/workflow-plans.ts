@@ -26,7 +26,7 @@ import { checkGracePeriod } from './grace-period.js';
 import { checkLimits } from './limit-options.js';
 import { checkTriggers } from './triggers.js';
 import type { RefCountedResolver } from '../../runtime/extension.js';
-import { disposerOf } from '../../runtime/plan/message-scope.js';
+import { disposerOf } from '../../runtime/invoke/run-scope.js';
 
 /** A definition whose class is not instantiated yet. */
 export interface UninstantiatedWorkflow {

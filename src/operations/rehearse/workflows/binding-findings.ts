@@ -1,7 +1,7 @@
 // Asks the resolvers whether they could create each class. `isScoped` plans the dependencies, and creates no instance.
 import { ConfigurationError, toError } from '../../../core/base/errors.js';
 import type { HandlerClass } from '../../../core/handler/handler-definition.js';
-import type { HandlerResolver } from '../../../runtime/plan/handler-classes.js';
+import type { HandlerResolver } from '../../../runtime/plan/handler-resolver.js';
 import type { StartPlan } from '../../../runtime/plan/start-checks.js';
 import type { PulseworkConfig } from '../../config.js';
 import { bindUnconnectedRefs } from '../../references.js';

@@ -1,7 +1,7 @@
 // Decides what a worker of the new release would do with one stored run.
 import { OptionChecker } from '../../../core/base/options.js';
 import type { WorkflowSnapshot, WorkflowVersion } from '../../../ports/workflow-store.js';
-import { normalizeResolver } from '../../../runtime/plan/handler-classes.js';
+import { normalizeResolver } from '../../../runtime/plan/handler-resolver.js';
 import type { ResolvedRuntimeOptions } from '../../../runtime/plan/runtime-options.js';
 import { systemGlobalGuard } from '../../../system/global-guard.js';
 import { SystemPromiseScope } from '../../../system/promise-scope.js';

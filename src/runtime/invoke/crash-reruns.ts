@@ -1,5 +1,5 @@
 // Decides how a handler with an attempt store reruns the messages that a crash interrupted.
-import type { HandlerPlan } from './handler-plan.js';
+import type { HandlerPlan } from '../plan/handler-plan.js';
 
 /** A second crash costs each message an attempt, and an innocent message must still have a run and a retry after that. */
 const MIN_DELIVERIES_FOR_BATCH_RERUN = 3;

@@ -6,7 +6,7 @@ import { restartTimeoutsAfter } from '../../core/handler/start-wait.js';
 import { dependencyDown, type Outcome } from '../../core/outcome/outcome.js';
 import type { Logger } from '../../ports/logger.js';
 import { systemClock } from '../../system/system-clock.js';
-import type { MessageScope } from './message-scope.js';
+import type { MessageScope } from '../plan/handler-resolver.js';
 
 /** A waiting run may hold a database connection that the singleton needs. */
 const MAX_WAIT_MS = 3_000;

@@ -3,25 +3,7 @@ import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { warnIfObservable } from '../../core/handler/discarded-observable.js';
 import type { Logger } from '../../ports/logger.js';
-
-/** One run of a message-scoped handler class. Each retry and each batch has its own scope. */
-export interface MessageScope {
-  /** @throws PulseworkError ILLEGAL_STATE in a batch handler. Use `batch` there. */
-  readonly delivery: Delivery;
-  /** The deliveries of a batch handler. Undefined for other handlers. */
-  readonly batch: readonly Delivery[] | undefined;
-  /**
-   * Returns `service`, and calls its `Symbol.asyncDispose` or `Symbol.dispose` method after the run, if it has one.
-   * Services are disposed once, in reverse order.
-   */
-  use<T>(service: T): T;
-}
-
-/** A request-scoped service, with the token that it is injected by. */
-export interface ScopedService {
-  readonly token: unknown;
-  readonly service: unknown;
-}
+import type { MessageScope } from '../plan/handler-resolver.js';
 
 export function disposerOf(service: unknown): (() => unknown) | undefined {
   const disposable = service as Partial<AsyncDisposable & Disposable> | undefined;
