@@ -84,6 +84,7 @@ export const SCHEDULE: Readonly<Record<CampaignName, readonly [Entry, ...Entry[]
   ],
 
   consumers: [{ place: 'release' }],
+  drills: [{ place: 'release' }],
   newest: [{ place: 'release' }],
   'released-tests': [{ place: 'release' }],
   'rolling-upgrade': [{ place: 'release', args: '--runs 1' }],

@@ -1,0 +1,4 @@
+// The drills of docs/guides/database-incidents.md.
+import type { PageDrills } from '../drill.js';
+
+export const databaseIncidents: PageDrills = { drills: [] };

@@ -1,0 +1,4 @@
+// The drills of docs/guides/pulsar-incidents.md.
+import type { PageDrills } from '../drill.js';
+
+export const pulsarIncidents: PageDrills = { drills: [] };
