@@ -90,7 +90,7 @@ const replay: Drill = {
     await sendAll(site, 'mails', ['north-1', 'south-1']);
     await site.expectEffects(each(['north-1', 'south-1'], ['mail']));
 
-    await site.paste(block, { names: { ' --again': '' } });
+    await site.paste(block, { names: { ' --again': '' }, mayFail: true });
     await site.expectEffects({ 'north-1': ['mail'] });
     await site.paste(block);
     await site.expectEffects({ 'north-1': ['mail', 'mail'] });
@@ -103,7 +103,8 @@ const replay: Drill = {
     await site.run('pulsework pause Mailer.send');
     await send(site, 'mails', 'south-2');
     const adminUrl = section.says('Set `PULSAR_ADMIN_URL` for that replay') ? '' : 'env -u PULSAR_ADMIN_URL';
-    await site.run(`RELEASE=only-north ${adminUrl} pulsework replay --handler Mailer.send --since 6h --yes`);
+    const command = `RELEASE=only-north ${adminUrl} pulsework replay --handler Mailer.send --since 6h --yes`;
+    assert.match(await site.run(`${command} 2>&1`, { mayFail: true }), /Replayed \d+ of/);
     await site.run('pulsework resume Mailer.send');
     await site.expectEffects(each(['south-1', 'south-2'], ['mail']));
   },

@@ -244,4 +244,5 @@ const providerLimit: Drill = {
 
 export const workerIncidents: PageDrills = {
   drills: [forgottenPause, hangingHandler, dependencyDown, waitingRetries, deadlyMessage, allDown, providerLimit],
+  withoutProcedure: { 'A worker uses too much memory': 'It names the options that limit the memory of retries.' },
 };

@@ -81,7 +81,7 @@ const reminder = defineWorkflow({
   triggers: startOnTopic('flights'),
   async run(flow, id) {
     await flow.step('book', () => call('book', id));
-    await flow.sleep(seconds(8));
+    await flow.sleep('until the departure', seconds(8));
     await flow.step('remind', async () => {
       if (RELEASE === 'stale-check' && id.startsWith('departed')) return;
       await call('remind', id);
