@@ -1,30 +1,33 @@
-// Reads a guide's code blocks, as they are printed. Each drill has a tenant of its own, which replaces the guide's.
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { ROOT } from '../../support/repository-root.js';
+// A guide's code blocks for one drill, whose own tenant replaces the guide's.
+import { commandsOf, sectionOf } from '../incidents/page.js';
 
 export class Guide {
-  readonly #text: string;
+  readonly #page: string;
+  readonly #tenant: string;
 
-  constructor(page: string, tenant: string) {
-    this.#text = readFileSync(join(ROOT, 'docs/guides', page), 'utf8').replaceAll('acme/', `${tenant}/`);
+  constructor(file: string, tenant: string) {
+    this.#page = file.replace(/\.md$/, '');
+    this.#tenant = tenant;
   }
 
   sectionOf(heading: string): string {
-    return this.#text.split(/^##+ /m).find((text) => text.startsWith(`${heading}\n`)) ?? '';
+    return this.#withTenant(sectionOf(this.#page, heading).text);
   }
 
   /** The first code block of a language in a section. */
   blockOf(heading: string, language: 'ts' | 'sh' | 'sql' | 'text'): string {
-    const code = new RegExp(`^\`\`\`${language}\n(.*?)\n\`\`\``, 'ms').exec(this.sectionOf(heading))?.[1];
-    if (code === undefined) throw new Error(`the guide has no ${language} block under "${heading}"`);
-    return code;
+    const block = sectionOf(this.#page, heading).blocks.find((each) => each.language === language);
+    if (block === undefined) throw new Error(`the guide has no ${language} block under "${heading}"`);
+    return this.#withTenant(block.code);
   }
 
   /** The shell commands of a section, with values in place of variables such as `"$AGE"`. */
   commandsOf(heading: string, variables: Readonly<Record<string, string>> = {}): string[] {
-    return this.blockOf(heading, 'sh')
-      .replaceAll(/"\$(\w+)"/g, (unset, name: string) => variables[name] ?? unset)
-      .split('\n');
+    const printed = this.blockOf(heading, 'sh');
+    return commandsOf({ code: printed.replaceAll(/"\$(\w+)"/g, (unset, name: string) => variables[name] ?? unset) });
+  }
+
+  #withTenant(text: string): string {
+    return text.replaceAll('acme/', `${this.#tenant}/`);
   }
 }

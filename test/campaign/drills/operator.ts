@@ -1,12 +1,16 @@
 // Runs the guide's commands and the workers against a cluster.
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { days, hours, minutes, seconds } from 'pulsework';
+import { promisify } from 'node:util';
 import type { PulseworkConfig } from 'pulsework/operations';
 import { runCli } from '../../support/fixtures/run-cli.js';
 import { ROOT } from '../../support/repository-root.js';
+import { installAdminTool } from '../../support/servers/real-pulsar/admin-tool/admin-tool.js';
 import type { Cluster } from './cluster.js';
 import { until } from './until.js';
 
@@ -19,7 +23,6 @@ export interface Shop {
 }
 
 const WORKERS = 2;
-const MS_BY_UNIT: Readonly<Record<string, number>> = { s: seconds(1), m: minutes(1), h: hours(1), d: days(1) };
 
 const addressesOf = ({ broker }: Cluster) => ({ PULSAR_URL: broker.serviceUrl, PULSAR_ADMIN_URL: broker.adminUrl });
 
@@ -90,15 +93,14 @@ export class Operator {
   }
 }
 
-/** The test brokers come without `pulsar-admin`, so this sends the request that it would send. */
-async function runPulsarAdmin(line: string, { broker: { admin } }: Cluster): Promise<void> {
-  const retention = /^pulsar-admin namespaces set-retention --time (\d+)d --size -1 (\S+)$/.exec(line);
-  const reset = /^pulsar-admin topics reset-cursor (\S+) --subscription (\S+) --time (\d+)([smhd])$/.exec(line);
-  if (retention !== null) {
-    const policy = { retentionTimeInMinutes: days(Number(retention[1])) / minutes(1), retentionSizeInMB: -1 };
-    await admin.call('POST', `/namespaces/${retention[2]}/retention`, policy);
-  } else if (reset !== null) {
-    const timeMs = Date.now() - Number(reset[3]) * MS_BY_UNIT[reset[4]!]!;
-    await admin.call('POST', `/persistent/${reset[1]}/subscription/${reset[2]}/resetcursor/${timeMs}`);
-  } else throw new Error(`the campaign cannot run this command of the guide: ${line}`);
+async function runPulsarAdmin(line: string, cluster: Cluster): Promise<void> {
+  const [program, ...args] = line.split(' ');
+  if (program !== 'pulsar-admin') throw new Error(`the campaign cannot run this command of the guide: ${line}`);
+  const folder = mkdtempSync(join(tmpdir(), 'pulsework-admin-tool-'));
+  try {
+    await installAdminTool(folder);
+    await promisify(execFile)(join(folder, program), args, { env: { ...process.env, ...addressesOf(cluster) } });
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
 }

@@ -130,9 +130,17 @@ async function replay({ cluster, guide, operator }: Site, sinceMs: number): Prom
   return problems;
 }
 
+/** `--time` counts back from the moment when `pulsar-admin` has started, so a slow command is repeated with more to spare. */
 async function reset({ cluster, guide, operator }: Site, sinceMs: number): Promise<string[]> {
-  // The commands take a moment, and each counts back from its own start.
-  const age = `${Math.ceil((Date.now() - sinceMs) / seconds(1)) + 3}s`;
-  await operator.follow(guide.commandsOf('Reset the cursors for a large window', { AGE: age }), cluster);
+  const waiting = guide.commandsOf('Reset the cursors for a large window');
+  let spareMs = seconds(3);
+  while (waiting.length > 0) {
+    const startMs = Date.now();
+    const age = `${Math.ceil((startMs - sinceMs + spareMs) / seconds(1))}s`;
+    await operator.follow([waiting[0]!.replace('"$AGE"', age)], cluster);
+    const tookMs = Date.now() - startMs;
+    if (tookMs <= spareMs) waiting.shift();
+    else spareMs = 2 * tookMs;
+  }
   return [];
 }
