@@ -6,6 +6,7 @@ import {
   type JournalEntry,
   type KeptTurn,
 } from '../../core/records/workflow-journal.js';
+import { isRerun } from '../replay/kept-turns.js';
 import { readCommandHistories } from './earlier-effects.js';
 import { inferUndoneSteps } from './released-turns.js';
 import type { RunTurns } from './run-turns.js';
@@ -21,10 +22,12 @@ export function withoutCompensatedResults(
 ): readonly KeptTurn[] {
   const trustsOrigin = !hasMissedCompensation(journal, origin);
   const requested: Places = new Set(journal.filter(isCommandEntry).map(origin.placeOf));
-  // A compensation after the failure may have been its consequence, so its scope may now succeed.
+  // A compensation after a failure that runs again may have been its consequence, so its scope may now succeed.
+  const beforeFailure = findResultsBeforeFailure(turns, journal, origin);
   const keptCompensations: Places = new Set(
     turns
-      .filter((turn) => isFinishedCompensation(turn) && turn.isAfterFailure !== true)
+      .filter(isFinishedCompensation)
+      .filter(({ isAfterFailure, place }) => isAfterFailure !== true || beforeFailure.has(place))
       .map(({ place }) => place)
       .filter((place) => trustsOrigin || requested.has(place)),
   );
@@ -40,6 +43,28 @@ export function withoutCompensatedResults(
     const runsAgain = isUndone === false || (turn.command === 'compensate' && !keptCompensations.has(turn.place));
     return runsAgain ? { ...turn, keptMs: result?.keptMs } : { ...turn, result, ...(isUndone && { isUndone }) };
   });
+}
+
+/**
+ * Returns the places of the results before the first one that the new run drops. A stopped operation does not count,
+ * because its scope had already been cancelled or had failed.
+ */
+function findResultsBeforeFailure(
+  turns: readonly KeptTurn[],
+  journal: readonly JournalEntry[],
+  { placeOf }: Origin,
+): Places {
+  const commands = journal.filter(isCommandEntry);
+  const kept = new Set(turns.filter((turn) => !isRerun(turn) && turn.isTentative !== true).map(({ place }) => place));
+  const places = new Set<number | undefined>();
+  for (const entry of journal) {
+    if (entry.kind !== 'completed' && entry.kind !== 'failed') continue;
+    const command = commands[entry.at];
+    const place = command && placeOf(command);
+    if (!kept.has(place) && entry.isStopped !== true) break;
+    places.add(place);
+  }
+  return places;
 }
 
 /** Returns the place of each step that this run or an earlier one has compensated, and whether it keeps its result. */

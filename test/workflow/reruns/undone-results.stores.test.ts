@@ -116,6 +116,37 @@ inVirtualTime('the repair of a blocked retry does not book an abandoned choice a
   expect(await retry()).toEqual(['completed', 'charge 2', 'ship 1']);
 });
 
+function rejectOnAbort(signal: AbortSignal): Promise<never> {
+  return new Promise((_resolve, reject) => signal.addEventListener('abort', () => reject(signal.reason as Error)));
+}
+
+inVirtualTime('a retry does not book the loser of a race again, although its step was aborted', async (fleet) => {
+  const { retry } = await startOrder(fleet, async (flow, shop) => {
+    const compensate = () => fleet.pause(500).then(() => shop.refund('hotel'));
+    await flow.race({
+      hotel: flow.scope('hotel', async () => {
+        await flow.step('hotel', () => shop.ledger.push('hotel'), { compensate });
+        await flow.step('confirm', ({ signal }) => rejectOnAbort(signal));
+      }),
+      hostel: flow.scope('hostel', () => shop.pay(flow, 'hostel', { seconds: 4 })),
+    });
+    await shop.work(flow, 'mail', { seconds: 1, failsOn: 1 });
+  });
+
+  expect(await retry()).toEqual(['completed', 'hostel 2', 'mail 2']);
+});
+
+inVirtualTime('a retry repeats a compensated step together with the failure that stopped its scope', async (fleet) => {
+  const { retry } = await startOrder(fleet, async (flow, shop) => {
+    const paying = flow.scope('pay', () =>
+      flow.all([shop.pay(flow, 'charge', { seconds: 2 }), shop.work(flow, 'check', { seconds: 1, failsOn: 1 })]),
+    );
+    await flow.all([paying.catch(() => undefined), shop.work(flow, 'mail', { seconds: 5, failsOn: 1 })]);
+  });
+
+  expect(await retry()).toEqual(['completed', 'charge 2', 'check 2', 'mail 2']);
+});
+
 inVirtualTime('a retry that fails beside an undone step does not refund it again', async (fleet) => {
   const { retry } = await startOrder(fleet, async (flow, shop) => {
     await flow.all([shop.pay(flow, 'flight', { seconds: 2, failsOn: 2 }), bookHotel(flow, shop)]);
