@@ -1,6 +1,6 @@
 // A retry keeps a step that a scope has compensated, but never goes on with its result or compensates it again.
 import { minutes } from 'pulsework';
-import type { ExtendedFlow, WorkflowsOptions } from 'pulsework/workflow';
+import type { ExtendedFlow, StepContext, WorkflowsOptions } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { NO_SCANS, define, withCleanup } from '../../support/workflow/fleet-tools.js';
 import { PayingShop } from '../../support/workflow/paying-shop.js';
@@ -145,6 +145,42 @@ inVirtualTime('a retry repeats a compensated step together with the failure that
   });
 
   expect(await retry()).toEqual(['completed', 'charge 2', 'check 2', 'mail 2']);
+});
+
+inVirtualTime('a retry blocks before it ships on a refund, also if its code catches a cancellation', async (fleet) => {
+  const { handle, act, retry } = await startOrder(fleet, async (flow, shop) => {
+    const pay = async () => {
+      const charge = await shop.pay(flow, 'charge');
+      await flow.signal('coupon').catch(() => undefined);
+      return charge;
+    };
+    const reserve = ({ signal }: StepContext) => Promise.race([fleet.pause(5_000), rejectOnAbort(signal)]);
+    const [charge] = await flow.all([
+      flow.scope('pay', pay, { timeoutMs: 10_000 }).catch(() => undefined),
+      flow.step('reserve', reserve, { compensate: () => undefined }).catch(() => undefined),
+    ]);
+    await (charge === undefined ? shop.work(flow, 'remind', { failsOn: 1 }) : shop.work(flow, 'ship'));
+  });
+  expect(await retry(undefined, 1_000)).toEqual(['running']);
+
+  expect(await act(handle.cancel())).toEqual(['blocked']);
+});
+
+inVirtualTime('a cancelled retry runs the cleanup of a scope that has an undone step', async (fleet) => {
+  const { handle, act, retry } = await startOrder(fleet, async (flow, shop) => {
+    const pay = async () => {
+      await shop.pay(flow, 'charge');
+      await withCleanup(flow.signal('coupon'), () => shop.work(flow, 'unlock'));
+    };
+    await flow.all([
+      flow.scope('pay', pay, { timeoutMs: 10_000 }).catch(() => flow.cancelled.throwIfAborted()),
+      shop.pay(flow, 'reserve', { seconds: 5 }),
+    ]);
+    await shop.work(flow, 'remind', { failsOn: 1 });
+  });
+  expect(await retry(undefined, 1_000)).toEqual(['running']);
+
+  expect(await act(handle.cancel())).toEqual(['cancelled', 'unlock 2', 'reserve 2', 'refund reserve 2']);
 });
 
 inVirtualTime('a retry that fails beside an undone step does not refund it again', async (fleet) => {
