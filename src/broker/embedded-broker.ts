@@ -1,4 +1,5 @@
 // An in-process Pulsar broker. Only calls and timers drive it, so it is deterministic with a FakeClock.
+import { exclusiveProducerText } from '../core/base/broker-texts.js';
 import { supportsIndividualRedelivery } from '../core/message/subscription-spec.js';
 import type { EncodedMessage } from '../core/message/message.js';
 import type { MessageId } from '../core/message/message-id.js';
@@ -449,7 +450,7 @@ export class EmbeddedBroker {
 
   #resolvePublishTopic(name: string, message: EncodedMessage): BrokerTopic {
     const topic = this.#registryOrThrowIfNotOpen.route(name, message);
-    if (topic.producers.isExclusive) throw producerBusy(`topic "${topic.name}" has an existing exclusive producer`);
+    if (topic.producers.isExclusive) throw producerBusy(exclusiveProducerText(topic.name));
     if (message.schema !== undefined) this.schemas.register(topic.name, message.schema);
     return topic;
   }

@@ -1,6 +1,7 @@
 // The loggers of `run` and `dev`.
 import type { ErrorLogFields } from '../core/outcome/failure-report.js';
 import type { Logger } from '../ports/logger.js';
+import { LIFECYCLE_LOGS } from '../runtime/base/lifecycle-logs.js';
 import { consoleLogger, type LogLevel } from '../system/console-logger.js';
 import type { Cli } from './cli.js';
 import type { ProcessHost } from './host.js';
@@ -33,7 +34,7 @@ function configuredLevel({ env }: ProcessHost): LogLevel | undefined {
 }
 
 function formatReadableLines({ timestamp, level, message, error, ...fields }: LogLine): string[] {
-  const shown = message === 'handler started' ? pickHandlerStartedFields(fields) : fields;
+  const shown = message === LIFECYCLE_LOGS.handlerStarted ? pickHandlerStartedFields(fields) : fields;
   const pairs = Object.entries(shown).map(([name, value]) => `${name}=${formatFieldValue(value)}`);
   const head = [new Date(timestamp).toTimeString().slice(0, 8), level.toUpperCase().padEnd(5), message, ...pairs];
   if (error === undefined) return [head.join(' ')];

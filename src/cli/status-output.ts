@@ -1,4 +1,5 @@
 // Prints the result of `pulsework status`.
+import { handlerItemId } from '../operations/monitor/attention.js';
 import type { BacklogTrend } from '../operations/monitor/backlog-trend.js';
 import { formatWaitingCount } from '../operations/monitor/outbox-figures.js';
 import type { AttentionItem, OutboxFigures, WaitRow, WorkerRow } from '../operations/monitor/types.js';
@@ -131,7 +132,7 @@ function printProblems(out: Output, problems: readonly AttentionItem[], rows: re
   const print = (headline: string, details: readonly string[]): void =>
     ['', headline, ...details.map((line) => `  ${line}`)].forEach((line) => out.printLine(line));
   for (const { id, title, cause, target } of problems) {
-    const row = [...unexplained].find(({ handler }) => id === `handler ${handler}`);
+    const row = [...unexplained].find(({ handler }) => id === handlerItemId(handler));
     if (row !== undefined) unexplained.delete(row);
     print(`${title}${title.includes(': ') ? '.' : ':'} ${cause}`, row ? detailsOf(row) : commandsFor(target));
   }

@@ -1,4 +1,5 @@
 // Orders a stack trace for an operator, who looks for the application's own code first.
+import { hasCutMark } from '../core/base/released-texts.js';
 
 const STACK_FRAME = /^\s+at /;
 const LIBRARY_FRAME = /node_modules|[ (]node:|\((?:<anonymous>|native|index \d+)\)$/;
@@ -9,8 +10,7 @@ export function moveUserFramesFirst(stack: string): string {
   // The last line of a stack that was cut may lack its path.
   const start = lines.findLastIndex((line, index) => !STACK_FRAME.test(line) && index < lines.length - 1) + 1;
   const frames = lines.slice(start);
-  const isLibrary = (line: string): boolean =>
-    LIBRARY_FRAME.test(line) || !STACK_FRAME.test(line) || line.endsWith(' [cut]');
+  const isLibrary = (line: string): boolean => LIBRARY_FRAME.test(line) || !STACK_FRAME.test(line) || hasCutMark(line);
   const own = frames.filter((line) => !isLibrary(line));
   if (own.every((line, index) => frames[index] === line)) return stack;
   return [...lines.slice(0, start), ...own, '  Library frames:', ...frames.filter(isLibrary)].join('\n');

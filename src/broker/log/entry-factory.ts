@@ -1,4 +1,5 @@
 // Builds entries from published messages: validates them, copies them and enforces the broker's limits.
+import { deliveryDelayLimitText } from '../../core/base/broker-texts.js';
 import { TransportError, describeValue } from '../../core/base/errors.js';
 import { invalidMessageError, invalidPublishError } from '../../core/message/message-checks.js';
 import type { EncodedMessage } from '../../core/message/message.js';
@@ -41,7 +42,7 @@ export class EntryFactory {
     const { maxDeliveryDelayMs } = this.#options;
     const publishTimeMs = this.#clock.now();
     if (maxDeliveryDelayMs > 0 && (message.deliverAtMs ?? 0) - publishTimeMs > maxDeliveryDelayMs) {
-      const text = `Exceeds max allowed delivery delay of ${maxDeliveryDelayMs} milliseconds`;
+      const text = deliveryDelayLimitText(maxDeliveryDelayMs);
       throw new TransportError('NOT_ALLOWED', `publish to "${topic}": ${text}`, { retriable: false });
     }
     const { bytes } = message;

@@ -1,4 +1,5 @@
 // A topic's producers: unique names (S-45), exclusive access and the queue waiting for it (G-14).
+import { exclusiveProducerText, takenProducerNameText } from '../../core/base/broker-texts.js';
 import { producerBusy, producerFenced } from '../base/broker-errors.js';
 import type { BrokerProducer } from './broker-producer.js';
 
@@ -43,12 +44,12 @@ export class TopicProducers {
   attach(producer: BrokerProducer): readonly BrokerProducer[] {
     switch (producer.accessMode) {
       case 'shared':
-        if (this.#hasExclusiveProducer) throw producerBusy(`topic "${this.#topic}" has an existing exclusive producer`);
+        if (this.#hasExclusiveProducer) throw producerBusy(exclusiveProducerText(this.#topic));
         this.#attach(producer);
         return [];
       case 'exclusive':
         if (this.#hasExclusiveProducer) {
-          throw producerFenced(`topic "${this.#topic}" has an existing exclusive producer`);
+          throw producerFenced(exclusiveProducerText(this.#topic));
         }
         if (this.#connectedProducers.size > 0) {
           throw producerFenced(`topic "${this.#topic}" has existing shared producers`);
@@ -97,7 +98,7 @@ export class TopicProducers {
   #attach(producer: BrokerProducer): void {
     const { name } = producer;
     if (this.#connectedProducers.has(name)) {
-      throw producerBusy(`Producer with name '${name}' is already connected to topic '${this.#topic}'`);
+      throw producerBusy(takenProducerNameText(name, this.#topic));
     }
     this.#connectedProducers.set(name, producer);
     producer.setState('attached');

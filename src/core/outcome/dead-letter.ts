@@ -1,4 +1,5 @@
 // Builds a dead letter from the original message, its origin and the failure. DeadLetterPublisher sends it.
+import { ENCRYPTED_REASON_PLACEHOLDER } from '../base/released-texts.js';
 import {
   formatCauseChain,
   truncateStack,
@@ -111,8 +112,6 @@ export const MOVE_AND_IMPORT_PROPERTIES: readonly string[] = [
 /** The properties that describe a raw entry which the client could not read. */
 const UNREADABLE_ENTRY_PROPERTIES = [ENTRY_METADATA_PROPERTY, CHUNK_SIZES_PROPERTY];
 
-/** Properties are not encrypted, and a reason or an error may quote the payload. */
-export const ENCRYPTED_REASON_PLACEHOLDER = 'withheld because the message is encrypted; see the worker log';
 const ENCRYPTED_MESSAGE_FAILURE: Failure = { reason: ENCRYPTED_REASON_PLACEHOLDER, error: undefined };
 
 /** The message to publish: original payload, key, ordering key, event time and properties, and the reasons. */

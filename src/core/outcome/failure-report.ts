@@ -1,5 +1,6 @@
 // Formats and fingerprints errors. Errors come from user code, so every property read tolerates a throwing getter.
 import { describeValue, isError } from '../base/errors.js';
+import { frameFingerprint, messageFingerprint } from '../base/released-texts.js';
 import { truncateToBytes } from '../base/text.js';
 import { redactText, type Redact } from './redaction.js';
 
@@ -109,7 +110,9 @@ export function failureFingerprint(failure: Failure, redact?: Redact): string {
   if (error === undefined) return normalized(reason);
   const name = redacted(errorName(error));
   const frame = topUserFrame(redacted(errorStack(error)));
-  return frame === undefined ? `${name}: ${normalized(errorMessage(error))}` : `${name} at ${frame}`;
+  return frame === undefined
+    ? messageFingerprint(name, normalized(errorMessage(error)))
+    : frameFingerprint(name, frame);
 }
 
 /** A stack starts with the error's message, whose lines can be megabytes long. */

@@ -1,11 +1,11 @@
 // Applies a `redact` option to text. Redact before cutting, normalising or hashing: a pattern may not match the result.
 import { describeValue } from '../base/errors.js';
 import type { OptionChecker } from '../base/options.js';
+import { REDACTED_TEXT } from '../base/released-texts.js';
 
 /** Patterns whose matches are replaced, or a function that returns the redacted string. */
 export type Redact = readonly RegExp[] | ((text: string) => string);
 
-const REDACTED_TEXT = '[redacted]';
 const REDACTION_FAILED_TEXT = '[redaction failed]';
 
 /** If the function throws or returns a non-string, everything is redacted so that a bug cannot leak a secret. */

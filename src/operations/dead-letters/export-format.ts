@@ -1,10 +1,10 @@
 // Writes and reads the lines of a dead letter export.
 import { isDeepStrictEqual } from 'node:util';
+import { isEncryptedReasonPlaceholder, isUnreadableLetterText } from '../../core/base/released-texts.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import { isValidProperties, copyProperties } from '../../core/message/properties.js';
 import { isSchemaInfo } from '../../core/message/schema-info.js';
 import { fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
-import { ENCRYPTED_REASON_PLACEHOLDER } from '../../core/outcome/dead-letter.js';
 import { REASON_PROPERTY } from '../../core/outcome/failure-properties.js';
 import { losslessJsonCodec } from '../../schemas/lossless-json-codec.js';
 import { isJson } from '../json-input.js';
@@ -51,7 +51,7 @@ export function parseExportLine(text: string): ExportedLetter {
       `the export has format ${format}, but this release reads format ${FORMAT_VERSION}; upgrade Pulsework`,
     );
   }
-  if (fields.optional('payloadError', 'a string', isString)?.startsWith('the letter cannot be read') === true) {
+  if (isUnreadableLetterText(fields.optional('payloadError', 'a string', isString) ?? '')) {
     throw new TypeError('the letter was unreadable when it was exported, so it cannot be restored; remove this line');
   }
   const message = readEncodedMessage(fields);
@@ -84,7 +84,7 @@ function readEncodedMessage(fields: LineFieldReader): EncodedMessage {
   const key = fields.optional('key', 'a string', isString);
   const isBinary = fields.optional('keyIsBinary', 'true or false', (value) => typeof value === 'boolean') === true;
   const encryptWith = fields.optional('encryptWith', 'an array of key names', isStringArray);
-  if (encryptWith === undefined && properties[REASON_PROPERTY] === ENCRYPTED_REASON_PLACEHOLDER) {
+  if (encryptWith === undefined && isEncryptedReasonPlaceholder(properties[REASON_PROPERTY])) {
     throw new TypeError(
       'the letter was encrypted, but the export does not name its keys; add "encryptWith": ["key-name"] to the line, or [] to import it unencrypted',
     );

@@ -1,4 +1,5 @@
 // Derives the fingerprint of a group from a stored letter, so that letters of every release are grouped alike.
+import { hasRedactedText, isFrameFingerprint, isMessageFingerprint } from '../../core/base/released-texts.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import { ERROR_NAME_PROPERTY, FINGERPRINT_PROPERTY, REASON_PROPERTY } from '../../core/outcome/failure-properties.js';
 
@@ -16,18 +17,18 @@ export function computeGroupFingerprint(properties: MessageProperties): string {
   const reason = properties[REASON_PROPERTY];
   const errorName = properties[ERROR_NAME_PROPERTY];
   if (reason === undefined) return stored ?? 'unknown';
-  if (errorName !== undefined && stored?.startsWith(`${errorName}: `) === true) {
+  if (errorName !== undefined && stored !== undefined && isMessageFingerprint(stored, errorName)) {
     return `${errorName} - ${normalizeReason(reason)}`;
   }
   if (stored === undefined || errorName !== undefined || containsFunctionName(stored, reason)) {
     return `${stored ?? 'unknown'} - ${normalizeReason(reason)}`;
   }
   // Earlier releases derived the fingerprint from the reason before redacting it.
-  return normalizeReason(reason.includes('[redacted]') ? reason : stored);
+  return normalizeReason(hasRedactedText(reason) ? reason : stored);
 }
 
 function containsFunctionName(stored: string, reason: string): boolean {
-  return /^\S+ at \S/.test(stored) && !/^\S+ at \S/.test(reason);
+  return isFrameFingerprint(stored) && !isFrameFingerprint(reason);
 }
 
 /** Replaces email addresses, ids and numbers with `#`. Words stay, so that unrelated errors stay apart. */

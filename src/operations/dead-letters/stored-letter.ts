@@ -1,4 +1,5 @@
 // Interprets the properties of a dead letter, whichever client wrote it. Fields are computed on demand to keep scans fast.
+import { unreadableLetterText } from '../../core/base/released-texts.js';
 import { ENTRY_METADATA_PROPERTY } from '../../core/message/unreadable-properties.js';
 import {
   ATTEMPT_PROPERTY,
@@ -165,7 +166,7 @@ export class StoredLetter {
   /** Why the payload is not the one that the producer sent. */
   get unreadableReason(): string | undefined {
     const { unreadable, properties } = this.message;
-    if (unreadable !== undefined) return `the letter cannot be read: ${unreadable}`;
+    if (unreadable !== undefined) return unreadableLetterText(unreadable);
     if (properties[ENTRY_METADATA_PROPERTY] === undefined) return undefined;
     return 'the letter holds a raw entry that the worker could not read; export it to recover the message';
   }

@@ -1,10 +1,11 @@
 // Checks scalable topics: the name that the application uses, and the registration of its subscription.
 import { isScalableTopic, withDomain } from '../../core/message/topic-name.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
-import { classicTopicExistsError, describeNamesakes } from '../../transports/wire/cluster/namesake-topics.js';
+import type { ExplainedProblem } from '../../transports/wire/cluster/explained-problem.js';
+import { classicTopicProblem, separateTopicsProblem } from '../../transports/wire/cluster/namesake-topics.js';
 import {
-  describeGuard,
   guardNameOf,
+  guardProblem,
   type RegistrationTarget,
 } from '../../transports/wire/cluster/permanent-registration.js';
 import {
@@ -44,7 +45,7 @@ export async function scalableTopicFindings(
 function registrationFinding(target: RegistrationTarget, { subscriptions }: ScalableStats): Finding | undefined {
   const { topic, subscription } = target;
   const stats = subscriptions[subscription];
-  if (guardNameOf(subscription) in subscriptions) return findingFromText('retention', 'warning', describeGuard(target));
+  if (guardNameOf(subscription) in subscriptions) return problemFinding('retention', 'warning', guardProblem(target));
   if (stats === undefined || lacksRegistration(stats)) {
     const message = `"${subscription}" is not permanently registered on ${topic}, so a split or merge can delete its backlog`;
     return createFinding(
@@ -74,14 +75,14 @@ export async function namesakeFinding(topic: string, inspector: ClusterInspector
     inspector.segmentsOf(withDomain('topic', topic)),
   ]).catch(() => []);
   if (!hasClassic || segments?.some(({ isLegacy }) => isLegacy) === true) return undefined;
-  if (segments !== undefined) return findingFromText('topics', 'warning', describeNamesakes(topic));
-  return isScalableTopic(topic)
-    ? findingFromText('topics', 'error', classicTopicExistsError(topic).message)
-    : undefined;
+  if (segments !== undefined) return problemFinding('topics', 'warning', separateTopicsProblem(topic));
+  return isScalableTopic(topic) ? problemFinding('topics', 'error', classicTopicProblem(topic)) : undefined;
 }
 
-/** @param text a problem and its remedy, separated by a semicolon. */
-function findingFromText(check: Finding['check'], status: 'warning' | 'error', text: string): Finding {
-  const at = text.lastIndexOf('; ');
-  return createFinding(check, status, text.slice(0, at), text.slice(at + 2));
+function problemFinding(
+  check: Finding['check'],
+  status: 'warning' | 'error',
+  { problem, remedy }: ExplainedProblem,
+): Finding {
+  return createFinding(check, status, problem, remedy);
 }

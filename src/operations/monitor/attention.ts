@@ -124,11 +124,16 @@ function buildReadErrorItems(inputs: AttentionInputs): AttentionItem[] {
   );
 }
 
+/** The id of the item about a handler's own status. */
+export function handlerItemId(handler: string): string {
+  return `handler ${handler}`;
+}
+
 function buildHandlerItems({ name, label, status }: HandlerFacts): AttentionItem[] {
   const { level, cause = '', scope, share } = status;
   if (level === 'ok' || level === 'unknown') return [];
   const title = `${label}: ${status.label.toLowerCase()}`;
-  return [{ id: `handler ${name}`, level, title, cause, scope, share, target: { view: 'handler', handler: name } }];
+  return [{ id: handlerItemId(name), level, title, cause, scope, share, target: { view: 'handler', handler: name } }];
 }
 
 export function buildFullBufferItems({ name, label, worker }: HandlerFacts, scope: WorkerScope): AttentionItem[] {

@@ -164,9 +164,30 @@ export interface WorkerShare {
   readonly total: number;
 }
 
+/** The monitor and the dashboard compare labels, so the compiler must know them. */
+type HandlerStatusLabel =
+  | 'Running'
+  | 'Connected'
+  | 'No workers'
+  | 'Unknown'
+  | 'Backlog at risk'
+  | 'Paused'
+  | 'Draining'
+  | 'Dependency down'
+  | 'Circuit open'
+  | 'Blocked'
+  | 'Stalled'
+  | 'Failing'
+  | 'Slow'
+  | 'Unacked limit'
+  | 'Not subscribed'
+  | 'No consumers'
+  | 'No progress'
+  | 'Falling behind';
+
 export interface HandlerStatus {
   readonly level: 'error' | 'warning' | 'ok' | 'unknown';
-  readonly label: string;
+  readonly label: HandlerStatusLabel;
   readonly cause?: string | undefined;
   readonly scope: WorkerScope | 'subscription';
   readonly share?: WorkerShare | undefined;

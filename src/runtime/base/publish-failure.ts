@@ -1,4 +1,5 @@
 // Decides whether a failed publish is the fault of the message or of its destination.
+import { isTopicSizeLimitText, mayBeDeliveryDelayLimitText } from '../../core/base/broker-texts.js';
 import {
   PulseworkError,
   TransportError,
@@ -88,11 +89,7 @@ export function isPermanent({ kind, error }: PublishFailure): boolean {
 
 /** Whether the broker rejected an entry for the topic's `maxMessageSize` policy, which clients do not know. */
 export function exceedsTopicSizeLimit({ error }: PublishFailure): boolean {
-  return (
-    error instanceof TransportError &&
-    error.code === 'MESSAGE_TOO_LARGE' &&
-    error.message.includes('maxMessageSize policy')
-  );
+  return error instanceof TransportError && error.code === 'MESSAGE_TOO_LARGE' && isTopicSizeLimitText(error.message);
 }
 
 /** Call before throwing a failure to user code, so that `findOutageCause` recognises it if that code rethrows it. */
@@ -112,12 +109,10 @@ export function findOutageCause(thrown: unknown): PublishFailure | undefined {
   return undefined;
 }
 
-/** Only the text tells a delay above the topic's limit from other uses of NOT_ALLOWED. The official client omits it. */
+/** Only the text tells a delay above the topic's limit from other uses of NOT_ALLOWED. */
 function exceedsMaxDeliveryDelay(error: TransportError, message: EncodedMessage | undefined): boolean {
   return (
-    error.code === 'NOT_ALLOWED' &&
-    message?.deliverAtMs !== undefined &&
-    /NotAllowedError$|delivery delay/.test(error.message)
+    error.code === 'NOT_ALLOWED' && message?.deliverAtMs !== undefined && mayBeDeliveryDelayLimitText(error.message)
   );
 }
 

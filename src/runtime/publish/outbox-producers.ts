@@ -1,5 +1,6 @@
 // The relay's producers on one topic. A row must keep its producer name, so under a broker's `maxProducersPerTopic` the
 // names take turns. The pool halves when it meets that limit, which leaves room for other services.
+import { isProducerConflictText } from '../../core/base/broker-texts.js';
 import { PulseworkError, TransportError, catchIfPromise } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
 import { PollingLoop } from '../../core/base/timers.js';
@@ -206,11 +207,7 @@ function open(cache: ProducerCache, route: ProducerRoute): Promise<Publisher> {
 
 /** The broker uses one code for its limit and for a taken name or topic. The official client omits the broker's text. */
 function isProducerLimit(error: unknown): boolean {
-  return (
-    error instanceof TransportError &&
-    error.code === 'PRODUCER_BUSY' &&
-    !/already connected|exclusive producer/i.test(error.message)
-  );
+  return error instanceof TransportError && error.code === 'PRODUCER_BUSY' && !isProducerConflictText(error.message);
 }
 
 function closedError(): PulseworkError {

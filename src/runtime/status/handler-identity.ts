@@ -1,4 +1,5 @@
 // Identifies a handler across workers, releases and the deployments that share a namespace.
+import { perTypeScopeText } from '../../core/base/released-texts.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { defaultIdempotencyScope } from '../effects/idempotency-key.js';
 import { ROUTED_METHODS, hasMinifiedName, stableScopeOf } from '../plan/minified-classes.js';
@@ -17,9 +18,6 @@ export function handlerIdentityOf({ name, spec }: HandlerPlan): HandlerIdentity 
   };
 }
 
-/** Ends the reported scope if each event type has its own keys. */
-export const PER_TYPE_SCOPE_SUFFIX = ', per event type';
-
 /** The scope of the handler's `idempotent` or `effects` records. Undefined without these options. */
 export function idempotencyScopeOf({
   name,
@@ -35,7 +33,7 @@ export function idempotencyScopeOf({
   const scope = hasMinifiedName(definition)
     ? stableScopeOf(definition, method)
     : defaultIdempotencyScope(spec.subscription, name);
-  return routing === undefined ? scope : scope + PER_TYPE_SCOPE_SUFFIX;
+  return routing === undefined ? scope : perTypeScopeText(scope);
 }
 
 export function isSameHandler(a: HandlerIdentity, b: HandlerIdentity): boolean {

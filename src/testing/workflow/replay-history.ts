@@ -1,6 +1,7 @@
 // Checks before a deploy that the current code can replay an exported history. Steps are not executed.
 import { ConfigurationError, PulseworkError, describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
+import { historyMismatchText } from '../../core/base/released-texts.js';
 import { hasEnded, isCommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
 import { normalizeResolver, type HandlerResolver } from '../../runtime/plan/handler-resolver.js';
 import { consoleLogger } from '../../system/console-logger.js';
@@ -66,7 +67,7 @@ export async function replayHistory(
     if (missing !== undefined) {
       throw new WorkflowError(
         'WORKFLOW_DIVERGED',
-        `the history has ${missing}, which the definition does not list in "patches"`,
+        historyMismatchText(`${missing}, which the definition does not list in "patches"`),
       );
     }
     await checkResultMatchesJournal(execution, journal);
@@ -100,7 +101,9 @@ function describeWorkflowEnd(kind: string, value: unknown): string {
 
 /** A workflow keeps the version that it started with. */
 function describeVersionMismatch(recorded: number, given: number): string {
-  return `the history has version ${recorded}, but the definition has version ${given}; replay it with the matching definition`;
+  return historyMismatchText(
+    `version ${recorded}, but the definition has version ${given}; replay it with the matching definition`,
+  );
 }
 
 function validateHistory(history: unknown): WorkflowHistory {

@@ -17,6 +17,7 @@ import { EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js
 import { workflowNameOf, type RunningStep, type WorkflowReference } from '../../workflow/define/definition.js';
 import type { ExtendedStep } from '../../workflow/define/flow-of.js';
 import { toStoredValue } from '../../workflow/define/plain-value.js';
+import { isSignalAfterEndReason } from '../../workflow/define/workflow-errors.js';
 import type { DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../workflow/events/event-message.js';
 import { isInternalRecord } from '../../workflow/records/record-kinds.js';
@@ -197,7 +198,7 @@ async function findLostEvents(
   const lost: string[] = [];
   for (const name of new Set(events.map(({ workflow }) => workflowNameOf(workflow) ?? ''))) {
     for (const reason of await deadLetterReasons(world.broker, name, (topic) => world.read(topic))) {
-      if (!reason.includes('has ended')) lost.push(`an event for ${name} was rejected: ${reason}`);
+      if (!isSignalAfterEndReason(reason)) lost.push(`an event for ${name} was rejected: ${reason}`);
     }
   }
   for (const event of events) {

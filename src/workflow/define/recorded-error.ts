@@ -1,5 +1,6 @@
 // Stores errors from user code with their own fields and causes, and rebuilds them for the workflow method.
 import { isError } from '../../core/base/errors.js';
+import { isTakenChildIdText, stepFailureText, takenChildIdText } from '../../core/base/released-texts.js';
 import { tryRead } from '../../core/base/try-read.js';
 import { truncateErrorText } from '../../core/outcome/failure-report.js';
 import { redactBytes, redactText, type Redact } from '../../core/outcome/redaction.js';
@@ -45,7 +46,7 @@ export function fromJournalError({ name, message, code, stack, fields, cause }: 
 
 export function stepFailedError(step: string, error: JournalError): WorkflowError {
   const item = error.item === undefined ? '' : ` (${error.item})`;
-  const message = `step ${JSON.stringify(step)} failed permanently: ${error.message}${item}`;
+  const message = stepFailureText(step, `${error.message}${item}`);
   return new WorkflowError('WORKFLOW_STEP_FAILED', message, { step, cause: fromJournalError(error) });
 }
 
@@ -54,17 +55,13 @@ export function childFailedError(child: string, error: JournalError): WorkflowEr
   return new WorkflowError('WORKFLOW_FAILED', message, { step: child, cause: fromJournalError(error) });
 }
 
-/** Journals store this text, and `isChildIdTaken` depends on it. */
 export function describeTakenChildId(key: WorkflowKey): string {
-  return `workflow ${describeKey(key)} already exists and was not started by this parent; use a different child id`;
+  return takenChildIdText(describeKey(key));
 }
 
-/**
- * Only the text identifies this rejection in a journal, because other failures of a child have the same code. The id
- * may be redacted. If the id of a grandchild was taken, the message begins with "child".
- */
+/** Only the text identifies this rejection in a journal, because other failures of a child have the same code. */
 export function isChildIdTaken({ code, message }: JournalError): boolean {
-  return code === 'WORKFLOW_FAILED' && /^workflow .* already exists/.test(message);
+  return code === 'WORKFLOW_FAILED' && isTakenChildIdText(message);
 }
 
 function storableCustomFieldsOf(error: Error, redact: Redact | undefined): (readonly [string, unknown])[] {

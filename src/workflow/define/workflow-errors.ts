@@ -72,14 +72,38 @@ export function replayDivergedError(difference: string): WorkflowError {
   return new WorkflowError('WORKFLOW_DIVERGED', difference);
 }
 
+/** @param subject such as `step "charge"` */
+export function describeRecordedValueMismatch(
+  subject: string,
+  reader: 'its schema' | 'the code',
+  problem: string,
+): string {
+  return `recorded ${subject} no longer matches ${reader}: ${problem}`;
+}
+
+export function recordedInputMismatchError(problem: string): WorkflowError {
+  return replayDivergedError(`the recorded workflow input does not match the schema: ${problem}`);
+}
+
+/** Whether the message comes from `describeRecordedValueMismatch` or `recordedInputMismatchError`. */
+export function isRecordedValueMismatch({ message }: Pick<Error, 'message'>): boolean {
+  return /^(the )?recorded /.test(message);
+}
+
 /** Detects programming errors. They block the workflow instead of triggering compensation. */
 export function isProgrammingError(error: unknown): error is Error {
   return [TypeError, ReferenceError, SyntaxError].some((errorClass) => hasErrorClass(error, errorClass));
 }
 
+const CODE_THREW_PREFIX = 'the workflow code threw';
+
 export function workflowMethodError(error: Error): WorkflowError {
-  const message = `the workflow code threw ${error.name}: ${error.message}`;
+  const message = `${CODE_THREW_PREFIX} ${error.name}: ${error.message}`;
   return new WorkflowError('WORKFLOW_DIVERGED', message, { cause: error });
+}
+
+export function isWorkflowMethodError({ message }: Pick<Error, 'message'>): boolean {
+  return message.startsWith(CODE_THREW_PREFIX);
 }
 
 export function invalidValueError(workflow: WorkflowKey, rule: string): WorkflowError {
@@ -103,6 +127,17 @@ export function notRegisteredError(name: string, registered: readonly string[]):
 /** @param state continues the sentence "workflow NAME ID" */
 export function wrongStateError(workflow: WorkflowKey, state: string): WorkflowError {
   return new WorkflowError('ILLEGAL_STATE', `workflow ${describeKey(workflow)} ${state}`, { workflow });
+}
+
+const HAS_ENDED = 'has ended';
+
+export function signalAfterEndError(workflow: WorkflowKey, remedy: string): WorkflowError {
+  return wrongStateError(workflow, `${HAS_ENDED}, so the signal was not delivered; ${remedy}`);
+}
+
+/** @param reason the reason of a workflow event's dead letter */
+export function isSignalAfterEndReason(reason: string): boolean {
+  return reason.includes(HAS_ENDED);
 }
 
 export function unsupportedByStoreError(store: string, feature: string, member: string): PulseworkError {

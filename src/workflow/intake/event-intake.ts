@@ -10,7 +10,12 @@ import { withSteadyProbes } from '../../core/outcome/settlement.js';
 import type { StepDonePayload } from '../../core/records/step-address.js';
 import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
-import { describeKey, runReplacedError, workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
+import {
+  describeKey,
+  runReplacedError,
+  workflowNotFoundError,
+  signalAfterEndError,
+} from '../define/workflow-errors.js';
 import { describeLimitViolation } from '../events/event-limits.js';
 import type { ChildResult, EventMessage, InboxMessage } from '../events/event-message.js';
 import { namesRun } from '../events/run-identity.js';
@@ -87,7 +92,7 @@ export function deadLetterReason(name: string, { id }: EventMessage, result: Int
   if (result.kind === 'invalid') return result.error;
   if (result.kind !== 'stored' || result.ignoreReason !== 'ended') return undefined;
   const remedy = 'a redrive delivers it only if the workflow is retried or deleted first';
-  return wrongStateError({ name, id }, `has ended, so the signal was not delivered; ${remedy}`);
+  return signalAfterEndError({ name, id }, remedy);
 }
 
 /** The outcome for a message whose event could not be stored. */

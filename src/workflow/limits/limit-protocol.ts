@@ -4,7 +4,7 @@ import { describeValue, toError } from '../../core/base/errors.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import { isLimited } from '../define/limit-options.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
-import { replayDivergedError } from '../define/workflow-errors.js';
+import { replayDivergedError, recordedInputMismatchError } from '../define/workflow-errors.js';
 import { MAX_COMMANDS_PER_PASS } from '../records/controller-record.js';
 import type { Controllers } from '../records/controllers.js';
 import type { PermitGrant } from '../records/inbox-item.js';
@@ -219,7 +219,7 @@ async function computeLimitKey(workflow: RunnableWorkflow, record: WorkflowRecor
   const { options } = workflow;
   const input = await readAcceptedInput(workflow, record);
   if ('problem' in input) {
-    return replayDivergedError(`the recorded workflow input does not match the schema: ${input.problem}`);
+    return recordedInputMismatchError(input.problem);
   }
   try {
     const key: unknown = options.limits?.perKey?.key(input.value);

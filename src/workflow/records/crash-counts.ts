@@ -1,5 +1,6 @@
 // Counts the workers that have stopped while they ran a run's code. The count is stored in the fields of the run's error,
 // so the next write of any release removes it. A run without an error gets a placeholder, which readers do not see.
+import { crashBlockText, isCrashBlockText } from '../../core/base/released-texts.js';
 import type { JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { retryHoldOf, withRetryHold, type RetryHold } from './held-retries.js';
@@ -9,7 +10,6 @@ const PLACEHOLDER: JournalError = {
   message: "another worker has taken over, and runs the workflow's code",
 };
 const CRASH_BLOCK_NAME = 'WorkflowCrashesWorkers';
-const CRASH_BLOCK_REASON = "workers in a row crashed or froze while they ran the workflow's code";
 
 /** The latest try is included in `workerDeaths`, because its worker removes the count if it survives. */
 export interface CrashCount extends Omit<RetryHold, 'retryMs'> {
@@ -60,8 +60,7 @@ export function withoutCrashCount<T extends { readonly error?: JournalError | un
 
 /** The error of a run that is blocked for its count. It keeps that count, and an earlier hold on retries. */
 export function crashBlockError(record: WorkflowRecord, count: CrashCount): JournalError {
-  const message = `${count.workerDeaths} ${CRASH_BLOCK_REASON}; look for an endless loop outside its steps, deploy corrected code, and resume the workflow`;
-  const reason = { name: CRASH_BLOCK_NAME, message };
+  const reason = { name: CRASH_BLOCK_NAME, message: crashBlockText(count.workerDeaths) };
   const hold = retryHoldOf(record);
   const error = hold === undefined ? reason : withRetryHold(reason, hold);
   return errorWithCrashCount({ error, run: record.run }, count);
@@ -69,5 +68,5 @@ export function crashBlockError(record: WorkflowRecord, count: CrashCount): Jour
 
 /** Goes by the message, because a pause keeps nothing else of the error. */
 export function isBlockedForCrashes({ status, error }: Pick<WorkflowRecord, 'status' | 'error'>): boolean {
-  return status === 'blocked' && error?.message.includes(CRASH_BLOCK_REASON) === true;
+  return status === 'blocked' && isCrashBlockText(error?.message ?? '');
 }

@@ -1,4 +1,5 @@
 // How much history a worker can hold. The limits follow its heap, so a larger worker can run what a smaller one blocks.
+import { historyTooLargeText, isHistoryTooLargeText } from '../../core/base/released-texts.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 
 const MIB = 2 ** 20;
@@ -29,15 +30,10 @@ export function historyLimitsFor(heapLimitBytes: number): HistoryLimits {
   };
 }
 
-const TOO_LARGE = 'is too large for the memory of this process';
-
 export function historyTooLargeError(bytes: number): WorkflowError {
-  return new WorkflowError(
-    'WORKFLOW_VALUE_INVALID',
-    `the workflow's history of ${Math.ceil(bytes / MIB)} MiB ${TOO_LARGE}; raise --max-old-space-size, or terminate the workflow`,
-  );
+  return new WorkflowError('WORKFLOW_VALUE_INVALID', historyTooLargeText(Math.ceil(bytes / MIB)));
 }
 
 export function isHistoryTooLarge({ message }: Pick<Error, 'message'>): boolean {
-  return message.includes(TOO_LARGE);
+  return isHistoryTooLargeText(message);
 }

@@ -73,7 +73,19 @@ export async function findMissingForReplay(
     await trial.replay(journal);
     missing = missing.filter((name) => !trial.patches.answers.has(name));
   }
-  return missing.length === 0 ? undefined : `patch ${JSON.stringify(missing[0])}`;
+  const [first] = missing;
+  return first === undefined ? undefined : describeMissingPatch(first);
+}
+
+const MISSING_PATCH_PREFIX = 'patch';
+
+function describeMissingPatch(name: string): string {
+  return `${MISSING_PATCH_PREFIX} ${JSON.stringify(name)}`;
+}
+
+/** @param missing a result of `findMissingRelease` */
+export function isMissingPatch(missing: string): boolean {
+  return missing.startsWith(MISSING_PATCH_PREFIX);
 }
 
 /** Tells the other workers about the patches that the code has asked for, unless its definition declares them. */

@@ -1,5 +1,6 @@
 // Replays a run on code that may have changed since its last turn. Two changes need an amendment to the journal: a patch
 // that was added after its code was released, and an input field with a new default. Trial replays find both.
+import { isHistoryMismatchText } from '../../core/base/released-texts.js';
 import {
   hasEnded,
   createPatchEntry,
@@ -82,7 +83,7 @@ async function findForgottenPatches(run: Run, plain: ReplayedRun): Promise<Repla
 
 /** Only a mismatch is evidence of another path. A bug on the unpatched path must not change the answer of a patch. */
 function extendPatches(names: readonly string[], { problem, patches }: Execution): (readonly string[])[] {
-  if (problem?.message.startsWith('the history has ') !== true) return [];
+  if (problem === undefined || !isHistoryMismatchText(problem.message)) return [];
   return [...patches.answers].flatMap(([name, isPatched]) => (isPatched ? [] : [[...names, name]])).toReversed();
 }
 

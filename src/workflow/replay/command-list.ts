@@ -2,6 +2,7 @@
 //
 // Updates, patches, attribute changes, unread signals and the origin of a retry or fork are markers, which do not
 // affect the numbering.
+import { historyMismatchText } from '../../core/base/released-texts.js';
 import {
   isCommandEntry,
   type CommandAwaits,
@@ -123,7 +124,9 @@ export class CommandList {
     const call = (awaits: CommandAwaits): string => (isSameName ? ` from ${describeCall(command.kind, awaits)}` : '');
     const was = describeCommand({ kind: recorded.command, name: recorded.name }) + call(recorded.awaits);
     this.#host.block(
-      `the history has ${was}, but the code requested ${describeCommand(command)}${call(command.awaits)} (command ${recorded.at})`,
+      historyMismatchText(
+        `${was}, but the code requested ${describeCommand(command)}${call(command.awaits)} (command ${recorded.at})`,
+      ),
     );
   }
 }

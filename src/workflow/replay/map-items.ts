@@ -1,5 +1,6 @@
 // Ties the results of `flow.map` to its list. The facts go on results and not on commands, so that a deploy may still
 // change an item that has not finished.
+import { historyMismatchText } from '../../core/base/released-texts.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { EntryOfKind } from '../../core/records/decoded-entry.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
@@ -57,12 +58,16 @@ export function findListChange(command: Command, entry: EntryOfKind<'completed'>
   if (role === undefined || (role.kind === 'start' && entry.keptMs !== undefined)) return undefined;
   const { itemCount = 0, inputHash } = entry;
   if (role.itemCount < itemCount) {
-    return `the history has ${itemCount} items for map ${JSON.stringify(role.name)}, but the code has ${role.itemCount}; ${REMEDY}`;
+    return historyMismatchText(
+      `${itemCount} items for map ${JSON.stringify(role.name)}, but the code has ${role.itemCount}; ${REMEDY}`,
+    );
   }
   if (role.kind === 'start' || inputHash === undefined || !isScalar(role.item) || hashOf(role.item) === inputHash) {
     return undefined;
   }
-  return `the history has a result for another item at index ${role.index} of map ${JSON.stringify(command.name)}; ${REMEDY}`;
+  return historyMismatchText(
+    `a result for another item at index ${role.index} of map ${JSON.stringify(command.name)}; ${REMEDY}`,
+  );
 }
 
 function describeItem(item: unknown, index: number, redact: Redact | undefined): string {

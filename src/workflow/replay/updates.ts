@@ -1,6 +1,7 @@
 // Runs the update handlers of one execution and collects their answers for the journal.
 import { isPromise } from '../../core/base/is-promise.js';
 import { toError } from '../../core/base/errors.js';
+import { historyMismatchText, UNFINISHED_UPDATE_TEXT } from '../../core/base/released-texts.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import {
   noteOf,
@@ -39,10 +40,7 @@ interface UpdateHost {
   readonly isBlocked: () => boolean;
 }
 
-export const UNFINISHED_UPDATE_ERROR: JournalError = {
-  name: 'Error',
-  message: 'the run ended before the update handler finished',
-};
+export const UNFINISHED_UPDATE_ERROR: JournalError = { name: 'Error', message: UNFINISHED_UPDATE_TEXT };
 
 const UNFINISHED_UPDATE_RESULT: UpdateResult = { error: UNFINISHED_UPDATE_ERROR };
 
@@ -99,7 +97,7 @@ export class Updates {
   async run({ id, name, isValidated }: UpdateRequest, input: unknown): Promise<void> {
     const handler = this.handlers.get(name);
     if (handler === undefined) {
-      this.#block(`the history has update ${JSON.stringify(name)}, but the code registered no handler for it`);
+      this.#block(historyMismatchText(`update ${JSON.stringify(name)}, but the code registered no handler for it`));
       return;
     }
     const update: { readonly name: string; result?: UpdateResult } = { name };

@@ -2,6 +2,7 @@
 // and overdue ones whose version, patch or journal format no worker has.
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
+import { isNewerJournalText } from '../../core/base/released-texts.js';
 import { JOURNAL_FORMAT_VERSION } from '../../core/records/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
@@ -17,13 +18,9 @@ import type { WorkflowRecords } from '../records/workflow-records.js';
 const PAGE_SIZE = 100;
 /** A workflow that stays due for this long probably has no worker. */
 const OVERDUE_THRESHOLD_MS = minutes(1);
-/** The errors with which older releases block a newer journal. Version 0.0.0 quotes the format marker. */
-const NEWER_JOURNAL_ERROR_PATTERN =
-  /which older Pulsework workers cannot run|a newer version of Pulsework wrote this history; upgrade this worker(?:, which reads format (\d+))?$/;
 
 function wasBlockedByOlderRelease(message: string): boolean {
-  const match = NEWER_JOURNAL_ERROR_PATTERN.exec(message);
-  return match !== null && Number(match[1] ?? 0) < JOURNAL_FORMAT_VERSION;
+  return isNewerJournalText(message, JOURNAL_FORMAT_VERSION);
 }
 
 interface Dependencies {

@@ -1,5 +1,6 @@
 // Lets a redrive use parts of an application that is already running, without starting or closing them.
 import type { Logger } from '../../../ports/logger.js';
+import { isLifecycleLog } from '../../../runtime/base/lifecycle-logs.js';
 import type { StartPlan } from '../../../runtime/plan/start-checks.js';
 import { RUNS_ELSEWHERE } from '../local-handlers.js';
 import type { DeadLettersOptions } from '../types.js';
@@ -76,7 +77,7 @@ export function withSharedLifecycle(plugin: Plugin): Plugin {
 /** A "runtime closed" line would suggest that the worker has stopped. */
 function withoutLifecycleLogs(logger: Logger): Logger {
   const info: Logger['info'] = (message, fields) => {
-    if (!/^(runtime (started|draining|closed)|handler started)$/.test(message)) logger.info(message, fields);
+    if (!isLifecycleLog(message)) logger.info(message, fields);
   };
   return withOverriddenMembers(logger, { info });
 }

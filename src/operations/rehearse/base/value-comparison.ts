@@ -7,6 +7,9 @@ const MAX_DIFFERENCES = 5;
 /** What a template makes of a missing number, a missing field and an object. */
 const BROKEN_TEXTS = ['NaN', 'undefined', '[object Object]', 'Invalid Date'];
 
+/** The text of the flaw that a value is missing. */
+export const UNDEFINED_FLAW = 'undefined';
+
 type Path = readonly (string | number)[];
 
 export interface Difference {
@@ -53,7 +56,7 @@ function describeFlaw(before: unknown, after: unknown): string | undefined {
   if (isInvalid(after) && (before === null || isInvalid(before))) return undefined;
   if (isInvalid(after)) return after instanceof Date ? 'an invalid date' : 'NaN';
   if (before === undefined) return undefined;
-  if (after === undefined) return before === null ? undefined : 'undefined';
+  if (after === undefined) return before === null ? undefined : UNDEFINED_FLAW;
   if (typeof after !== 'string') return undefined;
   const broken = BROKEN_TEXTS.find((text) => after.includes(text) && !showValue(before).includes(text));
   return broken && `a string that contains "${broken}"`;

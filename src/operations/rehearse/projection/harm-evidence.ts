@@ -5,7 +5,7 @@ import type { Execution } from '../../../workflow/replay/execution.js';
 import { isPlainData, watchValue } from '../base/stand-ins.js';
 import type { CompletedReplay, ReplayContext } from './completed-replay.js';
 import type { MissingPart } from './missing-parts.js';
-import { findHarm } from './run-outputs.js';
+import { findHarm, isUndefinedOutput } from './run-outputs.js';
 import { INPUT, messageOf, project, recordedKeysOf } from './run-projection.js';
 import { findSchemaProblem, storedValuesOf } from './stored-values.js';
 
@@ -54,5 +54,5 @@ export async function isInevitable(
 /** Code may leave out a value on purpose, or reject a run with `flow.failure`. */
 function mayBeIntended(harm: string, { ending }: Execution): boolean {
   const error = ending?.kind === 'failed' ? ending.error : undefined;
-  return harm.startsWith('produce undefined') || (error instanceof PulseworkError && error.code === 'WORKFLOW_FAILED');
+  return isUndefinedOutput(harm) || (error instanceof PulseworkError && error.code === 'WORKFLOW_FAILED');
 }

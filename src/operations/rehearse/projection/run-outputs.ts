@@ -1,9 +1,11 @@
 // Collects what the code of a replayed run sends and returns, and finds the first sign that the code is broken.
 import { toError } from '../../../core/base/errors.js';
+import { isHistoryMismatchText } from '../../../core/base/released-texts.js';
 import type { MessageOptions } from '../../../core/message/message.js';
 import type { Topic } from '../../../core/message/topic.js';
 import { fromStoredValue } from '../../../workflow/define/plain-value.js';
 import { validateValue, type DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
+import { isRecordedValueMismatch, isWorkflowMethodError } from '../../../workflow/define/workflow-errors.js';
 import type { Command } from '../../../workflow/replay/command.js';
 import { isChild } from '../../../workflow/replay/commands/child.js';
 import { PublishCommand } from '../../../workflow/replay/commands/publish.js';
@@ -11,7 +13,7 @@ import { isStep } from '../../../workflow/replay/commands/step.js';
 import type { Execution } from '../../../workflow/replay/execution.js';
 import { keysOfCommands, labelOf, type Projection } from './run-projection.js';
 import { withoutBoxes } from '../base/stand-ins.js';
-import { describePath, findFlaw } from '../base/value-comparison.js';
+import { UNDEFINED_FLAW, describePath, findFlaw, type Flaw } from '../base/value-comparison.js';
 
 /** The key of a run's result. The other outputs have the keys of their commands. */
 export const RESULT = 'result';
@@ -76,7 +78,7 @@ function outputOf(command: Command, versions: HarmSearch['versions']): Omit<Outp
 
 /** Whether the code does not match the history, which says nothing about a run that has yet to get there. */
 export function hasDiverged({ problem }: Execution): boolean {
-  return problem !== undefined && /^(the history has|(the )?recorded) /.test(problem.message);
+  return problem !== undefined && (isHistoryMismatchText(problem.message) || isRecordedValueMismatch(problem));
 }
 
 /** @returns a phrase such as `produce NaN in the result` */
@@ -102,18 +104,28 @@ async function findHarmInOutput(
   const wildcards = { count: 0 };
   const value = withoutBoxes(given, () => (wildcards.count += 1));
   const flaw = findFlaw(before, value);
-  if (flaw !== undefined) {
-    return `produce ${flaw.text} ${flaw.path.length === 0 ? 'as' : `in "${describePath(flaw.path)}" of`} ${subject}`;
-  }
+  if (flaw !== undefined) return describeFlawedOutput(flaw, subject);
   const checked = await validateValue(wildcards.count > 0 ? undefined : schema, value);
   return 'problem' in checked ? `fail the schema of ${subject}: ${checked.problem}` : undefined;
+}
+
+const FLAWED_OUTPUT_PREFIX = 'produce ';
+
+function describeFlawedOutput({ text, path }: Flaw, subject: string): string {
+  const place = path.length === 0 ? 'as' : `in "${describePath(path)}" of`;
+  return `${FLAWED_OUTPUT_PREFIX}${text} ${place} ${subject}`;
+}
+
+/** @param harm a result of `findHarm` */
+export function isUndefinedOutput(harm: string): boolean {
+  return harm.startsWith(FLAWED_OUTPUT_PREFIX + UNDEFINED_FLAW);
 }
 
 function findHarmInEnd(execution: Execution, hasGuessed: boolean): string | undefined {
   const { problem, ending } = execution;
   if (problem !== undefined && !hasDiverged(execution)) {
     // The engine rejects a wildcard wherever it checks an argument.
-    const isThrown = problem.message.startsWith('the workflow code threw');
+    const isThrown = isWorkflowMethodError(problem);
     return !hasGuessed || isThrown || problem.message.includes('NaN') ? `block: ${problem.message}` : undefined;
   }
   return ending?.kind === 'failed' && !hasGuessed ? `fail: ${toError(ending.error).message}` : undefined;

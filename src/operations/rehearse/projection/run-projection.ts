@@ -58,6 +58,16 @@ export function labelOf(command: Command | CommandEntry): string {
   return describeCommand(command.kind === 'command' ? { kind: command.command, name: command.name } : command);
 }
 
+/** A signal has the same label as the wait that receives it. */
+export function labelOfMessage(kind: 'signal' | 'update' | undefined, name: string | undefined): string {
+  return `${kind} ${JSON.stringify(name)}`;
+}
+
+/** @param label a result of `labelOf` or `labelOfMessage` */
+export function isMessageLabel(label: string): boolean {
+  return /^(signal|update) /.test(label);
+}
+
 /** Returns the run as it was when its code was about to issue command `at`. */
 export function rewound({ record, journal }: WorkflowSnapshot, at: number): WorkflowSnapshot {
   const end = journal.findIndex((entry) => entry.kind === 'ended' || (isCommandEntry(entry) && entry.at >= at));

@@ -9,7 +9,7 @@ import { takesSignal } from '../../../workflow/intake/event-validation.js';
 import { decodeEvent } from '../../../workflow/records/inbox-item.js';
 import type { Execution } from '../../../workflow/replay/execution.js';
 import { findInputEntry, withMissingFields } from '../../../workflow/values/parsed-values.js';
-import { INPUT, labelOf, messageOf, schemaOfEvent, valueHolderOf } from './run-projection.js';
+import { INPUT, labelOf, messageOf, schemaOfEvent, valueHolderOf, labelOfMessage } from './run-projection.js';
 
 export interface StoredValue {
   /** Such as `signal "paid"`. */
@@ -29,7 +29,7 @@ export function storedValuesOf(execution: Execution, { record, journal, inbox }:
   for (const item of inbox.map(decodeEvent)) {
     const schema = item.kind === 'signal' ? options.signals?.[item.name] : undefined;
     if (item.kind === 'signal' && schema !== undefined) {
-      values.push({ source: `signal ${JSON.stringify(item.name)}`, schema, value: item.payload });
+      values.push({ source: labelOfMessage('signal', item.name), schema, value: item.payload });
     }
   }
   return values;
@@ -41,7 +41,7 @@ function valuesInEntry(entry: JournalEntry, execution: Execution): StoredValue[]
   if (schema === undefined) return [];
   const message = messageOf(entry);
   const holder = valueHolderOf(entry);
-  const source = command === undefined ? `${message?.kind} ${JSON.stringify(message?.name)}` : labelOf(command);
+  const source = command === undefined ? labelOfMessage(message?.kind, message?.name) : labelOf(command);
   return [{ source, schema, value: holder?.value, parsed: holder?.parsed?.value }];
 }
 

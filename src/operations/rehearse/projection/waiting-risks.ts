@@ -10,6 +10,7 @@ import { hasCallbackKey } from '../base/callback-key-lookup.js';
 import type { CompletedReplay, ReplayContext } from './completed-replay.js';
 import { FieldUsage } from '../base/field-usage.js';
 import { sourcesOf } from './missing-parts.js';
+import { isMessageLabel, labelOfMessage } from './run-projection.js';
 import { findSchemaProblem, storedValuesOf } from './stored-values.js';
 
 export interface WaitingRisk {
@@ -71,12 +72,12 @@ async function findRejectedSenders(
   completed: readonly CompletedReplay[],
   triggers: readonly { readonly kind: string; readonly signal?: string }[],
 ): Promise<WaitingRisk[]> {
-  const triggered = new Set(triggers.map(({ signal }) => `signal ${JSON.stringify(signal)}`));
+  const triggered = new Set(triggers.map(({ signal }) => labelOfMessage('signal', signal)));
   const sent = completed
     .filter(({ divergence }) => divergence === undefined)
     .toSorted((a, b) => (b.run.record.endedMs ?? 0) - (a.run.record.endedMs ?? 0))
     .flatMap(({ run, projection }) => storedValuesOf(projection.execution, { ...run, inbox: [] }))
-    .filter(({ source }) => /^(signal|update) /.test(source) && !triggered.has(source));
+    .filter(({ source }) => isMessageLabel(source) && !triggered.has(source));
   const risks = new Map<string, WaitingRisk>();
   for (const [source, [latest]] of groupBy(sent, (each) => each.source)) {
     const problem = await findSchemaProblem({ ...latest, parsed: undefined });

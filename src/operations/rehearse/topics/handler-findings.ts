@@ -1,10 +1,11 @@
 // Compares the handlers of the new release with the subscriptions and the running workers.
 import { pluralizeCount } from '../../../core/base/pluralize.js';
+import { isPerTypeScopeText, withoutPerTypeSuffix } from '../../../core/base/released-texts.js';
 import { defaultIdempotencyScope } from '../../../runtime/effects/idempotency-key.js';
 import { deadLetterTopics } from '../../../runtime/plan/dead-letter-topics.js';
 import { isRetryIndexTopic } from '../../../runtime/plan/former-retry-topics.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
-import { PER_TYPE_SCOPE_SUFFIX, classicName, idempotencyScopeOf } from '../../../runtime/status/handler-identity.js';
+import { classicName, idempotencyScopeOf } from '../../../runtime/status/handler-identity.js';
 import { CONTROL_SUBSCRIPTION } from '../../../runtime/status/status-messages.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../../workflow/events/event-message.js';
 import type { Inspection } from '../../messages/inspection.js';
@@ -277,14 +278,14 @@ async function scopeFindings(
   // Without a worker's status, only a new name shows that the default scope changes.
   const changed = consumers.find(({ handler = plan.name, idempotencyScope: reported }) =>
     reported === undefined
-      ? scope?.replace(PER_TYPE_SCOPE_SUFFIX, '') === defaultScope && handler !== plan.name
+      ? scope !== undefined && withoutPerTypeSuffix(scope) === defaultScope && handler !== plan.name
       : reported !== '' && reported !== scope,
   );
   if (scope !== undefined && changed !== undefined) {
     const { handler = plan.name, idempotencyScope: before = defaultIdempotencyScope(subscription, handler) } = changed;
     const change = handler === plan.name ? `"${plan.name}"` : `renaming "${handler}" to "${plan.name}"`;
     const message = `${change} changes its idempotency scope from "${before}" to "${scope}", so duplicates of finished messages would run again`;
-    const fix = before.endsWith(PER_TYPE_SCOPE_SUFFIX)
+    const fix = isPerTypeScopeText(before)
       ? `keep the routes and the name '${handler}', and set no "scope"`
       : `set scope: '${before}' in "idempotent" or "effects"`;
     return [{ check, status: 'error', message, fix }];

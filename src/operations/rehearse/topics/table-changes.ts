@@ -1,6 +1,7 @@
 // Compares the tables of the new release with those of the running workers, and with the policies of their topics.
 import { COMPACTION_SUBSCRIPTION } from '../../../core/message/subscription-spec.js';
 import type { WireTransport } from '../../../transports/wire/wire-transport.js';
+import { isAdminFailure } from '../../doctor/finding.js';
 import { findTableRisks } from '../../doctor/table-risks.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { existingTopics } from '../base/live-subscriptions.js';
@@ -51,7 +52,7 @@ export async function checkTablePolicies(inspection: Inspection): Promise<Partia
     inspection,
   )) {
     for (const { status, message, fix } of await findTableRisks(topic, inspector)) {
-      if (status === 'skipped' || message.startsWith('cannot read')) {
+      if (status === 'skipped' || isAdminFailure({ message })) {
         notChecked.push(`the policies of a table: ${message}`);
       } else findings.push({ check, status: 'warning', message, fix });
     }

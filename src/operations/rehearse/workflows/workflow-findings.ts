@@ -1,6 +1,7 @@
 // Words the result of a workflow scan.
 import { pluralizeCount } from '../../../core/base/pluralize.js';
 import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
+import { isMissingPatch } from '../../../workflow/releases/handover.js';
 import { normalizeReason } from '../../dead-letters/fingerprint.js';
 import { patchFindings } from './patch-usage.js';
 import type { Group } from '../base/tally.js';
@@ -102,7 +103,7 @@ const WORDING_BY_KIND: Readonly<Record<RunSubject['kind'], (words: Words) => Wor
     'versions',
     'error',
     `${runs} of ${workflow} would wait for a release that knows ${cause}`,
-    cause.startsWith('patch') ? 'keep the name in "patches.current" or "patches.retired"' : 'upgrade Pulsework',
+    isMissingPatch(cause) ? 'keep the name in "patches.current" or "patches.retired"' : 'upgrade Pulsework',
   ],
   'ignores-patch': ({ runs, workflow, cause }) => [
     'versions',

@@ -5,12 +5,15 @@
 import type { PostgresQuerier } from './postgres-client.js';
 import { isUnanswerable } from './postgres-errors.js';
 
+/** A comment that the server answers, to show that the connection works. `isRead` recognises it. */
+export const HEARTBEAT_SQL = '-- pulsework heartbeat';
+
 /** Matches at the start of a statement, also after a comment. Most ends of a CASE or a DO block do not match. */
 const COMMIT_PATTERN = /(^|;|\*\/|--.*[\r\n])\s*(COMMIT\b|END\b\s*($|WORK\b|TRANSACTION\b|AND\b|--|\/\*|;(?!\s*\$)))/i;
 /** A leading DO block, whose body cannot end a surrounding transaction. Later in the SQL, `$$` may be part of a string. */
 const DO_BLOCK_PATTERN = /^(?:\s|--.*[\r\n])*DO\s+(?:LANGUAGE\s+\w+\s+)?(\$\w*\$)[^]*?\1/i;
 const BEGIN_PATTERN = /^\s*BEGIN\b/i;
-const QUERY_PATTERN = /^\s*($|SELECT\b|WITH\b|-- pulsework heartbeat$)/i;
+const QUERY_PATTERN = new RegExp(String.raw`^\s*($|SELECT\b|WITH\b|${HEARTBEAT_SQL}$)`, 'i');
 const WRITE_PATTERN = /\b(INSERT|UPDATE|DELETE|MERGE)\b/i;
 
 /**

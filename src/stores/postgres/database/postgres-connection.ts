@@ -4,7 +4,7 @@ import { toError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
 import { PollingLoop } from '../../../core/base/timers.js';
 import type { Clock } from '../../../ports/clock.js';
-import { mayCommit, type AbandonedWrites } from './commit-safety.js';
+import { HEARTBEAT_SQL, mayCommit, type AbandonedWrites } from './commit-safety.js';
 import { cancelStatement, closeSocket, queryTimeoutMsOf, runningSql, type PgClient } from './pg-driver.js';
 import type { PostgresClient, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import { isConnectionError, isQueryTimeout, isReadOnlyServerError } from './postgres-errors.js';
@@ -242,7 +242,7 @@ export class PostgresConnection implements PostgresQuerier {
       this.#silence = undefined;
     };
     // An empty statement is also valid in a failed transaction.
-    this.client.query('-- pulsework heartbeat').then(answered, answered);
+    this.client.query(HEARTBEAT_SQL).then(answered, answered);
   }
 
   #checkSilence(silence: Silence, id: string): void {

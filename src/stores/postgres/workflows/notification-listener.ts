@@ -1,6 +1,7 @@
 // The one connection on which a workflow store receives notifications. It lies outside the user's pool, and is open only
 // while it has a subscription and the server has room for it.
 import { PollingLoop } from '../../../core/base/timers.js';
+import { HEARTBEAT_SQL } from '../database/commit-safety.js';
 import type { PgPool } from '../database/pg-driver.js';
 import {
   HEARTBEAT_INTERVAL_MS,
@@ -87,7 +88,7 @@ export class NotificationListener {
       ...removed.map(({ channel, unlockSql }) => `${unlockSql}; UNLISTEN ${channel};`),
     ];
     for (const each of added) this.#active.add(each);
-    await this.#connection?.query(`${statements.join(' ')}-- pulsework heartbeat`);
+    await this.#connection?.query(`${statements.join(' ')}${HEARTBEAT_SQL}`);
     for (const each of removed) this.#active.delete(each);
   }
 

@@ -2,6 +2,7 @@
 // topic's layout, as after a migration, and rejects a real migration.
 import { TransportError } from '../../../core/base/errors.js';
 import { isScalableTopic, partitionName, withDomain } from '../../../core/message/topic-name.js';
+import { withRemedy, type ExplainedProblem } from './explained-problem.js';
 import type { ClusterRequestContext } from './scalable-brokers.js';
 import type { SegmentLayoutData } from './segments.js';
 
@@ -28,14 +29,26 @@ export function mayBeNamesakeLayout(topic: string, { segments = [] }: SegmentLay
 }
 
 /** The reason not to create a scalable topic. */
-export function classicTopicExistsError(topic: string): TransportError {
+export function classicTopicProblem(topic: string): ExplainedProblem {
   const classic = withDomain('persistent', topic);
-  const remedy = `use that name, or run: pulsar-admin scalable-topics migrate --force ${classic.split('://')[1]}`;
-  const text = `${topic} does not exist, and cannot be created because the classic topic ${classic} does; ${remedy}`;
-  return new TransportError('TOPIC_NOT_FOUND', text, { retriable: false });
+  return {
+    problem: `${topic} does not exist, and cannot be created because the classic topic ${classic} does`,
+    remedy: `use that name, or run: pulsar-admin scalable-topics migrate --force ${classic.split('://')[1]}`,
+  };
+}
+
+export function classicTopicExistsError(topic: string): TransportError {
+  return new TransportError('TOPIC_NOT_FOUND', withRemedy(classicTopicProblem(topic)), { retriable: false });
+}
+
+export function separateTopicsProblem(topic: string): ExplainedProblem {
+  const names = `${withDomain('persistent', topic)} and ${withDomain('topic', topic)}`;
+  return {
+    problem: `${names} are separate topics, and a consumer of one misses the messages of the other`,
+    remedy: 'drain and delete one of them',
+  };
 }
 
 export function describeNamesakes(topic: string): string {
-  const names = `${withDomain('persistent', topic)} and ${withDomain('topic', topic)}`;
-  return `${names} are separate topics, and a consumer of one misses the messages of the other; drain and delete one of them`;
+  return withRemedy(separateTopicsProblem(topic));
 }

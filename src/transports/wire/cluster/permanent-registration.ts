@@ -8,6 +8,7 @@ import { withDomain } from '../../../core/message/topic-name.js';
 import { toTopicUrlPath } from '../network/broker-http.js';
 import { SHARED_CONSUMER_GROUP_MEMBER_NAME } from '../protocol/scalable-commands.js';
 import type { ClusterInspector } from './cluster-inspector.js';
+import { withRemedy, type ExplainedProblem } from './explained-problem.js';
 import { fetchScalableStats } from './scalable-stats.js';
 
 /** `group-active` and `group-empty`: a consumer group is in the way, and the guard exists. */
@@ -28,9 +29,15 @@ export function guardNameOf(subscription: string): string {
 }
 
 /** Explains a guard, and how to get rid of it. */
-export function describeGuard({ topic, subscription }: RegistrationTarget): string {
-  const state = `"${subscription}" is not permanently registered on ${topic} yet, so the subscription "${guardNameOf(subscription)}" retains all messages`;
-  return `${state}; set PULSAR_ADMIN_URL ("adminUrl") on every worker, and they replace it within minutes`;
+export function guardProblem({ topic, subscription }: RegistrationTarget): ExplainedProblem {
+  return {
+    problem: `"${subscription}" is not permanently registered on ${topic} yet, so the subscription "${guardNameOf(subscription)}" retains all messages`,
+    remedy: 'set PULSAR_ADMIN_URL ("adminUrl") on every worker, and they replace it within minutes',
+  };
+}
+
+export function describeGuard(target: RegistrationTarget): string {
+  return withRemedy(guardProblem(target));
 }
 
 /**

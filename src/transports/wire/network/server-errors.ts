@@ -1,4 +1,5 @@
 // Maps the broker's error numbers to error codes and retriability.
+import { TOPIC_SIZE_LIMIT_TEXT } from '../../../core/base/broker-texts.js';
 import { TransportError, type ErrorCode } from '../../../core/base/errors.js';
 
 interface ErrorMapping {
@@ -74,19 +75,19 @@ export function serverError(subject: string, number: number, message: string | u
     retriableMapping(`error ${number}`);
   const detail = reason === '' ? '' : `, "${reason}"`;
   const remedy = mapping.remedy === undefined ? '' : `; ${mapping.remedy}`;
-  const text = `${subject}: the broker answered ${mapping.name}${detail}${remedy}`;
+  const text = `${subject}: ${describeAnswer(mapping.name)}${detail}${remedy}`;
   return new TransportError(mapping.code, text, { retriable: mapping.retriable });
+}
+
+function describeAnswer(errorName: string): string {
+  return `the broker answered ${errorName}`;
 }
 
 /** Brokers use NotAllowedError for unrelated conditions. All but these two concern the topic or a delivery time. */
 function notAllowedMapping(number: number, reason: string): ErrorMapping | undefined {
   if (number !== SERVER_ERROR_NUMBERS.notAllowed) return undefined;
   if (reason.includes('Exceed maximum message size')) {
-    return permanentMapping(
-      'NotAllowedError',
-      'MESSAGE_TOO_LARGE',
-      "the topic's maxMessageSize policy is lower than the broker's limit",
-    );
+    return permanentMapping('NotAllowedError', 'MESSAGE_TOO_LARGE', TOPIC_SIZE_LIMIT_TEXT);
   }
   return reason.includes('subscribe rate limit') ? retriableMapping('NotAllowedError') : undefined;
 }
@@ -120,12 +121,12 @@ function reclassifyServerError(number: number, reason: string, isForwarded: bool
 
 /** Whether `serverError` created the error for a topic that is being unloaded, or that another broker serves. */
 export function isServiceNotReady(error: Error): boolean {
-  return error.message.includes('the broker answered ServiceNotReady');
+  return error.message.includes(describeAnswer('ServiceNotReady'));
 }
 
 /** Whether `serverError` created the error for a backlog quota with the policy `producer_exception`. */
 export function isQuotaException(error: Error): boolean {
-  return error.message.includes('the broker answered ProducerBlockedQuotaExceededException');
+  return error.message.includes(describeAnswer('ProducerBlockedQuotaExceededException'));
 }
 
 /** Whether `serverError` created the error for a backlog quota with either policy that blocks producers. */
