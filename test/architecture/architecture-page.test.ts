@@ -43,6 +43,14 @@ it.each([
   expect(paths.filter((path) => !exists(path))).toEqual([]);
 });
 
+it('the files in the table of handler features exist', () => {
+  const paths = codeSpans(sectionOf(PAGE, 'Where the handler features are')).filter((code) => code.endsWith('.ts'));
+  const exists = (path: string): boolean => existsSync(join(ROOT, path.startsWith('src/') ? '.' : 'src/runtime', path));
+
+  expect(paths).not.toEqual([]);
+  expect(paths.filter((path) => !exists(path))).toEqual([]);
+});
+
 it('each method that the architecture page names belongs to its class', () => {
   const methods = codeSpans(textOf(PAGE)).filter((code) => /^[A-Z]\w+\.\w+$/.test(code));
   const exists = (method: string): boolean => {
