@@ -1,6 +1,6 @@
 // Warns that a cancellation may abort a cleanup, or leave the effect of a failing step behind.
 import type { VNode } from 'preact';
-import type { WorkflowSelection } from '../../src/operations/workflows/bulk-actions.js';
+import type { WorkflowSelection } from '../../src/operations/workflows/bulk-selection.js';
 import { plural } from '../frame/format.js';
 import { Notice } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';

@@ -2,7 +2,8 @@
 import { hours, poison, retryAfter, seconds } from 'pulsework';
 import { memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
-import { performBulkAction, selectWorkflows, type BulkAction } from '../../src/operations/workflows/bulk-actions.js';
+import { performBulkAction, type BulkAction } from '../../src/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../src/operations/workflows/bulk-selection.js';
 import { deleteWorkflows, selectForDeletion } from '../../src/operations/workflows/bulk-delete.js';
 import { isHandledByParent } from '../../src/operations/workflows/bulk-eligibility.js';
 import { forkOriginals, selectOriginals } from '../../src/operations/workflows/bulk-forks.js';

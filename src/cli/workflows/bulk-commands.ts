@@ -3,13 +3,15 @@ import type { Command } from 'commander';
 import { WORKFLOW_STATUSES } from '../../core/records/workflow-journal.js';
 import {
   BULK_ACTIONS,
-  MAX_SELECTED_WORKFLOWS,
   RESUMABLE_STATUSES,
   performBulkAction,
-  selectWorkflows,
   type BulkAction,
-  type WorkflowSelection,
 } from '../../operations/workflows/bulk-actions.js';
+import {
+  MAX_SELECTED_WORKFLOWS,
+  selectWorkflows,
+  type WorkflowSelection,
+} from '../../operations/workflows/bulk-selection.js';
 import { describeRestart } from '../../operations/workflows/rerun-warnings.js';
 import type { Cli } from '../cli.js';
 import { addBulkOptions, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';

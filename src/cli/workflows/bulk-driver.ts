@@ -2,7 +2,8 @@
 import { Option, type Command } from 'commander';
 import { pluralizeCount } from '../../core/base/pluralize.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
-import { MAX_SELECTED_WORKFLOWS, type BulkFilter, type BulkResult } from '../../operations/workflows/bulk-actions.js';
+import type { BulkResult } from '../../operations/workflows/bulk-actions.js';
+import { MAX_SELECTED_WORKFLOWS, type BulkFilter } from '../../operations/workflows/bulk-selection.js';
 import { nameValueCollector, parsePointInTime, rejectRepeatedFilters } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { EXIT } from '../exit-codes.js';

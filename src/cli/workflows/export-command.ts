@@ -2,7 +2,8 @@
 import type { Command } from 'commander';
 import { pluralizeCount } from '../../core/base/pluralize.js';
 import { WORKFLOW_STATUSES } from '../../core/records/workflow-journal.js';
-import { searchAll, skipReasonOf } from '../../operations/workflows/bulk-actions.js';
+import { skipReasonOf } from '../../operations/workflows/bulk-actions.js';
+import { searchAll } from '../../operations/workflows/bulk-selection.js';
 import { limitHeapGrowth } from '../../system/heap-growth.js';
 import { waitForRealEventLoopTurn } from '../../system/real-event-loop.js';
 import { rejectRepeatedFilters } from '../arguments.js';

@@ -6,7 +6,8 @@ import {
   type WorkflowAction,
   type WorkflowTarget,
 } from '../../operations/workflows/actions.js';
-import { BULK_ACTIONS, performBulkAction, withoutChildrenOfTargets } from '../../operations/workflows/bulk-actions.js';
+import { BULK_ACTIONS, performBulkAction } from '../../operations/workflows/bulk-actions.js';
+import { withoutChildrenOfTargets } from '../../operations/workflows/bulk-selection.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import { isStringMap } from '../../workflow/events/event-message.js';
 import { createParameterReaders } from '../http/parameters.js';

@@ -15,15 +15,14 @@ import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { isStartOfFork } from '../../workflow/events/run-identity.js';
 import { performAction } from './actions.js';
+import { skipReasonOf, type BulkResult } from './bulk-actions.js';
 import {
   MAX_SELECTED_WORKFLOWS,
   redactWarning,
   searchAll,
-  skipReasonOf,
   type BulkFilter,
-  type BulkResult,
   type SelectedWorkflow,
-} from './bulk-actions.js';
+} from './bulk-selection.js';
 import { describeCancelledChildren, wasCancelled } from './bulk-eligibility.js';
 import { describeRerun } from './rerun-warnings.js';
 import type { WorkflowOperations } from './workflow-operations.js';

@@ -4,7 +4,8 @@ import type { TestFleet } from 'pulsework/testing';
 import { WorkflowClient, type WorkflowStore } from 'pulsework/workflow';
 import { sleep } from '../../../src/core/base/waits.js';
 import { hasEnded } from '../../../src/core/records/workflow-journal.js';
-import { performBulkAction, selectWorkflows } from '../../../src/operations/workflows/bulk-actions.js';
+import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
 import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 

@@ -19,7 +19,8 @@ import { testFleet, type FleetProcess, type TestFleet } from 'pulsework/testing'
 import { defineWorkflow, startOn, type Flow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { performBulkAction, selectWorkflows, type BulkFilter } from '../../../src/operations/workflows/bulk-actions.js';
+import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
+import { selectWorkflows, type BulkFilter } from '../../../src/operations/workflows/bulk-selection.js';
 import { forkOriginals, selectOriginals } from '../../../src/operations/workflows/bulk-forks.js';
 import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';

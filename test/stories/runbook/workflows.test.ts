@@ -4,7 +4,8 @@ import { defineWorkflow, type Flow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
-import { performBulkAction, selectWorkflows } from '../../../src/operations/workflows/bulk-actions.js';
+import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
 import { running, startFleet } from '../support/story.js';
 
 const JOB = { name: 'job', version: 1, input: z.any() };

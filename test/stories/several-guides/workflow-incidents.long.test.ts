@@ -34,7 +34,8 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { performBulkAction, selectWorkflows } from '../../../src/operations/workflows/bulk-actions.js';
+import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
 import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
 import { readEvents, shownChunks } from '../../support/workflow/stream-tools.js';
 import { crashAll, stayDown } from '../support/events.js';

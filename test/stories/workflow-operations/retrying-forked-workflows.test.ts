@@ -3,7 +3,7 @@ import { hours, poison, seconds } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { selectWorkflows } from '../../../src/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
 import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
 import { recordKeyOf } from '../../../src/workflow/records/record-kinds.js';
 import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';

@@ -2,7 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { PulseworkError, defer, hours, poison, retryAfter, seconds } from '../../../src/index.js';
 import { runFactsOf } from '../../../src/dashboard/routes/run-facts.js';
-import { MAX_SELECTED_WORKFLOWS, selectWorkflows } from '../../../src/operations/workflows/bulk-actions.js';
+import { MAX_SELECTED_WORKFLOWS, selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
 import { selectForDeletion } from '../../../src/operations/workflows/bulk-delete.js';
 import { describeCancelledChildren, isHandledByParent } from '../../../src/operations/workflows/bulk-eligibility.js';
 import { descendantForksOf, forkOriginals, selectOriginals } from '../../../src/operations/workflows/bulk-forks.js';

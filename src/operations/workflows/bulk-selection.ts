@@ -1,0 +1,352 @@
+// Selects the workflows for a bulk action, with the warnings that the operator sees before confirming it.
+import { redactText } from '../../core/outcome/redaction.js';
+import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
+import {
+  WORKFLOW_STATUSES,
+  hasEnded,
+  readRunOrigin,
+  type WorkflowStatus,
+} from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { ReadMemo } from '../../workflow/client/read-memo.js';
+import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
+import { isBlockedForCrashes } from '../../workflow/records/crash-counts.js';
+import { canRetry, checkActionApplies, requireWorkflowRecord, type WorkflowTarget } from './actions.js';
+import { RESUMABLE_STATUSES, skipReasonOf, type AcceptedRisks, type BulkAction } from './bulk-actions.js';
+import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
+import {
+  describeCancelledChildren,
+  describeWaitingRetry,
+  findResumeObstacle,
+  isHandledByParent,
+  latestRequestMsOf,
+  wasCancelled,
+  type ResumeObstacle,
+} from './bulk-eligibility.js';
+import { findForks, type ForkSearch } from './fork-search.js';
+import { describeRerun, type RerunWarning } from './rerun-warnings.js';
+import { StepsAtRiskFinder, type StepAtRisk } from './steps-at-risk.js';
+import { findAlreadyCancelled } from './stop-warnings.js';
+
+export const MAX_SELECTED_WORKFLOWS = 1_000;
+/** A custom store lists the inputs too, so few are read at a time. */
+const PAGE_SIZE = 100;
+/** The dashboard selects each of its rows by id, so those searches are shorter. */
+const MAX_RECORDS_IN_FORK_SEARCH = { byFilter: 10_000, byId: 500 };
+const MAX_ERROR_DETAIL_LENGTH = 200;
+const MAX_WARNING_LENGTH = 600;
+
+export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs'>, AcceptedRisks {
+  /** The redacted start of its error. */
+  readonly detail: string | undefined;
+  /** The finished or cancelled work that a retry may do again. */
+  readonly repeats?: string | undefined;
+  /** The unfinished work that may have had its effect, and gets a new idempotency key. */
+  readonly newKeys?: string | undefined;
+  /** The compensated steps and children that a retry runs again. Absent if there are none. */
+  readonly compensated?: readonly string[] | undefined;
+  /** The steps whose effect a cancellation may leave behind. Absent if there are none. */
+  readonly stepsAtRisk?: readonly StepAtRisk[] | undefined;
+}
+
+export type BulkFilter = Omit<WorkflowSearch, 'after' | 'limit'>;
+
+export interface SelectionFilter extends BulkFilter {
+  /** Lets a resume select the workflows that crash their workers. @default true with `id`, otherwise false */
+  readonly includesCrashing?: boolean | undefined;
+}
+
+export interface UnresumedWorkflow extends WorkflowKey {
+  readonly reason: ResumeObstacle;
+}
+
+interface Candidates {
+  readonly found: Map<string, Candidate>;
+  readonly cancelled: readonly WorkflowKey[];
+  readonly unresumed: readonly UnresumedWorkflow[];
+}
+
+interface Candidate extends SelectedWorkflow, Pick<WorkflowRecord, 'parent'> {
+  /** When the workflow last had the request, or 0. */
+  readonly requestMs?: number;
+}
+
+/** The children that a retry of their parent does not run again. */
+interface IndependentChildren {
+  /** Earlier runs of the parent have continued as new, or belong to an earlier use of its id. */
+  readonly beforeRun: number;
+  readonly detachedKeys: readonly string[];
+}
+
+export interface WorkflowSelection {
+  readonly workflows: readonly SelectedWorkflow[];
+  /** Whether more than `MAX_SELECTED_WORKFLOWS` workflows match. */
+  readonly hasMore: boolean;
+  /** Set if there are too many later workflows to find every fork of the selected ones. */
+  readonly mayMissForks?: true | undefined;
+  /** The failed workflows that a retry leaves out, because they were cancelled. Absent if there are none. */
+  readonly leftOutCancelled?: readonly WorkflowKey[] | undefined;
+  /** The selected workflows whose cleanup another cancellation can abort. Absent if there are none. */
+  readonly alreadyCancelled?: readonly WorkflowKey[] | undefined;
+  /** The workflows that a resume leaves out. Absent if there are none. */
+  readonly leftOut?: readonly UnresumedWorkflow[] | undefined;
+}
+
+/** Finds the matches to which the action applies. If there are too many, a repeated action reaches the others. */
+export async function selectWorkflows(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  filter: SelectionFilter,
+  limit: number = MAX_SELECTED_WORKFLOWS,
+  finder: StepsAtRiskFinder = new StepsAtRiskFinder(operations),
+): Promise<WorkflowSelection> {
+  const memo = new ReadMemo();
+  let { found, cancelled, unresumed } = await findCandidates(operations, action, { ...filter, limit }, async () => 0);
+  const hasMore = found.size > limit;
+  // A workflow that has had the request may match again, for example because its retry has failed too.
+  if (hasMore) {
+    ({ found, cancelled, unresumed } = await findCandidates(operations, action, { ...filter, limit }, (record) =>
+      latestRequestMsOf(operations, action, record, memo).catch((error: unknown) => {
+        // This rethrows an error that is no reason to skip the workflow.
+        skipReasonOf(record, error);
+        return Infinity;
+      }),
+    ));
+  }
+  const last = lastInLine(found, limit);
+  if (last !== undefined) found.delete(workflowKeyString(last));
+  const selected = await withoutRetriedChildren(operations, found, memo);
+  if (action === 'cancel') {
+    const alreadyCancelled = await findAlreadyCancelled(operations, selected);
+    const workflows = await withStepsAtRisk(finder, selected);
+    return { workflows, hasMore, ...(alreadyCancelled.length > 0 && { alreadyCancelled }) };
+  }
+  if (action !== 'retry') return { workflows: selected, hasMore, ...(unresumed.length > 0 && { leftOut: unresumed }) };
+  const maxRecords = MAX_RECORDS_IN_FORK_SEARCH[filter.id === undefined ? 'byFilter' : 'byId'];
+  const { forks, isComplete } = await findForks(operations, selected, maxRecords);
+  const workflows: SelectedWorkflow[] = [];
+  for (const workflow of selected) workflows.push(await withRepeats(operations, workflow, forks, memo));
+  return {
+    workflows,
+    hasMore,
+    ...(!isComplete && { mayMissForks: true }),
+    ...(cancelled.length > 0 && { leftOutCancelled: cancelled }),
+  };
+}
+
+/** Returns the candidates with the oldest requests, in the order of the search. One more than the limit may remain. */
+async function findCandidates(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  { limit, includesCrashing, ...filter }: SelectionFilter & { readonly limit: number },
+  requestMsOf: (record: WorkflowRecord) => Promise<number>,
+): Promise<Candidates> {
+  const found = new Map<string, Candidate>();
+  const cancelled: WorkflowKey[] = [];
+  const unresumed: UnresumedWorkflow[] = [];
+  // The action reports a workflow whose inbox is unreadable.
+  const obstacleOf = async (record: WorkflowRecord): Promise<ResumeObstacle | undefined> => {
+    if (action !== 'resume') return undefined;
+    const isCrashingWanted = includesCrashing ?? filter.id !== undefined;
+    return findResumeObstacle(operations, record, isCrashingWanted).catch(ignoreDamagedOrUnreadable);
+  };
+  let last: Candidate | undefined;
+  for await (const record of searchAll(operations, filter, eligibleStatusesFor(action, filter.status))) {
+    if ((record.retriedMs ?? 0) > (last?.requestMs ?? Infinity)) continue;
+    const obstacle = await obstacleOf(record);
+    if (obstacle !== undefined) {
+      unresumed.push({ name: record.name, id: record.id, reason: obstacle });
+      continue;
+    }
+    const candidate = await toCandidate(operations, action, record);
+    const isLeftOut = candidate?.wasCancelled === true && filter.id === undefined;
+    if (isLeftOut) cancelled.push({ name: record.name, id: record.id });
+    if (candidate === undefined || isLeftOut) continue;
+    found.set(workflowKeyString(record), { ...candidate, requestMs: await requestMsOf(record) });
+    if (found.size > limit + 1) found.delete(workflowKeyString(lastInLine(found, limit) as Candidate));
+    last = lastInLine(found, limit);
+    if (last?.requestMs === 0) break;
+  }
+  return { found, cancelled, unresumed };
+}
+
+/** The candidate with the latest request, if there are more than the limit. */
+function lastInLine(found: ReadonlyMap<string, Candidate>, limit: number): Candidate | undefined {
+  if (found.size <= limit) return undefined;
+  return [...found.values()].reduce((last, each) => ((each.requestMs ?? 0) >= (last.requestMs ?? 0) ? each : last));
+}
+
+export async function* searchAll(
+  operations: WorkflowOperations,
+  filter: BulkFilter,
+  statuses: readonly (WorkflowStatus | undefined)[],
+): AsyncGenerator<WorkflowRecord> {
+  for (const status of statuses) {
+    for (let after: WorkflowRecord | undefined, hasMore = true; hasMore;) {
+      const page = await operations.search({ ...filter, status, after, limit: PAGE_SIZE });
+      yield* page.records;
+      after = page.records.at(-1);
+      hasMore = page.hasMore;
+    }
+  }
+}
+
+/** Leaves out a workflow that has yet to read the same request. */
+async function toCandidate(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  record: WorkflowRecord,
+): Promise<Candidate | undefined> {
+  const { name, id, status, createdMs, error, parent } = record;
+  const detail =
+    action === 'retry-now'
+      ? await describeWaitingRetry(operations, record).catch((cause: unknown) => void skipReasonOf(record, cause))
+      : error?.message;
+  if (action === 'retry-now' && detail === undefined) return undefined;
+  const request = action === 'retry' ? 'resume' : action;
+  // An earlier resume stays in the inbox for as long as the workflow is blocked.
+  const readsRequests = !hasEnded(status) && !(action === 'resume' && status === 'blocked');
+  if (readsRequests && (await operations.hasPendingEvent(record, request).catch(ignoreDamagedOrUnreadable))) {
+    return undefined;
+  }
+  const candidate = { name, id, status, createdMs, parent, detail: redactDetail(operations, name, detail) };
+  if (action === 'resume' && isBlockedForCrashes(record)) return { ...candidate, crashesWorkers: true };
+  if (status !== 'failed') return candidate;
+  const isCancelled = await wasCancelled(operations, record).catch(
+    (cause: unknown) => void skipReasonOf(record, cause),
+  );
+  return isCancelled === true ? { ...candidate, wasCancelled: true } : candidate;
+}
+
+async function withStepsAtRisk(
+  finder: StepsAtRiskFinder,
+  selected: readonly SelectedWorkflow[],
+): Promise<SelectedWorkflow[]> {
+  const workflows: SelectedWorkflow[] = [];
+  for (const workflow of selected) {
+    const stepsAtRisk = await finder.find(workflow);
+    workflows.push(stepsAtRisk.length > 0 ? { ...workflow, stepsAtRisk } : workflow);
+  }
+  return workflows;
+}
+
+async function withRepeats(
+  operations: WorkflowOperations,
+  workflow: SelectedWorkflow,
+  forks: ForkSearch['forks'],
+  memo: ReadMemo,
+): Promise<SelectedWorkflow> {
+  const fork = forks.get(workflowKeyString(workflow));
+  const ignore = (error: unknown): undefined => void skipReasonOf(workflow, error);
+  const client = operations.clientFor(workflow.name);
+  const warning = await describeRerun(client, workflow, { kind: 'retry' }, fork, memo).catch(ignore);
+  const cancellation = await describeCancelledChildren(operations, workflow, undefined, memo);
+  const compensated = warning?.compensated?.map((step) => redactText(step, operations.redactRuleFor(workflow.name)));
+  return {
+    ...workflow,
+    ...redactWarning(operations, workflow.name, warning, cancellation),
+    ...(compensated && { compensated }),
+  };
+}
+
+/** @param cancellation names cancelled work that runs again. It has its own length limit, so it hides no other warning. */
+export function redactWarning(
+  operations: WorkflowOperations,
+  name: string,
+  warning: RerunWarning | undefined,
+  cancellation: string | undefined,
+): Pick<SelectedWorkflow, 'repeats' | 'newKeys'> {
+  const redact = (text: string | undefined): string | undefined =>
+    redactDetail(operations, name, text, MAX_WARNING_LENGTH);
+  return {
+    repeats: [cancellation, warning?.text].map(redact).filter(Boolean).join(' ') || undefined,
+    newKeys: redact(warning?.newKeys),
+  };
+}
+
+function redactDetail(
+  operations: WorkflowOperations,
+  name: string,
+  text: string | undefined,
+  maxLength: number = MAX_ERROR_DETAIL_LENGTH,
+): string | undefined {
+  return text && redactText(text, operations.redactRuleFor(name)).slice(0, maxLength);
+}
+
+/** Leaves out the targets that the retry of another target runs again. */
+export async function withoutChildrenOfTargets(
+  operations: WorkflowOperations,
+  targets: readonly WorkflowTarget[],
+): Promise<WorkflowTarget[]> {
+  const retried = new Map<string, Candidate>();
+  for (const target of targets) {
+    const { name, id } = target;
+    try {
+      const record = await requireWorkflowRecord(operations.clientFor(name).handle(name, id));
+      const { status, createdMs, parent } = record;
+      checkActionApplies(record, target, { kind: 'retry' });
+      if (canRetry(status)) {
+        retried.set(workflowKeyString(target), { name, id, status, createdMs, parent, detail: undefined });
+      }
+    } catch (error) {
+      // The retry reports why it skips this target.
+      skipReasonOf({ name, id }, error);
+    }
+  }
+  const kept = new Set((await withoutRetriedChildren(operations, retried, new ReadMemo())).map(workflowKeyString));
+  return targets.filter((target) => kept.has(workflowKeyString(target)) || !retried.has(workflowKeyString(target)));
+}
+
+/** The retry of a parent runs its ended children again, unless they are independent of it. */
+async function withoutRetriedChildren(
+  operations: WorkflowOperations,
+  selected: ReadonlyMap<string, Candidate>,
+  memo: ReadMemo,
+): Promise<SelectedWorkflow[]> {
+  const independentByParent = new Map<Candidate, IndependentChildren>();
+  const workflows: SelectedWorkflow[] = [];
+  for (const [key, { parent: link, requestMs: _requestMs, ...workflow }] of selected) {
+    const parent = link && selected.get(workflowKeyString(link));
+    if (link !== undefined && parent !== undefined && hasEnded(parent.status) && hasEnded(workflow.status)) {
+      const independent = independentByParent.get(parent) ?? (await independentChildrenOf(operations, parent));
+      independentByParent.set(parent, independent);
+      // A handled child stays in the selection, so that the action reports it.
+      const isHandled = await isHandledByParent(operations, { ...workflow, parent: link }, memo).catch(
+        (error: unknown) => void skipReasonOf(link, error),
+      );
+      if (link.run >= independent.beforeRun && !independent.detachedKeys.includes(key) && !isHandled) continue;
+    }
+    workflows.push(workflow);
+  }
+  return workflows;
+}
+
+async function independentChildrenOf(
+  operations: WorkflowOperations,
+  { name, id }: WorkflowKey,
+): Promise<IndependentChildren> {
+  const history = await operations
+    .clientFor(name)
+    .handle(name, id)
+    .history()
+    // A parent that is gone or cannot be decoded is reported when the retry skips it.
+    .catch((error: unknown) => void skipReasonOf({ name, id }, error));
+  if (history === undefined) return { beforeRun: 0, detachedKeys: [] };
+  const origin = readRunOrigin(history.journal);
+  return {
+    beforeRun: origin === undefined ? history.record.run : (origin.firstRun ?? 0),
+    detachedKeys: history.journal.flatMap((entry) =>
+      entry.kind === 'command' && entry.awaits === 'start' && entry.child !== undefined
+        ? [workflowKeyString({ name: entry.name, id: entry.child })]
+        : [],
+    ),
+  };
+}
+
+/** Somebody chose to end a cancelled or terminated workflow, so it is retried only if its status is asked for. */
+function eligibleStatusesFor(action: BulkAction, wanted: WorkflowStatus | undefined): readonly WorkflowStatus[] {
+  if (action === 'resume') return RESUMABLE_STATUSES.filter((status) => status === (wanted ?? status));
+  const applies = action === 'retry' ? canRetry : (status: WorkflowStatus): boolean => !hasEnded(status);
+  const candidates = action === 'retry' ? (['stuck', 'failed'] as const) : WORKFLOW_STATUSES;
+  return (wanted === undefined ? candidates : [wanted]).filter(applies);
+}
