@@ -50,7 +50,7 @@ export interface EffectTransaction<Tx extends object> {
   readonly followsUserCommit?: boolean | undefined;
   /** @internal */
   readonly guard?: TransactionGuard | undefined;
-  /** Whether the database has confirmed a COMMIT, whoever sent it. Undefined if the driver does not say. @internal */
+  /** Whether the database has confirmed a COMMIT, whoever sent it. Undefined if the store does not say. @internal */
   readonly hasSeenCommit?: boolean | undefined;
   /**
    * Calls `listener` whenever `tx` is used after `commit` or `rollback`. If the store still runs that statement, it

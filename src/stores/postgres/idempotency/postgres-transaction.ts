@@ -22,7 +22,7 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   followsUserCommit = false;
   readonly tx: PostgresQuerier;
   readonly guard: TransactionGuard;
-  hasSeenCommit: boolean | undefined;
+  hasSeenCommit = false;
   readonly #connection: PostgresConnection;
   readonly #deps: TransactionDependencies;
   readonly #lateChannels: Set<string> = new Set();
@@ -44,9 +44,10 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
     });
   }
 
-  onLateUse(listener: (ended: Promise<void>) => void): void {
+  /** Bound, because a user's wrapper cannot know this member and may call it with itself as `this`. */
+  readonly onLateUse = (listener: (ended: Promise<void>) => void): void => {
     if (this.#lateStatements !== undefined) this.#lateStatements.listener = listener;
-  }
+  };
 
   deferNotifications(): void {
     attachLateChannels(this.tx, this.#lateChannels);
@@ -60,6 +61,8 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
       });
     // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
     this.#statusBeforeCommit = await this.#deps.recordOutcome(run, outcome);
+    // A driver other than `pg` reports no command tags.
+    this.hasSeenCommit ||= this.#statusBeforeCommit === 'committed';
     if (this.#statusBeforeCommit === 'aborted') throw rolledBackByHandlerError(this.#deps.storeName);
     this.#isCommitting = true;
     try {
