@@ -90,6 +90,39 @@ describe('a late statement on a guarded tx', () => {
     expect(await shop.lines()).toEqual(expected);
   });
 
+  test('is sent as it was called, although its arrays and its config are then reused', async ({ postgres }) => {
+    const shop = await openShop(postgres, true);
+    const { transaction, tx } = await shop.begin();
+    await transaction.commit(DONE);
+    const text = `INSERT INTO ${postgres.schema}.lines (line) SELECT unnest($1::text[])`;
+    const batch = ['first'];
+    const config = { text, values: [batch] };
+
+    const first = tx.query(text, config.values);
+    batch[0] = 'second';
+    const second = tx.query(config);
+    batch.length = 0;
+    config.text = 'SELECT $1::text[]';
+    await Promise.all([first, second]);
+
+    expect(await shop.lines()).toEqual(['first', 'second']);
+  });
+
+  test('keeps the text of a statement whose class computes it', async ({ postgres }) => {
+    const shop = await openShop(postgres, true);
+    const { transaction, tx } = await shop.begin();
+    await transaction.commit(DONE);
+    class Statement {
+      get text(): string {
+        return shop.insertSql('computed');
+      }
+    }
+
+    await tx.query(new Statement());
+
+    expect(await shop.lines()).toEqual(['computed']);
+  });
+
   test('reports its own error, and harms neither the commit nor the next statement', async ({ postgres }) => {
     const shop = await openShop(postgres, true);
     const { transaction, tx } = await shop.begin();
@@ -193,6 +226,23 @@ describe('a late statement on a guarded tx', () => {
 });
 
 describe('a guarded tx', () => {
+  test("keeps the members of a function that was added to the pool's client", async ({ postgres }) => {
+    const shop = await openShop(postgres, true, { max: 1 });
+    const client = await shop.pool.connect();
+    const raw = (text: string) => client.query(text);
+    const extensions = { sql: Object.assign((line: string) => raw(shop.insertSql(line)), { raw }), Row: Map };
+    Object.assign(client, extensions).release();
+    const { transaction, tx } = await shop.begin();
+    const { sql, Row } = tx as pg.PoolClient & typeof extensions;
+
+    await sql('called');
+    await sql.raw(shop.insertSql('member'));
+    await transaction.commit(DONE);
+
+    expect(new Row()).toBeInstanceOf(Map);
+    expect(await shop.lines()).toEqual(['called', 'member']);
+  });
+
   test('is a pg client whose release does nothing, and whose fields end with it', async ({ postgres }) => {
     const shop = await openShop(postgres, true, { max: 1 });
     const first = await shop.begin('A');

@@ -16,10 +16,12 @@ export function createClientView(client: PostgresClient, query: (...args: unknow
       const member: unknown = Reflect.get(client, name);
       if (typeof member !== 'function' || name === 'constructor') return member;
       // A method may use private fields, so it runs on the client. A chained call such as `on` must not reveal that.
-      return (...args: unknown[]): unknown => {
-        const result: unknown = Reflect.apply(member, client, args);
-        return result === client ? view : result;
-      };
+      return new Proxy(member, {
+        apply(_member, _receiver, args): unknown {
+          const result: unknown = Reflect.apply(member, client, args);
+          return result === client ? view : result;
+        },
+      });
     },
   });
   return view;

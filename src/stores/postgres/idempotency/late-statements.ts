@@ -57,8 +57,9 @@ export class LateStatements {
       this.#submit(statement);
       return statement;
     }
-    const { config, callback: configCallback } = splitOffCallback(statement);
-    const values = rest.filter((each) => !isCallback(each));
+    // The statement is sent later, when the caller may have reused its config or emptied its arrays.
+    const { config, callback: configCallback } = splitOffCallback(copyConfig(statement));
+    const values = rest.filter((each) => !isCallback(each)).map(copyArrays);
     const result = this.#enqueue((connection) => sendOnClient(connection, [config, ...values]));
     const callback = lastCallback ?? configCallback;
     if (callback === undefined) return result;
@@ -123,6 +124,17 @@ function isCallback(value: unknown): value is Callback {
 
 function isCustomQuery(value: unknown): value is CustomQuery {
   return typeof value === 'object' && value !== null && 'submit' in value && typeof value.submit === 'function';
+}
+
+/** An instance of a class is not copied, because a getter may compute its text. */
+function copyConfig(statement: unknown): unknown {
+  if (typeof statement !== 'object' || statement === null) return statement;
+  if (Reflect.getPrototypeOf(statement) !== Object.prototype) return statement;
+  return 'values' in statement ? { ...statement, values: copyArrays(statement.values) } : { ...statement };
+}
+
+function copyArrays(value: unknown): unknown {
+  return Array.isArray(value) ? value.map(copyArrays) : value;
 }
 
 /** `pg` also accepts a callback in the statement's config. */
