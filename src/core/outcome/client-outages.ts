@@ -2,7 +2,7 @@
 // error but can hardly remove one, so an error that a single message can cause stays out. The `newest` campaign tries
 // each row with the real client.
 import { isFailedConnection } from '../base/connection-errors.js';
-import { isError } from '../base/errors.js';
+import { catchIfPromise, isError } from '../base/errors.js';
 import { tryRead } from '../base/try-read.js';
 import { errorAndCauses } from './caused-by.js';
 
@@ -97,5 +97,12 @@ function errorsAt(error: Error, paths: readonly string[]): readonly Error[] {
 }
 
 function read(error: Error, path: string): unknown {
-  return tryRead(() => path.split('.').reduce<unknown>((value, key) => Reflect.get(Object(value), key), error));
+  return tryRead(() => path.split('.').reduce<unknown>(readMember, error));
+}
+
+/** An application's error can have a getter of the same name that returns a promise. Its rejection would end the process. */
+function readMember(owner: unknown, key: string): unknown {
+  const member: unknown = Reflect.get(Object(owner), key);
+  catchIfPromise(member);
+  return member;
 }

@@ -1,8 +1,9 @@
 // `ServiceOutage`, with the errors of the clients that this project installs. The `newest` campaign tries the others.
+import { setImmediate } from 'node:timers/promises';
 import axios from 'axios';
 import { ConnectionFailure, ServiceOutage, causedBy } from 'pulsework';
 import { Stripe } from 'stripe';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { coversClass } from '../../../../src/core/outcome/class-coverage.js';
 import { CARD_DECLINED, stripeAt } from '../../../support/fixtures/stripe-client.js';
 import { HttpService, errorOf, refusedFetch, stoppedService } from '../../../support/servers/http-service.js';
@@ -76,6 +77,18 @@ describe('ServiceOutage', () => {
 
     expect(unavailable).toBeInstanceOf(ServiceOutage);
     expect(cyclic).not.toBeInstanceOf(ServiceOutage);
+  });
+
+  it('leaves no unhandled rejection after a getter that returns a promise', async () => {
+    const onUnhandled = vi.fn();
+    process.on('unhandledRejection', onUnhandled);
+    onTestFinished(() => void process.off('unhandledRejection', onUnhandled));
+    const get = (): Promise<never> => Promise.reject(new Error('the request has no response'));
+
+    expect(Object.defineProperty(new Error(), 'response', { get }) instanceof ServiceOutage).toBe(false);
+    await setImmediate();
+
+    expect(onUnhandled).not.toHaveBeenCalled();
   });
 });
 
