@@ -44,6 +44,18 @@ describe('an invalid publish call', () => {
     },
   );
 
+  it.each(KINDS)('with an inherited number does not block the client, with the options %j', async (options) => {
+    const { client } = await start();
+    const publisher = await client.publisher(TOPIC, options);
+    const another = await client.publisher(TOPIC, options);
+    const properties = Object.create({ version: 1 }) as EncodedMessage['properties'];
+
+    await expect(publisher.publish({ payload: null, properties })).rejects.toThrow();
+
+    await expect(publisher.publish(NONE)).resolves.toMatchObject({ ledgerId: 7 });
+    await expect(another.publish(NONE)).resolves.toMatchObject({ ledgerId: 7 });
+  });
+
   it('with an invalid transaction is rejected and does not block later messages', async () => {
     const { client } = await start();
     const publisher = await client.publisher(TOPIC);
