@@ -12,6 +12,8 @@ import type { Inspection } from './inspection.js';
 const WAIT_LIMIT_MS = minutes(10);
 /** Pulsar logs a warning for each refusal. */
 const POLL_INTERVAL_MS = seconds(1);
+/** Pulsar reports a full `maxConsumersPerTopic` with the code of a busy subscription. */
+const CONSUMER_LIMIT_TEXT = 'Topic reached max consumers limit';
 
 interface HeldLock {
   readonly partition: string;
@@ -80,8 +82,9 @@ export class RetriesLock {
     try {
       return await this.#inspection.transport.exclusiveReader?.(partition, `retries-${this.#subscription}`);
     } catch (error) {
-      if (error instanceof TransportError && error.code === 'CONSUMER_BUSY') return undefined;
-      throw error;
+      if (!(error instanceof TransportError && error.code === 'CONSUMER_BUSY')) throw error;
+      if (!error.message.includes(CONSUMER_LIMIT_TEXT)) return undefined;
+      throw new TransportError('CONSUMER_BUSY', error.message, { retriable: false, cause: error });
     }
   }
 }

@@ -31,7 +31,7 @@ async function afterFailures(pulsar: SharedPulsar, outcome: 'retry' | 'dead-lett
   await expect.poll(() => service.backlog(letters)).toBe(MAILS.length);
   await expect.poll(() => service.backlog('mails')).toBe(0);
   service.outcome = 'send';
-  return { service, dashboards, workers };
+  return { service, namespace, dashboards, workers };
 }
 
 function twiceAtOnce<T>(run: () => Promise<T>): Promise<T[]> {
@@ -71,6 +71,19 @@ test('`retries run` by id works for four messages at once, and a later command f
   expect(late.stderr).toContain('Found no waiting retry');
   expect((await service.run('retries run mail --yes')).stdout).toContain(`${MAILS.length - 4} retries are due now`);
   expect(await service.sentInTheEnd()).toEqual(MAILS);
+});
+
+test("`retries run` reports a topic's full consumer limit, and waits for no other command", async ({ pulsar }) => {
+  const { service, namespace, workers } = await afterFailures(pulsar, 'retry', 0);
+  await Promise.all(workers.map((worker) => worker.close()));
+  await pulsar.admin.call('POST', `/namespaces/${namespace}/maxConsumersPerTopic`, 1);
+  // The topic has the limit once it is loaded again.
+  await pulsar.admin.unload(service.fullName(RETRIES));
+
+  const { stderr } = await service.run('retries run mail --yes', { code: 1 });
+
+  expect(stderr).toContain('Topic reached max consumers limit');
+  expect(await service.backlog(RETRIES)).toBe(MAILS.length);
 });
 
 test('a command that an unload has interrupted skips the retries that another command has run meanwhile', async ({
