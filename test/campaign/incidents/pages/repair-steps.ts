@@ -1,4 +1,19 @@
 // The drills of docs/guides/repair-steps.md.
 import type { PageDrills } from '../drill.js';
+import { hangingShipment, lingeringRuns, remotePayment } from './repair-steps/cancelled-runs.js';
+import { hangingStep, unansweredRequest } from './repair-steps/hanging-steps.js';
+import { earlyReturns, markedAsDone } from './repair-steps/refunds-by-hand.js';
+import { wrongImport } from './repair-steps/wrong-starts.js';
 
-export const repairSteps: PageDrills = { drills: [] };
+export const repairSteps: PageDrills = {
+  drills: [
+    wrongImport,
+    hangingStep,
+    unansweredRequest,
+    markedAsDone,
+    ...earlyReturns,
+    hangingShipment,
+    remotePayment,
+    lingeringRuns,
+  ],
+};

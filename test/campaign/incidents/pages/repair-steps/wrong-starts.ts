@@ -1,0 +1,75 @@
+// The drill for runs that a wrong import has started.
+import {
+  CHECKOUT,
+  failShipments,
+  openShop,
+  PAID,
+  placeOrders,
+  REFUNDED,
+  SHIPPED,
+  untilAll,
+  untilPauseApplies,
+} from '../../checkout-orders.js';
+import type { Drill } from '../../drill.js';
+import { expectAtEnd } from '../../workflow-runs.js';
+
+const HEADING = 'Cancel runs that should not have started';
+
+export const wrongImport: Drill = {
+  title: 'the runs of a wrong import are undone once, and a repeat after the resume aborts a cleanup',
+  sections: [HEADING],
+  service: CHECKOUT,
+  async run(site) {
+    const section = site.section(HEADING);
+    const cancelAll = section.block(1);
+    const remove = section.block(3);
+    const shop = await openShop(site);
+    const source = 'import';
+    const repairOlder = await failShipments(site, [{ id: 'older', source, shipment: 'retries' }]);
+    const since = new Date().toISOString();
+    await placeOrders(site, [{ id: 'completed', source }]);
+    const repairCourier = await failShipments(site, [
+      { id: 'A-1', source, shipment: 'retries' },
+      { id: 'cleaning', source, shipment: 'retries', onCancel: 'cleans-up' },
+      { id: 'bystander', shipment: 'retries' },
+    ]);
+    await untilAll(site, ['completed'], 'completed');
+
+    await site.pasteTwice(section.block(0));
+    await untilPauseApplies(site, shop);
+    repairOlder();
+    repairCourier();
+    await placeOrders(site, [{ id: 'unstarted', source }]);
+    await untilAll(site, ['unstarted'], 'running');
+    const attribute = section.says('add `--attribute`') ? '--attribute source=import' : '';
+    const selection = {
+      names: { '--since': `${attribute} --since` },
+      variables: { SINCE: since, UNTIL: new Date().toISOString() },
+    };
+    await site.pasteTwice(cancelAll, selection);
+    await site.expectEffects({ 'A-1': PAID, cleaning: PAID });
+    await site.paste(section.block(2));
+    await site.expectEffects({ cleaning: [...PAID, 'lock'] });
+
+    await site.paste(cancelAll, selection);
+    await site.paste(section.block(2));
+    await expectAtEnd(site, 'checkout', {
+      'A-1': REFUNDED,
+      cleaning: [...PAID, 'lock', 'refund', 'release'],
+      unstarted: [],
+      completed: SHIPPED,
+      older: SHIPPED,
+      bystander: SHIPPED,
+    });
+    section.requireWarning("a second cancellation can abort a run's cleanup", cancelAll);
+
+    await site.paste(remove);
+    await placeOrders(site, [{ id: 'A-1' }]);
+    await expectAtEnd(site, 'checkout', { 'A-1': [...REFUNDED, ...SHIPPED] });
+    // Without the correct run, nothing stops a duplicate of its start.
+    await site.paste(remove);
+    await placeOrders(site, [{ id: 'A-1' }]);
+    await expectAtEnd(site, 'checkout', { 'A-1': [...REFUNDED, ...SHIPPED, ...SHIPPED] });
+    section.requireWarning('Do not repeat the command later', remove);
+  },
+};

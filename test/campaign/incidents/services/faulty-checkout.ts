@@ -1,0 +1,82 @@
+// The workflow `checkout` of the guides to repairs: it reserves, charges and ships an order.
+import { fixedBackoff, seconds, topic } from 'pulsework';
+import { defineConfig } from 'pulsework/operations';
+import { postgresWorkflowStore } from 'pulsework/postgres';
+import { defineWorkflow, startOn, type ExtendedFlow, type ExtendedStep } from 'pulsework/workflow';
+import { z } from 'zod';
+import type { Order } from './checkout-order.js';
+import { call, importSample, pool, RELEASE, SITE_CONFIG } from './outside.js';
+
+type Checkout = (flow: ExtendedFlow, id: string) => Promise<void>;
+
+const GIVES_UP = { maxDeliveries: 2, backoff: fixedBackoff(100) };
+const RETRIES = { maxDeliveries: 1_000, backoff: fixedBackoff(seconds(2)) };
+const CLEANUP_MS = seconds(30);
+
+const shop = Object.fromEntries(
+  ['reserve', 'release', 'charge', 'refund', 'ship'].map((action) => [action, (id: string) => call(action, id)]),
+);
+const sample =
+  RELEASE === 'early-return' ? await importSample<{ checkout: Checkout }>('refunded-by-hand', { shop }) : undefined;
+
+async function checkout(flow: ExtendedFlow, order: Order): Promise<void> {
+  const { id } = order;
+  await flow.step('reserve', () => call('reserve', id), { compensate: () => call('release', id) });
+  await flow.step('charge', ({ idempotencyKey }) => call('charge', id, idempotencyKey), {
+    compensate: {
+      run: (_result, { idempotencyKey }) => call('refund', id, idempotencyKey),
+      redelivery: order.refund === 'retries' ? RETRIES : GIVES_UP,
+    },
+  });
+  if (RELEASE === 'first' && order.bug === 'type-error') throw new TypeError('the order has no address');
+  if (RELEASE === 'first' && order.bug === 'call-outside-step') await call('audit', id);
+  try {
+    await ship(flow, order);
+  } catch (error) {
+    if (order.onCancel === 'cleans-up') await cleanUp(flow, id);
+    if (order.onCancel === 'is-swallowed' && !throwsAgain(flow)) await flow.signal('support');
+    throw error;
+  }
+}
+
+function throwsAgain(flow: ExtendedFlow): boolean {
+  return RELEASE === 'patched-throw' ? flow.patched('throw-again') : RELEASE === 'plain-throw';
+}
+
+function ship(flow: ExtendedFlow, { id, shipment, connectsFirst, onCancel }: Order): Promise<void> {
+  async function callCourier({ signal, idempotencyKey }: ExtendedStep): Promise<void> {
+    if (RELEASE === 'checks-signal') signal.throwIfAborted();
+    if (connectsFirst) await call('connect', 'courier');
+    await call('ship', id, idempotencyKey);
+  }
+  return flow.step('ship', callCourier, {
+    redelivery: shipment === 'retries' ? RETRIES : GIVES_UP,
+    onExhausted: shipment === 'held' ? 'hold' : 'fail',
+    ...(onCancel === 'reruns' && { onCancel: 'rerun', compensate: () => call('recall', id) }),
+  });
+}
+
+async function cleanUp(flow: ExtendedFlow, id: string): Promise<void> {
+  await flow.step('lock', () => call('lock', id));
+  await flow.sleep('let the warehouse stop', CLEANUP_MS);
+  await flow.step('unlock', () => call('unlock', id));
+}
+
+const definition = defineWorkflow({
+  name: 'checkout',
+  version: 1,
+  input: z.custom<Order>(),
+  patches: { current: RELEASE === 'patched-throw' ? ['throw-again'] : [] },
+  triggers: [
+    startOn(topic<Order>('orders'), {
+      id: ({ payload }) => payload.id,
+      attributes: ({ payload }) => ({ source: payload.source ?? 'shop' }),
+    }),
+  ],
+  run: (flow, order) => (sample === undefined ? checkout(flow, order) : sample.checkout(flow, order.id)),
+});
+
+export default defineConfig({
+  ...SITE_CONFIG,
+  workflows: { store: postgresWorkflowStore({ pool }), definitions: [definition], scanIntervalMs: 500 },
+});
