@@ -72,6 +72,6 @@ export const unansweredRequest: Drill = {
     await expectAtEnd(site, 'checkout', { unanswered: ['charge', 'ship'], answered: ['charge', 'ship'] });
     await site.paste(replay, options);
     await site.expectEffects({ unanswered: ['charge', 'ship', 'charge'], answered: ['charge', 'ship'] });
-    section.requireWarning('Each replay runs the request again');
+    section.requireWarning('a second replay can run the request again');
   },
 };
