@@ -2,9 +2,11 @@
 import { fixedBackoff, seconds } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, type Flow } from 'pulsework/workflow';
 import { z } from 'zod';
 import { call, importSample, pool, RELEASE, SITE_CONFIG } from './outside.js';
+
+type ShipOrderClass = new () => { run(flow: Flow, orderId: string): Promise<void> };
 
 const shop = { checkAddress: (id: string) => call('check', id), ship: (id: string) => call('ship', id) };
 const redelivery = { maxDeliveries: 1_000, backoff: fixedBackoff(seconds(2)) };
@@ -26,7 +28,7 @@ const invoice = defineWorkflow({
   run: (flow, id) => flow.step('bill', () => call('bill', id)),
 });
 
-const { ShipOrder } = await importSample<{ ShipOrder: new () => object }>('ship-order', { shop });
+const { ShipOrder } = await importSample<{ ShipOrder: ShipOrderClass }>('ship-order', { shop });
 
 export default defineConfig({
   ...SITE_CONFIG,
