@@ -1,4 +1,10 @@
 // The drills of docs/guides/repair-dead-letters.md.
 import type { PageDrills } from '../drill.js';
+import { JAVA_LETTERS } from './repair-dead-letters/java-letters.js';
+import { PURGES } from './repair-dead-letters/purges.js';
+import { REDRIVES } from './repair-dead-letters/redrives.js';
 
-export const repairDeadLetters: PageDrills = { drills: [] };
+export const repairDeadLetters: PageDrills = {
+  drills: [...REDRIVES, ...PURGES, JAVA_LETTERS],
+  withoutProcedure: { 'Repair dead letters': 'It says what the page covers.' },
+};
