@@ -1,4 +1,8 @@
 // The drills of docs/guides/roll-back.md.
 import type { PageDrills } from '../drill.js';
+import { changedMessages, changedWorkflows } from './roll-back/one-way-changes.js';
+import { badCode, missingVersion, newTriggers, scheduleInput } from './roll-back/rollbacks.js';
 
-export const rollBack: PageDrills = { drills: [] };
+export const rollBack: PageDrills = {
+  drills: [newTriggers, badCode, missingVersion, scheduleInput, changedWorkflows, changedMessages],
+};
