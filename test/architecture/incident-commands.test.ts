@@ -1,17 +1,16 @@
-// Operators paste from the incident pages, so a command that changes something stands in a block, and is valid.
+// Operators paste from the incident pages, so a command that changes something stands in a block, is valid, and has
+// a drill.
 import { basename } from 'node:path';
 import { expect, it } from 'vitest';
+import { coverageProblems, isReadOnly } from '../campaign/incidents/dangerous-sections.js';
+import { DRILLS_BY_PAGE } from '../campaign/incidents/incident-pages.js';
+import { Section } from '../campaign/incidents/page.js';
 import { commandsBySection } from '../stories/support/runbook-commands.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { codeSpans, sectionOf } from './markdown.js';
 import { textOf } from './source-files.js';
 
 const PAGES = sectionOf('docs/README.md', 'In an incident').match(/guides\/[\w-]+\.md/g) ?? [];
-const READ_ONLY_COMMANDS = [
-  /^(npx )?pulsework (doctor|explain|find|init|rehearse|run|status|tail)\b/,
-  /^pulsework [\w-]+ (export|groups|list|show)\b/,
-  /^pulsar-admin \w+ [\w-]*stats\b/,
-];
 /** The command prints this after an unknown flag, a missing argument or an invalid value. */
 const SYNTAX_ERROR = 'Add --help for options and examples.';
 
@@ -31,7 +30,7 @@ it('the prose and tables of the incident pages contain only commands that change
   const commands = PAGES.flatMap((page) => codeSpans(textOf(`docs/${page}`))).filter((code) =>
     /^(npx )?(pulsework|pulsar-admin|psql) /.test(code),
   );
-  const changing = commands.filter((command) => !READ_ONLY_COMMANDS.some((pattern) => pattern.test(command)));
+  const changing = commands.filter((command) => !isReadOnly(command));
 
   expect(commands).toContain('pulsework status');
   expect(changing).toEqual(['npx pulsework ...']);
@@ -52,4 +51,32 @@ it('every command in a block of the incident pages has valid arguments', async (
   expect(commands).toContain('pulsework workflows resume checkout A-1');
   expect((await runCli(argumentsOf('pulsework status --unknown'))).stderr).toContain(SYNTAX_ERROR);
   expect(invalid).toEqual([]);
+});
+
+it('every dangerous section of the incident pages has a drill', () => {
+  const problems = Object.entries(DRILLS_BY_PAGE).flatMap(([page, drills]) => coverageProblems(page, drills));
+
+  expect(Object.keys(DRILLS_BY_PAGE).toSorted()).toEqual(PAGES.map((page) => basename(page, '.md')).toSorted());
+  expect(problems).toEqual([]);
+});
+
+it.for([
+  { name: 'a command that changes something', text: '```sh\npulsework pause index\n```', isListed: true },
+  { name: 'such a command in a numbered step', text: '1. Run:\n\n   ```sh\n   psql -f a.sql\n   ```', isListed: true },
+  { name: 'advice to terminate', text: 'Terminate the run.', isListed: true },
+  { name: 'a command that only reads', text: '```sh\npulsework status\n```', isListed: false },
+  { name: 'a link to a procedure', text: 'Then [redrive the letters](other.md).', isListed: false },
+  { name: 'a procedure that says it is untested', text: 'Promote the replica. This is untested.', isListed: false },
+])('a new section with $name needs a drill: $isListed', ({ text, isListed }) => {
+  const problems = coverageProblems('page', { drills: [] }, [new Section('page', 'New', text)]);
+
+  expect(problems).toEqual(isListed ? ['"New" in page.md has no drill'] : []);
+});
+
+it('a section with a command that changes something cannot be listed as having no procedure', () => {
+  const section = new Section('page', 'New', '```sh\npulsework skip index A-1\n```');
+
+  expect(coverageProblems('page', { drills: [], withoutProcedure: { New: 'It is short.' } }, [section])).toEqual([
+    '"New" in page.md has a command that changes something, so it needs a drill',
+  ]);
 });

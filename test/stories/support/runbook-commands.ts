@@ -30,45 +30,23 @@ const INCIDENT_GUIDES = [
   'correct-a-bad-release',
   'database-incidents',
 ];
-/** The incidents that the stories on Pulsar leave out. */
-const COVERED_ELSEWHERE = new Set([
-  // test/workflow/recovery/crashing-code.test.ts
-  'Stop an endless loop',
-  // test/stories/runbook/selected-repairs.long.test.ts
-  'Redrive the dead letters of one tenant',
-  'Replay the messages of one tenant',
-  'Pause, retry or cancel the workflows of one tenant',
-  'A workflow step ran twice',
-  // test/stories/runbook/refund-by-hand.test.ts
-  'Skip a compensation that was done by hand',
-]);
-/** No story runs the commands of these sections. test/architecture/incident-commands.test.ts checks their syntax. */
-const WITHOUT_STORY = new Set([
-  'Prepare before you go on call',
-  'A dependency is down',
-  'The worker keeps crashing',
-  'All workers were down',
-  'A backlog quota is exceeded',
-  "Pulsar's disk is filling",
-  'A backlog has disappeared',
-  'Discard a backlog',
-  'Pause or slow one tenant',
-  'A message ran twice',
-  "A slow handler's message is redelivered",
-  'Old messages run again after a deploy',
-  'A failing message blocks its key',
-  'Cancel runs that should not have started',
-  'A cancelled workflow does not end',
-  'A workflow did not start',
-  'A workflow waits for a signal',
-  'A scheduled run is missing',
-  'A scheduled job ran twice',
-  'Find out why a run is blocked',
-  'Retry or fork a workflow',
-  '# Roll back a release',
-  'Return to a version with new triggers',
-  'The database is down',
-  'The database is slow',
+/** The sections that the gate follows on Pulsar. The `drills` campaign follows every dangerous one. */
+const WITH_STORY = new Set([
+  'Find out why a backlog grows',
+  'Run waiting retries now',
+  "Stay within a provider's limit",
+  'Serve other tenants during a flood',
+  'Find a message',
+  'Reprocess messages after a bad release',
+  'Resume a stuck workflow',
+  'Pause workflows while you fix a bug',
+  'Retry failed workflows',
+  'Correct wrong charges',
+  'Correct the workflows that a bad release started',
+  'Replay only the wrong keys',
+  'Correct orders that are still unpaid',
+  'Rerun a step in completed workflows',
+  'Free a full disk',
 ]);
 
 /** An indented line continues a command. */
@@ -84,9 +62,7 @@ export function commandsBySection(name: string): (readonly [string, string[]])[]
 
 /** The commands that the stories on Pulsar run, by the heading of their section. */
 export const INCIDENTS = new Map([
-  ...INCIDENT_GUIDES.flatMap(commandsBySection).filter(
-    ([heading]) => !COVERED_ELSEWHERE.has(heading) && !WITHOUT_STORY.has(heading),
-  ),
+  ...INCIDENT_GUIDES.flatMap(commandsBySection).filter(([heading]) => WITH_STORY.has(heading)),
   ...commandsBySection('personal-data').filter(([heading]) => heading === "Erase a customer's data"),
 ]);
 
