@@ -63,6 +63,7 @@ it('every dangerous section of the incident pages has a drill', () => {
 it.for([
   { name: 'a command that changes something', text: '```sh\npulsework pause index\n```', isListed: true },
   { name: 'such a command in a numbered step', text: '1. Run:\n\n   ```sh\n   psql -f a.sql\n   ```', isListed: true },
+  { name: 'such a command after another', text: '```sh\npulsework status && pulsework pause a\n```', isListed: true },
   { name: 'advice to terminate', text: 'Terminate the run.', isListed: true },
   { name: 'a command that only reads', text: '```sh\npulsework status\n```', isListed: false },
   { name: 'a link to a procedure', text: 'Then [redrive the letters](other.md).', isListed: false },

@@ -5,15 +5,18 @@ import { commandsOf, sectionsOf, type Block, type Section } from './page.js';
 const DANGEROUS_ACTION =
   /\b(retry(?! (topic|polic|letter))|cancel|terminate|skip|discard|delete|purge|reset|redrive|replay|restore|promote|roll back)\b/i;
 const LINK = /\[[^\]]*\]\([^)]*\)/g;
+const QUOTED = /'[^']*'|"[^"]*"/g;
 const READ_ONLY_COMMANDS = [
   /^(npx )?pulsework (doctor|explain|find|init|rehearse|run|status|tail)\b/,
   /^(npx )?pulsework [\w-]+ (export|groups|list|show)\b/,
   /^pulsar-admin \w+ [\w-]*stats\b/,
-  /^(jq|curl) /,
+  /^(curl|grep|jq|sort|tail|uniq|wc)\b/,
 ];
 
+/** Each part of a pipeline or a list must be read-only. */
 export function isReadOnly(command: string): boolean {
-  return READ_ONLY_COMMANDS.some((pattern) => pattern.test(command));
+  const parts = command.replaceAll(QUOTED, '').split(/&&|[|;]+/);
+  return parts.every((part) => READ_ONLY_COMMANDS.some((pattern) => pattern.test(part.trim())));
 }
 
 export function changesSomething(block: Block): boolean {
