@@ -5,7 +5,7 @@ import { commandsOf, sectionsOf, type Block, type Section } from './page.js';
 const DANGEROUS_ACTION =
   /\b(retry(?! (topic|polic|letter))|cancel|terminate|skip|discard|delete|purge|reset|redrive|replay|restore|promote|roll back)\b/i;
 const LINK = /\[[^\]]*\]\([^)]*\)/g;
-const QUOTED = /'[^']*'|"[^"]*"/g;
+const QUOTE_OR_COMMENT = /'[^']*'|"[^"]*"| #.*/g;
 const READ_ONLY_COMMANDS = [
   /^(npx )?pulsework (doctor|explain|find|init|rehearse|run|status|tail)\b/,
   /^(npx )?pulsework [\w-]+ (export|groups|list|show)\b/,
@@ -15,7 +15,7 @@ const READ_ONLY_COMMANDS = [
 
 /** Each part of a pipeline or a list must be read-only. */
 export function isReadOnly(command: string): boolean {
-  const parts = command.replaceAll(QUOTED, '').split(/&&|[|;]+/);
+  const parts = command.replaceAll(QUOTE_OR_COMMENT, '').split(/&&|[|;]+/);
   return parts.every((part) => READ_ONLY_COMMANDS.some((pattern) => pattern.test(part.trim())));
 }
 
