@@ -209,6 +209,43 @@ it('does not compare the subscriptions of one method with each other', async () 
   expect(await warningsOf({ handlers: [Billing] })).toEqual([]);
 });
 
+it('names the lost option of a method that has several subscriptions', async () => {
+  class Base {
+    @Subscribe(orders, { outage })
+    @Subscribe(receipts)
+    charge() {
+      return success();
+    }
+  }
+  @Handler({ subscription })
+  class Billing extends Base {
+    @Subscribe(orders)
+    override charge() {
+      return success();
+    }
+  }
+
+  expect(await warningsOf({ handlers: [Billing] })).toEqual(['outage (Down) from @Subscribe of Base.charge']);
+});
+
+it('names the lost option of an override that subscribes to another topic', async () => {
+  class Base {
+    @Subscribe(orders, { outage })
+    charge() {
+      return success();
+    }
+  }
+  @Handler({ subscription })
+  class Billing extends Base {
+    @Subscribe(receipts)
+    override charge() {
+      return success();
+    }
+  }
+
+  expect(await warningsOf({ handlers: [Billing] })).toEqual(['outage (Down) from @Subscribe of Base.charge']);
+});
+
 it('names a lost option once for the routes of a handler', async () => {
   const options = { redact: [/b/] };
   @Handler({ subscription, redact: [/a/] })

@@ -9,6 +9,7 @@ import {
   idempotent,
   memoryIdempotencyStore,
   minutes,
+  poison,
   retry,
   seconds,
   success,
@@ -72,6 +73,29 @@ it('"maxHeldBytes" counts the outgoing messages that wait for a rejected topic',
 
   expect(runtime.health()[0]?.pausedBy).toContain('held-full');
   expect(runtime.health()[0]?.kept).toBeLessThanOrEqual(15);
+});
+
+it('dead letters that wait for a rejected topic do not pause the subscription', async () => {
+  const handled: unknown[] = [];
+  const handler = defineHandler({
+    ...common,
+    concurrency: 2,
+    handle({ payload }) {
+      handled.push(payload);
+      return payload === 'bad' ? poison('invalid') : success();
+    },
+  });
+  const runtime = await world.start({ handlers: [handler] });
+  world.broker.createTopic('in-s-DLQ');
+  world.broker.terminate('in-s-DLQ');
+  for (const payload of ['bad', 'bad']) await world.publish('in', payload);
+  await world.clock.advanceBy(seconds(5));
+
+  expect(runtime.health()[0]?.pausedBy).toEqual([]);
+  await world.publish('in', 'good');
+  await world.clock.advanceBy(100);
+  expect(handled).toEqual(['bad', 'bad', 'good']);
+  expect(world.backlog('in', 's')).toBe(2);
 });
 
 describe('with "concurrency: 1"', () => {

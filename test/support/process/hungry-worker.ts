@@ -1,6 +1,8 @@
 // A worker that uses up its CPU or memory in the way that its argument names. It logs to standard output.
 import { writeSync } from 'node:fs';
-import { consoleLogger, defineHandler, topic } from 'pulsework';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { consoleLogger, defineHandler, hours, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { startApplication } from 'pulsework/operations';
 import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
@@ -10,11 +12,23 @@ const CONTAINER_MIB = 512;
 // A test cannot create a control group.
 process.constrainedMemory = () => CONTAINER_MIB * 2 ** 20;
 
+setFlagsFromString('--expose-gc');
+const collectGarbage = runInNewContext('gc') as () => void;
+
 const [scenario = ''] = process.argv.slice(2);
 let hasLogged = false;
 const isUnreported = (): boolean => !hasLogged;
 const forever = (): Promise<never> => new Promise(() => undefined);
 const rows = () => Array.from({ length: 10_000 }, (_, id) => ({ id, name: `product number ${id}` }));
+
+const heldArrays: number[][] = [];
+
+/** Frees the previous array, and moves a new one to the old generation. */
+function holdOnly(mib: number): void {
+  heldArrays.length = 0;
+  heldArrays.push(new Array<number>((mib * 2 ** 20) / Float64Array.BYTES_PER_ELEMENT).fill(0));
+  collectGarbage();
+}
 
 const programs: Record<string, (flow: ExtendedFlow) => Promise<unknown>> = {
   async race(flow) {
@@ -27,6 +41,12 @@ const programs: Record<string, (flow: ExtendedFlow) => Promise<unknown>> = {
   },
   async finite(flow) {
     while (isUnreported()) flow.now();
+  },
+  async regrowth(flow) {
+    for (const mib of [30, 0, 30]) {
+      holdOnly(mib);
+      for (let count = 0; count < 200; count++) flow.now();
+    }
   },
   async histories(flow) {
     const loaded = await flow.step('load', rows);
@@ -64,7 +84,8 @@ const { runtime, workflows } = await startApplication(
   {
     logger: consoleLogger({ level: 'warn', write }),
     handlers: [resize, send],
-    workflows: { store: memoryWorkflowStore(), definitions: [job], determinismGuard: 'block' },
+    // A busy machine stretches a loop in real time, and the worker warns if it lasts for a quarter of the lease.
+    workflows: { store: memoryWorkflowStore(), definitions: [job], determinismGuard: 'block', leaseMs: hours(1) },
   },
   embedded(),
 );

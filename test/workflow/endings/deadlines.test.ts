@@ -352,3 +352,28 @@ it.each([
     expect(await run.test.published('out')).toHaveLength(publishes);
   },
 );
+
+it('a retry that is past its timeout records a kept publish once, although its turn has a new publish', async () => {
+  let isFixed = false;
+  const code: Code = async (flow) => {
+    await flow.step('quote', ignore);
+    const publishing = flow.publish('out', 1);
+    if (isFixed) void flow.publish('audit', 1);
+    await publishing;
+    await charge(flow);
+    await flow.sleep('pause', days(1));
+  };
+  const job = main(code, { timeoutMs: hours(1), graceMs: 0, limits: { rate: { limit: 1, perMs: days(1) } } });
+  await using run = await startInKit(job);
+  await run.test.workflows.terminate('main', 'A');
+  await run.test.settled();
+  isFixed = true;
+  await run.test.retry('main', 'A');
+  await run.test.advanceBy(hours(1));
+
+  const { journal } = await run.test.history('main', 'A');
+  const completedCommands = journal.flatMap((entry) => (entry.kind === 'completed' ? [entry.at] : []));
+  expect(completedCommands).toEqual([...new Set(completedCommands)]);
+  expect(run.test.steps).toEqual(['quote', 'charge', 'undo charge']);
+  expect(await run.test.published('audit')).toHaveLength(1);
+});

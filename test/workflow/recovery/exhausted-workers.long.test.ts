@@ -26,6 +26,10 @@ it('a long loop of flow calls is named, and its workflow still completes', async
   expect(await runWorker('finite')).toMatchObject({ logged: [LOOP], stderr: '', exit: 0 });
 });
 
+it('a turn that fills the heap is named, although a collection in that turn has freed as much', async () => {
+  expect(await runWorker('regrowth')).toMatchObject({ logged: [LOOP], stderr: '', exit: 0 });
+});
+
 it('a warning names the workflow type whose histories fill the heap', async () => {
   const { logged, stderr } = await runWorker('histories');
 

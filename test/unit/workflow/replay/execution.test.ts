@@ -263,6 +263,16 @@ it('a history of an older format receives the result of a child without a check,
   expect(stateOf(execution)).toBe('completed');
 });
 
+it('a run of an older format fails if it awaits the result of a cancelled workflow, and is not cancelled', async () => {
+  const error = { name: 'WorkflowError', message: 'cancelled', code: 'WORKFLOW_CANCELLED' };
+  const execution = await replayed(
+    (flow) => flow.handle('other', 'b').result(),
+    [marker({ format: 3 }), failed(0, { error })],
+  );
+
+  expect(execution.ending).toMatchObject({ kind: 'failed', error: { code: 'WORKFLOW_FAILED' } });
+});
+
 it('a signal handler that throws a cancellation ends a run that nobody has cancelled', async () => {
   const code: Code = (flow) => {
     flow.onSignal('stop', () => Promise.reject(new WorkflowError('WORKFLOW_CANCELLED', 'stopped')));
