@@ -77,6 +77,23 @@ describe.each([0, 3])('with a retry topic of %i partitions', (partitions) => {
   });
 });
 
+it("two commands at once run another client's retry once, although only the broker knows when it is due", async () => {
+  const { fleet, sent, sentInTheEnd } = await withWaitingRetries();
+  await fleet.broker.publish(RETRY_TOPIC, {
+    payload: Buffer.from(JSON.stringify('mail-from-java')),
+    properties: { REAL_TOPIC: 'persistent://public/default/mails', RECONSUMETIMES: '1' },
+    deliverAtMs: fleet.clock.now() + hours(1),
+  });
+  await fleet.advanceBy(1_000);
+  expect(sent).toEqual([]);
+
+  await fleet.operate((config, transport) => Promise.all([1, 2].map(() => runRetries(config, transport))));
+  await fleet.advanceBy(1_000);
+
+  expect(sent).toContain('mail-from-java');
+  expect(await sentInTheEnd()).toEqual([...MAILS, 'mail-from-java']);
+});
+
 it('a command continues after an unload, and copies each retry once', async () => {
   const { fleet, sentInTheEnd } = await withWaitingRetries();
   // The unload would also redeliver the mails that a worker has not acknowledged yet.
