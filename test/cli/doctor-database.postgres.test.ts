@@ -144,7 +144,7 @@ test('doctor reports an error when the stores need session locks but PgBouncer i
 test("doctor names a role's full connection limit", async ({ postgres }) => {
   const { role, url } = await postgres.newRole();
   await postgres.pool.query(`ALTER ROLE ${role} CONNECTION LIMIT 1`);
-  await postgres.newPool({ connectionString: url }).query('SELECT');
+  await postgres.newPool({ connectionString: url, idleTimeoutMillis: 0 }).query('SELECT');
 
   expect(await problems(postgres, postgres.newPool({ connectionString: url }))).toContainEqual(
     expect.stringMatching("^error database: the database's connection limit is full: .*for role.*CONNECTION LIMIT"),
@@ -153,7 +153,12 @@ test("doctor names a role's full connection limit", async ({ postgres }) => {
 
 test("doctor names the server's full connection limit", async ({ postgres }) => {
   const { url } = await postgres.newRole();
-  const sessions: pg.PoolClient[] = [];
+  // A session that ends later frees a slot. So the pool's only session stays checked out, and those of earlier tests
+  // must end first.
+  const admin = await postgres.pool.connect();
+  const otherSessions = `SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()`;
+  await expect.poll(async () => (await admin.query(otherSessions)).rowCount).toBe(0);
+  const sessions: pg.PoolClient[] = [admin];
   const crowd = postgres.newPool({ connectionString: url, max: 10_000 });
   try {
     await expect(async () => {
@@ -172,7 +177,7 @@ test("doctor names PgBouncer's full connection limit", async ({ postgres, skip }
   const missing = pgbouncerMissing();
   skip(missing !== undefined, missing);
   const connectionString = await startPgBouncer(postgres.url, 'max_client_conn = 1');
-  await postgres.newPool({ connectionString }).query('SELECT');
+  await postgres.newPool({ connectionString, idleTimeoutMillis: 0 }).query('SELECT');
 
   expect(await problems(postgres, postgres.newPool({ connectionString }))).toContainEqual(
     expect.stringMatching("^error database: the database's connection limit is full: .*pooler's max_client_conn"),

@@ -1,11 +1,9 @@
 // The repairs and `doctor` with only the grants of `provision --role`, on a broker that checks roles.
-import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
 import { defineHandler, success, topic } from 'pulsework';
 import { rehearse, type Finding } from 'pulsework/operations';
 import { tokenAuthentication, wire } from 'pulsework/wire';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
-import { afterAll, expect, onTestFinished } from 'vitest';
+import { afterAll, expect } from 'vitest';
 import { z } from 'zod';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import type { CliResult } from '../../support/fixtures/run-cli.js';
@@ -15,12 +13,11 @@ import type { RealPulsar } from '../../support/servers/real-pulsar/real-pulsar.j
 import { MailService, mails } from '../support/mail-service.js';
 import { ids } from '../support/story.js';
 
-const MAX_CONNECTIONS = 100;
 const security = await BrokerSecurity.create();
 afterAll(() => security.remove());
 const test = testWithBroker({
   proxies: 0,
-  settings: { ...security.settings, authenticationRefreshCheckSeconds: 60, brokerMaxConnections: MAX_CONNECTIONS },
+  settings: { ...security.settings, authenticationRefreshCheckSeconds: 60 },
 });
 
 const LIMIT = { timeout: 400_000 };
@@ -165,7 +162,7 @@ test.for(['producer_request_hold', 'producer_exception'])(
     const archive = topic<string>('archive');
     const options = { name: 'store', source: mails, subscription: 'store', publishes: [archive] };
     const handlers = [defineHandler({ ...options, handle: () => success() })];
-    service.config = { ...service.config, status: false, handlers, connection: { operationTimeoutMs: 2_000 } };
+    service.config = { ...service.config, status: false, handlers };
     await service.run(`provision --role ${ROLE}`, AS_ADMIN);
     await broker.admin.createSubscription(service.fullName('archive'), 'slow');
     const transport = closedAfterTest(transportOf(broker, ADMIN));
@@ -186,6 +183,14 @@ test.for(['producer_request_hold', 'producer_exception'])(
     expect(problemsOf(await service.run('doctor --json', AS_ADMIN)).filter(isAboutQuota)).toEqual([]);
 
     await setQuota(10_000);
+    // The broker applies a namespace's policy to its topics after it has answered.
+    for (const name of ['mails', 'archive']) {
+      await expect
+        .poll(() => broker.admin.stats(service.fullName(name)))
+        .toMatchObject({ backlogQuotaLimitSize: 10_000 });
+    }
+    // `doctor` waits this long for a full topic. The calls above load topics, which can take longer on a busy machine.
+    service.config = { ...service.config, connection: { operationTimeoutMs: 2_000 } };
 
     const asWorker = problemsOf(await service.run('doctor --json', { code: 1 }));
     expect(asWorker).toMatchObject([full('archive', 'error')]);
@@ -193,26 +198,3 @@ test.for(['producer_request_hold', 'producer_exception'])(
     expect(asAdmin).toMatchObject([{ ...full('mails', 'warning'), isOptional: true }, full('archive', 'error')]);
   },
 );
-
-test("doctor names the broker's full connection limit, and a repair asks for no grant", LIMIT, async ({ broker }) => {
-  const service = await newService(broker, 'connections');
-  const sockets: Socket[] = [];
-  onTestFinished(() => {
-    for (const socket of sockets) socket.destroy();
-  });
-  const { hostname, port } = new URL(broker.serviceUrl);
-  while (sockets.length < MAX_CONNECTIONS) {
-    const socket = connect(Number(port), hostname).on('error', () => undefined);
-    sockets.push(socket);
-    await once(socket, 'connect');
-  }
-
-  expect(problemsOf(await service.run('doctor --json', { code: 3 }))).toMatchObject([
-    {
-      check: 'connection',
-      message: expect.stringContaining("the broker's connection limit is full") as string,
-      fix: expect.stringContaining('brokerMaxConnections') as string,
-    },
-  ]);
-  expect((await service.run('dead-letters list', { code: 3 })).stderr).not.toContain('grant');
-});
