@@ -2,9 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { runProgram } from '../support/process/run-node.js';
+import { releasesToCheck } from './releases-to-check.js';
 import { STABLE_RELEASES, releaseFile } from './stored-data.js';
 
-it.each(STABLE_RELEASES)(
+it.each(releasesToCheck(STABLE_RELEASES))(
   'the dashboard answers every route of release %s with the same status and fields',
   async (release) => {
     const file = releaseFile(release, 'dashboard-routes.json');

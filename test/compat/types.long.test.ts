@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { ROOT } from '../support/repository-root.js';
 import { hasCommit } from '../support/workflow/released-package.js';
+import { releasesToCheck } from './releases-to-check.js';
 import { STABLE_RELEASES, type Release } from './stored-data.js';
 import { installDeclarations, type Declarations } from './type-probes/declarations.js';
 import { compareTypes } from './type-probes/type-breaks.js';
@@ -37,7 +38,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(lab, { recursive: true, force: true }));
 
-it.for(STABLE_RELEASES.slice(1))(
+it.for(releasesToCheck(STABLE_RELEASES.slice(1)))(
   'every export of release %s can be passed, received, implemented and re-exported as before',
   async (release, { skip }) => {
     skip(!hasCommit(release), `this clone does not contain commit ${release}`);

@@ -8,6 +8,7 @@ import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { WorkflowClient, defineWorkflow, type FullFlow, type WorkflowStore } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe } from 'vitest';
 import { z } from 'zod';
+import { releasesToCheck } from '../../compat/releases-to-check.js';
 import { STABLE_RELEASES } from '../../compat/stored-data.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
 import { Fleet, eventually } from '../../support/workflow/every-store.js';
@@ -98,26 +99,29 @@ async function upgradeSideBySide(fleet: Fleet, oldStore: () => WorkflowStore): P
   }
 }
 
-describe.each(STABLE_RELEASES)('beside a worker of release %s, every event takes effect once', (release) => {
-  beforeAll(async () => {
-    if (hasCommit(release)) released = await releasedPackage(release);
-  }, 180_000);
-  beforeEach(({ skip }) => skip(!hasCommit(release), `this clone does not contain commit ${release}`));
+describe.each(releasesToCheck(STABLE_RELEASES))(
+  'beside a worker of release %s, every event takes effect once',
+  (release) => {
+    beforeAll(async () => {
+      if (hasCommit(release)) released = await releasedPackage(release);
+    }, 180_000);
+    beforeEach(({ skip }) => skip(!hasCommit(release), `this clone does not contain commit ${release}`));
 
-  // Beside release 1.0.0, each test can be idle for most of a minute, so they wait together.
-  test.concurrent('on SQLite', ({ expect, onTestFinished }) => {
-    const dir = mkdtempSync(join(tmpdir(), 'pulsework-mixed-'));
-    onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
-    const options = { path: join(dir, 'workflows.db') };
-    return new Fleet(() => sqliteWorkflowStore(options), expect).run((fleet) =>
-      upgradeSideBySide(fleet, () => released.sqliteWorkflowStore(options)),
-    );
-  });
+    // Beside release 1.0.0, each test can be idle for most of a minute, so they wait together.
+    test.concurrent('on SQLite', ({ expect, onTestFinished }) => {
+      const dir = mkdtempSync(join(tmpdir(), 'pulsework-mixed-'));
+      onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+      const options = { path: join(dir, 'workflows.db') };
+      return new Fleet(() => sqliteWorkflowStore(options), expect).run((fleet) =>
+        upgradeSideBySide(fleet, () => released.sqliteWorkflowStore(options)),
+      );
+    });
 
-  test.concurrent('on PostgreSQL', ({ expect, postgres }) => {
-    const options = { pool: postgres.pool, schema: postgres.schema };
-    return new Fleet(() => postgresWorkflowStore(options), expect).run((fleet) =>
-      upgradeSideBySide(fleet, () => released.postgresWorkflowStore(options)),
-    );
-  });
-});
+    test.concurrent('on PostgreSQL', ({ expect, postgres }) => {
+      const options = { pool: postgres.pool, schema: postgres.schema };
+      return new Fleet(() => postgresWorkflowStore(options), expect).run((fleet) =>
+        upgradeSideBySide(fleet, () => released.postgresWorkflowStore(options)),
+      );
+    });
+  },
+);

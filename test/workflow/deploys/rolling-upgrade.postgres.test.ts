@@ -6,6 +6,7 @@ import * as workflow from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { systemClock } from '../../../src/system/system-clock.js';
+import { releasesToCheck } from '../../compat/releases-to-check.js';
 import { STABLE_RELEASES } from '../../compat/stored-data.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
 import { eventually } from '../../support/workflow/every-store.js';
@@ -14,7 +15,7 @@ import { hasCommit, releasedPackage } from '../../support/workflow/released-pack
 const ORDERS_PER_DEPLOY = 10;
 const current = { ...core, ...stores, ...workflow };
 
-test.for(STABLE_RELEASES)(
+test.for(releasesToCheck(STABLE_RELEASES))(
   'a rolling upgrade from %s and back loses no retry, outbox message, dead letter or workflow',
   { timeout: 180_000 },
   async (release, { postgres, onTestFinished, skip }) => {
