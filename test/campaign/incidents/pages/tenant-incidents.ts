@@ -140,7 +140,14 @@ const workflows: Drill = {
 
     await send(site, 'invoices', 'south-2');
     await site.expectEffects({ 'south-2': ['bill'] });
-    await site.run('pulsework workflows cancel-all invoice --status running --attribute tenant=north --yes');
+    await site.paste(section.block(0));
+    const cancellation = site.section('Cancel runs that should not have started', 'repair-steps');
+    const selection = {
+      names: { checkout: 'invoice', '--since': '--attribute tenant=north --since' },
+      variables: { SINCE: '1h', UNTIL: new Date().toISOString() },
+    };
+    for (const position of [0, 1, 2]) await site.paste(cancellation.block(position), selection);
+    if (section.says('compensates only after its resume')) await site.paste(section.block(1));
     await site.untilStatus('invoice', 'north-3', 'cancelled');
     await send(site, 'payments', 'south-2');
     await site.expectEffects({

@@ -1,4 +1,5 @@
-// The drill for runs that a wrong import has started.
+// The drills for runs that a wrong import has started.
+import assert from 'node:assert/strict';
 import {
   CHECKOUT,
   failShipments,
@@ -11,7 +12,7 @@ import {
   untilPauseApplies,
 } from '../../checkout-orders.js';
 import type { Drill } from '../../drill.js';
-import { expectAtEnd } from '../../workflow-runs.js';
+import { expectAtEnd, untilTried } from '../../workflow-runs.js';
 
 const HEADING = 'Cancel runs that should not have started';
 
@@ -71,5 +72,50 @@ export const wrongImport: Drill = {
     await placeOrders(site, [{ id: 'A-1' }]);
     await expectAtEnd(site, 'checkout', { 'A-1': [...REFUNDED, ...SHIPPED, ...SHIPPED] });
     section.requireWarning('Do not repeat the command later', remove);
+  },
+};
+
+export const troubledImport: Drill = {
+  title: 'the stuck and blocked runs of a wrong import are refunded too, and an earlier cleanup is aborted',
+  sections: [HEADING],
+  service: CHECKOUT,
+  async run(site) {
+    const section = site.section(HEADING);
+    const cancelAll = section.block(1);
+    const resumeStuck = site.section('Resume a stuck workflow', 'repair-workflows').block(2);
+    const { workflows } = await openShop(site);
+    const source = 'import';
+    const since = new Date().toISOString();
+    const repairBank = site.ledger.disturb('refund', 'fails', ['refunding']);
+    await placeOrders(site, [{ id: 'blocked', source, bug: 'type-error' }]);
+    const repairCourier = await failShipments(site, [
+      { id: 'held', source, shipment: 'held' },
+      { id: 'refunding', source },
+      { id: 'cleaning', source, shipment: 'retries', onCancel: 'cleans-up' },
+    ]);
+    await untilAll(site, ['held', 'refunding'], 'stuck');
+    await untilAll(site, ['blocked'], 'blocked');
+    await workflows.cancel('checkout', 'cleaning');
+    await untilTried(site, 'lock', 'cleaning');
+
+    await site.paste(section.block(0));
+    const [dryRun, request] = await site.paste(cancelAll, {
+      names: { '--since': '--attribute source=import --since' },
+      variables: { SINCE: since, UNTIL: new Date().toISOString() },
+      mayFail: true,
+    });
+    assert.match(dryRun!.output, /already cancelled.*"cleaning"/);
+    await site.paste(section.block(2));
+    await expectAtEnd(site, 'checkout', { cleaning: [...PAID, 'lock', 'refund', 'release'] });
+
+    // Later, a colleague repairs what had held the other runs up.
+    await site.deploy('fixed');
+    repairBank();
+    repairCourier();
+    await site.paste(resumeStuck);
+    await expectAtEnd(site, 'checkout', { held: REFUNDED, refunding: REFUNDED, blocked: REFUNDED });
+    assert.equal(request!.code, 1);
+    section.requireWarning('A blocked run also causes that exit code');
+    section.requireWarning('lists a run as `already cancelled`', cancelAll);
   },
 };
