@@ -116,7 +116,9 @@ const fullLetterTopic: Drill = {
     await site.run('timeout -s INT -k 60 20 pulsework dead-letters redrive --handler index --yes', { mayFail: true });
     if (site.section(QUOTA).says('export, purge and import')) {
       const repair = site.section('Purge and restore dead letters', 'repair-dead-letters');
-      await site.paste(repair.block(0), { variables: { UNTIL: now() }, names: { undecodable: 'poison' } });
+      const selectsHandler = site.section(QUOTA).says('`--handler` in place of `--cause`');
+      const names = selectsHandler ? { '--cause undecodable': '--handler index' } : {};
+      await site.paste(repair.block(0), { variables: { UNTIL: now() }, names });
       await site.paste(repair.block(1));
       await site.run('pulsework dead-letters redrive --handler index --yes', { mayFail: true });
     }
@@ -221,6 +223,30 @@ const skippedImport: Drill = {
       await site.pasteTwice(replay, { variables: { SINCE, UNTIL: now() }, names, mayFail: true });
     }
     await site.expectEffects(each(imported, ['charge']));
+    section.requireWarning('it is silently skipped', section.block(2));
+  },
+};
+
+const poisonedImport: Drill = {
+  title: 'the correction of a dead-lettered import is dead-lettered too, and charged once by its redrive',
+  sections: ['Discard a backlog'],
+  service,
+  async run(site) {
+    const section = site.section('Discard a backlog');
+    await site.deploy('reject');
+    keepCharging(site);
+    await site.publish('orders', 'imported-1', { key: 'imported-1', properties: { import: 'wrong' } });
+    await site.untilLetters('orders', 'billing', 1);
+    const since = now();
+    await site.publishIds('orders', ['imported-1']);
+    await site.untilLetters('orders', 'billing', 2);
+    section.requireWarning('skipped or dead-lettered too', section.block(2));
+
+    if (section.says('Redrive such letters')) {
+      await site.run(`pulsework dead-letters redrive --handler Billing.charge --since ${since} --yes`);
+    }
+    await site.expectEffects({ 'imported-1': ['charge'] });
+    await site.untilLetters('orders', 'billing', 1);
   },
 };
 
@@ -262,6 +288,7 @@ export const pulsarIncidents: PageDrills = {
     shorterRetention,
     expiredBacklog,
     skippedImport,
+    poisonedImport,
     clearedBacklog,
   ],
 };

@@ -88,6 +88,27 @@ const dependencyDown: Drill = {
   },
 };
 
+const timedOutCharge: Drill = {
+  title: 'the redrive after an outage repeats a charge that had only timed out',
+  sections: ['A dependency is down'],
+  service,
+  async run(site) {
+    const section = site.section('A dependency is down');
+    await site.deploy('timeout');
+    keepIndexing(site);
+    const endHang = site.ledger.disturb('charge', 'hangs');
+    await site.publish('bills', 'unanswered');
+    await site.untilLetters('bills', 'billing', 1);
+    endHang();
+    await site.expectEffects({ unanswered: ['charge', 'charge'] });
+
+    await site.deploy('first');
+    await site.paste(section.block(2));
+    await site.expectEffects({ unanswered: ['charge', 'charge', 'charge'] });
+    section.requireWarning('may have had its effect', section.block(2));
+  },
+};
+
 /** Lets a message and a step fail once, which begins a backoff of a day. @returns a function that ends the failures */
 async function beginBackoffs(site: Site, name: string): Promise<() => void> {
   const repair = site.ledger.disturb('index', 'fails', [`${name}-document`, `${name}-file`]);
@@ -243,6 +264,15 @@ const providerLimit: Drill = {
 };
 
 export const workerIncidents: PageDrills = {
-  drills: [forgottenPause, hangingHandler, dependencyDown, waitingRetries, deadlyMessage, allDown, providerLimit],
+  drills: [
+    forgottenPause,
+    hangingHandler,
+    dependencyDown,
+    timedOutCharge,
+    waitingRetries,
+    deadlyMessage,
+    allDown,
+    providerLimit,
+  ],
   withoutProcedure: { 'A worker uses too much memory': 'It names the options that limit the memory of retries.' },
 };

@@ -19,6 +19,7 @@ const billing = defineHandler({
       : idempotent(orders, { key: ({ payload }) => payload, scope: 'orders', store, ttlMs: days(1) }),
   async handle({ payload, properties }) {
     if (RELEASE === 'discard' && properties['import'] === 'wrong') return skip('wrong import');
+    if (RELEASE === 'reject' && properties['import'] === 'wrong') return poison('wrong import');
     await call('charge', payload);
     return success();
   },

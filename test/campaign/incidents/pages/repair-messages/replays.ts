@@ -58,6 +58,33 @@ const badRelease: Drill = {
   },
 };
 
+const secondRepair: Drill = {
+  title: 'a second repair of the same messages runs only under a new replay id',
+  sections: [HEADING],
+  service,
+  async run(site) {
+    const section = site.section(HEADING);
+    const block = section.block(0);
+    const since = new Date().toISOString();
+    await site.deploy('bad');
+    await site.publishIds('documents', ['doc-1']);
+    await site.expectEffects({ 'doc-1': ['misindex'] });
+    await untilNoBacklog(site, 'documents', 'index');
+    const variables = { SINCE: since, UNTIL: new Date().toISOString() };
+    keepIndexing(site);
+
+    // The first repair still has the bug.
+    await site.paste(block, { variables });
+    site.env['RELEASE'] = 'fixed';
+    await site.paste(block, { variables });
+    await site.expectEffects({ 'doc-1': ['misindex', 'misindex'] });
+    section.requireWarning('Use a new `--replay-id` for each repair', block);
+
+    await site.paste(block, { variables, names: { 'fix-1': 'fix-2' } });
+    await site.expectEffects({ 'doc-1': ['misindex', 'misindex', 'index'] });
+  },
+};
+
 const pausedHandler: Drill = {
   title: 'a replay while the handler is paused leaves the waiting messages to the workers',
   sections: [HEADING],
@@ -142,4 +169,4 @@ const oneMessage: Drill = {
   },
 };
 
-export const REPLAYS: readonly Drill[] = [badRelease, pausedHandler, overdueRetry, oneMessage];
+export const REPLAYS: readonly Drill[] = [badRelease, secondRepair, pausedHandler, overdueRetry, oneMessage];
