@@ -24,7 +24,9 @@ export const markedAsDone: Drill = {
   service: CHECKOUT,
   async run(site) {
     const section = site.section(HEADING);
-    const [pause, markDone, resume] = [section.block(0), section.block(1), section.block(2)];
+    const pause = section.block(0);
+    const markDone = section.block(1);
+    const resume = section.block(2);
     const shop = await openShop(site);
     const repairBank = site.ledger.disturb('refund', 'fails');
     const repairCourier = await failShipments(site, [{ id: 'A-1' }, { id: 'held', shipment: 'held' }, { id: 'other' }]);
