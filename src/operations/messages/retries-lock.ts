@@ -1,10 +1,15 @@
 // Lets one command at a time copy the retry letters of a subscription on a partition.
 //
 // The lock is a reader with a fixed name. The broker admits one such reader, and frees the name when its connection ends.
+// If the topic's consumer limit has no room for that reader, the command warns and goes on without it.
 import { TransportError } from '../../core/base/errors.js';
 import { minutes, seconds } from '../../core/base/options.js';
 import { sleep } from '../../core/base/waits.js';
-import type { TopicReader } from '../../ports/transport.js';
+import { READER_SUBSCRIPTION_PREFIX } from '../../core/message/subscription-spec.js';
+import { withoutPartition } from '../../core/message/topic-name.js';
+import type { TopicReader, Transport } from '../../ports/transport.js';
+import { toTopicUrlPath } from '../../transports/wire/network/broker-http.js';
+import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { retryOnTransientError } from '../dead-letters/transient-retry.js';
 import type { Inspection } from './inspection.js';
 
@@ -15,57 +20,80 @@ const POLL_INTERVAL_MS = seconds(1);
 /** Pulsar reports a full `maxConsumersPerTopic` with the code of a busy subscription. */
 const CONSUMER_LIMIT_TEXT = 'Topic reached max consumers limit';
 
-interface HeldLock {
+interface Turn {
   readonly partition: string;
-  readonly reader: TopicReader;
+  /** Undefined if the topic's consumer limit has no room for the lock. */
+  readonly reader: TopicReader | undefined;
   /** Another command may have held the lock before the reader reconnected. */
   wasLost: boolean;
 }
 
+interface TopicStats {
+  readonly subscriptions: Readonly<Record<string, { readonly consumers: readonly unknown[] }>>;
+}
+
 export class RetriesLock {
   readonly #inspection: Inspection;
-  readonly #subscription: string;
-  #held: HeldLock | undefined;
+  readonly #readerName: string;
+  #turn: Turn | undefined;
 
   constructor(inspection: Inspection, subscription: string) {
     this.#inspection = inspection;
-    this.#subscription = subscription;
+    this.#readerName = `retries-${subscription}`;
   }
 
   /**
    * Call before each copy. Afterwards, the inspection knows which letters other commands have replaced.
+   * @param openConsumer opens the consumer that acknowledges, unless it is open. A waiting command must not open it,
+   * because it could take the room that the lock's holder needs.
    * @returns false if the command was stopped, or has waited too long. The inspection then reports a shortfall.
    */
-  async hold(partition: string): Promise<boolean> {
-    const { transport } = this.#inspection;
-    if (transport.exclusiveReader === undefined) return true;
-    if (this.#held?.partition === partition && !this.#held.wasLost) return true;
+  async hold(partition: string, openConsumer: () => Promise<unknown>): Promise<boolean> {
+    if (this.#inspection.transport.exclusiveReader === undefined) return true;
+    if (this.#turn?.partition === partition && !this.#turn.wasLost) return true;
     // Two commands cannot wait for each other, because each holds one partition at a time.
     await this.close();
-    const reader = await this.#waitForReader(partition);
-    if (reader === undefined) return false;
-    const held: HeldLock = { partition, reader, wasLost: false };
-    reader.onState(({ state }) => {
-      if (state === 'lost') held.wasLost = true;
-    });
-    this.#held = held;
+    if (!(await this.#waitForTurn(partition))) return false;
+    await this.#openBesideLock(openConsumer);
+    // Another command may have taken the lock, or made room for it, while the consumer opened.
+    if (!this.#isHeld && !(await this.#waitForTurn(partition))) return false;
+    if (!this.#isHeld) {
+      this.#inspection.note(
+        `The consumer limit of ${withoutPartition(partition)} leaves no room for a lock, so overlapping commands can repeat retries. Raise maxConsumersPerTopic.`,
+      );
+    }
     this.#inspection.forgetAcknowledgements(partition);
     return true;
   }
 
   async close(): Promise<void> {
-    const held = this.#held;
-    this.#held = undefined;
-    await held?.reader.close();
+    const turn = this.#turn;
+    this.#turn = undefined;
+    await turn?.reader?.close();
   }
 
-  async #waitForReader(partition: string): Promise<TopicReader | undefined> {
+  get #isHeld(): boolean {
+    return this.#turn?.reader !== undefined;
+  }
+
+  /** Releases the lock if it has taken the last room under the consumer limit. */
+  async #openBesideLock(openConsumer: () => Promise<unknown>): Promise<void> {
+    try {
+      await openConsumer();
+    } catch (error) {
+      if (!this.#isHeld || !isConsumerLimitReached(error)) throw error;
+      await this.close();
+      await openConsumer();
+    }
+  }
+
+  async #waitForTurn(partition: string): Promise<boolean> {
     const inspection = this.#inspection;
     const { clock, signal } = inspection;
     const deadlineMs = clock.elapsedMs() + WAIT_LIMIT_MS;
     while (!signal.aborted) {
-      const reader = await retryOnTransientError(() => this.#openUnlessBusy(partition), inspection);
-      if (reader !== undefined) return reader;
+      this.#turn = await retryOnTransientError(() => this.#takeTurnUnlessBusy(partition), inspection);
+      if (this.#turn !== undefined) return true;
       inspection.note('Another command was running retries of the same handler, so this one waited for it.');
       if (clock.elapsedMs() >= deadlineMs) {
         inspection.noteShortfall(
@@ -75,16 +103,42 @@ export class RetriesLock {
       }
       await sleep(clock, POLL_INTERVAL_MS, signal);
     }
-    return undefined;
+    return false;
   }
 
-  async #openUnlessBusy(partition: string): Promise<TopicReader | undefined> {
+  async #takeTurnUnlessBusy(partition: string): Promise<Turn | undefined> {
+    let reader: TopicReader | undefined;
     try {
-      return await this.#inspection.transport.exclusiveReader?.(partition, `retries-${this.#subscription}`);
+      reader = await this.#inspection.transport.exclusiveReader?.(partition, this.#readerName);
     } catch (error) {
-      if (!(error instanceof TransportError && error.code === 'CONSUMER_BUSY')) throw error;
-      if (!error.message.includes(CONSUMER_LIMIT_TEXT)) return undefined;
-      throw new TransportError('CONSUMER_BUSY', error.message, { retriable: false, cause: error });
+      if (!isConsumerBusy(error)) throw error;
+      if (!isConsumerLimitReached(error) || (await this.#hasHolder(partition))) return undefined;
     }
+    const turn: Turn = { partition, reader, wasLost: false };
+    reader?.onState(({ state }) => {
+      if (state === 'lost') turn.wasLost = true;
+    });
+    return turn;
   }
+
+  /** Pulsar checks the consumer limit first, so its refusal does not say whether another command holds the lock. */
+  async #hasHolder(partition: string): Promise<boolean> {
+    const transport: Transport = this.#inspection.transport;
+    const { client } = transport as Partial<WireTransport>;
+    if (client === undefined) return false;
+    const stats = (await client.inspector.adminRequest(`${toTopicUrlPath(partition)}/stats`)) as TopicStats;
+    // With `subscriptionAuthMode=Prefix`, the name starts with the role.
+    const suffix = READER_SUBSCRIPTION_PREFIX + this.#readerName;
+    return Object.entries(stats.subscriptions).some(
+      ([name, { consumers }]) => name.endsWith(suffix) && consumers.length > 0,
+    );
+  }
+}
+
+function isConsumerBusy(error: unknown): error is TransportError {
+  return error instanceof TransportError && error.code === 'CONSUMER_BUSY';
+}
+
+function isConsumerLimitReached(error: unknown): boolean {
+  return isConsumerBusy(error) && error.message.includes(CONSUMER_LIMIT_TEXT);
 }

@@ -129,6 +129,12 @@ async function advanceLetters(
     consumerName: start.context.consumerName('retries'),
   };
   const consumerByTopic = new Map<string, Subscription>();
+  const consumerOf = async (partition: string): Promise<Subscription> => {
+    const topic = withoutPartition(partition);
+    const consumer = consumerByTopic.get(topic) ?? (await transport.subscribe(retrySubscriptionSpec(spec, [topic])));
+    consumerByTopic.set(topic, consumer);
+    return consumer;
+  };
   const lock = new RetriesLock(inspection, subscription);
   try {
     for await (const [message, { dueMs }] of letters) {
@@ -136,20 +142,19 @@ async function advanceLetters(
       const schema = await schemas.schemaOfMessage(message);
       const isDelayed = (): boolean => (dueMs || (message.deliverAtMs ?? 0)) > clock.now() + NEARLY_DUE_MS;
       const hasCursor = (await inspection.isAcknowledged(subscription, id)) !== undefined;
-      if (hasCursor && isDelayed() && !(await lock.hold(id.topic))) return;
+      const isReadable = unreadable === undefined && schema !== 'deleted';
+      const needsCopy = hasCursor && isReadable && isDelayed();
+      if (needsCopy && !(await lock.hold(id.topic, () => consumerOf(id.topic)))) return;
       const isAcknowledged = await inspection.isAcknowledged(subscription, id);
       // Another command has replaced the letter, or it came due while this one waited for the lock.
       if (isAcknowledged === true) continue;
       // Without the cursor, a repeated command would copy the same letter again.
-      if (unreadable !== undefined || schema === 'deleted' || isAcknowledged === undefined) {
+      if (!isReadable || isAcknowledged === undefined) {
         inspection.noteShortfall(`Skipped retries on ${id.topic} that are unreadable or may have run already.`);
         continue;
       }
       if (isDelayed()) {
-        const topic = withoutPartition(id.topic);
-        const consumer =
-          consumerByTopic.get(topic) ?? (await transport.subscribe(retrySubscriptionSpec(spec, [topic])));
-        consumerByTopic.set(topic, consumer);
+        const consumer = await consumerOf(id.topic);
         const copy = copyMessageWithContent(
           message,
           { key, payload, schema },

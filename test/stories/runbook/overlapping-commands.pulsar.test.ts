@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { dashboard } from 'pulsework/dashboard';
 import { Messages } from 'pulsework/operations';
 import { wire } from 'pulsework/wire';
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { callApi } from '../../support/dashboard-api.js';
 import { test, type SharedPulsar } from '../../support/servers/real-pulsar/integration-test.js';
@@ -32,6 +32,16 @@ async function afterFailures(pulsar: SharedPulsar, outcome: 'retry' | 'dead-lett
   await expect.poll(() => service.backlog('mails')).toBe(0);
   service.outcome = 'send';
   return { service, namespace, dashboards, workers };
+}
+
+/** Leaves the retries of all mails on a topic with a consumer limit, and no worker. */
+async function withConsumerLimit(pulsar: SharedPulsar, limit: number, partitions: number): Promise<MailService> {
+  const { service, namespace, workers } = await afterFailures(pulsar, 'retry', partitions);
+  await Promise.all(workers.map((worker) => worker.close()));
+  await pulsar.admin.call('POST', `/namespaces/${namespace}/maxConsumersPerTopic`, limit);
+  // The topic has the limit once it is loaded again.
+  await pulsar.admin.unload(service.fullName(RETRIES));
+  return service;
 }
 
 function twiceAtOnce<T>(run: () => Promise<T>): Promise<T[]> {
@@ -73,12 +83,51 @@ test('`retries run` by id works for four messages at once, and a later command f
   expect(await service.sentInTheEnd()).toEqual(MAILS);
 });
 
+test.for([0, 3])(
+  '`retries run` warns and goes on if the consumer limit leaves no room for its lock, with %i partitions',
+  async (partitions, { pulsar }) => {
+    const service = await withConsumerLimit(pulsar, 3, partitions);
+    await service.startWorker(wire({ serviceUrl: pulsar.address.serviceUrl }));
+
+    const result = await service.run('retries run mail --yes --json');
+
+    const notes = [expect.stringContaining('overlapping commands can repeat retries') as string];
+    expect(result.json()).toEqual([{ total: MAILS.length, notes, isComplete: true }]);
+    expect(await service.sentInTheEnd()).toEqual(MAILS);
+  },
+);
+
+test('two `retries run` take turns if the consumer limit has room for only one lock', async ({ pulsar }) => {
+  const service = await withConsumerLimit(pulsar, 4, 0);
+
+  const results = await twiceAtOnce(() => service.run('retries run mail --yes'));
+
+  for (const { stderr } of results) expect(stderr).not.toContain('can repeat retries');
+  await service.startWorker(wire({ serviceUrl: pulsar.address.serviceUrl }));
+  expect(await service.sentInTheEnd()).toEqual(MAILS);
+});
+
+test('`retries run` waits for a lock whose holder fills the consumer limit', async ({ pulsar }) => {
+  const service = await withConsumerLimit(pulsar, 2, 0);
+  const { serviceUrl, adminUrl } = pulsar.address;
+  const holder = closedAfterTest(wire({ serviceUrl }));
+  const lock = await holder.exclusiveReader(service.fullName(RETRIES), 'retries-mailer');
+  const transport = closedAfterTest(wire({ serviceUrl, adminUrl }));
+  const attempts = vi.spyOn(transport, 'exclusiveReader');
+  const onProgress = vi.fn();
+
+  const running = new Messages({ ...service.config, transport }).retryNow({ handler: 'mail', onProgress });
+  await Promise.race([running, expect.poll(() => attempts.mock.calls.length).toBeGreaterThanOrEqual(3)]);
+  expect(onProgress).not.toHaveBeenCalledWith(1);
+  await lock.close();
+
+  expect(await running).toMatchObject({ total: MAILS.length, isComplete: true });
+  await service.startWorker(wire({ serviceUrl }));
+  expect(await service.sentInTheEnd()).toEqual(MAILS);
+});
+
 test("`retries run` reports a topic's full consumer limit, and waits for no other command", async ({ pulsar }) => {
-  const { service, namespace, workers } = await afterFailures(pulsar, 'retry', 0);
-  await Promise.all(workers.map((worker) => worker.close()));
-  await pulsar.admin.call('POST', `/namespaces/${namespace}/maxConsumersPerTopic`, 1);
-  // The topic has the limit once it is loaded again.
-  await pulsar.admin.unload(service.fullName(RETRIES));
+  const service = await withConsumerLimit(pulsar, 1, 0);
 
   const { stderr } = await service.run('retries run mail --yes', { code: 1 });
 
