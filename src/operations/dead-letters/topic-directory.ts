@@ -1,4 +1,5 @@
 // Finds out which topics and partitions exist, without creating any.
+import { toError } from '../../core/base/errors.js';
 import { groupBy } from '../../core/base/group-by.js';
 import { partitionOf, withoutPartition } from '../../core/message/topic-name.js';
 import type { BrowsingTransport } from '../../ports/backlog-browsing.js';
@@ -23,6 +24,17 @@ export class TopicDirectory {
   /** Needs a grant on the namespace. */
   async list(namespace: string): Promise<ReadonlySet<string>> {
     return new Set((await this.#listing(namespace)).keys());
+  }
+
+  /** The broker's error if the role may not list the namespace. */
+  async listingDenial(namespace: string): Promise<unknown> {
+    try {
+      await this.#listing(namespace);
+      return undefined;
+    } catch (error) {
+      if (isDenied(error)) return toError(error).cause;
+      throw error;
+    }
   }
 
   /** In order. A topic that is not partitioned, or does not exist, is its own only partition. */

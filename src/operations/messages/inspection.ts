@@ -79,8 +79,8 @@ export class Inspection {
 
   /** Includes the retry topics of earlier releases, whose retries the workers finish. */
   async retryPartitionsOf(plan: HandlerPlan): Promise<string[]> {
-    const topics = await retryTopicsOf(plan, this.start.options.namespace, this).catch((error: unknown) => {
-      this.noteShortfall(`Could not find the earlier retry topics of ${plan.name}`, error);
+    const topics = await this.#retryTopicsOf(plan).catch((error: unknown) => {
+      this.#noteUnknownRetryTopics(plan, error);
       return plan.retry?.spec.topics ?? [];
     });
     return (await Promise.all(topics.map((topic) => this.partitionsOf(topic)))).flat();
@@ -140,6 +140,32 @@ export class Inspection {
 
   async close(): Promise<void> {
     await this.#watch?.close();
+  }
+
+  /** Only a role with grants on single topics is expected to lack one on an earlier retry topic. */
+  async #retryTopicsOf(plan: HandlerPlan): Promise<readonly string[]> {
+    const { transport, directory, signal } = this;
+    const deniedTopics: DeniedRetryTopic[] = [];
+    const onDeniedRetryTopic = (denied: DeniedRetryTopic): void => void deniedTopics.push(denied);
+    const lookup = { transport, directory, signal, onDeniedRetryTopic };
+    const topics = await retryTopicsOf(plan, this.start.options.namespace, lookup);
+    for (const denied of deniedTopics) {
+      if (await this.#mayListSources(plan)) {
+        this.#noteUnknownRetryTopics(plan, await directory.listingDenial(namespaceOf(denied.topic)));
+      } else {
+        this.onDeniedRetryTopic(denied);
+      }
+    }
+    return topics;
+  }
+
+  async #mayListSources({ spec }: HandlerPlan): Promise<boolean> {
+    const denials = await Promise.all(spec.topics.map((topic) => this.directory.listingDenial(namespaceOf(topic))));
+    return denials.every((denial) => denial === undefined);
+  }
+
+  #noteUnknownRetryTopics({ name }: HandlerPlan, cause: unknown): void {
+    this.noteShortfall(`Could not find the earlier retry topics of ${name}`, cause);
   }
 
   async #stateOf(partition: string): Promise<PartitionState | undefined> {
