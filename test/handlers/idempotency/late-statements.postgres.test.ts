@@ -123,6 +123,32 @@ describe('a late statement on a guarded tx', () => {
     expect(await shop.lines()).toEqual(['computed']);
   });
 
+  test('keeps the text of a config that does not enumerate it', async ({ postgres }) => {
+    const shop = await openShop(postgres, true);
+    const { transaction, tx } = await shop.begin();
+    await transaction.commit(DONE);
+
+    await tx.query(Object.defineProperty({}, 'text', { value: shop.insertSql('hidden') }) as pg.QueryConfig);
+
+    expect(await shop.lines()).toEqual(['hidden']);
+  });
+
+  test('accepts a subclass of Array that has its own constructor', async ({ postgres }) => {
+    const shop = await openShop(postgres, true);
+    const { transaction, tx } = await shop.begin();
+    await transaction.commit(DONE);
+    class Batch extends Array<string> {
+      constructor(lines: readonly string[]) {
+        super();
+        this.push(...lines);
+      }
+    }
+
+    await tx.query(`INSERT INTO ${postgres.schema}.lines (line) SELECT unnest($1::text[])`, [new Batch(['a', 'b'])]);
+
+    expect(await shop.lines()).toEqual(['a', 'b']);
+  });
+
   test('reports its own error, and harms neither the commit nor the next statement', async ({ postgres }) => {
     const shop = await openShop(postgres, true);
     const { transaction, tx } = await shop.begin();
@@ -242,6 +268,25 @@ describe('a guarded tx', () => {
     expect(new Row()).toBeInstanceOf(Map);
     expect(await shop.lines()).toEqual(['called', 'member']);
   });
+
+  test.for([
+    { end: 'commit', expected: ['prototype', 'view'] },
+    { end: 'rollback', expected: [] },
+  ])(
+    'runs Client.prototype.query.call(tx) in its transaction, up to a $end',
+    async ({ end, expected }, { postgres }) => {
+      const shop = await openShop(postgres, true);
+      const { transaction, tx } = await shop.begin();
+      const prototype: PostgresQuerier = pg.Client.prototype;
+
+      await prototype.query.call(tx, shop.insertSql('prototype'));
+      await shop.insert(tx, 'view');
+      expect(await shop.lines()).toEqual([]);
+      await (end === 'commit' ? transaction.commit(DONE) : transaction.rollback());
+
+      expect(await shop.lines()).toEqual(expected);
+    },
+  );
 
   test('is a pg client whose release does nothing, and whose fields end with it', async ({ postgres }) => {
     const shop = await openShop(postgres, true, { max: 1 });

@@ -8,6 +8,9 @@ import { isUnanswerable } from './postgres-errors.js';
 /** A comment that the server answers, to show that the connection works. `isRead` recognises it. */
 export const HEARTBEAT_SQL = '-- pulsework heartbeat';
 
+/** An SQL expression that makes the current transaction durable. Any `synchronous_commit` other than `off` is kept. */
+export const COMMIT_DURABLY_SQL = `CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END`;
+
 /** Matches at the start of a statement, also after a comment. Most ends of a CASE or a DO block do not match. */
 const COMMIT_PATTERN = /(^|;|\*\/|--.*[\r\n])\s*(COMMIT\b|END\b\s*($|WORK\b|TRANSACTION\b|AND\b|--|\/\*|;(?!\s*\$)))/i;
 /** A leading DO block, whose body cannot end a surrounding transaction. Later in the SQL, `$$` may be part of a string. */

@@ -5,11 +5,9 @@
 // each redelivery.
 import { toError } from '../../../core/base/errors.js';
 import { deferred, type Deferred } from '../../../core/base/waits.js';
+import { COMMIT_DURABLY_SQL } from '../database/commit-safety.js';
 import type { PostgresResult } from '../database/postgres-client.js';
 import { beginLongTransactionSql, type PostgresConnection } from '../database/postgres-connection.js';
-
-/** An SQL expression that makes the current transaction durable. Any `synchronous_commit` other than `off` is kept. */
-export const COMMIT_DURABLY_SQL = `CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', true) END`;
 
 export type TransactionEnd = 'committed' | 'rolled back' | 'unknown';
 
@@ -130,11 +128,13 @@ function isCustomQuery(value: unknown): value is CustomQuery {
 function copyConfig(statement: unknown): unknown {
   if (typeof statement !== 'object' || statement === null) return statement;
   if (Reflect.getPrototypeOf(statement) !== Object.prototype) return statement;
-  return 'values' in statement ? { ...statement, values: copyArrays(statement.values) } : { ...statement };
+  // A spread would drop the members that are not enumerable.
+  return Object.fromEntries(Reflect.ownKeys(statement).map((key) => [key, copyArrays(Reflect.get(statement, key))]));
 }
 
+/** Avoids `map`, which would call the constructor of a subclass. */
 function copyArrays(value: unknown): unknown {
-  return Array.isArray(value) ? value.map(copyArrays) : value;
+  return Array.isArray(value) ? Array.from(value, copyArrays) : value;
 }
 
 /** `pg` also accepts a callback in the statement's config. */

@@ -6,8 +6,8 @@ import type { EffectAnswer, EffectStore, EffectTimes, TransactionGuard } from '.
 import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../../ports/idempotency-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../../ports/store-database.js';
 import { IdempotencyStatements, type RunStatement } from './idempotency-statements.js';
-import { COMMIT_DURABLY_SQL } from './late-statements.js';
 import { PostgresTransaction } from './postgres-transaction.js';
+import { COMMIT_DURABLY_SQL } from '../database/commit-safety.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import type { PostgresQuerier } from '../database/postgres-client.js';
 import { beginLongTransactionSql, type PostgresConnection } from '../database/postgres-connection.js';
