@@ -2,7 +2,8 @@
 // error but can hardly remove one, so an error that a single message can cause stays out. The `newest` campaign tries
 // each row with the real client.
 import { isFailedConnection } from '../base/connection-errors.js';
-import { catchIfPromise, isError } from '../base/errors.js';
+import { isError } from '../base/errors.js';
+import { ignoreRejection } from '../base/is-promise.js';
 import { tryRead } from '../base/try-read.js';
 import { errorAndCauses } from './caused-by.js';
 
@@ -103,6 +104,6 @@ function read(error: Error, path: string): unknown {
 /** An application's error can have a getter of the same name that returns a promise. Its rejection would end the process. */
 function readMember(owner: unknown, key: string): unknown {
   const member: unknown = Reflect.get(Object(owner), key);
-  catchIfPromise(member);
+  ignoreRejection(member);
   return member;
 }

@@ -90,6 +90,18 @@ describe('ServiceOutage', () => {
 
     expect(onUnhandled).not.toHaveBeenCalled();
   });
+
+  it('does not start a lazy promise that an error carries', () => {
+    const send = vi.fn(() => Promise.resolve());
+    class LazyRequest extends Promise<void> {
+      override catch = send;
+    }
+    const response = new LazyRequest(() => undefined);
+
+    expect(Object.assign(new Error(), { response }) instanceof ServiceOutage).toBe(false);
+
+    expect(send).not.toHaveBeenCalled();
+  });
 });
 
 describe.each([
