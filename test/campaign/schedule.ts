@@ -6,6 +6,9 @@ export const PLACES = ['weekly', 'release', 'share-0', 'share-1', 'share-2', 'sh
 
 export type Place = (typeof PLACES)[number];
 
+/** After this time, the process of a weekly campaign is killed without its `tearDown`. */
+export const WEEKLY_TIMEOUT_MS = 600_000;
+
 interface Entry {
   readonly place: Place;
   /** The arguments after the campaign's name, separated by spaces. */

@@ -3,9 +3,7 @@ import { randomInt } from 'node:crypto';
 import { Argument, Command, InvalidArgumentError } from 'commander';
 import { campaignCommand } from './campaign.js';
 import { runScheduled } from './run-scheduled.js';
-import { PLACES, argumentsOf, type Place } from './schedule.js';
-
-const WEEKLY_TIMEOUT_MS = 600_000;
+import { PLACES, WEEKLY_TIMEOUT_MS, argumentsOf, type Place } from './schedule.js';
 
 interface Options {
   readonly seed?: number;

@@ -9,6 +9,7 @@ import { RELEASES } from '../../compat/stored-data.js';
 import { hasCommit } from '../../support/git-history.js';
 import { ROOT } from '../../support/repository-root.js';
 import type { Campaign } from '../campaign.js';
+import { WEEKLY_TIMEOUT_MS } from '../schedule.js';
 import { CHECKS } from './checks.js';
 
 /** Without the second, the tests of a missing server would be skipped and the campaign would pass. */
@@ -20,7 +21,8 @@ export const middleReleasesCampaign: Campaign = {
   name: 'middle-releases',
   says: 'runs the compatibility tests that the gate runs only for the oldest and the newest release; all pass',
   defaultRuns: 1,
-  runLimitMs: minutes(30),
+  // The run must time out before the schedule kills this process, so that `tearDown` stops Vitest.
+  runLimitMs: WEEKLY_TIMEOUT_MS - minutes(1),
   choices: { check: Object.keys(CHECKS) },
   async setUp() {
     const missing = RELEASES.find((release) => !hasCommit(release));
