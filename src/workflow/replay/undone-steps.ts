@@ -50,11 +50,6 @@ export class UndoneSteps {
     );
   }
 
-  /** A cancellation drops the kept turns, but code that catches it goes on. A running scope may still run its cleanup. */
-  blockAfterKeptTurns(): boolean {
-    return this.#blockIfUsed(() => false);
-  }
-
   /** Another branch may publish while a scope is still on its way to its earlier failure. */
   blockBeforePublish(publish: Command): boolean {
     return this.#blockIfUsed((owner) => owner.contains(publish.scope));

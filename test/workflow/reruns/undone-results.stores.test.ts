@@ -147,24 +147,49 @@ inVirtualTime('a retry repeats a compensated step together with the failure that
   expect(await retry()).toEqual(['completed', 'charge 2', 'check 2', 'mail 2']);
 });
 
-inVirtualTime('a retry blocks before it ships on a refund, also if its code catches a cancellation', async (fleet) => {
+/** The scope times out in the first run. In a cancelled retry it returns, because its code catches the cancellation. */
+function payWithOptionalCoupon(flow: ExtendedFlow, shop: PayingShop): Promise<string | undefined> {
+  const pay = async () => {
+    const charge = await shop.pay(flow, 'charge');
+    await flow.signal('coupon').catch(() => undefined);
+    return charge;
+  };
+  return flow.scope('pay', pay, { timeoutMs: 10_000 }).catch(() => undefined);
+}
+
+inVirtualTime('a retry does not complete on a refund, also if its code catches a cancellation', async (fleet) => {
   const { handle, act, retry } = await startOrder(fleet, async (flow, shop) => {
-    const pay = async () => {
-      const charge = await shop.pay(flow, 'charge');
-      await flow.signal('coupon').catch(() => undefined);
-      return charge;
-    };
     const reserve = ({ signal }: StepContext) => Promise.race([fleet.pause(5_000), rejectOnAbort(signal)]);
     const [charge] = await flow.all([
-      flow.scope('pay', pay, { timeoutMs: 10_000 }).catch(() => undefined),
+      payWithOptionalCoupon(flow, shop),
       flow.step('reserve', reserve, { compensate: () => undefined }).catch(() => undefined),
     ]);
-    await (charge === undefined ? shop.work(flow, 'remind', { failsOn: 1 }) : shop.work(flow, 'ship'));
+    if (charge === undefined) await shop.work(flow, 'remind', { failsOn: 1 });
+    return charge;
   });
   expect(await retry(undefined, 1_000)).toEqual(['running']);
 
   expect(await act(handle.cancel())).toEqual(['blocked']);
 });
+
+for (const [cleanup, unlock] of [
+  ['a plain step', (flow, shop) => shop.work(flow, 'unlock')],
+  ['a cleanup step', (flow, shop) => shop.work(flow, 'unlock', { onCancel: 'finish' })],
+  ['a cleanup scope', (flow, shop) => flow.scope('leave', () => shop.work(flow, 'unlock'), { onCancel: 'finish' })],
+] as const satisfies readonly (readonly [string, Code])[]) {
+  inVirtualTime(`a cancelled retry runs ${cleanup} and refunds, although a scope has returned`, async (fleet) => {
+    const { handle, act, retry } = await startOrder(fleet, (flow, shop) => {
+      const order = async () => {
+        await flow.all([payWithOptionalCoupon(flow, shop), shop.pay(flow, 'reserve', { seconds: 5 })]);
+        await shop.work(flow, 'remind', { failsOn: 1 });
+      };
+      return withCleanup(order(), () => unlock(flow, shop));
+    });
+    expect(await retry(undefined, 1_000)).toEqual(['running']);
+
+    expect(await act(handle.cancel())).toEqual(['cancelled', 'reserve 2', 'unlock 2', 'refund reserve 2']);
+  });
+}
 
 inVirtualTime('a cancelled retry runs the cleanup of a scope that has an undone step', async (fleet) => {
   const { handle, act, retry } = await startOrder(fleet, async (flow, shop) => {
