@@ -195,7 +195,10 @@ export class Site {
   }
 
   untilStatus(workflow: string, id: string, status: string): Promise<void> {
-    return this.until(`the status ${status} of ${id}`, async () => (await this.statusOf(workflow, id)) === status);
+    return this.until(`the status ${status} of ${id}`, async () => {
+      assert.equal(await this.statusOf(workflow, id), status);
+      return true;
+    });
   }
 
   /** The unacknowledged entries of a subscription on a topic without partitions. */

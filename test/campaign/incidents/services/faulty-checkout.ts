@@ -1,4 +1,5 @@
 // The workflow `checkout` of the guides to repairs: it reserves, charges and ships an order.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fixedBackoff, seconds, topic } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';
@@ -19,6 +20,12 @@ const shop = Object.fromEntries(
 const sample =
   RELEASE === 'early-return' ? await importSample<{ checkout: Checkout }>('refunded-by-hand', { shop }) : undefined;
 
+/** A call that is answered within one turn of the event loop blocks no run, so a timer follows it. */
+async function audit(id: string): Promise<void> {
+  await call('audit', id);
+  await sleep(50);
+}
+
 async function checkout(flow: ExtendedFlow, order: Order): Promise<void> {
   const { id } = order;
   await flow.step('reserve', () => call('reserve', id), { compensate: () => call('release', id) });
@@ -29,7 +36,7 @@ async function checkout(flow: ExtendedFlow, order: Order): Promise<void> {
     },
   });
   if (RELEASE === 'first' && order.bug === 'type-error') throw new TypeError('the order has no address');
-  if (RELEASE === 'first' && order.bug === 'call-outside-step') await call('audit', id);
+  if (RELEASE === 'first' && order.bug === 'call-outside-step') await audit(id);
   try {
     await ship(flow, order);
   } catch (error) {
