@@ -30,8 +30,8 @@ export function isDangerous(section: Section): boolean {
 
 /** Returns a sentence for each dangerous section without a drill, and for each entry that no longer fits the page. */
 export function coverageProblems(page: string, pageDrills: PageDrills, sections = sectionsOf(page)): string[] {
-  const { drills, withoutProcedure = {}, inOtherCampaigns = {} } = pageDrills;
-  const drilled = [...drills.flatMap((drill) => drill.sections), ...Object.keys(inOtherCampaigns)];
+  const { drills, withoutProcedure = {} } = pageDrills;
+  const drilled = drills.flatMap((drill) => drill.sections);
   const excused = Object.keys(withoutProcedure);
   const problems = [...drilled, ...excused]
     .filter((heading) => !sections.some((section) => section.heading === heading))

@@ -21,6 +21,4 @@ export interface PageDrills {
   readonly drills: readonly Drill[];
   /** Sections that mention a dangerous action without telling the reader to take it there, each with its reason. */
   readonly withoutProcedure?: Readonly<Record<string, string>>;
-  /** Sections that another campaign follows, each with the name of that campaign. */
-  readonly inOtherCampaigns?: Readonly<Record<string, string>>;
 }
