@@ -1,5 +1,5 @@
-// The texts that released workers and tools match. Most are stored or sent, so one release writes a text and another reads
-// it. Rewording one changes what happens to stored runs and dead letters, and `released-texts.test.ts` fails.
+// The strings that released workers and tools match. Most are stored or sent, so one release writes them and another reads
+// them. Rewording one changes what happens to stored runs and dead letters, and `released-texts.test.ts` fails.
 
 const HISTORY_MISMATCH_PREFIX = 'the history has ';
 
@@ -119,7 +119,7 @@ export function hasRedactedText(text: string): boolean {
   return text.includes(REDACTED_TEXT);
 }
 
-/** Ends a text that was truncated, such as the stack of a dead letter. */
+/** Ends a string that was truncated, such as the stack of a dead letter. */
 export const CUT_MARK = ' [cut]';
 
 export function hasCutMark(text: string): boolean {
