@@ -5,8 +5,9 @@ import { findListChange, withMapFacts } from '../../../../src/workflow/replay/ma
 import { builtStep } from '../../../support/workflow/built-commands.js';
 import { DECLINED, completed, failed } from '../../../support/workflow/built-runs.js';
 
+const MAP = { name: 'charge', ordinal: 0, concurrency: 1, mayFreeSlot: () => false };
 const stepFor = (item: unknown, itemCount = 3) =>
-  builtStep({ mapRole: { kind: 'item', name: 'charge', itemCount, index: 0, item, map: undefined as never } });
+  builtStep({ mapRole: { kind: 'item', name: 'charge', itemCount, index: 0, item, map: MAP } });
 const startOf = (itemCount: number) => builtStep({ mapRole: { kind: 'start', name: 'charge', itemCount } });
 
 function record<Entry extends JournalEntry>(
