@@ -24,13 +24,7 @@ export class Section {
     this.page = page;
     this.heading = heading;
     this.text = text;
-    // A block in a numbered step is indented.
-    this.blocks = [...text.matchAll(FENCE)].map(({ 1: indent, 2: language, 3: code, index }) => ({
-      section: this,
-      language: language!,
-      code: code!.replaceAll(new RegExp(`^${indent}`, 'gm'), ''),
-      offset: index,
-    }));
+    this.blocks = codeBlocksOf(text).map((block) => ({ ...block, section: this }));
   }
 
   /** The blocks that an operator pastes. */
@@ -74,6 +68,15 @@ export function sectionOf(page: string, heading: string): Section {
   const section = sectionsOf(page).find((each) => each.heading === heading);
   assert(section, `${page}.md has no section "${heading}"`);
   return section;
+}
+
+/** A block in a numbered step is indented, and loses that indentation here. */
+export function codeBlocksOf(text: string): Omit<Block, 'section'>[] {
+  return [...text.matchAll(FENCE)].map(({ 1: indent, 2: language, 3: code, index }) => ({
+    language: language!,
+    code: code!.replaceAll(new RegExp(`^${indent}`, 'gm'), ''),
+    offset: index,
+  }));
 }
 
 /** The commands of a block. An indented line continues a command. */

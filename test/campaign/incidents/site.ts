@@ -126,13 +126,24 @@ export class Site {
 
   /** Publishes JSON, as another service does. */
   async publish(name: string, payload: unknown, options: { key?: string; properties?: Record<string, string> } = {}) {
-    this.#producer ??= this.#startProducer();
+    this.#producer ??= this.startRuntime();
     await (await this.#producer).publisher(topic(name)).publish(payload, options);
   }
 
   /** Publishes each id as the payload and the key of a message, in order. */
   async publishIds(name: string, ids: readonly string[]): Promise<void> {
     for (const id of ids) await this.publish(name, id, { key: id });
+  }
+
+  /** A runtime without handlers in the drill's own process. */
+  async startRuntime(): Promise<Runtime> {
+    const { serviceUrl, namespace } = this.servers;
+    const logger = consoleLogger({ level: 'silent' });
+    const transport = wire({ serviceUrl, logger });
+    this.atEnd(() => transport.close());
+    const runtime = await Runtime.start({ transport, namespace, logger, handlers: [] });
+    this.atEnd(() => runtime.close());
+    return runtime;
   }
 
   /** Starts a worker without waiting for it. */
@@ -222,15 +233,5 @@ export class Site {
   #record({ command, code, output }: CommandResult, mayFail: boolean): void {
     this.transcript.push(`$ ${command}\n${output.slice(0, 2_000)}(exit code ${code})`);
     assert(mayFail || code === 0, `"${command}" exited with ${code}:\n${output}`);
-  }
-
-  async #startProducer(): Promise<Runtime> {
-    const { serviceUrl, namespace } = this.servers;
-    const logger = consoleLogger({ level: 'silent' });
-    const transport = wire({ serviceUrl, logger });
-    this.atEnd(() => transport.close());
-    const runtime = await Runtime.start({ transport, namespace, logger, handlers: [] });
-    this.atEnd(() => runtime.close());
-    return runtime;
   }
 }

@@ -1,9 +1,7 @@
 // Starts and watches the workflows of a drill, without the cost of a command.
 import assert from 'node:assert/strict';
 import pg from 'pg';
-import { consoleLogger, Runtime } from 'pulsework';
 import { postgresWorkflowStore } from 'pulsework/postgres';
-import { wire } from 'pulsework/wire';
 import { WorkflowClient, workflowContract } from 'pulsework/workflow';
 import { z } from 'zod';
 import type { Site } from './site.js';
@@ -12,14 +10,10 @@ const END_STATUSES = new Set(['completed', 'failed', 'cancelled', 'terminated'])
 
 /** The client of the shop's API. Call this after a worker has created the tables. */
 export async function connectClient(site: Site, names: readonly string[]): Promise<WorkflowClient> {
-  const { serviceUrl, namespace, databaseUrl } = site.servers;
+  const { databaseUrl } = site.servers;
   const pool = new pg.Pool({ connectionString: databaseUrl, max: 3 }).on('error', () => undefined);
   site.atEnd(() => pool.end());
-  const logger = consoleLogger({ level: 'silent' });
-  const transport = wire({ serviceUrl, logger });
-  site.atEnd(() => transport.close());
-  const runtime = await Runtime.start({ transport, namespace, logger, handlers: [] });
-  site.atEnd(() => runtime.close());
+  const runtime = await site.startRuntime();
   const contracts = names.map((name) => workflowContract({ name, version: 1, input: z.unknown() }));
   return WorkflowClient.connect({ runtime, store: postgresWorkflowStore({ pool }), contracts });
 }

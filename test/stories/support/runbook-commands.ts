@@ -8,14 +8,14 @@ import * as pulsework from 'pulsework';
 import * as decorators from 'pulsework/decorators';
 import * as workflow from 'pulsework/workflow';
 import * as zod from 'zod';
+import { codeBlocksOf } from '../../campaign/incidents/page.js';
 import { ROOT } from '../../support/repository-root.js';
 
 const guide = (name: string) => readFileSync(join(ROOT, `docs/guides/${name}.md`), 'utf8');
-/** A block in a numbered step is indented, and loses that indentation here. */
 const blocksOf = (text: string, language: string) =>
-  [...text.matchAll(new RegExp(`^( *)\`\`\`${language}\n(.*?)\n\\1\`\`\``, 'gms'))].map(([, indent, code]) =>
-    code!.replaceAll(new RegExp(`^${indent}`, 'gm'), ''),
-  );
+  codeBlocksOf(text)
+    .filter((block) => block.language === language)
+    .map(({ code }) => code);
 
 const INCIDENT_GUIDES = [
   'runbook',

@@ -1,6 +1,7 @@
 // The drills of docs/guides/pulsar-incidents.md.
 import assert from 'node:assert/strict';
 import type { Finding } from 'pulsework/operations';
+import { untilNoBacklog } from '../backlogs.js';
 import type { Drill, PageDrills } from '../drill.js';
 import { each, numbered } from '../numbered.js';
 import type { Site } from '../site.js';
@@ -18,10 +19,6 @@ function keepIndexing(site: Site) {
 
 function keepCharging(site: Site) {
   return site.keepBusy({ send: (id) => site.publish('orders', id), effects: ['charge'] });
-}
-
-function untilEmpty(site: Site, topic: string, subscription: string): Promise<void> {
-  return site.until(`an empty backlog on ${topic}`, async () => (await site.backlog(topic, subscription)) === 0);
 }
 
 /** Leaves only the handler of the healthy work running. */
@@ -49,7 +46,7 @@ const rejectedOutput: Drill = {
     await site.expectEffects({ 'waiting-1': ['charge'] });
     await site.deploy('fixed');
     await site.run('pulsework dead-letters redrive --handler cashier --yes');
-    await untilEmpty(site, 'sales', 'cashier');
+    await untilNoBacklog(site, 'sales', 'cashier');
 
     await site.expectEffects({ 'waiting-1': ['charge', 'charge'], 'large-1': ['charge', 'charge', 'charge'] });
     section.requireWarning('If you restart a worker meanwhile, its waiting messages run again');
@@ -211,12 +208,12 @@ const skippedImport: Drill = {
     await site.deploy('discard');
     await site.pasteTwice(section.block(2));
     await healthy.audit();
-    await untilEmpty(site, 'orders', 'billing');
+    await untilNoBacklog(site, 'orders', 'billing');
     await site.expectEffects(each(imported, []));
 
     const SINCE = now();
     await site.publishIds('orders', imported);
-    await untilEmpty(site, 'orders', 'billing');
+    await untilNoBacklog(site, 'orders', 'billing');
     if (section.says('replay the corrected messages with `--again`')) {
       const replay = site.section('Reprocess messages after a bad release', 'repair-messages').block(0);
       const names = { '--handler index': '--handler Billing.charge' };
@@ -271,7 +268,7 @@ const clearedBacklog: Drill = {
     await site.deploy('first');
     await site.paste(section.block(2));
 
-    await untilEmpty(site, 'orders', 'billing');
+    await untilNoBacklog(site, 'orders', 'billing');
     await site.expectEffects({
       ...each([...wrong, 'between-1'], []),
       'later-1': ['charge'],

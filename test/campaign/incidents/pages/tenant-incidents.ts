@@ -1,5 +1,6 @@
 // The drills of docs/guides/tenant-incidents.md.
 import assert from 'node:assert/strict';
+import { untilNoBacklog } from '../backlogs.js';
 import type { Drill, PageDrills } from '../drill.js';
 import { each, numbered } from '../numbered.js';
 import type { Site } from '../site.js';
@@ -42,11 +43,11 @@ const flood: Drill = {
     await sendAll(site, 'mails', lateMails);
     await site.paste(diagnosis.block(2));
     await healthy.audit();
-    await site.until('an empty shared topic', async () => (await site.backlog('mails', 'mailer')) === 0);
+    await untilNoBacklog(site, 'mails', 'mailer');
     await site.expectEffects(each(lateMails, []));
 
     await site.pasteTwice(parking.block(2));
-    await site.until('an empty overflow topic', async () => (await site.backlog('mails-overflow', 'mailer')) === 0);
+    await untilNoBacklog(site, 'mails-overflow', 'mailer');
     await site.deploy('fixed');
     await site.expectEffects(each([...mails, ...lateMails], ['mail']));
   },

@@ -1,5 +1,6 @@
 // Drills that replay corrected prices, and replace the runs that had a wrong price.
 import assert from 'node:assert/strict';
+import { untilNoBacklog } from '../../backlogs.js';
 import type { Drill } from '../../drill.js';
 import { each } from '../../numbered.js';
 import type { Site } from '../../site.js';
@@ -17,7 +18,7 @@ function keepOrdering(site: Site, signalTopic: string, effects: readonly string[
 async function untilPricesAreRead(site: Site, workflow: string, marker: string): Promise<void> {
   await site.publishIds('orders', [marker]);
   await site.until(`the run ${marker}`, async () => (await site.statusOf(workflow, marker)) !== undefined);
-  await site.until('no backlog', async () => (await site.backlog('priced', `pulsework-workflow-${workflow}`)) === 0);
+  await untilNoBacklog(site, 'priced', `pulsework-workflow-${workflow}`);
 }
 
 function nextCommandOf(output: string): string {

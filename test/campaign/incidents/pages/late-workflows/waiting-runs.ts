@@ -1,5 +1,6 @@
 // Drills for runs that lack their start, their slot or their signal.
 import assert from 'node:assert/strict';
+import { untilNoBacklog } from '../../backlogs.js';
 import type { Drill } from '../../drill.js';
 import { each } from '../../numbered.js';
 import type { Site } from '../../site.js';
@@ -82,7 +83,7 @@ export const startByHand: Drill = {
     await site.paste(section.block(0), { mayFail: true });
     for (const id of missing) await order(site, id);
     await healthy.audit();
-    await site.until('no backlog', async () => (await site.backlog('orders', 'pulsework-workflow-checkout')) === 0);
+    await untilNoBacklog(site, 'orders', 'pulsework-workflow-checkout');
     await site.expectEffects(each(missing, ['ship']));
 
     await site.deploy('id-reuse');

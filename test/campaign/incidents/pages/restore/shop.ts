@@ -6,6 +6,7 @@ import { postgresOutbox, postgresWorkflowStore } from 'pulsework/postgres';
 import { wire } from 'pulsework/wire';
 import { WorkflowClient, workflowContract } from 'pulsework/workflow';
 import { z } from 'zod';
+import { untilNoBacklog } from '../../backlogs.js';
 import type { HealthyWork } from '../../healthy-work.js';
 import type { Site } from '../../site.js';
 
@@ -74,7 +75,7 @@ export async function untilCaughtUp(site: Site): Promise<void> {
     ['pulsework-workflow-checkout', 'pulsework-workflows'],
   ] as const;
   for (const [name, subscription] of subscriptions) {
-    await site.until(`the end of the backlog of ${name}`, async () => (await site.backlog(name, subscription)) === 0);
+    await untilNoBacklog(site, name, subscription);
   }
 }
 

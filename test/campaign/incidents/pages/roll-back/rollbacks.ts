@@ -1,6 +1,7 @@
 // Drills for the releases that may be rolled back.
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { untilNoBacklog } from '../../backlogs.js';
 import type { Drill } from '../../drill.js';
 import { each, numbered } from '../../numbered.js';
 import type { Site } from '../../site.js';
@@ -135,7 +136,7 @@ export const newTriggers: Drill = {
 
     // These payments exceed the 32 MiB, a limit that applies once they have waited for a minute.
     for (const id of kept) await pay(id, randomBytes(1.5 * 2 ** 20).toString('hex'));
-    await site.until('no backlog', async () => (await site.backlog('payments', 'pulsework-workflow-checkout')) === 0);
+    await untilNoBacklog(site, 'payments', 'pulsework-workflow-checkout');
     const overdueMs = Date.now() + 61_000;
     await site.until('overdue payments', () => Date.now() > overdueMs);
     for (const id of deadLettered) await pay(id);
@@ -144,7 +145,7 @@ export const newTriggers: Drill = {
     if (section.says('Pause the workflow type, and then deploy')) await site.pasteTwice(section.block(0));
     await site.deploy('prepaid');
     await site.pasteTwice(section.block(1));
-    await site.until('no backlog', async () => (await site.backlog('payments', 'pulsework-workflow-checkout')) === 0);
+    await untilNoBacklog(site, 'payments', 'pulsework-workflow-checkout');
     await site.pasteTwice(section.block(2));
     await site.expectEffects(each([...kept, ...deadLettered], CHARGED));
   },
