@@ -27,7 +27,11 @@ export const blockedByBug: Drill = {
     await untilAll(site, ['buggy', 'auditing'], 'blocked');
 
     await site.deploy('fixed');
-    await site.pasteTwice(resumeAll);
+    await site.paste(resumeAll);
+    // This exits with 1 if a run continues between the command's selection and its resume.
+    await site.paste(resumeAll, { mayFail: true });
+    await untilAll(site, ['buggy', 'auditing'], 'completed');
+    await site.paste(resumeAll);
     await expectAtEnd(site, 'checkout', { buggy: SHIPPED, auditing: [...PAID, 'audit', 'audit', 'ship'] });
     await site.expectEffects({ paused: pausedEffects });
   },
