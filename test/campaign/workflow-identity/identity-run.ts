@@ -42,8 +42,8 @@ class Caller {
   #repeatable: Send[] = [];
   readonly #sentByName = [0, 0];
   #isLagging = false;
-  /** A write took effect without an answer, and its copy may still be on the topic. */
-  #isInDoubt = false;
+  /** A call that has taken effect may also be on the topic, because its write had no answer or it was repeated. */
+  #mayHaveCopyOnTopic = false;
 
   constructor(program: IdentityProgram, world: IdentityWorld, ledger: IdentityLedger) {
     this.#program = program;
@@ -76,7 +76,9 @@ class Caller {
       'invalid start': () => this.#startInvalid(id),
       repeat: async () => {
         const send = this.#repeatable[choice % this.#repeatable.length];
-        if (send !== undefined) await this.#send(send, operation);
+        if (send === undefined) return;
+        await this.#send(send, operation);
+        this.#mayHaveCopyOnTopic ||= send.token !== undefined && this.#world.hasEventsOnTopic;
       },
       cancel: () => this.#stop(operation, 'cancel'),
       terminate: () => this.#stop(operation, 'terminate'),
@@ -193,11 +195,11 @@ class Caller {
     }
   }
 
-  /** Another process cannot know of a write in doubt, so it deletes only once that is settled. */
+  /** Another process cannot know of a copy on the topic, so it deletes only once the topic is empty. */
   async #delete({ id, choice }: Operation): Promise<void> {
     const { workflows, store } = this.#world;
-    this.#isInDoubt &&= this.#world.hasEventsOnTopic;
-    const isElsewhere = choice % 2 === 0 && !this.#isInDoubt;
+    this.#mayHaveCopyOnTopic &&= this.#world.hasEventsOnTopic;
+    const isElsewhere = choice % 2 === 0 && !this.#mayHaveCopyOnTopic;
     const deleting = isElsewhere ? store.delete!({ name: NAME, id }) : unlessRefused(workflows.delete(NAME, id));
     if (await this.#world.settled(deleting)) this.#repeatable = this.#repeatable.filter((send) => send.id !== id);
   }
@@ -212,7 +214,7 @@ class Caller {
 
   async #duringOutage<T>({ outage }: Operation, call: () => Promise<T>): Promise<T | undefined> {
     this.#world.outage = outage;
-    this.#isInDoubt ||= outage === 'unanswered';
+    this.#mayHaveCopyOnTopic ||= outage === 'unanswered';
     const result = await this.#world.settled(unlessRefused(call()));
     this.#world.outage = undefined;
     return result;

@@ -15,3 +15,10 @@ it('a fork comes after a start that was queued in a store outage', async () => {
   expect(violations).toEqual([]);
   expect([forked?.id.startsWith('fork'), forked?.token]).toEqual([true, started?.token]);
 });
+
+it('a deletion waits for a repeated start that was queued in a store outage', async () => {
+  const { violations, ledger } = await runIdentityProgram(241618);
+
+  expect(violations).toEqual([]);
+  expect(ledger.beginnings).toHaveLength(3);
+});
