@@ -2,6 +2,8 @@
 import type { WorkflowHandle } from 'pulsework/workflow';
 import type { Action } from './identity-program.js';
 
+export const FORK_ID_PREFIX = 'fork';
+
 export interface Message {
   /** Unique in the program. */
   readonly label: string;
@@ -68,8 +70,10 @@ export class IdentityLedger {
   }
 
   /** Workflow code calls this again in each replay. */
-  noteRead({ token, seen }: RunState, label: string): void {
+  noteRead(id: string, { token, seen }: RunState, label: string): void {
     if (seen.includes(label)) this.violations.add(`signal counted twice: ${token} read ${label} again`);
+    // A fork has the token of its original, and copies of signals that the original may never read.
+    if (id.startsWith(FORK_ID_PREFIX)) return;
     this.readers.set(label, (this.readers.get(label) ?? new Set<string>()).add(token));
   }
 

@@ -2,7 +2,7 @@
 import { PulseworkError, seconds } from 'pulsework';
 import type { WorkflowHandle, WorkflowRecord } from 'pulsework/workflow';
 import { identityViolations } from './identity-checks.js';
-import { IdentityLedger, type Message, type RunState, type Send } from './identity-ledger.js';
+import { FORK_ID_PREFIX, IdentityLedger, type Message, type RunState, type Send } from './identity-ledger.js';
 import { generateProgram, type IdentityProgram, type Operation } from './identity-program.js';
 import { COMPENSATION_MS, Money, SIGNAL_NAMES, TIMEOUT_MS } from './identity-workflows.js';
 import { IdentityWorld } from './identity-world.js';
@@ -187,7 +187,8 @@ class Caller {
       ({ message }) =>
         message && !earlier.includes(message.label) && this.#ledger.readers.get(message.label)?.has(tokenOf(record)),
     )?.message;
-    const fork = await this.#world.settled(workflows.fork(NAME, id, { id: `fork${this.#ledger.nextOrder()}` }));
+    const forkId = `${FORK_ID_PREFIX}${this.#ledger.nextOrder()}`;
+    const fork = await this.#world.settled(workflows.fork(NAME, id, { id: forkId }));
     // A start that was queued in an outage goes first, so the fork may be of a later run, which never had the signal.
     const isOfThatRun = tokenOf((await this.#record(fork.id))!) === tokenOf(record);
     if (copied !== undefined && isOfThatRun) {

@@ -51,7 +51,7 @@ export function identityWorkflows(
       for (;;) {
         const { value } = await flow.race({ one: flow.signal(SIGNAL_NAMES[0]), other: flow.signal(SIGNAL_NAMES[1]) });
         const { label, action } = value as Message;
-        ledger.noteRead({ token, seen }, label);
+        ledger.noteRead(id, { token, seen }, label);
         seen.push(label);
         const question = `${token}-${label}`;
         if (action === 'remote') ledger.noteAnswer(question, await flow.step('ask', { topic: jobs, input: question }));

@@ -22,3 +22,10 @@ it('a deletion waits for a repeated start that was queued in a store outage', as
   expect(violations).toEqual([]);
   expect(ledger.beginnings).toHaveLength(3);
 });
+
+it('a signal that a fork has copied passes from its failed original to the next run', async () => {
+  const { violations, ledger } = await runIdentityProgram(242127);
+
+  expect(violations).toEqual([]);
+  expect(ledger.readers.get('do/more#m3.')).toEqual(new Set(['run15']));
+});
