@@ -10,11 +10,35 @@ export interface ExpectedFailure {
   readonly wrongResult: string;
 }
 
+const RETRY_ADVICE = 'The note advised `retry-all` for stuck runs, which also ends the pause of a run and refunds it.';
+const RULE_ADVICE =
+  'The warning advised `ConnectionFailure`, which misses the outages of many clients, so messages became dead letters.';
+
 export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
+  {
+    file: 'test/cli/workflow-notices.test.ts',
+    test: 'order says what still holds back a stuck order (type paused: true)',
+    wrongResult: RETRY_ADVICE,
+  },
   {
     file: 'test/dashboard/worker-commands.long.test.ts',
     test: 'the resume of a type names the command for its held workflows',
-    wrongResult: 'The note advised `retry-all` for stuck runs, which also ends the pause of a run and refunds it.',
+    wrongResult: RETRY_ADVICE,
+  },
+  {
+    file: 'test/handlers/retries/missed-rules.test.ts',
+    test: "at the first failure, about 'a failed connection'",
+    wrongResult: RULE_ADVICE,
+  },
+  {
+    file: 'test/handlers/retries/missed-rules.test.ts',
+    test: "at the first failure, about 'a failed connection with another code'",
+    wrongResult: RULE_ADVICE,
+  },
+  {
+    file: 'test/handlers/retries/missed-rules.test.ts',
+    test: 'warns about the error of a publish hook',
+    wrongResult: RULE_ADVICE,
   },
   {
     file: 'test/stores/logical-copy.postgres.test.ts',

@@ -17,11 +17,12 @@ const SOURCE_MOCK = /vi\.(?:mock|doMock)\((?:import\()?'(?:\.\.\/)+(?:src|decora
  */
 const SOURCE_CHECKS = [
   ['test/cli/commands.test.ts', 'its options are documented'],
+  ['test/cli/help.test.ts', 'the command reference lists every command'],
   ['test/cli/init.test.ts', 'the getting-started guide contains'],
   ['test/cli/init.test.ts', 'depend on the same package versions'],
   ['test/cli/init.test.ts', 'the alerts of the observability guide'],
   ['test/dashboard/server.long.test.ts', 'no other entry point'],
-  ['test/operations/rerun-warnings.test.ts', 'the warning for a'],
+  ['test/operations/rerun-warnings.test.ts', 'the warning '],
   ['test/operations/rerun-warnings.test.ts', 'that a search has found'],
   ['test/workflow/store/upkeep.stores.test.ts', 'a record can be removed while a worker holds its lease'],
   ['test/handlers/lifecycle/option-pairs.long.test.ts', 'every option declared in the source'],
