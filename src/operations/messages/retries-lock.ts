@@ -1,7 +1,7 @@
 // Lets one command at a time copy the retry letters of a subscription on a partition.
 //
 // The lock is a reader with a fixed name. The broker admits one such reader, and frees the name when its connection ends.
-// If the topic's consumer limit has no room for that reader, the command warns and goes on without it.
+// If a limit of the topic has no room for that reader, the command warns and goes on without it.
 import { TransportError } from '../../core/base/errors.js';
 import { minutes, seconds } from '../../core/base/options.js';
 import { sleep } from '../../core/base/waits.js';
@@ -17,13 +17,18 @@ import type { Inspection } from './inspection.js';
 const WAIT_LIMIT_MS = minutes(10);
 /** Pulsar logs a warning for each refusal. */
 const POLL_INTERVAL_MS = seconds(1);
-/** Pulsar reports a full `maxConsumersPerTopic` with the code of a busy subscription. */
-const CONSUMER_LIMIT_TEXT = 'Topic reached max consumers limit';
+/** Only the text identifies a limit. Pulsar reports those on consumers with the code of a busy subscription. */
+const REFUSAL_BY_LIMIT: Readonly<Record<string, string>> = {
+  maxConsumersPerTopic: 'Topic reached max consumers limit',
+  maxSameAddressConsumersPerTopic: 'Topic reached max same address consumers limit',
+  maxSubscriptionsPerTopic: 'Exceed the maximum number of subscriptions',
+};
 
 interface Turn {
   readonly partition: string;
-  /** Undefined if the topic's consumer limit has no room for the lock. */
-  readonly reader: TopicReader | undefined;
+  readonly reader?: TopicReader | undefined;
+  /** The broker's setting that has left no room for the reader. */
+  readonly fullLimit?: string;
   /** Another command may have held the lock before the reader reconnected. */
   wasLost: boolean;
 }
@@ -57,9 +62,10 @@ export class RetriesLock {
     await this.#openBesideLock(openConsumer);
     // Another command may have taken the lock, or made room for it, while the consumer opened.
     if (!this.#isHeld && !(await this.#waitForTurn(partition))) return false;
-    if (!this.#isHeld) {
+    const fullLimit = this.#turn?.fullLimit;
+    if (fullLimit !== undefined) {
       this.#inspection.note(
-        `The consumer limit of ${withoutPartition(partition)} leaves no room for a lock, so overlapping commands can repeat retries. Raise maxConsumersPerTopic.`,
+        `A limit of ${withoutPartition(partition)} leaves no room for a lock, so overlapping commands can repeat retries. Raise ${fullLimit}.`,
       );
     }
     this.#inspection.forgetAcknowledgements(partition);
@@ -76,12 +82,12 @@ export class RetriesLock {
     return this.#turn?.reader !== undefined;
   }
 
-  /** Releases the lock if it has taken the last room under the consumer limit. */
+  /** Releases the lock if it has taken the last room under a consumer limit. */
   async #openBesideLock(openConsumer: () => Promise<unknown>): Promise<void> {
     try {
       await openConsumer();
     } catch (error) {
-      if (!this.#isHeld || !isConsumerLimitReached(error)) throw error;
+      if (!this.#isHeld || fullLimitOf(error) === undefined) throw error;
       await this.close();
       await openConsumer();
     }
@@ -111,8 +117,10 @@ export class RetriesLock {
     try {
       reader = await this.#inspection.transport.exclusiveReader?.(partition, this.#readerName);
     } catch (error) {
-      if (!isConsumerBusy(error)) throw error;
-      if (!isConsumerLimitReached(error) || (await this.#hasHolder(partition))) return undefined;
+      const fullLimit = fullLimitOf(error);
+      if (fullLimit === undefined && !isConsumerBusy(error)) throw error;
+      if (fullLimit === undefined || (await this.#hasHolder(partition))) return undefined;
+      return { partition, fullLimit, wasLost: false };
     }
     const turn: Turn = { partition, reader, wasLost: false };
     reader?.onState(({ state }) => {
@@ -121,7 +129,7 @@ export class RetriesLock {
     return turn;
   }
 
-  /** Pulsar checks the consumer limit first, so its refusal does not say whether another command holds the lock. */
+  /** Pulsar checks the consumer limits first, so its refusal does not say whether another command holds the lock. */
   async #hasHolder(partition: string): Promise<boolean> {
     const transport: Transport = this.#inspection.transport;
     const { client } = transport as Partial<WireTransport>;
@@ -135,10 +143,11 @@ export class RetriesLock {
   }
 }
 
-function isConsumerBusy(error: unknown): error is TransportError {
+function isConsumerBusy(error: unknown): boolean {
   return error instanceof TransportError && error.code === 'CONSUMER_BUSY';
 }
 
-function isConsumerLimitReached(error: unknown): boolean {
-  return isConsumerBusy(error) && error.message.includes(CONSUMER_LIMIT_TEXT);
+function fullLimitOf(error: unknown): string | undefined {
+  if (!(error instanceof TransportError)) return undefined;
+  return Object.entries(REFUSAL_BY_LIMIT).find(([, refusal]) => error.message.includes(refusal))?.[0];
 }

@@ -59,14 +59,17 @@ export async function runRetries(
     total += added;
     onProgress?.(total);
   };
+  let hasSeenAll = true;
   for (const plan of plansOf(inspection, options)) {
     if (inspection.signal.aborted) break;
     // A retry that fails again must not be advanced a second time.
     const letters = waitingLetters(inspection, plan, id, { sinceMs: 0, untilMs: inspection.clock.now() });
     count(await advanceInWorkers(inspection, plan, id));
-    await advanceLetters(inspection, plan, letters, count);
+    if (!(await advanceLetters(inspection, plan, letters, count))) hasSeenAll = false;
   }
-  if (id !== undefined && total === 0) inspection.noteShortfall(`Found no waiting retry of message ${id}.`);
+  if (id !== undefined && total === 0 && hasSeenAll) {
+    inspection.noteShortfall(`Found no waiting retry of message ${id}.`);
+  }
   return { total, ...inspection.findings };
 }
 
@@ -110,13 +113,16 @@ async function advanceInWorkers(
   return unblocked;
 }
 
-/** A broker cannot deliver a delayed message early, so each letter is replaced by a copy that is due. */
+/**
+ * A broker cannot deliver a delayed message early, so each letter is replaced by a copy that is due.
+ * @returns false if the command has stopped waiting for its lock
+ */
 async function advanceLetters(
   inspection: Inspection,
   plan: HandlerPlan,
   letters: AsyncIterable<[ReceivedMessage, RetryLetter]>,
   count: (added: number) => void,
-): Promise<void> {
+): Promise<boolean> {
   const { transport, clock, start } = inspection;
   const copies = new MessageCopyPublisher(transport);
   const schemas = new WriterSchemas(transport);
@@ -144,7 +150,7 @@ async function advanceLetters(
       const hasCursor = (await inspection.isAcknowledged(subscription, id)) !== undefined;
       const isReadable = unreadable === undefined && schema !== 'deleted';
       const needsCopy = hasCursor && isReadable && isDelayed();
-      if (needsCopy && !(await lock.hold(id.topic, () => consumerOf(id.topic)))) return;
+      if (needsCopy && !(await lock.hold(id.topic, () => consumerOf(id.topic)))) return false;
       const isAcknowledged = await inspection.isAcknowledged(subscription, id);
       // Another command has replaced the letter, or it came due while this one waited for the lock.
       if (isAcknowledged === true) continue;
@@ -166,6 +172,7 @@ async function advanceLetters(
       }
       count(1);
     }
+    return true;
   } finally {
     await Promise.all([...consumerByTopic.values(), copies, lock].map((each) => each.close()));
   }

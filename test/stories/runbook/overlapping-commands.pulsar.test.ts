@@ -34,11 +34,16 @@ async function afterFailures(pulsar: SharedPulsar, outcome: 'retry' | 'dead-lett
   return { service, namespace, dashboards, workers };
 }
 
-/** Leaves the retries of all mails on a topic with a consumer limit, and no worker. */
-async function withConsumerLimit(pulsar: SharedPulsar, limit: number, partitions: number): Promise<MailService> {
+/** Leaves the retries of all mails on a topic with a limit, and no worker. */
+async function withLimit(
+  pulsar: SharedPulsar,
+  limit: number,
+  partitions: number,
+  policy = 'maxConsumersPerTopic',
+): Promise<MailService> {
   const { service, namespace, workers } = await afterFailures(pulsar, 'retry', partitions);
   await Promise.all(workers.map((worker) => worker.close()));
-  await pulsar.admin.call('POST', `/namespaces/${namespace}/maxConsumersPerTopic`, limit);
+  await pulsar.admin.call('POST', `/namespaces/${namespace}/${policy}`, limit);
   // The topic has the limit once it is loaded again.
   await pulsar.admin.unload(service.fullName(RETRIES));
   return service;
@@ -86,19 +91,32 @@ test('`retries run` by id works for four messages at once, and a later command f
 test.for([0, 3])(
   '`retries run` warns and goes on if the consumer limit leaves no room for its lock, with %i partitions',
   async (partitions, { pulsar }) => {
-    const service = await withConsumerLimit(pulsar, 3, partitions);
+    const service = await withLimit(pulsar, 3, partitions);
     await service.startWorker(wire({ serviceUrl: pulsar.address.serviceUrl }));
 
     const result = await service.run('retries run mail --yes --json');
 
-    const notes = [expect.stringContaining('overlapping commands can repeat retries') as string];
+    const notes = [
+      expect.stringContaining('overlapping commands can repeat retries. Raise maxConsumersPerTopic.') as string,
+    ];
     expect(result.json()).toEqual([{ total: MAILS.length, notes, isComplete: true }]);
     expect(await service.sentInTheEnd()).toEqual(MAILS);
   },
 );
 
+test('`retries run` warns and goes on if the subscription limit leaves no room for its lock', async ({ pulsar }) => {
+  const service = await withLimit(pulsar, 2, 0, 'maxSubscriptionsPerTopic');
+
+  const result = await service.run('retries run mail --yes --json');
+
+  const notes = [expect.stringContaining('Raise maxSubscriptionsPerTopic.') as string];
+  expect(result.json()).toEqual([{ total: MAILS.length, notes, isComplete: true }]);
+  await service.startWorker(wire({ serviceUrl: pulsar.address.serviceUrl }));
+  expect(await service.sentInTheEnd()).toEqual(MAILS);
+});
+
 test('two `retries run` take turns if the consumer limit has room for only one lock', async ({ pulsar }) => {
-  const service = await withConsumerLimit(pulsar, 4, 0);
+  const service = await withLimit(pulsar, 4, 0);
 
   const results = await twiceAtOnce(() => service.run('retries run mail --yes'));
 
@@ -108,7 +126,7 @@ test('two `retries run` take turns if the consumer limit has room for only one l
 });
 
 test('`retries run` waits for a lock whose holder fills the consumer limit', async ({ pulsar }) => {
-  const service = await withConsumerLimit(pulsar, 2, 0);
+  const service = await withLimit(pulsar, 2, 0);
   const { serviceUrl, adminUrl } = pulsar.address;
   const holder = closedAfterTest(wire({ serviceUrl }));
   const lock = await holder.exclusiveReader(service.fullName(RETRIES), 'retries-mailer');
@@ -126,8 +144,29 @@ test('`retries run` waits for a lock whose holder fills the consumer limit', asy
   expect(await service.sentInTheEnd()).toEqual(MAILS);
 });
 
+test('`retries run` that is stopped while it waits for the lock does not call its retry missing', async ({
+  pulsar,
+}) => {
+  const { service } = await afterFailures(pulsar, 'retry', 0);
+  const { serviceUrl, adminUrl } = pulsar.address;
+  await closedAfterTest(wire({ serviceUrl })).exclusiveReader(service.fullName(RETRIES), 'retries-mailer');
+  const transport = closedAfterTest(wire({ serviceUrl, adminUrl }));
+  const attempts = vi.spyOn(transport, 'exclusiveReader');
+  const messages = new Messages({ ...service.config, transport });
+  const [listed] = (await service.run('retries list mail --limit 1 --json')).json() as [{ retries: { id: string }[] }];
+  const stop = new AbortController();
+
+  const running = messages.retryNow({ handler: 'mail', id: listed.retries[0]!.id, signal: stop.signal });
+  await expect.poll(() => attempts.mock.calls.length).toBeGreaterThanOrEqual(2);
+  stop.abort();
+
+  const { total, isComplete, notes } = await running;
+  expect({ total, isComplete }).toEqual({ total: 0, isComplete: false });
+  expect(notes).toEqual([expect.stringContaining('waited for it'), 'The operation was stopped before its end.']);
+});
+
 test("`retries run` reports a topic's full consumer limit, and waits for no other command", async ({ pulsar }) => {
-  const service = await withConsumerLimit(pulsar, 1, 0);
+  const service = await withLimit(pulsar, 1, 0);
 
   const { stderr } = await service.run('retries run mail --yes', { code: 1 });
 
