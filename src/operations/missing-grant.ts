@@ -2,6 +2,7 @@
 import { PulseworkError, TransportError } from '../core/base/errors.js';
 import { shellQuote } from '../core/base/text.js';
 import { isConnectionLimitReached } from '../transports/wire/network/server-errors.js';
+import { namespaceOf } from './doctor/topic-uses.js';
 
 export function isDenied(error: unknown): boolean {
   return error instanceof PulseworkError && error.code === 'NOT_ALLOWED' && !isConnectionLimitReached(error);
@@ -23,6 +24,12 @@ export function topicDeniedError(topic: string, cause: unknown): TransportError 
   return deniedError(`the role has no grant on ${topic}; ${remedy}`, cause);
 }
 
-function deniedError(message: string, cause: unknown): TransportError {
+/** Names a grant on the namespace, which also works once the topic is deleted. */
+export function retryTopicDeniedError(topic: string): TransportError {
+  const remedy = `let an administrator run: ${namespaceGrantCommand(namespaceOf(topic))}`;
+  return deniedError(`the role has no grant on the earlier retry topic ${topic}, where retries may wait; ${remedy}`);
+}
+
+function deniedError(message: string, cause?: unknown): TransportError {
   return new TransportError('NOT_ALLOWED', message, { retriable: false, cause });
 }

@@ -33,6 +33,7 @@ export class Inspection {
   readonly #stateByPartition: Map<string, PartitionState | undefined> = new Map();
   #watch: WorkerStatusWatcher | undefined;
   #isComplete = true;
+  #deniedRetryTopic: string | undefined;
 
   constructor(start: StartPlan, signal: AbortSignal = new AbortController().signal) {
     this.start = start;
@@ -46,6 +47,11 @@ export class Inspection {
   get findings(): Findings {
     if (this.signal.aborted) this.noteShortfall('The operation was stopped before its end.');
     return { notes: [...this.#notes], isComplete: this.#isComplete };
+  }
+
+  /** An earlier retry topic that workers are known to have used, and that the role may not read. */
+  get deniedRetryTopic(): string | undefined {
+    return this.#deniedRetryTopic;
   }
 
   note(text: string): void {
@@ -86,11 +92,15 @@ export class Inspection {
     return (await Promise.all(topics.map((topic) => this.partitionsOf(topic)))).flat();
   }
 
-  /** Not a shortfall: `provision` never revokes a grant, so the topic is missing, or this role's workers never used it. */
+  /** A default name is not a shortfall, because the broker also denies a topic that has never existed. */
   onDeniedRetryTopic({ topic, wasUsed }: DeniedRetryTopic): void {
-    const subject = wasUsed ? `the earlier retry topic ${topic}` : 'retry topics that the config does not name';
-    const grant = namespaceGrantCommand(namespaceOf(topic));
-    this.note(`Did not check ${subject}, because that needs this grant: ${grant}`);
+    const reason = `because that needs this grant: ${namespaceGrantCommand(namespaceOf(topic))}`;
+    if (wasUsed) {
+      this.#deniedRetryTopic = topic;
+      this.noteShortfall(`Did not check the earlier retry topic ${topic}, ${reason}`);
+    } else {
+      this.note(`Did not check retry topics that the config does not name, ${reason}`);
+    }
   }
 
   /** Fixes the moment that `isAcknowledged` describes for these partitions. Otherwise its first call does. */

@@ -3,6 +3,7 @@ import type { MessageOrigin } from '../../core/message/origin.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { findQueues } from '../dead-letters/queues.js';
 import { StoredLetter } from '../dead-letters/stored-letter.js';
+import { retryTopicDeniedError } from '../missing-grant.js';
 import type { Inspection } from './inspection.js';
 import { readRange } from './topic-range.js';
 import { waitingLetters } from './waiting-retries.js';
@@ -10,7 +11,10 @@ import { waitingLetters } from './waiting-retries.js';
 export type OpenLetter = 'retry' | 'dead-letter';
 export type OpenLetterLookup = (origin: MessageOrigin) => OpenLetter | undefined;
 
-/** Reads retry letters first, so that a message is not missed if its last attempt fails meanwhile. */
+/**
+ * Reads retry letters first, so that a message is not missed if its last attempt fails meanwhile.
+ * @throws TransportError NOT_ALLOWED if retries may wait on a topic that the role cannot read
+ */
 export async function readOpenLetters(
   inspection: Inspection,
   plan: HandlerPlan,
@@ -22,8 +26,10 @@ export async function readOpenLetters(
     lettersByTopic.set(originTopic, letters.set(originId, kind));
   };
   const range = { sinceMs, untilMs: Infinity };
+  const retryPartitions = await inspection.retryPartitionsOf(plan);
+  if (inspection.deniedRetryTopic !== undefined) throw retryTopicDeniedError(inspection.deniedRetryTopic);
   // A retry that fails during the scan is replaced by a letter that the scan may not reach.
-  await inspection.readAcknowledgements(await inspection.retryPartitionsOf(plan));
+  await inspection.readAcknowledgements(retryPartitions);
   for await (const [, letter] of waitingLetters(inspection, plan, undefined, range)) add(letter, 'retry');
   for (const queue of await findQueues(inspection.start, { handler: plan.name }, inspection.directory)) {
     for (const partition of await inspection.partitionsOf(queue.topic)) {

@@ -109,8 +109,10 @@ test('the role runs waiting retries, twice at once, on a retry topic that was re
   const oldGrant = `/persistent/public/retries/old-retries/permissions/${ROLE}`;
   await broker.admin.call('DELETE', oldGrant);
   await expect
-    .poll(async () => (await service.run('retries list mail')).stderr)
+    .poll(async () => (await service.run('retries list mail', { code: 1 })).stderr)
     .toContain(`Did not check the earlier retry topic ${service.fullName('old-retries')}`);
+  const replay = await service.run('replay --handler mail --since 1h --yes', { code: 3 });
+  expect(replay.stderr).toMatch(/no grant on the earlier retry topic .*old-retries.*grant-permission/);
   await broker.admin.call('POST', oldGrant, ['produce', 'consume']);
   await expect.poll(async () => (await service.run('retries list mail')).stdout).toContain('10 retries are waiting');
   await service.startWorker(transportOf(broker, ROLE));
