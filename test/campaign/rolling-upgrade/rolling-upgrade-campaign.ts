@@ -14,12 +14,14 @@ import { runUpgrade } from './upgrade-run.js';
 
 /** The releases from 1.1.0 on. The newest comes first, and is the default. */
 const RELEASE_BY_VERSION = Object.fromEntries(Object.entries(COMMIT_BY_VERSION).slice(3).toReversed());
+const VERSIONS = Object.keys(COMMIT_BY_VERSION);
 const {
   PULSAR_URL: givenPulsarUrl = '',
   PULSAR_ADMIN_URL: givenAdminUrl = '',
   POSTGRES_URL: givenPostgresUrl = '',
 } = process.env;
 const totals = { orders: 0, inFlight: 0, waiting: 0, fanOuts: 0, outboxMessages: 0 };
+const sagaTotals = { retried: 0, markedDone: 0, atUpgrade: 0, atRollback: 0 };
 const allDeposits: Deposit[] = [];
 const allQuotes: EndedQuote[] = [];
 let postgres: PostgresServer | undefined;
@@ -56,9 +58,10 @@ export const rollingUpgradeCampaign: Campaign = {
       hasQuotes: !['1.1.0', '1.2.0', '1.3.0'].includes(from),
       releaseSkipsPatches: from === '1.4.0',
       hasLoad: !['1.1.0', '1.2.0', '1.3.0', '1.4.0'].includes(from),
+      hasSagas: VERSIONS.indexOf(from) >= VERSIONS.indexOf('1.8.0'),
     };
     await new PulsarAdmin(pulsar?.adminUrl ?? givenAdminUrl).createNamespace(place.namespace);
-    const { orders, inFlight, load, deposits, waiting, quotes, violations } = await withReleasedBundle(
+    const { orders, inFlight, load, deposits, waiting, quotes, sagas, violations } = await withReleasedBundle(
       RELEASE_BY_VERSION[from]!,
       (url) => runUpgrade(seed, place, url),
     );
@@ -67,6 +70,10 @@ export const rollingUpgradeCampaign: Campaign = {
     totals.waiting += waiting;
     totals.fanOuts += load.fanOuts;
     totals.outboxMessages += load.outboxMessages;
+    sagaTotals.retried += sagas.retried;
+    sagaTotals.markedDone += sagas.markedDone;
+    sagaTotals.atUpgrade += sagas.atUpgrade;
+    sagaTotals.atRollback += sagas.atRollback;
     allDeposits.push(...deposits);
     allQuotes.push(...quotes);
     return violations;
@@ -86,7 +93,10 @@ export const rollingUpgradeCampaign: Campaign = {
     if (allQuotes.length === 0) return deposits;
     const patched = allQuotes.filter(({ hasLivePatch }) => hasLivePatch).length;
     const mixed = allQuotes.filter((quote) => !quote.wasPausedByRelease && quote.wasSkippedByRelease).length;
-    return `${deposits}; ${allQuotes.length} paused runs: ${patched} took the live patch, ${mixed} were paused by the checkout and had it skipped by the release`;
+    const quotes = `${deposits}; ${allQuotes.length} paused runs: ${patched} took the live patch, ${mixed} were paused by the checkout and had it skipped by the release`;
+    const { retried, markedDone, atUpgrade, atRollback } = sagaTotals;
+    if (retried === 0) return quotes;
+    return `${quotes}; ${retried} retried runs: ${atUpgrade} in flight at the upgrade, ${atRollback} at the rollback; ${markedDone} refunds marked as done`;
   },
   async tearDown() {
     await postgres?.stop();

@@ -2,23 +2,27 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
 import { z } from 'zod';
-import { Runtime, consoleLogger, defineHandler, minutes, success, systemClock, topic } from '../../../src/index.js';
+import { Runtime, consoleLogger, defineHandler, success, systemClock, topic } from '../../../src/index.js';
 import { postgresWorkflowStore } from '../../../src/postgres.js';
 import { wire } from '../../../src/wire.js';
 import { WorkflowClient, workflowContract } from '../../../src/workflow.js';
 import { scattered } from '../../support/seeded.js';
+import type { Package } from '../../support/workflow/released-package.js';
 import { ServiceProcess } from '../kill/service-process.js';
 import { ENTRY, ENTRY_TOPIC, OutboxCheck } from './busy-outbox.js';
 import { checkDeposits, readDeposits, type Deposit } from './check-deposits.js';
 import { checkEffects, type Effect, type Expectation } from './check-effects.js';
 import { checkQuotes, endQuotes, findPausedQuotes, type EndedQuote } from './check-quotes.js';
 import { FAN_OUT_TOPIC, FanOutCheck, STARTED_TOPIC, hasFanOut } from './fan-outs.js';
-import { REJECTION, fateOf, type Place } from './workload.js';
+import { SagaLedger } from './saga-ledger.js';
+import { SagaOperator } from './saga-operator.js';
+import { SAGA, isExpectedSagaError } from './saga-workflows.js';
+import { untilPassing } from './until-passing.js';
+import { REJECTION, fateOf, type Place, type WorkerSettings } from './workload.js';
 
 const PROGRAM = 'test/campaign/rolling-upgrade/worker-program.ts';
 const WORKERS = [0, 1, 2];
 const ORDERS_PER_RESTART = 12;
-const MAX_WAIT_MS = minutes(3);
 
 /** With an even seed, one worker of each version is killed instead of drained. */
 export async function runUpgrade(seed: number, place: Place, releaseUrl: string) {
@@ -55,9 +59,9 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
   };
   const started: ServiceProcess[] = [];
   const workers: ServiceProcess[] = [];
-  const replace = async (index: number, packageUrl: string | undefined, hasLatePatch = false) => {
+  const replace = async (index: number, packageUrl: string | undefined, code: Partial<WorkerSettings> = {}) => {
     await (index === killed ? workers[index]?.kill() : workers[index]?.terminate());
-    const worker = await ServiceProcess.start({ ...place, packageUrl, hasLatePatch }, { program: PROGRAM });
+    const worker = await ServiceProcess.start({ ...place, packageUrl, ...code }, { program: PROGRAM });
     started.push((workers[index] = worker));
     await worker.untilTold('ready');
     if (worker.hasEnded) throw new Error(`a worker did not start: ${(await worker.ended).errors}`);
@@ -71,7 +75,7 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     // Such a quote cannot end, and the timeout of its result would hide all violations.
     if (paused.length > 0) return [];
     for (const worker of workers.slice(1)) await worker.terminate();
-    await replace(0, undefined, true);
+    await replace(0, undefined, { hasLatePatch: true });
     const quotes = await endQuotes(
       client,
       orders,
@@ -79,6 +83,49 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     );
     violations.push(...checkQuotes(quotes, killed !== undefined, place.releaseSkipsPatches));
     return quotes;
+  };
+  let releaseRuntime: Runtime | undefined;
+  const failSagas = async (): Promise<SagaOperator> => {
+    const ledger = new SagaLedger(pool, place.name);
+    await ledger.createTable();
+    await replace(0, releaseUrl, { hasScopeBug: true });
+    const release = (await import(releaseUrl)) as Package & { wire: typeof wire };
+    releaseRuntime = await release.Runtime.start({
+      transport: release.wire({ serviceUrl: place.pulsarUrl }),
+      namespace: place.namespace,
+      handlers: [],
+      logger: release.consoleLogger({ level: 'error' }),
+    });
+    const database = { pool, schema: place.name };
+    const releaseClient = await release.WorkflowClient.connect({
+      runtime: releaseRuntime,
+      store: release.postgresWorkflowStore(database),
+      contracts: [release.workflowContract(SAGA)],
+    });
+    const store = postgresWorkflowStore(database);
+    const client = await WorkflowClient.connect({ runtime, store, contracts: [workflowContract(SAGA)] });
+    const operator = new SagaOperator(ledger, releaseClient, client);
+    await operator.failSagas();
+    return operator;
+  };
+  /** Returns how many retried runs have waited from the first replacement until after the last. */
+  const deploy = async (packageUrl: string | undefined, operator: SagaOperator | undefined): Promise<number> => {
+    const before = (await operator?.findWaiting()) ?? [];
+    for (const index of WORKERS) {
+      const replacing = replace(index, packageUrl).then(() => operator?.repairRound());
+      await Promise.all([replacing, placeOrders(ORDERS_PER_RESTART)]);
+    }
+    const after = (await operator?.findWaiting()) ?? [];
+    return before.filter((id) => after.includes(id)).length;
+  };
+  const upgradeAndRollBack = async () => {
+    const operator = place.hasSagas ? await failSagas() : undefined;
+    for (const index of WORKERS) await replace(index, releaseUrl);
+    await Promise.all([placeOrders(3 * ORDERS_PER_RESTART), operator?.repairRound()]);
+    const atUpgrade = await deploy(undefined, operator);
+    await Promise.all([placeOrders(3 * ORDERS_PER_RESTART), operator?.repairUnderNewFleet()]);
+    const atRollback = await deploy(releaseUrl, operator);
+    return { operator, atUpgrade, atRollback };
   };
   try {
     await pool.query(
@@ -88,11 +135,7 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
       `CREATE TABLE ${place.name}_deposits (id int, key text PRIMARY KEY, is_refunded bool DEFAULT false)`,
     );
     await Promise.all([fanOuts.createTable(), outbox.createTable()]);
-    for (const index of WORKERS) await replace(index, releaseUrl);
-    for (const packageUrl of [undefined, releaseUrl]) {
-      await placeOrders(3 * ORDERS_PER_RESTART);
-      for (const index of WORKERS) await Promise.all([replace(index, packageUrl), placeOrders(ORDERS_PER_RESTART)]);
-    }
+    const { operator, atUpgrade, atRollback } = await upgradeAndRollBack();
     const inFlight = (await findUnfinished(pool, place)).length;
     await outbox.stopWriters();
     for (const order of pending) await followUp(order);
@@ -102,6 +145,7 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
       hasKills: killed !== undefined,
       hasDelivery: place.hasDelivery,
     });
+    if (operator !== undefined) violations.push(...(await operator.endSagas({ atUpgrade, atRollback })));
     const parents = place.hasLoad ? orders.filter(hasFanOut) : [];
     violations.push(...(await untilPassing(() => fanOuts.findViolations(parents, killed !== undefined))));
     if (place.hasLoad) violations.push(...(await untilPassing(() => outbox.findViolations())));
@@ -124,12 +168,15 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     }
     const quotes = place.hasQuotes ? await patchAndEndQuotes(violations) : [];
     const errors = started.flatMap(({ told }) =>
-      told.filter((line) => line.startsWith('error') && !line.includes(REJECTION)),
+      told.filter((line) => line.startsWith('error') && !line.includes(REJECTION) && !isExpectedSagaError(line)),
     );
     const load = { fanOuts: parents.length, outboxMessages: outbox.receivedCount };
-    return { orders: orders.length, inFlight, load, deposits, waiting, quotes, violations: [...violations, ...errors] };
+    const sagas = { retried: 0, markedDone: 0, ...operator?.counts, atUpgrade, atRollback };
+    violations.push(...errors);
+    return { orders: orders.length, inFlight, load, deposits, waiting, quotes, sagas, violations };
   } finally {
-    await Promise.all([...workers.map((worker) => worker.kill()), runtime.close().then(() => pool.end())]);
+    const closing = Promise.all([runtime.close(), releaseRuntime?.close()]).then(() => pool.end());
+    await Promise.all([...workers.map((worker) => worker.kill()), closing]);
   }
 }
 
@@ -157,16 +204,6 @@ function awaitEffects(pool: pg.Pool, place: Place, expected: Expectation): Promi
     const { rows } = await pool.query<Effect>(`SELECT * FROM ${place.name}_effects ORDER BY at`);
     return [...checkEffects(rows, expected), ...(await findUnfinished(pool, place))];
   });
-}
-
-/** Returns the violations that remain when the wait is over. */
-async function untilPassing(check: () => Promise<string[]>): Promise<string[]> {
-  const endMs = systemClock.now() + MAX_WAIT_MS;
-  for (;;) {
-    const violations = await check();
-    if (violations.length === 0 || systemClock.now() > endMs) return violations;
-    await sleep(1_000);
-  }
 }
 
 async function findUnfinished(pool: pg.Pool, { name }: Place): Promise<string[]> {

@@ -11,6 +11,8 @@ import { defineDelivery } from './delivery-workflows.js';
 import { defineDeposits } from './deposit-workflows.js';
 import { defineFanOuts } from './fan-outs.js';
 import { defineQuotes } from './quote-workflows.js';
+import { SagaLedger } from './saga-ledger.js';
+import { defineSaga } from './saga-workflows.js';
 import { GAVE_UP, MAX_PACKING, REJECTION, SLEEP_MS, TICK_MS, fateOf, type WorkerSettings } from './workload.js';
 
 const settings = JSON.parse(process.argv[2] ?? '{}') as WorkerSettings;
@@ -19,7 +21,9 @@ const {
   hasDeposits,
   hasQuotes,
   hasLoad,
+  hasSagas,
   hasLatePatch = false,
+  hasScopeBug = false,
   name,
   namespace,
   packageUrl,
@@ -179,6 +183,7 @@ engine.workflows = await api.Workflows.start({
     ...deposits.definitions,
     ...quotes.definitions,
     ...(hasLoad ? defineFanOuts(api, pool, name) : []),
+    ...(hasSagas ? [defineSaga(api, new SagaLedger(pool, name), hasScopeBug)] : []),
   ],
   ...(hasDelivery && { schedules: [{ workflow: tick, id: 'regular', ...regular }] }),
 });

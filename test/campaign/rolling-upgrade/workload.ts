@@ -23,6 +23,8 @@ export interface Place {
   readonly releaseSkipsPatches: boolean;
   /** Whether it has fan-outs and a busy outbox. */
   readonly hasLoad: boolean;
+  /** Whether an operator retries failed sagas. */
+  readonly hasSagas: boolean;
 }
 
 export interface WorkerSettings extends Place {
@@ -30,6 +32,8 @@ export interface WorkerSettings extends Place {
   readonly packageUrl?: string | undefined;
   /** The last deploy patches a point that every quote has passed. */
   readonly hasLatePatch?: boolean | undefined;
+  /** The first deploy has a bug that fails the scope of a saga. */
+  readonly hasScopeBug?: boolean | undefined;
 }
 
 export function fateOf(order: number): 'rejected' | 'cancelled' | 'shipped' {
