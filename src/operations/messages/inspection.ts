@@ -152,7 +152,6 @@ export class Inspection {
     await this.#watch?.close();
   }
 
-  /** Only a role with grants on single topics is expected to lack one on an earlier retry topic. */
   async #retryTopicsOf(plan: HandlerPlan): Promise<readonly string[]> {
     const { transport, directory, signal } = this;
     const deniedTopics: DeniedRetryTopic[] = [];
@@ -160,7 +159,7 @@ export class Inspection {
     const lookup = { transport, directory, signal, onDeniedRetryTopic };
     const topics = await retryTopicsOf(plan, this.start.options.namespace, lookup);
     for (const denied of deniedTopics) {
-      if (await this.#mayListSources(plan)) {
+      if (await this.#isSearchIncomplete(plan, denied)) {
         this.#noteUnknownRetryTopics(plan, await directory.listingDenial(namespaceOf(denied.topic)));
       } else {
         this.onDeniedRetryTopic(denied);
@@ -169,8 +168,17 @@ export class Inspection {
     return topics;
   }
 
-  async #mayListSources({ spec }: HandlerPlan): Promise<boolean> {
-    const denials = await Promise.all(spec.topics.map((topic) => this.directory.listingDenial(namespaceOf(topic))));
+  /**
+   * Only a role with grants on single topics is expected to lack one on a default name. A role that may list its sources
+   * but not the namespace of the retry index can always replay, with an incomplete result.
+   */
+  async #isSearchIncomplete({ spec }: HandlerPlan, { wasUsed }: DeniedRetryTopic): Promise<boolean> {
+    if (wasUsed && (await this.#mayList([this.start.options.namespace]))) return false;
+    return this.#mayList(spec.topics.map(namespaceOf));
+  }
+
+  async #mayList(namespaces: readonly string[]): Promise<boolean> {
+    const denials = await Promise.all(namespaces.map((namespace) => this.directory.listingDenial(namespace)));
     return denials.every((denial) => denial === undefined);
   }
 

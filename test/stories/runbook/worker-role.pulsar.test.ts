@@ -122,6 +122,27 @@ test('the role runs waiting retries, twice at once, on a retry topic that was re
   expect(await service.sentInTheEnd()).toEqual(MAILS);
 });
 
+test('a replay refuses a role that cannot read an old retry topic in another namespace', LIMIT, async ({ broker }) => {
+  const service = await newService(broker, 'moved');
+  await broker.admin.createNamespace('public/moved-from');
+  const retryTopic = 'persistent://public/moved-from/old-retries';
+  service.config = { ...service.config, handlers: [service.handler({ retryTopic })] };
+  const worker = await service.startWorker(transportOf(broker, ADMIN));
+  service.outcome = 'retry';
+  await worker.publisher(mails).publish('mail-001');
+  await expect.poll(async () => (await service.run('retries list mail', AS_ADMIN)).stdout).toContain('1 retry is');
+  await worker.close();
+  service.outcome = 'send';
+  service.config = { ...service.config, handlers: [service.handler()] };
+  await broker.admin.call('POST', `/namespaces/public/moved/permissions/${ROLE}`, ['produce', 'consume']);
+
+  const refused = await service.run('replay --handler mail --since 1h --yes', { code: 3 });
+
+  expect(refused.stderr).toContain(`no grant on the earlier retry topic ${retryTopic}`);
+  await grantAsAdvised(broker, refused.stderr);
+  expect((await service.run('retries list mail')).stdout).toContain('1 retry is');
+});
+
 test('a command that needs another grant names it, and works once it is granted', LIMIT, async ({ broker }) => {
   const service = await newService(broker, 'grants');
   await failEachMail(broker, service, 'dead-letter', 'mails-mailer-DLQ');
