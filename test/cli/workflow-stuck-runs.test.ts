@@ -1,6 +1,6 @@
 // `resume-all`, `mark-done`, and what the commands say about a run that was cancelled or has a remote step.
 import { PassThrough } from 'node:stream';
-import { minutes, seconds } from 'pulsework';
+import { minutes, retry, seconds } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { running, startFleet } from '../stories/support/story.js';
@@ -18,6 +18,16 @@ beforeAll(async () => {
 });
 afterAll(() => dev.close());
 
+/** Makes `change` while the command's question is open, and then agrees. */
+async function runAndConfirm(args: string[], setup: CliSetup, change: () => Promise<unknown>) {
+  const stdin = new PassThrough();
+  const command = startCli(args, { ...setup, tty: true, stdin });
+  await expect.poll(() => command.output.stderr, { timeout: 30_000 }).toContain('[y/N]');
+  await change();
+  stdin.end('y\n');
+  return command.done;
+}
+
 /** No handler answers the remote requests. The refunds work again when this returns. */
 async function withOrders(...ids: readonly string[]) {
   const { ledger, order } = stuckRefunds();
@@ -31,17 +41,9 @@ async function withOrders(...ids: readonly string[]) {
   const now = async () => fleet.clock.now();
   const store = storeWith(workflowStore, { name: 'shared', close: async () => undefined, now });
   const setup = { env: { PULSAR_URL: dev.serviceUrl }, config: { workflows: { store, definitions: [order] } } };
-  const start = (line: string, extra?: CliSetup) => startCli(['workflows', ...line.split(' ')], { ...setup, ...extra });
-  const run = (line: string, extra?: CliSetup) => start(line, extra).done;
-  /** Makes `change` while the question is open, and then agrees. */
-  const confirmAfter = async (line: string, change: () => Promise<unknown>) => {
-    const stdin = new PassThrough();
-    const command = start(line, { tty: true, stdin });
-    await expect.poll(() => command.output.stderr, { timeout: 30_000 }).toContain('[y/N]');
-    await change();
-    stdin.end('y\n');
-    return command.done;
-  };
+  const argsOf = (line: string) => ['workflows', ...line.split(' ')];
+  const run = (line: string, extra?: CliSetup) => runCli(argsOf(line), { ...setup, ...extra });
+  const confirmAfter = (line: string, change: () => Promise<unknown>) => runAndConfirm(argsOf(line), setup, change);
   return { fleet, ledger, order, store, run, confirmAfter, settle };
 }
 
@@ -126,6 +128,30 @@ describe('`resume-all`', () => {
     });
     expect((await resumeAll('--include-crashing')).stdout).toContain('Resumed 1 workflow.');
     expect((await resumeAll('--id', 'a')).stdout).toContain('Resumed 1 workflow.');
+  });
+
+  it('skips a run that begins to crash its workers while its question is open', async () => {
+    let isDown = true;
+    const { api, contracts, store, supervise, superviseUntilBlocked } = await supervisedFleet(({ loop }) => [
+      define('approval', async (flow) => {
+        const ask = () => (isDown ? retry() : 'asked');
+        await flow.step('ask', ask, { redelivery: { maxDeliveries: 1 }, onExhausted: 'hold' });
+        await flow.sleep('remind', seconds(1));
+        await loop();
+      }),
+    ]);
+    const handle = await api.start('approval', { id: 'a', input: null });
+    await supervise(seconds(2));
+    const setup = { env: { PULSAR_URL: dev.serviceUrl }, config: { workflows: { store, definitions: contracts } } };
+
+    const { code, stderr } = await runAndConfirm(['workflows', 'resume-all', 'approval'], setup, async () => {
+      isDown = false;
+      await handle.resume();
+      await superviseUntilBlocked();
+    });
+
+    expect(code).toBe(1);
+    expect(stderr).toMatch(/Skipped: .*"a" is not resumed, because it crashes its workers/);
   });
 });
 

@@ -85,6 +85,24 @@ describe('a late write to the memory store', () => {
     expect(warnings).toEqual([]);
   });
 
+  it('does not count as late if a running handler has rolled back its own transaction', async () => {
+    const warnings = captureWarnings(LATE_WARNING);
+    const outcome = deferred<Outcome>();
+    const { handler, leaked } = leakingHandler(() => outcome.promise);
+    await using fleet = await testFleet({ handlers: [handler] }, { workers: 1 });
+    await fleet.publish(orders, 'A');
+    await fleet.advanceBy(100);
+
+    leaked[0]!.rollback();
+    leaked[0]!.onCommit(() => undefined);
+    expect(warnings).toEqual([]);
+
+    outcome.resolve(poison('no such customer'));
+    await fleet.advanceBy(100);
+    leaked[0]!.onCommit(() => undefined);
+    expect(warnings).toHaveLength(1);
+  });
+
   it('names its step', async () => {
     const warnings = captureWarnings(LATE_WARNING);
     const store = memoryOutbox().effects();

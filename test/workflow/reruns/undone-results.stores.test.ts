@@ -208,6 +208,26 @@ inVirtualTime('a cancelled retry runs the cleanup of a scope that has an undone 
   expect(await act(handle.cancel())).toEqual(['cancelled', 'unlock 2', 'reserve 2', 'refund reserve 2']);
 });
 
+inVirtualTime('a retry runs new cleanup in a cancelled scope that has an undone step', async (fleet) => {
+  const { retry } = await startOrder(fleet, async (flow, shop) => {
+    let isDeclined = false;
+    const releaseSeat = async () => isDeclined && shop.work(flow, 'release seat');
+    const awaitApproval = async () => {
+      await shop.pay(flow, 'deposit');
+      await withCleanup(flow.signal('approved'), releaseSeat);
+    };
+    const upgrade = flow.scope('upgrade', awaitApproval, { timeoutMs: 10_000 });
+    const flight = shop.pay(flow, 'flight', { seconds: 2, failsOn: 2 }).catch(() => {
+      isDeclined = true;
+      upgrade.cancel();
+    });
+    await flow.all([flight, upgrade.catch(() => undefined)]);
+    await shop.work(flow, 'mail', { failsOn: 1 });
+  });
+
+  expect(await retry()).toEqual(['completed', 'release seat 1', 'mail 2']);
+});
+
 inVirtualTime('a retry that fails beside an undone step does not refund it again', async (fleet) => {
   const { retry } = await startOrder(fleet, async (flow, shop) => {
     await flow.all([shop.pay(flow, 'flight', { seconds: 2, failsOn: 2 }), bookHotel(flow, shop)]);
@@ -319,6 +339,39 @@ inVirtualTime('a second retry does not wait for a child that the first never res
 
   expect(await retry()).toEqual(['failed', 'refund deposit 1']);
   expect(await retry()).toEqual(['failed', 'unlock 2']);
+});
+
+/** The scope of a payment times out after 2 seconds, and its child ends after 10. The route depends on that end. */
+async function chooseRoute(flow: ExtendedFlow, shop: PayingShop, quoteSeconds: number): Promise<void> {
+  let route = 'express';
+  const pay = () => flow.child('payment', null, { compensate: shop.refund });
+  const paying = flow.scope('pay', pay, { timeoutMs: 2_000 }).catch(() => (route = 'economy'));
+  const booking = shop.work(flow, 'quote', { seconds: quoteSeconds }).then(() => shop.work(flow, route));
+  await flow.all([paying, booking]);
+}
+
+inVirtualTime('a retry keeps the route that followed the end of a stopped child', async (fleet) => {
+  const { shop, retry } = await startOrder(fleet, (flow, shop) =>
+    flow.all([shop.work(flow, 'label', { seconds: 20, failsOn: 1 }), chooseRoute(flow, shop, 15)]),
+  );
+  expect(shop.ledger).toEqual(['balance 1', 'clear 1', 'refund balance 1', 'quote 1', 'economy 1']);
+
+  expect(await retry()).toEqual(['completed', 'label 2']);
+});
+
+inVirtualTime('a terminated retry does not lose the route that preceded the end of a stopped child', async (fleet) => {
+  const { shop, retry, terminate } = await startOrder(fleet, (flow, shop) =>
+    flow.all([
+      shop.pay(flow, 'reserve', { seconds: 1 }),
+      shop.work(flow, 'label', { seconds: 6, failsOn: 1 }),
+      chooseRoute(flow, shop, 4),
+    ]),
+  );
+  expect(shop.ledger).toContain('express 1');
+  expect(await retry(undefined, 500)).toEqual(['running']);
+  expect(await terminate()).toEqual(['terminated', 'reserve 2']);
+
+  expect(await retry()).toEqual(['completed', 'reserve 3', 'label 2']);
 });
 
 inVirtualTime('a termination with children accepts a child whose start the retry holds back', async (fleet) => {

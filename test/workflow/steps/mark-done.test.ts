@@ -1,9 +1,10 @@
 // `markDone` records that a stuck compensation was done by hand.
-import { minutes, seconds } from 'pulsework';
+import { minutes, poison, seconds } from 'pulsework';
 import { replayHistory } from 'pulsework/testing';
 import { memoryWorkflowStore, type WorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { running, startFleet } from '../../stories/support/story.js';
+import { define } from '../../support/workflow/fleet-tools.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { stuckRefunds } from '../../support/workflow/stuck-refunds.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
@@ -94,6 +95,30 @@ it('both stuck scopes of a paused order can be marked', async () => {
 
   expect(await statusSoon()).toBe('failed');
   expect(ledger.of('parallel')).toEqual(['reserve', 'charge', 'charge', 'release']);
+});
+
+it('a paused workflow still lists the stuck compensation that was not marked', async () => {
+  const trip = define('trip', (flow) => {
+    const book = (name: string) =>
+      flow.scope(name, async () => {
+        await flow.step(name, () => 'booked', { compensate: () => poison('refund is down') });
+        throw new Error('sold out');
+      });
+    return flow.all([book('flight'), book('hotel')]);
+  });
+  const fleet = await startFleet(running(trip));
+  const handle = await fleet.workflows.start(trip, { id: 'a', input: null });
+  const waitsSoon = async () => {
+    await fleet.advanceBy(seconds(2));
+    return (await handle.describe())?.waits.map(({ command, name }) => `${command} ${name}`);
+  };
+  expect(await waitsSoon()).toEqual(['compensate flight', 'compensate hotel']);
+  await fleet.workflows.pause('trip', 'a');
+  await fleet.advanceBy(seconds(2));
+
+  await fleet.workflows.markDone(trip, 'a', 'hotel');
+
+  expect(await waitsSoon()).toEqual(['compensate flight']);
 });
 
 it('a retry charges again, as after any refund', async () => {
