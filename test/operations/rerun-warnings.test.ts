@@ -84,6 +84,14 @@ it.each<[string, WorkflowStatus, RerunRequest, Partial<RerunPreview>, RegExp | u
     false,
   ],
   [
+    'is surprising if the history of a child is gone, even with "from"',
+    'failed',
+    { ...RETRY, from: 'a' },
+    { lostChildren: ['child "pay" "p-1"'] },
+    /^The history of child "pay" "p-1" is gone, so finished steps may run again with new idempotency keys\.$/,
+    true,
+  ],
+  [
     'offers a safer start if cleanup would be skipped',
     'failed',
     FORK,

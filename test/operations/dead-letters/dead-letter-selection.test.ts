@@ -44,6 +44,16 @@ it('unrelated errors thrown by one function form separate dead letter groups, an
   expect(await remaining()).toEqual([1, 2]);
 });
 
+it('the same error thrown by two functions forms two dead letter groups', async () => {
+  const ledgerError = (message: string): Error => new Error(message);
+  await failWith([gatewayError('timeout'), gatewayError('timeout'), ledgerError('timeout')]);
+
+  expect((await world.letters().groups()).groups).toMatchObject([
+    { count: 2, fingerprint: expect.stringMatching(/^Error at gatewayError .* - timeout$/) },
+    { count: 1, fingerprint: expect.stringMatching(/^Error at ledgerError .* - timeout$/) },
+  ]);
+});
+
 it('filtering by a pulsework-fingerprint value selects all dead letters with that value, even if their reasons differ', async () => {
   await failWith([gatewayError('test card used'), gatewayError('timeout'), 'no error']);
   const [first] = await listAll(world.letters());

@@ -142,6 +142,22 @@ it.each([
   );
 });
 
+it.each([
+  { ageSeconds: 60, findings: [] },
+  { ageSeconds: 61, findings: [/^warning: the topic \S+orders is full: its backlog quota is exceeded/] },
+])(
+  'doctor compares a backlog that is $ageSeconds s old with a blocking quota of 60 s',
+  async ({ ageSeconds, findings }) => {
+    const quota = { limitSize: -1, limitTime: 60, policy: 'producer_request_hold' };
+    const namespace = { backlog_quota_map: { message_age: quota } };
+    const answers = { 'orders/stats': { backlogSize: 100, oldestBacklogMessageAgeSeconds: ageSeconds } };
+
+    expect(await findingsOf('topics', { handlers: [handler()] }, namespace, 'orders', answers)).toEqual(
+      texts(...findings),
+    );
+  },
+);
+
 it('the trigger of an older workflow version is checked like any other while its topic can be created', async () => {
   const version = (number: number, triggers: ReturnType<typeof signalOn>[]) =>
     defineWorkflow({ name: 'pay', version: number, input: z.any(), triggers, run: async () => undefined });

@@ -1,12 +1,19 @@
-// How `doctor` words the table sizes and connection limits of a database. The PostgreSQL tests read them from a server.
+// How `doctor` words the table sizes, connection limits and errors of a database. The PostgreSQL tests use a server.
 import { expect, it } from 'vitest';
+import { PulseworkError } from '../../../src/index.js';
 import { databaseFindings } from '../../../src/operations/doctor/database-findings.js';
 import { STORE_DATABASE_KEY, type DatabaseInspection } from '../../../src/ports/store-database.js';
 
-async function findingsOf(facts: Partial<DatabaseInspection>, feature: 'workflows' | 'outbox' = 'workflows') {
-  const inspect = async () => ({ version: 16, clockSkewMs: 0, poolSize: 10, maxConnections: 100, ...facts });
+type Feature = 'workflows' | 'outbox';
+
+function findingsFrom(inspect: () => Promise<Partial<DatabaseInspection>>, feature: Feature = 'workflows') {
   const store = { [STORE_DATABASE_KEY]: { name: 'main', pool: {}, inspect } };
   return databaseFindings({ [feature]: { store } }, []);
+}
+
+function findingsOf(facts: Partial<DatabaseInspection>, feature?: Feature) {
+  const inspect = async () => ({ version: 16, clockSkewMs: 0, poolSize: 10, maxConnections: 100, ...facts });
+  return findingsFrom(inspect, feature);
 }
 
 const problemsOf = async (...args: Parameters<typeof findingsOf>) =>
@@ -46,4 +53,13 @@ it.each([
   ['concerns no workflow store', { scope: 'role', allowed: 12, needed: 13 }, 'outbox'],
 ] as const)('a connection limit that %s is no problem', async (_, connectionLimit, feature) => {
   expect(await problemsOf({ connectionLimit }, feature)).toEqual([]);
+});
+
+it.each([
+  { code: 'STORE_UNREACHABLE', fix: "check the pool's options and that the server is running" },
+  { code: 'STORE_FORMAT_UNKNOWN', fix: 'check the "schema" option and the version of Pulsework' },
+] as const)('doctor suggests the matching fix if the inspection fails with $code', async ({ code, fix }) => {
+  const findings = await findingsFrom(() => Promise.reject(new PulseworkError(code, 'the inspection failed')));
+
+  expect(findings).toContainEqual({ check: 'database', status: 'error', message: 'the inspection failed', fix });
 });

@@ -609,6 +609,32 @@ it('the timeline shows a handled signal, but not the note that frees the slot of
   expect(spans.filter(({ kind }) => kind === 'signal').map(({ name }) => name)).toEqual(['note']);
 });
 
+it('the timeline shows a compensation that was done by hand, but not again in a retry that keeps it', async () => {
+  let isMailDown = true;
+  const { fleet } = await withOrder(async (flow) => {
+    const chargeAndShip = async (): Promise<void> => {
+      await flow.step('charge', () => 1, { compensate: () => poison('the bank is down') });
+      await flow.step('ship', () => poison('no courier'));
+    };
+    await flow.scope('pay', chargeAndShip).catch(() => flow.step('apologize', () => 1));
+    await flow.step('mail', () => (isMailDown ? poison('the mail server is down') : 1));
+  });
+  const spansDoneByHand = async () =>
+    buildWorkflowSpans(await fleet.workflows.history('order', 'a')).filter(({ name }) => name.endsWith('done by hand'));
+  await fleet.workflows.markDone('order', 'a', 'charge');
+  await fleet.advanceBy(seconds(2));
+  expect(await spansDoneByHand()).toMatchObject([{ name: 'compensation of charge done by hand' }]);
+  isMailDown = false;
+
+  await fleet.run(fleet.workflows.retry('order', 'a'));
+  await fleet.advanceBy(seconds(2));
+
+  const { record, journal } = await fleet.workflows.history('order', 'a');
+  expect(record).toMatchObject({ run: 2, status: 'completed' });
+  expect(journal).toContainEqual(expect.objectContaining({ isDoneByHand: true }));
+  expect(await spansDoneByHand()).toEqual([]);
+});
+
 it('a run names no start message if its trigger started an earlier run', () => {
   const attributes = { 'pulsework.topic': 'persistent://public/default/priced' };
 
