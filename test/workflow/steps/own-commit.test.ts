@@ -51,9 +51,11 @@ it('a step is not repeated if only its next attempt can notice the commit', asyn
     if (answer.kind === 'begun') answer.transaction.wasCommittedByUser = () => Promise.reject(new Error('cut off'));
     return answer;
   };
-  const { describeAt } = await play(debit(ledger, () => retry('busy')));
+  const { fleet, handle } = await play(debit(ledger, () => retry('busy')));
+  // The next attempt waits for the lease that the step has committed, which SQLite ends in real time.
+  await expect.poll(() => fleet.advanceBy(100).then(async () => (await handle.describe())?.status)).toBe('failed');
 
-  expect(await describeAt(2)).toMatchObject({
+  expect(await handle.describe()).toMatchObject({
     error: { message: expect.stringContaining(unfinished('it was interrupted')) as string },
   });
   expect(await ledger.count()).toBe(1);
