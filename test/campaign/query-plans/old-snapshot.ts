@@ -110,8 +110,11 @@ export async function countPagesBehindSnapshot(
     await admin.query(insert(String(messages + 1), MESSAGES_PER_CLAIM));
     const claimed = await run({ pool, schema });
     if (claimed !== MESSAGES_PER_CLAIM) throw new Error(`the relay claimed ${claimed} messages`);
+    // A store also reads the catalog, whose size depends on the other schemas that the server has had.
+    const plans = takePlans().filter(({ root }) => nodesOf(root).some((node) => node['Relation Name'] === table));
+    if (plans.length === 0) throw new Error(`no statement has read ${table}`);
     // The root of a plan omits the pages of a write whose result is not read.
-    return takePlans().map(({ text, root }) => ({
+    return plans.map(({ text, root }) => ({
       text,
       pages: Math.max(...nodesOf(root).map((node) => node['Shared Hit Blocks'] + node['Shared Read Blocks'])),
     }));
