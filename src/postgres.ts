@@ -89,7 +89,7 @@ export function postgresOutbox(options: PostgresOutboxOptions): AsyncOutbox<Post
  * Commits are durable: these transactions override `synchronous_commit = off`.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
- * const store = postgresEffects({ pool, guardTransactions: true });
+ * const store = postgresEffects({ pool });
  */
 export function postgresEffects(options: PostgresEffectsOptions): EffectStore<PostgresQuerier> {
   const settings = resolvePostgresEffectsOptions(options, systemClock);

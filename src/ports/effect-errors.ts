@@ -3,6 +3,13 @@ import { PulseworkError } from '../core/base/errors.js';
 
 export function rolledBackByHandlerError(storeName: string): PulseworkError {
   const rule =
-    'the handler must not roll back its effects transaction; throw an error or return a failure outcome instead';
+    'the transaction was rolled back through tx, so nothing of this attempt commits; to go on after a failed transaction() of a query library, wrap all the work in one outer transaction()';
   return new PulseworkError('STORE_FAILED', `store "${storeName}": ${rule}`);
+}
+
+/** For a running handler or step that uses a rolled-back `tx`. It would otherwise commit without that write. */
+export function keptTxError(storeName: string): PulseworkError {
+  const rule =
+    'this tx belongs to an earlier message or step, which was rolled back; do not keep tx, or a query library that wraps it';
+  return new PulseworkError('ILLEGAL_STATE', `store "${storeName}": ${rule}`);
 }

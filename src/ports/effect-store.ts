@@ -11,6 +11,8 @@ export interface EffectTimes {
   readonly ttlMs: number;
   /** How long to wait for another transaction that has the key. */
   readonly waitMs: number;
+  /** Set for the transaction of a workflow step, for which a handler may be waiting. @internal */
+  readonly isStep?: boolean | undefined;
 }
 
 /** The result of `EffectStore.begin`. @typeParam Tx the transaction handle, e.g. a `pg` client. @advanced */
@@ -39,27 +41,26 @@ export interface EffectStore<Tx extends object> {
   purgeExpired?(): Promise<boolean>;
 }
 
-/** The `guardTransactions` option of a built-in store. With `on`, `tx` is never reused. */
-export type TransactionGuard = 'on' | 'off' | 'unset';
-
 /** @advanced */
 export interface EffectTransaction<Tx extends object> {
-  /** The handle for the user's writes. The user must not commit or roll back. It may be reused later. */
-  readonly tx: Tx;
-  /** Set if the user committed an earlier transaction for this key, which therefore has no outcome. */
-  readonly followsUserCommit?: boolean | undefined;
-  /** @internal */
-  readonly guard?: TransactionGuard | undefined;
-  /** Whether the database has confirmed a COMMIT, whoever sent it. Undefined if the store does not say. @internal */
-  readonly hasSeenCommit?: boolean | undefined;
   /**
-   * Calls `listener` whenever `tx` is used after `commit` or `rollback`. If the store still runs that statement, it
-   * passes a promise of its end, which must not reject. A shutdown waits for it. A second call replaces the listener.
+   * The handle for the user's writes. No use of it may end the transaction, or store anything after a rollback. User code
+   * can outlive its call, as the other branches of a failed `Promise.all` do.
+   */
+  readonly tx: Tx;
+  /** Set if `tx` stands for this transaction alone, unlike a connection that later transactions reuse. @internal */
+  readonly isTxUnique?: boolean | undefined;
+  /**
+   * Set if the key was claimed in a transaction that committed without an outcome. A worker of 1.9.0 leaves such a claim
+   * when a step sends its own COMMIT, so that step must not run again.
+   */
+  readonly followsUserCommit?: boolean | undefined;
+  /**
+   * Calls `listener` for each statement that the store runs in the background after `commit` or `rollback`. A shutdown
+   * waits for `ended`, which must not reject.
    * @internal
    */
-  onLateUse?(listener: (ended?: Promise<void>) => void): void;
-  /** Whether the user has committed this transaction through `tx`. Called after `commit` or `rollback`. */
-  wasCommittedByUser?(): Promise<boolean>;
+  onLateStatement?(listener: (ended: Promise<void>) => void): void;
   /**
    * Durably and atomically commits the outcome together with the user's writes.
    * @throws PulseworkError STORE_COMMIT_UNKNOWN if the result is unknown; `begin` with the same key reveals it. Other

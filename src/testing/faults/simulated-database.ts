@@ -3,7 +3,7 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
-import type { EffectAnswer, EffectTransaction } from '../../ports/effect-store.js';
+import type { EffectAnswer } from '../../ports/effect-store.js';
 import type { OutboxLead, OutboxSummary } from '../../ports/outbox-store.js';
 import { addBuiltInTraits } from '../../ports/store-traits.js';
 import type { DueQuestion, WorkflowStore } from '../../ports/workflow-store.js';
@@ -12,15 +12,7 @@ import { IdlePolls } from './idle-polls.js';
 import { interceptMethods } from './intercept-methods.js';
 
 /** These methods work without a connection, and after their transaction has ended. */
-const LOCAL_METHODS: ReadonlySet<string> = new Set([
-  'close',
-  'onNews',
-  'onLateUse',
-  'end',
-  'rollback',
-  'abort',
-  'wasCommittedByUser',
-]);
+const LOCAL_METHODS: ReadonlySet<string> = new Set(['close', 'onNews', 'onLateStatement', 'end', 'rollback', 'abort']);
 /** These methods create no work for another worker. */
 const PASSIVE_METHODS = /^(?:due|get|read|list|count|inbox|now|lead|purge)/;
 /** Covers the leases of outgoing messages, which only a poll finds expired. */
@@ -107,19 +99,13 @@ export class SimulatedDatabase {
     const answer = method === 'begin' ? (result as EffectAnswer<object>) : undefined;
     if (answer?.kind !== 'begun') return result;
     const { transaction } = answer;
-    return { ...answer, transaction: this.#guard(transaction, processClock, () => rollBackLost(transaction)) };
+    return { ...answer, transaction: this.#guard(transaction, processClock, () => transaction.rollback()) };
   }
 
   async #findNextDueMs(beforeMs: number): Promise<number> {
     const due = await this.#workflowStore?.due({ names: [...this.#scannedNames], beforeMs, limit: 1 });
     return due?.[0]?.wakeMs ?? beforeMs;
   }
-}
-
-/** The handler or step may still be running, so its next writes are not late. */
-function rollBackLost(transaction: EffectTransaction<object>): Promise<void> {
-  transaction.onLateUse?.(() => undefined);
-  return transaction.rollback();
 }
 
 function showsActivity(method: string, result: unknown): boolean {

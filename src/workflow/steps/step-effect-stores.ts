@@ -75,7 +75,7 @@ export class StepEffectStores {
 
   /** @throws the store's error, or PulseworkError CALL_TIMED_OUT */
   async begin(given: Store, key: string): Promise<EffectAnswer<object>> {
-    const times = { ttlMs: this.ttlMs, waitMs: KEY_LOCK_TIMEOUT_MS };
+    const times = { ttlMs: this.ttlMs, waitMs: KEY_LOCK_TIMEOUT_MS, isStep: true };
     const { calls, stalls } = this.#options;
     const begin = async (): Promise<EffectAnswer<object>> => (await this.#open(given)).begin(key, times);
     const name = `the effect store ${given.name}`;
@@ -104,14 +104,6 @@ export class StepEffectStores {
   commit(store: Store, transaction: EffectTransaction<object>, outcome: RecordedOutcome): Promise<void> {
     const commit = (): Promise<void> => transaction.commit(outcome);
     return this.#options.calls.run('committing the transaction of a step', commit, `the effect store ${store.name}`);
-  }
-
-  /** False if the store cannot tell. The next attempt then learns it from `followsUserCommit`. */
-  async wasCommittedByUser(store: Store, transaction: EffectTransaction<object>): Promise<boolean> {
-    const ask = transaction.wasCommittedByUser?.bind(transaction);
-    if (ask === undefined) return false;
-    const name = `the effect store ${store.name}`;
-    return this.#options.calls.run('checking the transaction of a step', ask, name).catch(() => false);
   }
 
   /** Stores accept only the outcomes of handlers, so the result travels as the text of one. */

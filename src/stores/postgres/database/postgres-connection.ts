@@ -116,7 +116,6 @@ export class PostgresConnection implements PostgresQuerier {
   };
   /** As the server reports it, because a handler may send its own COMMIT. */
   #isInTransaction = false;
-  #onCommandComplete: ((message: { readonly text: string }) => void) | undefined;
   #unansweredSql = '';
   #failure: Error | undefined;
   #heartbeat: PollingLoop | undefined;
@@ -134,12 +133,6 @@ export class PostgresConnection implements PostgresQuerier {
   /** False after a failure or a release. */
   get isOpen(): boolean {
     return this.#failure === undefined && !this.#isReleased;
-  }
-
-  /** Reports the tag of each completed statement, such as `COMMIT`, until the release. Needs the protocol of `pg`. */
-  watchCommandTags(listener: (tag: string) => void): void {
-    this.#onCommandComplete = ({ text }) => listener(text);
-    this.client.connection?.on?.('commandComplete', this.#onCommandComplete);
   }
 
   /** @param timeoutMs by default none during `keepTransactionAlive`, which detects a dead connection itself */
@@ -277,9 +270,6 @@ export class PostgresConnection implements PostgresQuerier {
     this.#heartbeat?.close();
     this.client.off('error', this.#onConnectionError);
     this.client.connection?.off?.('readyForQuery', this.#onReady);
-    if (this.#onCommandComplete !== undefined) {
-      this.client.connection?.off?.('commandComplete', this.#onCommandComplete);
-    }
     if (closes && this.#committingSql() !== undefined) this.#owner.abandonedWrites.add();
     if (closes) closeSocket(this.client);
     else this.client.release();

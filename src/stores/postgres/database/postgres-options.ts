@@ -2,7 +2,6 @@
 import { assertValidOptions, option, type OptionTable } from '../../../core/base/option-table.js';
 import type { OptionChecker } from '../../../core/base/options.js';
 import { CLOCK_METHODS, type Clock } from '../../../ports/clock.js';
-import type { TransactionGuard } from '../../../ports/effect-store.js';
 import type { PgPool } from './pg-driver.js';
 import type { PostgresPool } from './postgres-client.js';
 import { PostgresDatabase } from './postgres-database.js';
@@ -41,14 +40,8 @@ export interface PostgresOutboxOptions extends PostgresStoreOptions {
 }
 
 export interface PostgresEffectsOptions extends PostgresStoreOptions {
-  /**
-   * Makes `tx` a view for one transaction, instead of the pool's own client. A statement that arrives after the
-   * transaction has ended, for example from a failed `Promise.all`, then commits only if that transaction did.
-   * Otherwise it can be written twice, be lost or join another transaction. Set `false` only if your code recognises a
-   * connection by `tx`, or keeps `tx` for later messages.
-   * @default off, with a warning
-   */
-  readonly guardTransactions?: boolean | undefined;
+  /** Has no effect, because `tx` is always guarded. `false` is rejected. */
+  readonly guardTransactions?: true | undefined;
 }
 
 const DEFAULT_SCHEMA = 'pulsework';
@@ -112,14 +105,9 @@ export function resolvePostgresOutboxOptions(
 }
 
 /** @throws ConfigurationError listing every problem */
-export function resolvePostgresEffectsOptions(
-  options: PostgresEffectsOptions,
-  systemClock: Clock,
-): PostgresSettings & { readonly guard: TransactionGuard } {
+export function resolvePostgresEffectsOptions(options: PostgresEffectsOptions, systemClock: Clock): PostgresSettings {
   assertValidOptions('postgresEffects', EFFECTS_OPTIONS, options, '{ pool }');
-  const settings = settingsOf(options, systemClock);
-  if (options.guardTransactions === undefined) return { ...settings, guard: 'unset' };
-  return { ...settings, guard: options.guardTransactions ? 'on' : 'off' };
+  return settingsOf(options, systemClock);
 }
 
 /**

@@ -30,7 +30,7 @@ export interface LateStatementDependencies {
 }
 
 export class LateStatements {
-  /** See `EffectTransaction.onLateUse`. */
+  /** See `EffectTransaction.onLateStatement`. */
   listener: ((ended: Promise<void>) => void) | undefined;
   readonly #deps: LateStatementDependencies;
   readonly #firstTransactionEnd: Deferred<TransactionEnd> = deferred();

@@ -2,7 +2,7 @@
 // same key waits on the row lock and sees the record once the first commits.
 import type { PulseworkError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
-import type { EffectAnswer, EffectStore, EffectTimes, TransactionGuard } from '../../../ports/effect-store.js';
+import type { EffectAnswer, EffectStore, EffectTimes } from '../../../ports/effect-store.js';
 import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../../ports/idempotency-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../../ports/store-database.js';
 import { IdempotencyStatements, type RunStatement } from './idempotency-statements.js';
@@ -30,7 +30,6 @@ const CONFIGURE_AND_READ_PID_SQL = `${CONFIGURE_TRANSACTION_SQL}, pg_backend_pid
 const RESTORE_LOCK_TIMEOUT_SQL = `SELECT set_config('lock_timeout', $1, true)`;
 
 export interface PostgresEffectSettings extends PostgresSettings {
-  readonly guard: TransactionGuard;
   readonly yieldToEventLoop: () => Promise<void>;
 }
 
@@ -40,16 +39,14 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
   readonly #findClaimSql: string;
-  readonly #guard: TransactionGuard;
   readonly #yieldToEventLoop: () => Promise<void>;
   #commitCount = 0;
   #mayReadPid = true;
 
-  constructor({ database, schema, guard, yieldToEventLoop }: PostgresEffectSettings) {
+  constructor({ database, schema, yieldToEventLoop }: PostgresEffectSettings) {
     this.name = database.name;
     this[STORE_DATABASE_KEY] = database;
     this.#database = database;
-    this.#guard = guard;
     this.#yieldToEventLoop = yieldToEventLoop;
     this.#statements = new IdempotencyStatements(schema);
     // The status of the id would prove nothing, because a promoted standby gives the ids that it missed to others.
@@ -67,7 +64,6 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
     let transactionId = '';
     const transaction = new PostgresTransaction(connection, {
       storeName: this.name,
-      guard: this.#guard,
       connect: () => this.#database.connect('sending a late statement'),
       yieldToEventLoop: this.#yieldToEventLoop,
       recordOutcome: (run, outcome) =>

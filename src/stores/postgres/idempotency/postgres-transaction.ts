@@ -2,7 +2,7 @@
 import { PulseworkError } from '../../../core/base/errors.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import { rolledBackByHandlerError } from '../../../ports/effect-errors.js';
-import type { EffectTransaction, TransactionGuard } from '../../../ports/effect-store.js';
+import type { EffectTransaction } from '../../../ports/effect-store.js';
 import { createClientView } from '../database/client-view.js';
 import { attachLateChannels, detachLateChannels } from '../database/late-notifications.js';
 import type { PostgresQuerier } from '../database/postgres-client.js';
@@ -12,7 +12,6 @@ import type { RunStatement, TransactionStatus } from './idempotency-statements.j
 import { LateStatements, sendOnClient, type LateStatementDependencies } from './late-statements.js';
 
 interface TransactionDependencies extends LateStatementDependencies {
-  readonly guard: TransactionGuard;
   readonly storeName: string;
   readonly recordOutcome: (run: RunStatement, outcome: RecordedOutcome) => Promise<TransactionStatus>;
   readonly onCommitted: () => void;
@@ -21,32 +20,25 @@ interface TransactionDependencies extends LateStatementDependencies {
 export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   followsUserCommit = false;
   readonly tx: PostgresQuerier;
-  readonly guard: TransactionGuard;
-  hasSeenCommit = false;
+  readonly isTxUnique = true;
   readonly #connection: PostgresConnection;
   readonly #deps: TransactionDependencies;
   readonly #lateChannels: Set<string> = new Set();
-  /** Undefined without the guard. */
-  readonly #lateStatements: LateStatements | undefined;
+  readonly #lateStatements: LateStatements;
   /** The statements of an aborted transaction are not late. They fail on its closed connection. */
   #state: 'open' | 'ended' | 'aborted' = 'open';
-  #statusBeforeCommit: TransactionStatus | undefined;
   #isCommitting = false;
 
   constructor(connection: PostgresConnection, deps: TransactionDependencies) {
     this.#connection = connection;
     this.#deps = deps;
-    this.guard = deps.guard;
-    this.#lateStatements = deps.guard === 'on' ? new LateStatements(deps) : undefined;
-    this.tx = this.#lateStatements === undefined ? connection.client : this.#createView(this.#lateStatements);
-    connection.watchCommandTags((tag) => {
-      this.hasSeenCommit ||= tag === 'COMMIT';
-    });
+    this.#lateStatements = new LateStatements(deps);
+    this.tx = this.#createView(this.#lateStatements);
   }
 
   /** Bound, because a user's wrapper cannot know this member and may call it with itself as `this`. */
-  readonly onLateUse = (listener: (ended: Promise<void>) => void): void => {
-    if (this.#lateStatements !== undefined) this.#lateStatements.listener = listener;
+  readonly onLateStatement = (listener: (ended: Promise<void>) => void): void => {
+    this.#lateStatements.listener = listener;
   };
 
   deferNotifications(): void {
@@ -60,10 +52,8 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
         throw toPostgresStoreError(this.#deps.storeName, doing, error);
       });
     // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
-    this.#statusBeforeCommit = await this.#deps.recordOutcome(run, outcome);
-    // A driver other than `pg` reports no command tags.
-    this.hasSeenCommit ||= this.#statusBeforeCommit === 'committed';
-    if (this.#statusBeforeCommit === 'aborted') throw rolledBackByHandlerError(this.#deps.storeName);
+    const status = await this.#deps.recordOutcome(run, outcome);
+    if (status === 'aborted') throw rolledBackByHandlerError(this.#deps.storeName);
     this.#isCommitting = true;
     try {
       await this.#connection.commit();
@@ -71,7 +61,7 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
       this.#connection.close();
       throw this.#toCommitError(error);
     }
-    this.#lateStatements?.reportEnd('committed');
+    this.#lateStatements.reportEnd('committed');
     await this.#notifyAndRelease();
     this.#deps.onCommitted();
   }
@@ -81,14 +71,9 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
     // A COMMIT that is in flight cannot be rolled back.
     if (this.#isCommitting) this.#connection.close();
     await this.#connection.rollback();
-    this.#lateStatements?.reportEnd(this.#isCommitting ? 'unknown' : 'rolled back');
+    this.#lateStatements.reportEnd(this.#isCommitting ? 'unknown' : 'rolled back');
     // The handler may have sent its own COMMIT.
     await this.#notifyAndRelease();
-  }
-
-  async wasCommittedByUser(): Promise<boolean> {
-    const status = this.#statusBeforeCommit;
-    return status === undefined ? this.#deps.isClaimCommitted() : status === 'committed';
   }
 
   abort(): void {

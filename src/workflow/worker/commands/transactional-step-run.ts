@@ -12,7 +12,7 @@ import type { Clock } from '../../../ports/clock.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../../ports/effect-store.js';
 import type { Logger } from '../../../ports/logger.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
-import type { TransactionOwner } from '../../../runtime/effects/transaction-monitor.js';
+import { runWithTx } from '../../../system/transaction-run.js';
 import type { RunningStep } from '../../define/definition.js';
 import { fromStoredValue } from '../../define/plain-value.js';
 import type { StoredChunk } from '../../events/stream-items.js';
@@ -25,9 +25,6 @@ import { StepRun, type StepHost } from './step-run.js';
 
 /** A store may answer `busy` without having waited. */
 const MAX_BUSY_RETRY_MS = seconds(1);
-
-const OWN_COMMIT_WARNING =
-  'workflow step has committed its own transaction, so it is not repeated if it fails; remove its COMMIT, or the transaction call of its query library';
 
 const INTERRUPTED: AttemptEnd = { kind: 'interrupted' };
 const IN_DOUBT: AttemptEnd = { kind: 'in-doubt' };
@@ -81,9 +78,7 @@ export class TransactionalStepRun {
       if (this.#host.deps.effectStores.blocksWorkflowStore(this.#store)) {
         resumeExpiry = this.#host.lease.suspendExpiry();
       }
-      const end = await this.#runInTransaction(next.transaction, args);
-      const hasOwnCommit = await this.#host.deps.effectStores.wasCommittedByUser(this.#store, next.transaction);
-      return hasOwnCommit ? this.#endAfterOwnCommit(end) : end;
+      return await this.#runInTransaction(next.transaction, args);
     } finally {
       resumeExpiry?.();
       release?.();
@@ -98,7 +93,7 @@ export class TransactionalStepRun {
       if (answer.kind === 'recorded') return this.#endWithRecord(answer.outcome);
       const end =
         answer.transaction.followsUserCommit === true
-          ? this.#endAfterOwnCommit(INTERRUPTED)
+          ? this.#endAfterOwnCommit()
           : this.#endIfRecordExpired(this.#command.interruptedRecordUntilMs);
       if (end === undefined) return { transaction: answer.transaction };
       await rollBack(answer.transaction);
@@ -156,30 +151,23 @@ export class TransactionalStepRun {
     return isInDoubt ? this.#endInDoubt(error) : this.#endWithOutage(error);
   }
 
-  /** No rollback can undo the attempt's writes, so another attempt would make them twice. */
-  #endAfterOwnCommit(end: AttemptEnd): AttemptEnd {
-    this.#warn(OWN_COMMIT_WARNING);
-    if (end.kind === 'in-doubt' || (end.kind === 'returned' && !isOutcome(end.value))) return end;
-    if (end.kind === 'interrupted' && this.#command.isCancelled) return end;
-    const outcome = end.kind === 'returned' && isOutcome(end.value) ? end.value : undefined;
-    if (outcome?.kind === 'poison') return end;
-    const cause = 'error' in end ? toError(end.error) : undefined;
-    const reason = cause?.message ?? (outcome ? `it returned the outcome "${outcome.kind}"` : 'it was interrupted');
-    const message = `the step sent its own COMMIT and did not finish (${reason}); its writes remain, so check the database before you retry the workflow`;
-    return { kind: 'returned', value: poison(new PulseworkError('ILLEGAL_STATE', message, { cause })) };
-  }
-
-  get #owner(): TransactionOwner {
-    return { workflow: this.#host.record.name, step: describeCommand(this.#command), store: this.#store.name };
-  }
-
-  #warn(message: string, error?: Error): void {
-    const { deps, record } = this.#host;
-    deps.logger.warn(message, { ...this.#owner, id: record.id, ...(error && { error }) });
+  /** No rollback can undo the earlier attempt's writes, so another attempt would make them twice. */
+  #endAfterOwnCommit(): AttemptEnd {
+    if (this.#command.isCancelled) return INTERRUPTED;
+    const message =
+      'an earlier attempt of the step sent its own COMMIT and did not finish; its writes remain, so check the database before you retry the workflow';
+    return { kind: 'returned', value: poison(new PulseworkError('ILLEGAL_STATE', message)) };
   }
 
   #endInDoubt(error: Error): AttemptEnd {
-    this.#warn('workflow step may have committed; its next attempt asks the database', error);
+    const { deps, record } = this.#host;
+    deps.logger.warn('workflow step may have committed; its next attempt asks the database', {
+      workflow: record.name,
+      step: describeCommand(this.#command),
+      store: this.#store.name,
+      id: record.id,
+      error,
+    });
     return IN_DOUBT;
   }
 
@@ -221,13 +209,13 @@ export class TransactionalStepRun {
     transaction: Transaction,
     [run, ...rest]: StartArguments,
   ): Promise<{ readonly end: AttemptEnd; readonly stillRunning: Promise<unknown> | undefined }> {
-    const { deps, record } = this.#host;
-    deps.effectStores.transactionMonitor.watch(transaction, this.#owner, { id: record.id });
+    const { tx } = transaction;
+    this.#host.deps.effectStores.transactionMonitor.watch(transaction);
     let running: Promise<unknown> | undefined;
     const abort = (): void => transaction.abort?.();
     const runWithTransaction = (context: RunningStep): Promise<unknown> => {
       context.signal.addEventListener('abort', abort);
-      const result = (async () => run(Object.assign(context, { tx: transaction.tx })))().finally(() => {
+      const result = runWithTx(tx, () => run(Object.assign(context, { tx }))).finally(() => {
         context.signal.removeEventListener('abort', abort);
         running = undefined;
       });

@@ -416,22 +416,20 @@ it.each<[string, (worker: ManualWorker) => unknown, number]>([
 });
 
 describe('a transactional step', () => {
-  /** @param hasOwnCommit whether the step's function sends a COMMIT */
-  async function inTransaction(hasOwnCommit: boolean, commit = vi.fn(async () => undefined)) {
+  async function inTransaction(commit = vi.fn(async () => undefined)) {
     const transaction = { tx: {}, commit: async () => undefined, rollback: async () => undefined };
     const effects = { name: 'orders', open: ignore, begin: ignore };
     const flows: Parameters<Code>[0][] = [];
     const worker = await manualWorker((flow, work) => (flows.push(flow), work('charge', { effects })));
     const { effectStores } = worker.deps;
     vi.spyOn(effectStores, 'begin').mockResolvedValue({ kind: 'begun', transaction });
-    vi.spyOn(effectStores, 'wasCommittedByUser').mockResolvedValue(hasOwnCommit);
     vi.spyOn(effectStores, 'commit').mockImplementation(commit);
     await worker.activate();
     return { worker, commit, flow: flows[0]! };
   }
 
   it('commits when its function returns', async () => {
-    const { worker, commit } = await inTransaction(false);
+    const { worker, commit } = await inTransaction();
 
     await worker.finish('charge');
 
@@ -439,7 +437,7 @@ describe('a transactional step', () => {
   });
 
   it('does not commit if its lease has expired unnoticed', async () => {
-    const { worker, commit } = await inTransaction(false);
+    const { worker, commit } = await inTransaction();
     vi.spyOn(worker.clock, 'now').mockReturnValue(2 ** 41);
 
     await expect(worker.finish('charge')).rejects.toMatchObject({ code: 'WORKFLOW_LEASE_LOST' });
@@ -448,7 +446,7 @@ describe('a transactional step', () => {
   });
 
   it('does not commit if it has called flow, because its result may lack the work of that call', async () => {
-    const { worker, commit, flow } = await inTransaction(false);
+    const { worker, commit, flow } = await inTransaction();
     flow.random();
 
     await worker.finish('charge');
@@ -456,9 +454,9 @@ describe('a transactional step', () => {
     expect([commit.mock.calls.length, await worker.status()]).toEqual([0, 'blocked']);
   });
 
-  it('stays in doubt if it has sent its own COMMIT and the commit of its result is unknown', async () => {
+  it('stays in doubt if the commit of its result is unknown', async () => {
     const commit = vi.fn(async () => undefined).mockRejectedValueOnce(new Error('socket closed'));
-    const { worker } = await inTransaction(true, commit);
+    const { worker } = await inTransaction(commit);
 
     await worker.finish('charge');
 
