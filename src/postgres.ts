@@ -6,9 +6,8 @@ import { PostgresAttemptStore } from './stores/postgres/attempts/postgres-attemp
 import { PostgresEffectStore } from './stores/postgres/idempotency/postgres-effect-store.js';
 import { PostgresIdempotencyStore } from './stores/postgres/idempotency/postgres-idempotency-store.js';
 import { AsyncOutbox } from './runtime/effects/outbox.js';
-import type { PostgresQuerier } from './stores/postgres/database/postgres-client.js';
+import type { ClientOf, PostgresPool, PostgresQuerier } from './stores/postgres/database/postgres-client.js';
 import {
-  ignoredUrlSchema,
   resolvePostgresAttemptOptions,
   resolvePostgresEffectsOptions,
   resolvePostgresOptions,
@@ -24,6 +23,7 @@ import type { WorkflowStore } from './ports/workflow-store.js';
 import { emitWarningOnce } from './system/process-warning.js';
 import { realTimers, waitForRealEventLoopTurn } from './system/real-event-loop.js';
 import { systemClock } from './system/system-clock.js';
+import { txOfRunningCaller } from './system/transaction-run.js';
 
 export type {
   PostgresClient,
@@ -54,7 +54,6 @@ export type { AsyncOutbox } from './runtime/effects/outbox.js';
  */
 export function postgresAttemptStore(options: PostgresAttemptOptions): AttemptStore {
   const settings = resolvePostgresAttemptOptions(options, systemClock);
-  warnOfUrlSchema(options);
   return new PostgresAttemptStore(settings);
 }
 
@@ -67,7 +66,6 @@ export function postgresAttemptStore(options: PostgresAttemptOptions): AttemptSt
  */
 export function postgresIdempotencyStore(options: PostgresStoreOptions): IdempotencyStore {
   const { database, schema } = resolvePostgresOptions('postgresIdempotencyStore', options, systemClock);
-  warnOfUrlSchema(options);
   return new PostgresIdempotencyStore(database, schema);
 }
 
@@ -79,22 +77,29 @@ export function postgresIdempotencyStore(options: PostgresStoreOptions): Idempot
  */
 export function postgresOutbox(options: PostgresOutboxOptions): AsyncOutbox<PostgresQuerier> {
   const settings = resolvePostgresOutboxOptions(options, systemClock);
-  warnOfUrlSchema(options);
   return new AsyncOutbox(new PostgresOutboxStore({ ...settings, realTimers, warnUnopened }), settings.clock);
 }
 
 /**
- * Creates the store for `effects({ store })`. `effects.transaction(delivery)` returns a client with an open
- * transaction. Size the pool for one connection per concurrent run, plus those of the other stores that share it.
+ * Creates the store for `effects({ store })`. `effects.transaction(delivery)` returns a view of a client with an open
+ * transaction, which the transactions of a query library join. Each run holds a connection, and handlers leave two of
+ * the pool's connections free.
  * Commits are durable: these transactions override `synchronous_commit = off`.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
  * const store = postgresEffects({ pool });
  */
-export function postgresEffects(options: PostgresEffectsOptions): EffectStore<PostgresQuerier> {
+export function postgresEffects<Pool extends PostgresPool>(
+  options: PostgresEffectsOptions<Pool>,
+): EffectStore<ClientOf<Pool>> {
   const settings = resolvePostgresEffectsOptions(options, systemClock);
-  warnOfUrlSchema(options);
-  return new PostgresEffectStore({ ...settings, yieldToEventLoop: waitForRealEventLoopTurn });
+  const store: EffectStore<object> = new PostgresEffectStore({
+    ...settings,
+    yieldToEventLoop: waitForRealEventLoopTurn,
+    isCallerRunning: () => txOfRunningCaller() !== undefined,
+  });
+  // The view has every member of the pool's client.
+  return store as EffectStore<ClientOf<Pool>>;
 }
 
 /**
@@ -109,18 +114,7 @@ export function postgresEffects(options: PostgresEffectsOptions): EffectStore<Po
  */
 export function postgresWorkflowStore(options: PostgresStoreOptions): WorkflowStore {
   const { database, schema } = resolvePostgresOptions('postgresWorkflowStore', options, systemClock);
-  warnOfUrlSchema(options);
   return new PostgresWorkflowStore(database, schema, waitForRealEventLoopTurn);
-}
-
-function warnOfUrlSchema(options: PostgresStoreOptions): void {
-  const ignored = ignoredUrlSchema(options);
-  if (ignored === undefined) return;
-  emitWarningOnce(
-    'PULSEWORK_URL_SCHEMA_IGNORED',
-    `the PostgreSQL stores ignore "schema=${ignored}" in the pool's URL, so all environments in this database share their workflows and messages; set the "schema" option of each store to "pulsework" in the environment that keeps the stored data, and to a new name in each of the others`,
-    ignored,
-  );
 }
 
 function warnUnopened(): void {

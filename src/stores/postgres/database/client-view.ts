@@ -5,10 +5,10 @@ import type { PostgresClient, PostgresQuerier } from './postgres-client.js';
 const IS_VIEW: unique symbol = Symbol('pulsework.client-view');
 
 /** Behaves like `client`, but has its own `query`, and a `release` that does nothing. */
-export function createClientView(client: PostgresClient, query: (...args: unknown[]) => unknown): PostgresQuerier {
+export function createClientView(client: PostgresClient, query: (...args: unknown[]) => unknown): PostgresClient {
   // Assignments stay here. On the client, `tx.db ??= drizzle(tx)` would hand this view to later transactions.
-  const ownMembers = { query, release: (): void => undefined } as PostgresQuerier;
-  const view: PostgresQuerier = new Proxy(ownMembers, {
+  const ownMembers = { query, release: (): void => undefined } as PostgresClient;
+  const view: PostgresClient = new Proxy(ownMembers, {
     getPrototypeOf: () => Reflect.getPrototypeOf(client),
     has: (_, name) => name === IS_VIEW || Object.hasOwn(ownMembers, name) || name in client,
     get(_, name): unknown {

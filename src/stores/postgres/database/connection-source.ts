@@ -13,6 +13,7 @@ import {
   type PgClient,
   type PgPool,
 } from './pg-driver.js';
+import { PoolShare, type TransactionUser } from './pool-share.js';
 import type { PostgresClient } from './postgres-client.js';
 import { PostgresConnection, type ConnectionOwner } from './postgres-connection.js';
 import { sqlState } from './postgres-errors.js';
@@ -35,6 +36,9 @@ const UNKNOWN_TRANSACTION_SQLSTATE = '22023';
 class PoolState {
   /** Connections that a store holds permanently. */
   readonly reservedConnections: Set<PostgresConnection> = new Set();
+  /** The stores that hold a connection permanently or may do so at any time, as a relay that is not the leader. */
+  readonly holderNames: Set<string> = new Set();
+  readonly share: PoolShare;
   /** The generation in which each client connected. */
   readonly failoverGenerationByClient: WeakMap<PostgresClient, number> = new WeakMap();
   readonly connectStartMsByClient: WeakMap<PostgresClient, number> = new WeakMap();
@@ -48,6 +52,8 @@ class PoolState {
 
   constructor(pool: PgPool) {
     this.abandonedWrites = new AbandonedWrites(pool.options?.max ?? DEFAULT_POOL_SIZE);
+    const heldCount = (): number => Math.max(this.holderNames.size, this.reservedConnections.size);
+    this.share = new PoolShare(() => (pool.options?.max ?? Infinity) - heldCount());
     if (pool.Client === undefined) return;
     pool.on?.('connect', (client) => this.failoverGenerationByClient.set(client, this.failoverGeneration));
     pool.on?.('acquire', ignoreErrorsUntilHandedOver);
@@ -91,6 +97,25 @@ export class ConnectionSource implements ConnectionOwner {
       if (this.#isConnectedSinceLastFailover(client)) return new PostgresConnection(client, this);
       closeSocket(client);
     }
+  }
+
+  /** Waits for a place in the pool's share for transactions, which `connect`'s connection keeps until its release. */
+  async connectInShare(user: TransactionUser, connect: () => Promise<PostgresConnection>): Promise<PostgresConnection> {
+    const { share } = this.#poolState;
+    await share.enter(user, this.clock, this.#pool.options?.connectionTimeoutMillis || CHECKOUT_TIMEOUT_MS);
+    try {
+      const connection = await connect();
+      connection.onReleased = () => share.leave(user);
+      return connection;
+    } catch (error) {
+      share.leave(user);
+      throw error;
+    }
+  }
+
+  /** Keeps transactions from the connection that this store will hold. @param factory tells stores of one schema apart */
+  announceHolder(factory: string): void {
+    this.#poolState.holderNames.add(`${factory} ${this.#storeName}`);
   }
 
   /** Connects even if the pool is full, where the driver allows that. The caller must close the connection. */

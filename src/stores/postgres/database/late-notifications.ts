@@ -9,9 +9,8 @@ export function attachLateChannels(client: PostgresQuerier, channels: Set<string
   lateChannelsByClient.set(client, channels);
 }
 
-/** A rollback can follow the release, when the client belongs to another transaction. Its channels then stay attached. */
-export function detachLateChannels(client: PostgresQuerier, channels: Set<string>): void {
-  if (lateChannelsByClient.get(client) === channels) lateChannelsByClient.delete(client);
+export function detachLateChannels(client: PostgresQuerier): void {
+  lateChannelsByClient.delete(client);
 }
 
 /** Undefined if the user ends the transaction. */

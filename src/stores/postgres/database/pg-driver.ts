@@ -12,9 +12,7 @@ export interface PgClient extends PostgresClient {
   readonly connection?: {
     readonly stream?: Partial<Pick<Socket, 'remoteAddress' | 'remotePort' | 'cork'>> & { destroy(error?: Error): void };
     on?(event: 'readyForQuery', listener: (message: { readonly status: string }) => void): unknown;
-    on?(event: 'commandComplete', listener: (message: { readonly text: string }) => void): unknown;
     off?(event: 'readyForQuery', listener: (message: { readonly status: string }) => void): unknown;
-    off?(event: 'commandComplete', listener: (message: { readonly text: string }) => void): unknown;
   };
   readonly activeQuery?: { readonly text?: string } | null;
   readonly _activeQuery?: { readonly text?: string } | null;
@@ -68,9 +66,13 @@ export function runningSql(client: PgClient): string | undefined {
   return ('_activeQuery' in client ? client._activeQuery : client.activeQuery)?.text;
 }
 
+export function isRunningStatement(client: PgClient): boolean {
+  return client.readyForQuery === false && client._queryable !== false;
+}
+
 /** Whether `pg` would queue a statement. A broken client rejects it instead, and pipeline mode sends it at once. */
 export function isBusy(client: PgClient): boolean {
-  return client.readyForQuery === false && client._queryable !== false && client.pipeline !== true;
+  return isRunningStatement(client) && client.pipeline !== true;
 }
 
 /** Resolves once a busy client has ended all its statements. */

@@ -29,3 +29,11 @@ export interface PostgresClient extends PostgresQuerier {
 export interface PostgresPool extends PostgresQuerier {
   connect(): Promise<PostgresClient>;
 }
+
+/** The type of a pool's clients, such as `PoolClient` from `pg`. Its `connect` has a second form, for a callback. */
+export type ClientOf<Pool> = Pool extends {
+  connect(): Promise<infer Client extends PostgresClient>;
+  connect(callback: never): unknown;
+}
+  ? Client
+  : PostgresClient;

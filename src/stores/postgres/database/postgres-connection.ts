@@ -6,7 +6,7 @@ import { PollingLoop } from '../../../core/base/timers.js';
 import type { Clock } from '../../../ports/clock.js';
 import { HEARTBEAT_SQL, mayCommit, type AbandonedWrites } from './commit-safety.js';
 import { cancelStatement, closeSocket, queryTimeoutMsOf, runningSql, type PgClient } from './pg-driver.js';
-import type { PostgresClient, PostgresQuerier, PostgresResult } from './postgres-client.js';
+import type { PostgresClient, PostgresQuerier, PostgresResult, PostgresRow } from './postgres-client.js';
 import { isConnectionError, isQueryTimeout, isReadOnlyServerError } from './postgres-errors.js';
 import { StatementQueue } from './statement-queue.js';
 
@@ -36,6 +36,9 @@ export const BEGIN_SHORT_TRANSACTION_SQL: string = `${beginSql('ISOLATION LEVEL 
 /** The settings of `BEGIN_SHORT_TRANSACTION_SQL`, except the lock timeout. */
 export const SHORT_TRANSACTION_LIMITS: readonly string[] = transactionLimits(SHORT_TRANSACTION_IDLE_TIMEOUT_MS);
 
+/** The settings of `beginLongTransactionSql`, for a transaction that is already open. */
+export const LONG_TRANSACTION_LIMITS_SQL: string = limitsSql(HEARTBEAT_TIMEOUT_MS);
+
 /** Begins a transaction of any duration, which needs `keepTransactionAlive`. Its settings end with it. */
 export function beginLongTransactionSql(mode: string = ''): string {
   return beginSql(mode, HEARTBEAT_TIMEOUT_MS);
@@ -61,8 +64,13 @@ export const SET_TCP_USER_TIMEOUT_SQL: string = `set_config('tcp_user_timeout', 
 
 /** One message, so that the transaction is never open without its limits. */
 function beginSql(mode: string, idleMs: number): string {
-  const settings = transactionLimits(idleMs);
-  return `BEGIN ${mode}; ${settings.map((setting) => `SET LOCAL ${setting};`).join(' ')}`;
+  return `BEGIN ${mode}; ${limitsSql(idleMs)}`;
+}
+
+function limitsSql(idleMs: number): string {
+  return transactionLimits(idleMs)
+    .map((setting) => `SET LOCAL ${setting};`)
+    .join(' ');
 }
 
 function transactionLimits(idleMs: number): readonly string[] {
@@ -99,6 +107,8 @@ export class PostgresConnection implements PostgresQuerier {
   readonly client: PgClient;
   /** Called once if the connection fails. It is already closed by then. */
   onLost: (() => void) | undefined;
+  /** Called once, when the pool has the connection back or it is closed. */
+  onReleased: (() => void) | undefined;
   /** Set for a session whose commits never wait, so that all its statements can be cancelled. */
   commitsAsynchronously = false;
   readonly #owner: ConnectionOwner;
@@ -111,11 +121,11 @@ export class PostgresConnection implements PostgresQuerier {
     this.onLost?.();
   };
   readonly #onReady = ({ status }: { readonly status: string }): void => {
-    this.#isInTransaction = status !== 'I';
+    this.#transactionStatus = status;
     this.#silence = undefined;
   };
-  /** As the server reports it, because a handler may send its own COMMIT. */
-  #isInTransaction = false;
+  /** As the server reports it: `I` outside a transaction, `T` inside one, and `E` inside an aborted one. */
+  #transactionStatus = 'I';
   #unansweredSql = '';
   #failure: Error | undefined;
   #heartbeat: PollingLoop | undefined;
@@ -135,9 +145,12 @@ export class PostgresConnection implements PostgresQuerier {
     return this.#failure === undefined && !this.#isReleased;
   }
 
-  /** @param timeoutMs by default none during `keepTransactionAlive`, which detects a dead connection itself */
+  /**
+   * @param statement a function is called once the earlier statements have ended
+   * @param timeoutMs by default none during `keepTransactionAlive`, which detects a dead connection itself
+   */
   query(
-    statement: string | PgQuery,
+    statement: string | PgQuery | (() => string),
     values?: unknown[],
     timeoutMs: number = this.#heartbeat === undefined ? this.#owner.statementTimeoutMs : Infinity,
   ): Promise<PostgresResult> {
@@ -145,7 +158,9 @@ export class PostgresConnection implements PostgresQuerier {
     return new Promise((resolve, reject) => {
       // The driver's own timeout does not cover the wait in the queue.
       const limitMs = this.#statements.isIdle ? timeoutMs : Math.min(timeoutMs, queryTimeoutMsOf(this.client));
-      const answer = this.#statements.run(() => this.#send(statement, values));
+      const answer = this.#statements.run(() =>
+        this.#send(typeof statement === 'function' ? statement() : statement, values),
+      );
       const timer =
         limitMs === Infinity ? undefined : this.#owner.clock.setTimer(limitMs, () => this.#onStatementTimeout(limitMs));
       const stopWaiting = (): void => {
@@ -203,8 +218,24 @@ export class PostgresConnection implements PostgresQuerier {
 
   /** Never rejects. */
   async rollback(): Promise<void> {
+    await this.#sendRollback('ROLLBACK');
+  }
+
+  /** Never rejects. */
+  async rollBackAndRelease(): Promise<void> {
+    await this.rollback();
+    this.release();
+  }
+
+  /** Like `rollback`, but first runs a query in the same round trip. @returns its row, unless the transaction is aborted */
+  async readAndRollBack(sql: string): Promise<PostgresRow | undefined> {
+    const results = await this.#sendRollback(() => (this.#transactionStatus === 'T' ? `${sql}; ROLLBACK` : 'ROLLBACK'));
+    return Array.isArray(results) ? (results[0] as PostgresResult).rows[0] : undefined;
+  }
+
+  #sendRollback(statement: string | (() => string)): Promise<unknown> {
     this.#heartbeat?.close();
-    await this.query('ROLLBACK', undefined, ROLLBACK_TIMEOUT_MS).catch((error: unknown) => {
+    return this.query(statement, undefined, ROLLBACK_TIMEOUT_MS).catch((error: unknown) => {
       if (this.isOpen) this.#onConnectionError(toError(error));
     });
   }
@@ -273,6 +304,7 @@ export class PostgresConnection implements PostgresQuerier {
     if (closes && this.#committingSql() !== undefined) this.#owner.abandonedWrites.add();
     if (closes) closeSocket(this.client);
     else this.client.release();
+    this.onReleased?.();
     for (const fail of this.#pendingQueryRejectCallbacks) fail(this.#failure ?? new Error('the connection was closed'));
   }
 
@@ -283,7 +315,7 @@ export class PostgresConnection implements PostgresQuerier {
   abort(reason: Error): void {
     if (!this.isOpen) return;
     this.#failure = reason;
-    // The cancel request must not hit a COMMIT that the handler sends in the meantime.
+    // The cancel request must not hit a COMMIT that is sent in the meantime.
     this.client.connection?.stream?.cork?.();
     const close = (): void => this.#onConnectionError(reason);
     const cancel = (): void => cancelStatement(this.client, this.#owner.clock, close);
@@ -295,7 +327,7 @@ export class PostgresConnection implements PostgresQuerier {
   /** Returns the running statement if it may be committing. */
   #committingSql(): string | undefined {
     const sql = runningSql(this.client) ?? this.#unansweredSql;
-    return !this.commitsAsynchronously && mayCommit(sql, this.#isInTransaction) ? sql : undefined;
+    return !this.commitsAsynchronously && mayCommit(sql, this.#transactionStatus !== 'I') ? sql : undefined;
   }
 
   #onStatementTimeout(timeoutMs: number): void {

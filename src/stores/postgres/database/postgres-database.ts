@@ -12,6 +12,7 @@ import { ExtraConnections } from './extra-connections.js';
 import { runLocked, type LockedStatement } from './locked-statement.js';
 import type { PgPool } from './pg-driver.js';
 import { probePipeline } from './pipeline.js';
+import type { TransactionUser } from './pool-share.js';
 import { detectPoolerMode, type PoolerMode } from './pooler-detection.js';
 import type { PostgresPool, PostgresQuerier, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
@@ -229,6 +230,16 @@ export class PostgresDatabase implements StoreDatabase {
     }
   }
 
+  /** Like `connect`, for a transaction that runs user code. It leaves room in the pool for that code's other queries. */
+  async connectForUserCode(user: TransactionUser): Promise<PostgresConnection> {
+    const doing = 'beginning a transaction';
+    try {
+      return await this.connections.connectInShare(user, () => this.connect(doing));
+    } catch (error) {
+      throw this.toStoreError(doing, error);
+    }
+  }
+
   /** Whether a pooler shares server sessions between clients. @throws PulseworkError STORE_* */
   async isBehindSessionSharingPooler(): Promise<boolean> {
     return (await this.poolerMode()) === 'transaction';
@@ -246,11 +257,12 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   /**
-   * Call before changing the state of a session.
+   * Call before a store holds a session and changes its state. Transactions then leave a connection for it.
    * @param factory the function that created the store, for the error message
    * @throws PulseworkError NOT_SUPPORTED behind a pooler in transaction mode, or STORE_*
    */
   async requireDedicatedSessions(factory: string): Promise<void> {
+    this.connections.announceHolder(factory);
     if (!(await this.isBehindSessionSharingPooler())) return;
     throw new PulseworkError(
       'NOT_SUPPORTED',

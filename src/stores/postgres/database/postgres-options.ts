@@ -1,4 +1,5 @@
 // Options, defaults and validation for the PostgreSQL stores.
+import { ConfigurationError } from '../../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../../core/base/option-table.js';
 import type { OptionChecker } from '../../../core/base/options.js';
 import { CLOCK_METHODS, type Clock } from '../../../ports/clock.js';
@@ -39,7 +40,9 @@ export interface PostgresOutboxOptions extends PostgresStoreOptions {
   readonly notify?: boolean | undefined;
 }
 
-export interface PostgresEffectsOptions extends PostgresStoreOptions {
+export interface PostgresEffectsOptions<Pool extends PostgresPool = PostgresPool> extends PostgresStoreOptions {
+  /** A `Pool` from `pg`. You are responsible for closing it. `tx` has the type of its clients. */
+  readonly pool: Pool;
   /** Has no effect, because `tx` is always guarded. `false` is rejected. */
   readonly guardTransactions?: true | undefined;
 }
@@ -73,7 +76,7 @@ const OUTBOX_OPTIONS = {
 
 const EFFECTS_OPTIONS = {
   ...STORE_OPTIONS,
-  guardTransactions: option.boolean(),
+  guardTransactions: option.custom((check, _, value) => checkGuardIsOn(check, value)),
 } satisfies OptionTable<PostgresEffectsOptions>;
 
 /** @throws ConfigurationError listing every problem */
@@ -110,20 +113,28 @@ export function resolvePostgresEffectsOptions(options: PostgresEffectsOptions, s
   return settingsOf(options, systemClock);
 }
 
-/**
- * Returns the schema that Prisma's `?schema=` names in the pool's URL, if the store names none. Prisma writes `public`
- * into every new project, so that name does not separate environments.
- */
-export function ignoredUrlSchema({ pool, schema }: PostgresStoreOptions): string | undefined {
-  const { options }: PgPool = pool;
-  const named = /[?&]schema=([^&#]+)/.exec(options?.connectionString ?? '')?.[1];
-  return schema !== undefined || named === 'public' || named === DEFAULT_SCHEMA ? undefined : named;
-}
-
 function settingsOf(options: PostgresStoreOptions, systemClock: Clock): PostgresSettings {
+  refuseIgnoredUrlSchema(options);
   const { pool, schema = DEFAULT_SCHEMA, clock = systemClock } = options;
   const database = new PostgresDatabase({ pool, schema, clock, usesServerClock: clock === systemClock });
   return { database, schema, clock };
+}
+
+/** Prisma writes `?schema=public` into every new project, so that name does not separate environments. */
+function refuseIgnoredUrlSchema({ pool, schema }: PostgresStoreOptions): void {
+  const { options }: PgPool = pool;
+  const named = /[?&]schema=([^&#]+)/.exec(options?.connectionString ?? '')?.[1];
+  if (named === undefined || named === 'public' || named === DEFAULT_SCHEMA || schema !== undefined) return;
+  throw new ConfigurationError([
+    `the PostgreSQL stores ignore "schema=${named}" in the pool's URL, so all environments in this database would share their workflows and messages; set the "schema" option of each store to "${DEFAULT_SCHEMA}" in the environment that keeps the stored data, and to a new name in each of the others`,
+  ]);
+}
+
+function checkGuardIsOn(check: OptionChecker, value: unknown): void {
+  if (value === true) return;
+  check.problem(
+    '"guardTransactions" cannot be turned off, because tx always stands for one transaction; remove the option, set up connections in the "connect" event of the pool, and do not keep tx for later messages',
+  );
 }
 
 function checkSchemaName(check: OptionChecker, schema: unknown): void {

@@ -3,15 +3,13 @@ import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js'
 import { toStorableText } from '../../../core/records/stored-text.js';
 import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../../ports/idempotency-store.js';
 import { toIndexableKey } from '../database/indexable-key.js';
-import type { PostgresResult } from '../database/postgres-client.js';
+import type { PostgresResult, PostgresRow } from '../database/postgres-client.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
+import { READ_ACCESS_SETTINGS_SQL } from './access-settings.js';
 
 /** Runs a statement. `doing` names the operation in errors. */
 export type RunStatement = (doing: string, text: string, values: unknown[]) => Promise<PostgresResult>;
-
-/** A result of `txid_status`. */
-export type TransactionStatus = 'in progress' | 'committed' | 'aborted';
 
 /** Expired rows deleted per statement: enough to keep up, but still fast. */
 const PURGE_BATCH_SIZE = 500;
@@ -68,7 +66,7 @@ export class IdempotencyStatements {
       recordInTransaction: `INSERT INTO ${table} (key, owner, outcome, until)
         SELECT $1::text, $2::text, $3::text, ${later('$4')} WHERE txid_status($5::text::bigint) <> 'aborted'
         ON CONFLICT (key) DO UPDATE SET outcome = excluded.outcome, until = excluded.until
-        RETURNING txid_status($5::text::bigint) AS status`,
+        RETURNING ${READ_ACCESS_SETTINGS_SQL}`,
       release: `DELETE FROM ${table} WHERE key = $1 AND owner = $2 AND outcome IS NULL`,
       // The clock is volatile, so only a subquery makes it usable as an index bound. ORDER BY and the array keep the plan
       // on the indexes whatever the statistics say.
@@ -142,16 +140,19 @@ export class IdempotencyStatements {
     return hasChangedRows(await run('recording an outcome', this.#sql.record, values));
   }
 
-  /** Like `recordOutcome`, in the transaction that claimed the key. Records nothing if that one was aborted. */
+  /**
+   * Like `recordOutcome`, in the transaction that claimed the key.
+   * @returns the result of `READ_ACCESS_SETTINGS_SQL`, or undefined if that transaction was aborted and nothing is recorded
+   */
   async recordInTransaction(
     run: RunStatement,
     { key, owner, transactionId }: Readonly<Record<'key' | 'owner' | 'transactionId', string>>,
     outcome: RecordedOutcome,
     ttlMs: number,
-  ): Promise<TransactionStatus> {
+  ): Promise<PostgresRow | undefined> {
     const values = [toIndexableKey(key), toStorableText(owner), JSON.stringify(outcome), ttlMs, transactionId];
     const { rows } = await run('recording an outcome', this.#sql.recordInTransaction, values);
-    return (rows[0]?.['status'] ?? 'aborted') as TransactionStatus;
+    return rows[0];
   }
 
   async releaseClaim(run: RunStatement, key: string, owner: string): Promise<void> {

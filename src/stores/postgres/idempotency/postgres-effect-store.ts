@@ -9,7 +9,7 @@ import { IdempotencyStatements, type RunStatement } from './idempotency-statemen
 import { PostgresTransaction } from './postgres-transaction.js';
 import { COMMIT_DURABLY_SQL } from '../database/commit-safety.js';
 import { toIndexableKey } from '../database/indexable-key.js';
-import type { PostgresQuerier } from '../database/postgres-client.js';
+import type { PostgresClient } from '../database/postgres-client.js';
 import { beginLongTransactionSql, type PostgresConnection } from '../database/postgres-connection.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
@@ -24,30 +24,44 @@ const COMMITS_BETWEEN_PURGES = 100;
 const CLAIM_QUERY_TIMEOUT_MARGIN_MS = seconds(10);
 /** Transaction-local settings. The commit must be durable, because the message is acknowledged afterwards. */
 const CONFIGURE_TRANSACTION_SQL = `SELECT current_setting('lock_timeout') AS lock_timeout, set_config('lock_timeout', $1, true),
-  txid_current()::text AS id,
+  txid_current()::text AS id, current_setting('standard_conforming_strings') AS standard_strings,
   ${COMMIT_DURABLY_SQL}`;
 const CONFIGURE_AND_READ_PID_SQL = `${CONFIGURE_TRANSACTION_SQL}, pg_backend_pid()::text AS pid`;
 const RESTORE_LOCK_TIMEOUT_SQL = `SELECT set_config('lock_timeout', $1, true)`;
 
 export interface PostgresEffectSettings extends PostgresSettings {
   readonly yieldToEventLoop: () => Promise<void>;
+  /** Whether the current call comes from a handler or step that is still running. */
+  readonly isCallerRunning: () => boolean;
 }
 
-export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
+/** An open transaction that has asked for its key. */
+interface Claim {
+  readonly answer: ClaimAnswer;
+  readonly transactionId: string;
+  readonly followsUserCommit: boolean;
+  readonly hasStandardStrings: boolean;
+  /** False behind a pooler. */
+  readonly isDirect: boolean;
+}
+
+export class PostgresEffectStore implements EffectStore<PostgresClient> {
   readonly name: string;
   readonly [STORE_DATABASE_KEY]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
   readonly #findClaimSql: string;
   readonly #yieldToEventLoop: () => Promise<void>;
+  readonly #isCallerRunning: () => boolean;
   #commitCount = 0;
   #mayReadPid = true;
 
-  constructor({ database, schema, yieldToEventLoop }: PostgresEffectSettings) {
+  constructor({ database, schema, yieldToEventLoop, isCallerRunning }: PostgresEffectSettings) {
     this.name = database.name;
     this[STORE_DATABASE_KEY] = database;
     this.#database = database;
     this.#yieldToEventLoop = yieldToEventLoop;
+    this.#isCallerRunning = isCallerRunning;
     this.#statements = new IdempotencyStatements(schema);
     // The status of the id would prove nothing, because a promoted standby gives the ids that it missed to others.
     this.#findClaimSql = `SELECT FROM ${quoteIdentifier(schema)}.idempotency
@@ -58,37 +72,23 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
     return this.#database.ensureMigrated();
   }
 
-  async begin(key: string, { ttlMs, waitMs }: EffectTimes): Promise<EffectAnswer<PostgresQuerier>> {
-    const connection = await this.#database.connect('beginning a transaction');
+  async begin(key: string, times: EffectTimes): Promise<EffectAnswer<PostgresClient>> {
+    const { ttlMs, waitMs, isStep } = times;
+    const connection = await this.#database.connectForUserCode(isStep === true ? 'step' : 'handler');
     const readsPid = this.#mayReadPid;
-    let transactionId = '';
-    const transaction = new PostgresTransaction(connection, {
-      storeName: this.name,
-      connect: () => this.#database.connect('sending a late statement'),
-      yieldToEventLoop: this.#yieldToEventLoop,
-      recordOutcome: (run, outcome) =>
-        this.#statements.recordInTransaction(run, { key, owner: EFFECT_CLAIM_OWNER, transactionId }, outcome, ttlMs),
-      isClaimCommitted: async () => {
-        const values = [toIndexableKey(key), transactionId];
-        return (await this.#database.query('checking a transaction', this.#findClaimSql, values)).rows.length > 0;
-      },
-      onCommitted: () => this.#purgePeriodically(),
-    });
     try {
-      const { answer, id, isDirect } = await this.#beginAndClaimKey(connection, key, waitMs, () => {
-        transaction.followsUserCommit = true;
-      });
-      transactionId = id;
-      // Behind a pooler, a statement after the commit would have to queue for a session again.
-      if (isDirect) transaction.deferNotifications();
-      if (answer.kind === 'claimed') return { kind: 'begun', transaction };
-      await transaction.rollback();
+      const claim = await this.#beginAndClaimKey(connection, key, waitMs);
+      const { answer } = claim;
+      if (answer.kind === 'claimed') {
+        return { kind: 'begun', transaction: this.#createTransaction(connection, claim, key, ttlMs) };
+      }
+      await connection.rollBackAndRelease();
       return answer;
     } catch (thrown) {
-      await transaction.rollback();
+      await connection.rollBackAndRelease();
       if (readsPid && sqlState(thrown) === PERMISSION_DENIED && String(thrown).includes('pg_backend_pid')) {
         this.#mayReadPid = false;
-        return this.begin(key, { ttlMs, waitMs });
+        return this.begin(key, times);
       }
       const error = this.#database.toStoreError('beginning a transaction', thrown);
       const remainingMs = retryDelayMsIfKeyLocked(error, waitMs);
@@ -111,27 +111,54 @@ export class PostgresEffectStore implements EffectStore<PostgresQuerier> {
     );
   }
 
-  async #beginAndClaimKey(
-    connection: PostgresConnection,
-    key: string,
-    waitMs: number,
-    onExpiredClaim: () => void,
-  ): Promise<{ readonly answer: ClaimAnswer; readonly id: string; readonly isDirect: boolean }> {
+  async #beginAndClaimKey(connection: PostgresConnection, key: string, waitMs: number): Promise<Claim> {
     await connection.query(beginLongTransactionSql());
     const sql = this.#mayReadPid ? CONFIGURE_AND_READ_PID_SQL : CONFIGURE_TRANSACTION_SQL;
     // A value of 0 would disable the timeout.
     const { rows } = await connection.query(sql, [String(Math.max(1, Math.ceil(waitMs)))]);
     const run: RunStatement = (_doing, text, values) =>
       connection.query(text, values, waitMs + CLAIM_QUERY_TIMEOUT_MARGIN_MS);
-    // The lease matters only if the handler commits by itself and then fails. The retry waits for it.
-    const answer = await this.#statements.claim(run, key, EFFECT_CLAIM_OWNER, waitMs, onExpiredClaim);
-    const id = String(rows[0]?.['id']);
-    // A pooler invents the process id that it sends at login.
-    const isDirect = rows[0]?.['pid'] === String(connection.client.processID);
-    if (answer.kind !== 'claimed') return { answer, id, isDirect };
-    await connection.query(RESTORE_LOCK_TIMEOUT_SQL, [rows[0]?.['lock_timeout']]);
-    connection.keepTransactionAlive(id);
-    return { answer, id, isDirect };
+    let followsUserCommit = false;
+    // Nobody sees the lease, because the row commits only with its outcome.
+    const answer = await this.#statements.claim(run, key, EFFECT_CLAIM_OWNER, waitMs, () => {
+      followsUserCommit = true;
+    });
+    const transactionId = String(rows[0]?.['id']);
+    if (answer.kind === 'claimed') {
+      await connection.query(RESTORE_LOCK_TIMEOUT_SQL, [rows[0]?.['lock_timeout']]);
+      connection.keepTransactionAlive(transactionId);
+    }
+    return {
+      answer,
+      transactionId,
+      followsUserCommit,
+      hasStandardStrings: rows[0]?.['standard_strings'] !== 'off',
+      // A pooler invents the process id that it sends at login.
+      isDirect: rows[0]?.['pid'] === String(connection.client.processID),
+    };
+  }
+
+  #createTransaction(connection: PostgresConnection, claim: Claim, key: string, ttlMs: number): PostgresTransaction {
+    const { transactionId } = claim;
+    const transaction = new PostgresTransaction(connection, {
+      storeName: this.name,
+      clock: this.#database.clock,
+      hasStandardStrings: claim.hasStandardStrings,
+      connect: () => this.#database.connect('sending a late statement'),
+      yieldToEventLoop: this.#yieldToEventLoop,
+      isCallerRunning: this.#isCallerRunning,
+      recordOutcome: (run, outcome) =>
+        this.#statements.recordInTransaction(run, { key, owner: EFFECT_CLAIM_OWNER, transactionId }, outcome, ttlMs),
+      isClaimCommitted: async () => {
+        const values = [toIndexableKey(key), transactionId];
+        return (await this.#database.query('checking a transaction', this.#findClaimSql, values)).rows.length > 0;
+      },
+      onCommitted: () => this.#purgePeriodically(),
+    });
+    transaction.followsUserCommit = claim.followsUserCommit;
+    // Behind a pooler, a statement after the commit would have to queue for a session again.
+    if (claim.isDirect) transaction.deferNotifications();
+    return transaction;
   }
 
   /** Runs in the background. The next pass makes up for a failure. */

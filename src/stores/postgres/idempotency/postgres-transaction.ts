@@ -1,29 +1,45 @@
 // The transaction of one handler run or step attempt on PostgreSQL, from its claim to the release of its connection.
 import { PulseworkError } from '../../../core/base/errors.js';
+import { seconds } from '../../../core/base/options.js';
+import { endsWithin } from '../../../core/base/waits.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
+import type { Clock } from '../../../ports/clock.js';
 import { rolledBackByHandlerError } from '../../../ports/effect-errors.js';
 import type { EffectTransaction } from '../../../ports/effect-store.js';
 import { createClientView } from '../database/client-view.js';
 import { attachLateChannels, detachLateChannels } from '../database/late-notifications.js';
-import type { PostgresQuerier } from '../database/postgres-client.js';
-import type { PostgresConnection } from '../database/postgres-connection.js';
+import { isRunningStatement, whenDrained } from '../database/pg-driver.js';
+import type { PostgresClient, PostgresRow } from '../database/postgres-client.js';
+import { LONG_TRANSACTION_LIMITS_SQL, type PostgresConnection } from '../database/postgres-connection.js';
 import { isCommitOutcomeUnknown, toPostgresStoreError } from '../database/postgres-errors.js';
-import type { RunStatement, TransactionStatus } from './idempotency-statements.js';
-import { LateStatements, sendOnClient, type LateStatementDependencies } from './late-statements.js';
+import { AccessSettings, READ_ACCESS_SETTINGS_SQL } from './access-settings.js';
+import type { RunStatement } from './idempotency-statements.js';
+import { JoinedTransactions } from './joined-transactions.js';
+import { LateStatements, type LateStatementDependencies } from './late-statements.js';
+import { sendOnClient, textOf, withText, type QueryArguments } from './query-arguments.js';
+import { transactionControlOf } from './transaction-control.js';
+
+/** How long a commit accepts further statements from code that nobody has awaited. A loop might never stop. */
+const UNAWAITED_STATEMENTS_LIMIT_MS = seconds(1);
 
 interface TransactionDependencies extends LateStatementDependencies {
-  readonly storeName: string;
-  readonly recordOutcome: (run: RunStatement, outcome: RecordedOutcome) => Promise<TransactionStatus>;
+  readonly clock: Clock;
+  /** The session's `standard_conforming_strings`. */
+  readonly hasStandardStrings: boolean;
+  /** See `IdempotencyStatements.recordInTransaction`. */
+  readonly recordOutcome: (run: RunStatement, outcome: RecordedOutcome) => Promise<PostgresRow | undefined>;
   readonly onCommitted: () => void;
 }
 
-export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
+export class PostgresTransaction implements EffectTransaction<PostgresClient> {
   followsUserCommit = false;
-  readonly tx: PostgresQuerier;
+  readonly tx: PostgresClient;
   readonly isTxUnique = true;
   readonly #connection: PostgresConnection;
   readonly #deps: TransactionDependencies;
   readonly #lateChannels: Set<string> = new Set();
+  readonly #joined: JoinedTransactions = new JoinedTransactions();
+  readonly #settings: AccessSettings;
   readonly #lateStatements: LateStatements;
   /** The statements of an aborted transaction are not late. They fail on its closed connection. */
   #state: 'open' | 'ended' | 'aborted' = 'open';
@@ -32,8 +48,9 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   constructor(connection: PostgresConnection, deps: TransactionDependencies) {
     this.#connection = connection;
     this.#deps = deps;
-    this.#lateStatements = new LateStatements(deps);
-    this.tx = this.#createView(this.#lateStatements);
+    this.#settings = new AccessSettings(deps.hasStandardStrings);
+    this.#lateStatements = new LateStatements(deps, this.#settings);
+    this.tx = createClientView(connection.client, (...args) => this.#query(args));
   }
 
   /** Bound, because a user's wrapper cannot know this member and may call it with itself as `this`. */
@@ -46,14 +63,19 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
   }
 
   async commit(outcome: RecordedOutcome): Promise<void> {
+    await this.#waitForUnawaitedStatements();
     this.#beginToEnd();
+    if (this.#joined.isRolledBack) throw rolledBackByHandlerError(this.#deps.storeName);
+    // The rest of that transaction could still fail, and its ROLLBACK would come too late.
+    if (this.#joined.isAnyOpen) throw unfinishedTransactionError(this.#deps.storeName);
     const run: RunStatement = (doing, text, values) =>
       this.#connection.query(text, values).catch((error: unknown) => {
         throw toPostgresStoreError(this.#deps.storeName, doing, error);
       });
     // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
-    const status = await this.#deps.recordOutcome(run, outcome);
-    if (status === 'aborted') throw rolledBackByHandlerError(this.#deps.storeName);
+    const settings = await this.#deps.recordOutcome(run, outcome);
+    if (settings === undefined) throw rolledBackByHandlerError(this.#deps.storeName);
+    this.#settings.report(settings);
     this.#isCommitting = true;
     try {
       await this.#connection.commit();
@@ -70,10 +92,9 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
     this.#beginToEnd();
     // A COMMIT that is in flight cannot be rolled back.
     if (this.#isCommitting) this.#connection.close();
-    await this.#connection.rollback();
+    this.#settings.report(await this.#connection.readAndRollBack(`SELECT ${READ_ACCESS_SETTINGS_SQL}`));
     this.#lateStatements.reportEnd(this.#isCommitting ? 'unknown' : 'rolled back');
-    // The handler may have sent its own COMMIT.
-    await this.#notifyAndRelease();
+    this.#connection.release();
   }
 
   abort(): void {
@@ -81,10 +102,38 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
     this.#connection.abort(new Error('the handler timed out'));
   }
 
-  #createView(lateStatements: LateStatements): PostgresQuerier {
-    return createClientView(this.#connection.client, (...args) =>
-      this.#state === 'ended' ? lateStatements.query(args) : sendOnClient(this.#connection, args),
-    );
+  #query(given: QueryArguments): unknown {
+    const control = transactionControlOf(textOf(given), this.#deps.hasStandardStrings);
+    const args = control === undefined ? given : withText(given, control.replacement);
+    if (this.#state === 'ended') return this.#lateStatements.query(args, control);
+    this.#joined.watch(control);
+    this.#settings.watch(args);
+    const result = sendOnClient(this.#connection, args);
+    if (control?.kind === 'rollback') {
+      this.#settings.watchRollback();
+      // The chained transaction can take locks too, which a lost worker must not keep.
+      this.#connection.query(LONG_TRANSACTION_LIMITS_SQL).catch(() => undefined);
+    }
+    return result;
+  }
+
+  /** A running statement belongs to this transaction although nobody awaits it, and so does one that follows at once. */
+  async #waitForUnawaitedStatements(): Promise<void> {
+    const { clock, yieldToEventLoop } = this.#deps;
+    const untilMs = clock.elapsedMs() + UNAWAITED_STATEMENTS_LIMIT_MS;
+    do {
+      await yieldToEventLoop();
+      const pending = this.#pendingWork();
+      if (pending === undefined) return;
+      await endsWithin(clock, pending, untilMs - clock.elapsedMs());
+    } while (clock.elapsedMs() < untilMs);
+  }
+
+  #pendingWork(): Promise<void> | undefined {
+    const { client, isOpen } = this.#connection;
+    if (!isOpen || this.#joined.isRolledBack) return undefined;
+    if (isRunningStatement(client)) return whenDrained(client);
+    return this.#joined.isAnyOpen ? this.#joined.whenAllEnded() : undefined;
   }
 
   /**
@@ -93,7 +142,7 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
    */
   #beginToEnd(): void {
     if (this.#state === 'open') this.#state = 'ended';
-    detachLateChannels(this.tx, this.#lateChannels);
+    detachLateChannels(this.tx);
   }
 
   /** Waits, because a shutdown stops the relay once the handlers have ended. The relay's slow poll makes up for a failure. */
@@ -114,4 +163,10 @@ export class PostgresTransaction implements EffectTransaction<PostgresQuerier> {
       },
     );
   }
+}
+
+function unfinishedTransactionError(storeName: string): PulseworkError {
+  const rule =
+    'a BEGIN on tx still had no COMMIT when its handler or step had ended, so nothing of this attempt commits; await the transaction() of your query library';
+  return new PulseworkError('STORE_FAILED', `store "${storeName}": ${rule}`);
 }
