@@ -33,7 +33,7 @@ export async function placeOrder(id: string, customer: string, cents: number, in
   }
 }
 
-const store = postgresEffects({ pool, schema: pulseworkSchema, guardTransactions: true });
+const store = postgresEffects({ pool, schema: pulseworkSchema });
 const once = effects(orders, { store, ttlMs: days(30) });
 let failures = 1;
 

@@ -20,11 +20,3 @@ it('every pool in the manual, the examples and the project templates has an erro
   expect(withPool.length).toBeGreaterThan(10);
   expect(unsafe.map(({ name }) => name)).toEqual([]);
 });
-
-it('every postgresEffects in them sets guardTransactions', () => {
-  const withStore = samples.filter(({ text }) => text.includes('postgresEffects({'));
-  const unguarded = withStore.filter(({ text }) => /postgresEffects\(\{(?!.*guardTransactions: true)/.test(text));
-
-  expect(withStore.length).toBeGreaterThan(3);
-  expect(unguarded.map(({ name }) => name)).toEqual([]);
-});

@@ -21,11 +21,10 @@ type Store = EffectStore<PostgresQuerier>;
 type Transaction = EffectTransaction<PostgresQuerier>;
 
 const orders = topic<string>('orders');
-const COMMIT_WARNING = 'handler has committed its own transaction';
 
-/** Handles one message, and shuts down. @returns the worker's warnings and errors */
-async function handleOrder(store: Store, act: (tx: PostgresQuerier) => Promise<Outcome>): Promise<string> {
-  const { logger, problems } = problemLog();
+/** Handles one message, and shuts down. */
+async function handleOrder(store: Store, act: (tx: PostgresQuerier) => Promise<Outcome>): Promise<void> {
+  const { logger } = problemLog();
   const inbox = effects(orders, { store, ttlMs: days(1) });
   const onOrder = vi.fn(act);
   const handler = defineHandler({
@@ -40,7 +39,6 @@ async function handleOrder(store: Store, act: (tx: PostgresQuerier) => Promise<O
   await runtime.publisher(orders).publish('A');
   await expect.poll(() => onOrder).toHaveBeenCalled();
   await runtime.drain();
-  return problems();
 }
 
 /** The wrapper inherits every member that it does not name. */
@@ -78,21 +76,18 @@ function withPlainClients(pool: PostgresPool): PostgresPool {
   };
 }
 
-test.for([{ guardTransactions: undefined }, { guardTransactions: true }])(
-  'a handler commits through a wrapper that inherits from the transaction (guard $guardTransactions)',
-  async ({ guardTransactions }, { postgres }) => {
-    const { schema } = postgres;
-    const store = postgresEffects({ pool: postgres.newPool(), schema, guardTransactions });
-    await store.open();
+test('a handler commits through a wrapper that inherits from the transaction', async ({ postgres }) => {
+  const { schema } = postgres;
+  const store = postgresEffects({ pool: postgres.newPool(), schema });
+  await store.open();
 
-    await handleOrder(withDerivedTransactions(store), async (tx) => {
-      await tx.query(`CREATE TABLE ${schema}.lines AS SELECT 'order' AS line`);
-      return success();
-    });
+  await handleOrder(withDerivedTransactions(store), async (tx) => {
+    await tx.query(`CREATE TABLE ${schema}.lines AS SELECT 'order' AS line`);
+    return success();
+  });
 
-    expect((await postgres.pool.query(`SELECT line FROM ${schema}.lines`)).rows).toEqual([{ line: 'order' }]);
-  },
-);
+  expect((await postgres.pool.query(`SELECT line FROM ${schema}.lines`)).rows).toEqual([{ line: 'order' }]);
+});
 
 test('a failed handler on a wrapped pool takes no second connection', async ({ postgres }) => {
   const pool = postgres.newPool();
@@ -108,10 +103,15 @@ test('a failed handler on a wrapped pool takes no second connection', async ({ p
   expect(onAcquire).not.toHaveBeenCalled();
 });
 
-test('a handler on a wrapped pool is told of its own COMMIT when it succeeds', async ({ postgres }) => {
-  const store = postgresEffects({ pool: withPlainClients(postgres.newPool()), schema: postgres.schema });
+test('the COMMIT of a handler on a wrapped pool keeps nothing if the handler then fails', async ({ postgres }) => {
+  const { schema } = postgres;
+  const store = postgresEffects({ pool: withPlainClients(postgres.newPool()), schema });
 
-  const problems = await handleOrder(store, (tx) => tx.query('COMMIT').then(() => success()));
+  await handleOrder(store, async (tx) => {
+    await tx.query(`CREATE TABLE ${schema}.lines ()`);
+    await tx.query('COMMIT');
+    return poison('no such customer');
+  });
 
-  expect(problems).toContain(COMMIT_WARNING);
+  await expect(postgres.pool.query(`TABLE ${schema}.lines`)).rejects.toThrow('does not exist');
 });

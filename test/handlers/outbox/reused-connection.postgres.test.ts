@@ -1,4 +1,4 @@
-// Without `guardTransactions`, a handler's `tx` is a connection that the pool later gives to other code.
+// The pool gives a handler's connection to other code afterwards.
 import { Runtime, days, defineHandler, effects, success, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { postgresEffects, postgresOutbox } from 'pulsework/postgres';
@@ -15,7 +15,7 @@ test("the next user of a handler's connection does not publish with the ids of t
   const pool = postgres.newPool({ max: 1, idleTimeoutMillis: 0 });
   const outbox = postgresOutbox({ pool: postgres.pool, schema });
   await outbox.open();
-  const inbox = effects(orders, { store: postgresEffects({ pool, schema, guardTransactions: false }), ttlMs: days(1) });
+  const inbox = effects(orders, { store: postgresEffects({ pool, schema }), ttlMs: days(1) });
   const handled = deferred<string>();
   const handler = defineHandler({
     name: 'save',

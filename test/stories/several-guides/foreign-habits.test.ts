@@ -173,21 +173,22 @@ describe.each([
   'postgresOutbox',
   'postgresWorkflowStore',
 ] as const)('%s', (factory) => {
+  const poolWith = (query: string) => new pg.Pool({ connectionString: `postgres://app:secret@127.0.0.1/shop${query}` });
+
+  it("refuses a URL with Prisma's schema, which pg ignores, and does not show the password", () => {
+    const create = () => postgres[factory]({ pool: poolWith('?sslmode=disable&schema=staging') });
+
+    expect(create).toThrow(/ignore "schema=staging".*set the "schema" option/);
+    expect(create).not.toThrow('secret');
+  });
+
   it.each([
-    { query: `?sslmode=disable&schema=${factory}`, count: 1 },
-    { query: '?schema=staging', schema: 'pulsework', count: 0 },
-    { query: '?schema=public', count: 0 },
-    { query: '?schema=pulsework', count: 0 },
-    { query: '?other_schema=staging', count: 0 },
-  ])('warns $count times of $query, given the schema $schema', ({ query, schema, count }) => {
-    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-    onTestFinished(() => warn.mockRestore());
-    const pool = new pg.Pool({ connectionString: `postgres://app:secret@127.0.0.1/shop${query}` });
-
-    for (let made = 0; made < 2; made++) postgres[factory]({ pool, schema });
-
-    expect(warn).toHaveBeenCalledTimes(count);
-    expect(JSON.stringify(warn.mock.calls)).not.toContain('secret');
+    { query: '?schema=staging', schema: 'pulsework' },
+    { query: '?schema=public' },
+    { query: '?schema=pulsework' },
+    { query: '?other_schema=staging' },
+  ])('accepts $query, given the schema $schema', ({ query, schema }) => {
+    expect(() => postgres[factory]({ pool: poolWith(query), schema })).not.toThrow();
   });
 });
 

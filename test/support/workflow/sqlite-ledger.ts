@@ -1,17 +1,17 @@
-// A table that a transactional step writes to with a COMMIT of its own.
+// A table that a transactional step writes to.
 import { sqliteEffects } from 'pulsework/sqlite';
 import { onTestFinished } from 'vitest';
 import type { EffectStore } from '../../../src/ports/effect-store.js';
 import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
 import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
 
-export interface Ledger {
+interface Ledger {
   readonly effects: EffectStore<object>;
-  debitAndCommit(tx: object): Promise<unknown>;
+  debit(): void;
   count(): Promise<number>;
 }
 
-export async function sqliteLedger(): Promise<Ledger & { debit(): void }> {
+export async function sqliteLedger(): Promise<Ledger> {
   const database = new (await findSqliteDriver())(':memory:');
   const connection = toSqliteConnection(database);
   onTestFinished(() => connection.close());
@@ -19,7 +19,6 @@ export async function sqliteLedger(): Promise<Ledger & { debit(): void }> {
   return {
     effects: sqliteEffects({ database }),
     debit: () => connection.exec('INSERT INTO ledger VALUES (5)'),
-    debitAndCommit: async () => connection.exec('INSERT INTO ledger VALUES (5); COMMIT'),
     count: async () => connection.prepare('SELECT 1 FROM ledger').all().length,
   };
 }

@@ -5,28 +5,26 @@ import type pg from 'pg';
 import { retry } from 'pulsework';
 import { postgresEffects, postgresWorkflowStore } from 'pulsework/postgres';
 import type { ExtendedFlow } from 'pulsework/workflow';
-import { describe, expect } from 'vitest';
+import { expect } from 'vitest';
 import { test, type PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
 import { Fleet } from '../../support/workflow/every-store.js';
 import { define, gate } from '../../support/workflow/fleet-tools.js';
-import { sqliteLedger, type Ledger } from '../../support/workflow/sqlite-ledger.js';
 
 const redelivery = { backoff: () => 1 };
-const WARNING = 'has committed its own transaction';
 
-async function postgresLedger({ pool, schema }: PostgresPlace): Promise<Ledger> {
+async function postgresLedger({ pool, schema }: PostgresPlace) {
   const effects = postgresEffects({ pool, schema });
   await effects.open();
   await pool.query(`CREATE TABLE "${schema}".ledger (cents int)`);
   return {
     effects,
-    debitAndCommit: (tx) =>
-      drizzle(tx as pg.PoolClient).transaction((db) => db.execute(`INSERT INTO "${schema}".ledger VALUES (5)`)),
+    debitAndCommit: (tx: pg.PoolClient) =>
+      drizzle(tx).transaction((db) => db.execute(`INSERT INTO "${schema}".ledger VALUES (5)`)),
     count: async () => (await pool.query(`SELECT FROM "${schema}".ledger`)).rows.length,
   };
 }
 
-/** @returns the result or the error's message, and whether the worker warned of a COMMIT */
+/** @returns the result or the error's message */
 async function run({ pool, schema }: PostgresPlace, code: (flow: ExtendedFlow) => Promise<unknown>) {
   const fleet = new Fleet(() => postgresWorkflowStore({ pool, schema }));
   let outcome: unknown;
@@ -35,40 +33,41 @@ async function run({ pool, schema }: PostgresPlace, code: (flow: ExtendedFlow) =
     const handle = await workflows.start('pay', { id: 'a', input: null });
     outcome = await handle.result().catch(String);
   });
-  return [outcome, fleet.logs.some((line) => line.includes(WARNING))];
+  return outcome;
 }
 
-describe.each([
-  ['PostgreSQL', postgresLedger],
-  ['SQLite', sqliteLedger],
-])('a step that sends its own COMMIT on %s', (_, open) => {
-  test.for([
-    ['returns', (): string => 'paid', /^paid$/],
-    ['throws', () => Promise.reject(new Error('no seat')), /own COMMIT.*no seat/],
-    ['asks for a retry', () => retry('busy'), /own COMMIT.*retry/],
-  ] as const)('writes once, with a warning, if it then %s', async ([, end, expected], { postgres }) => {
-    const ledger = await open(postgres);
-    const options = { effects: ledger.effects, redelivery };
-    const outcome = await run(postgres, (flow) =>
-      flow.step('debit', ({ tx }) => ledger.debitAndCommit(tx).then<unknown>(end), options),
-    );
-    expect([...outcome, await ledger.count()]).toEqual([expect.stringMatching(expected), true, 1]);
-  });
+test.for([
+  ['throws', () => Promise.reject(new Error('no seat'))],
+  ['asks for a retry', () => retry('busy')],
+] as const)('a step that commits and then %s is repeated, and writes once', async ([, fail], { postgres }) => {
+  const ledger = await postgresLedger(postgres);
+  const outcome = await run(postgres, (flow) =>
+    flow.step(
+      'debit',
+      async ({ tx, attempt }) => {
+        await ledger.debitAndCommit(tx);
+        return attempt === 1 ? fail() : attempt;
+      },
+      { effects: ledger.effects, redelivery },
+    ),
+  );
+  expect([outcome, await ledger.count()]).toEqual([2, 1]);
+});
 
-  test('is not repeated if only its next attempt can notice the commit', async ({ postgres }) => {
-    const ledger = await open(postgres);
-    const begin = ledger.effects.begin.bind(ledger.effects);
-    ledger.effects.begin = async (key, times) => {
-      const answer = await begin(key, { ...times, waitMs: 200 });
-      if (answer.kind === 'begun') answer.transaction.wasCommittedByUser = () => Promise.reject(new Error('cut off'));
-      return answer;
-    };
-    const options = { effects: ledger.effects, redelivery };
-    const outcome = await run(postgres, (flow) =>
-      flow.step('debit', ({ tx }) => ledger.debitAndCommit(tx).then(() => retry('busy')), options),
-    );
-    expect([...outcome, await ledger.count()]).toEqual([expect.stringContaining('own COMMIT'), true, 1]);
-  });
+test('a step is not repeated if it has committed on a worker of 1.9.0 without recording its result', async ({
+  postgres,
+}) => {
+  const ledger = await postgresLedger(postgres);
+  const begin = ledger.effects.begin.bind(ledger.effects);
+  ledger.effects.begin = async (key, times) => {
+    const leaveClaim = `INSERT INTO ${postgres.schema}.idempotency (key, owner, until) VALUES ($1, 'effects', now())`;
+    await postgres.pool.query(leaveClaim, [key]);
+    return begin(key, times);
+  };
+  const outcome = await run(postgres, (flow) =>
+    flow.step('debit', ({ tx }) => ledger.debitAndCommit(tx), { effects: ledger.effects, redelivery }),
+  );
+  expect([outcome, await ledger.count()]).toEqual([expect.stringContaining('own COMMIT'), 0]);
 });
 
 test("Drizzle's statements on tx roll back with a failed attempt", async ({ postgres }) => {
@@ -77,15 +76,13 @@ test("Drizzle's statements on tx roll back with a failed attempt", async ({ post
     flow.step(
       'debit',
       async ({ tx, attempt }) => {
-        await drizzle(tx as pg.PoolClient).execute(
-          sql`INSERT INTO ${sql.identifier(postgres.schema)}.ledger VALUES (5)`,
-        );
+        await drizzle(tx).execute(sql`INSERT INTO ${sql.identifier(postgres.schema)}.ledger VALUES (5)`);
         return attempt === 1 ? retry('busy') : attempt;
       },
       { effects: ledger.effects, redelivery },
     ),
   );
-  expect([...outcome, await ledger.count()]).toEqual([2, false, 1]);
+  expect([outcome, await ledger.count()]).toEqual([2, 1]);
 });
 
 test('of two serializable steps that both find the last seat free, one is retried and finds it taken', async ({
@@ -111,5 +108,5 @@ test('of two serializable steps that both find the last seat free, one is retrie
     );
     return booked.filter(Boolean).length;
   });
-  expect([...outcome, await ledger.count()]).toEqual([1, false, 1]);
+  expect([outcome, await ledger.count()]).toEqual([1, 1]);
 });
