@@ -40,7 +40,7 @@ export interface Shape extends Timing {
   readonly startWorker: (host: Host) => Promise<Call>;
 }
 
-type Run = (flow: Workflow.WorkflowContext) => Promise<unknown>;
+type Run = (flow: Workflow.ExtendedFlow) => Promise<unknown>;
 type Definition = ReturnType<typeof define>;
 
 const CHILDREN = 500;

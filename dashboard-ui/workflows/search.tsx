@@ -77,7 +77,7 @@ export function SearchPage({ query }: PageProps): VNode {
       )}
       <Card
         flush
-        note={list.data && `${plural(list.data.rows.length, 'workflow')} on this page, ${list.data.order} first`}
+        note={list.data && `${plural(list.data.rows.length, 'workflow')} on this page, newest first`}
         actions={
           <>
             <BulkActions selected={selected} filters={filters} onDone={selection.clear} />

@@ -77,7 +77,7 @@ function QueueNotice({ limit, ahead }: NonNullable<RelatedView['queue']>): VNode
   return (
     <Notice tone="info" title="The workflow is queued">
       It waits for {limit}
-      {ahead !== undefined && `, with about ${formatCount(ahead)} ahead`}.
+      {`, with about ${formatCount(ahead)} ahead.`}
     </Notice>
   );
 }

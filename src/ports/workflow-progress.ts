@@ -92,7 +92,7 @@ export interface WorkflowCount {
   readonly count: number;
   /**
    * The running workflows that wait for a `worker`, because they are past their wake time, or else for a `limit`.
-   * `oldestMs` is the longest wait in milliseconds, or 0. A custom store may omit these figures.
+   * `oldestMs` is the longest wait in milliseconds, or 0. Set for the status `running` if `count` was given `nowMs`.
    */
   readonly waiting?:
     | Readonly<Record<'worker' | 'limit', { readonly count: number; readonly oldestMs: number }>>

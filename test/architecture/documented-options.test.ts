@@ -101,8 +101,8 @@ it.each(documented.filter(({ type }) => TABULATED.includes(type)))(
 );
 
 it.each([
-  { heading: 'flow', types: ['ExtendedFlow', 'FlowOf', 'FullFlow', 'WorkflowContext', 'Flow'] },
-  { heading: 'Step argument', types: ['ExtendedStep', 'TransactionalStep', 'RunningStep', 'StepContext'] },
+  { heading: 'flow', types: ['ExtendedFlow'] },
+  { heading: 'Step argument', types: ['ExtendedStep', 'TransactionalStep', 'RunningStep'] },
   { heading: 'Child options', types: ['AwaitedChildOptions', 'ChildOptions'] },
 ])('the table "$heading" lists each own and inherited member once', ({ heading, types }) => {
   const listed = firstColumn(sectionOf('docs/reference/options.md', heading)).map((code) => code.replace(/\(.*/, ''));
@@ -145,7 +145,7 @@ it.each([
   'StartOptions',
   'ResultOptions',
   'SignalSendOptions',
-  'WorkflowHandle',
+  'ExtendedHandle',
   'ForkOptions',
   'RetryWorkflowOptions',
   'SignalWithStartOptions',
@@ -153,12 +153,12 @@ it.each([
   'WorkflowClientOptions',
   'WorkflowFilter',
   'ProgressOptions',
-  'Flow',
+  'ExtendedFlow',
   'SignalOptions',
   'FailureOptions',
   'UpdateHandlerOptions',
   'ChildOptions',
-  'StepContext',
+  'RunningStep',
   'RemoteStep',
   'StepFailureOptions',
   'StreamOptions',

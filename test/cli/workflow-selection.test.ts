@@ -19,12 +19,11 @@ beforeAll(async () => {
 });
 afterAll(() => dev.close());
 
-async function withRecords(records: readonly WorkflowRecord[], listsNewestFirst = true) {
+async function withRecords(records: readonly WorkflowRecord[]) {
   const inner = memoryWorkflowStore();
   await inner.open();
-  for (const record of records) await inner.restore!({ record, journal: [] });
-  const capabilities = { ...inner.capabilities, listsNewestFirst };
-  const store = storeWith(inner, { name: 'shared', capabilities, close: async () => undefined });
+  for (const record of records) await inner.restore({ record, journal: [] });
+  const store = storeWith(inner, { name: 'shared', close: async () => undefined });
   return async (line: string) => {
     const result = await runCli(['workflows', ...line.split(' ')], {
       env: { PULSAR_URL: dev.serviceUrl },
@@ -35,26 +34,17 @@ async function withRecords(records: readonly WorkflowRecord[], listsNewestFirst 
 }
 
 it.each([
-  ['begins with the newest workflow', 'list', true, ['w-2', 'w-1'], ''],
-  ['begins with the oldest workflow on request', 'list --oldest', true, ['w-1', 'w-2'], ''],
-  ['adds no note if the limit leaves nothing out', 'list --limit 2', true, ['w-2', 'w-1'], ''],
+  ['begins with the newest workflow', 'list', ['w-2', 'w-1'], ''],
+  ['begins with the oldest workflow on request', 'list --oldest', ['w-1', 'w-2'], ''],
+  ['adds no note if the limit leaves nothing out', 'list --limit 2', ['w-2', 'w-1'], ''],
   [
     'says that the limit has left something out',
     'list --limit 1',
-    true,
     ['w-2'],
     'Showing the first 1; raise --limit to see more.\n',
   ],
-  [
-    'says that a store can list only the oldest first',
-    'list',
-    false,
-    ['w-1', 'w-2'],
-    'This store lists the oldest workflows first.\n',
-  ],
-  ['needs no such note with `--oldest`', 'list --oldest', false, ['w-1', 'w-2'], ''],
-])('`list` %s', async (_, line, listsNewestFirst, ids, stderr) => {
-  const run = await withRecords(orders(2), listsNewestFirst);
+])('`list` %s', async (_, line, ids, stderr) => {
+  const run = await withRecords(orders(2));
 
   expect(await run(line)).toMatchObject({ code: 0, ids, stderr });
 });

@@ -19,9 +19,6 @@ it('`workflows show` prints the queue position, the children and the forks', asy
     stdout: expect.stringContaining(`\nqueued: behind ${limit}, with about 21 ahead\n`),
   });
   expect((await show('scan urgent --json')).json()).toMatchObject([{ status: 'running', queue: { limit, ahead: 21 } }]);
-  // As in a custom store.
-  Object.assign(config.workflows.store, { countAhead: undefined });
-  expect((await show('scan urgent')).stdout).toContain(`\nqueued: behind ${limit}\n`);
 
   expect((await show('batch book')).stdout).toMatch(/\nchild: scan "page-1"\n[^]*\nchild: scan "page-20"\nand 2 more/);
   expect((await show('batch book --json')).json()).toMatchObject([{ children: { length: 22 } }]);

@@ -148,7 +148,7 @@ class WorkflowStoreWalk {
       forgetsEventIds: this.#some(EVENT_IDS),
     };
     const replacesSeed = this.#random() < 0.2 ? 'stale' : (await this.#store.get(key))?.seed;
-    return this.#store.restore!({ ...workflow, replacesSeed });
+    return this.#store.restore({ ...workflow, replacesSeed });
   }
 
   async read(key: Port.WorkflowKey) {
@@ -194,7 +194,7 @@ class WorkflowStoreWalk {
   }
 
   remove() {
-    if (this.#flip()) return this.#store.delete!(this.#pick(KEYS));
+    if (this.#flip()) return this.#store.delete(this.#pick(KEYS));
     const names = this.#pick([undefined, this.#some(NAMES)]);
     return this.#store.purge({ nowMs: this.#nowMs, endedBeforeMs: this.#nowMs - 3, limit: 100, names });
   }

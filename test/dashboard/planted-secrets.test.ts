@@ -16,7 +16,14 @@ import { embedded } from 'pulsework/embedded';
 import { DeadLetters } from 'pulsework/operations';
 import { openTelemetry } from 'pulsework/otel';
 import { auditLog } from 'pulsework/plugins';
-import { Workflows, defineWorkflow, memoryWorkflowStore, startOn, stepFailure, type Flow } from 'pulsework/workflow';
+import {
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  startOn,
+  stepFailure,
+  type ExtendedFlow,
+} from 'pulsework/workflow';
 import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
@@ -102,7 +109,7 @@ async function outputOf(failures: readonly unknown[]): Promise<Record<string, un
     }),
   ];
   const once = { redelivery: { maxDeliveries: 1 } };
-  const runs: Record<string, (flow: Flow, n: number) => Promise<unknown>> = {
+  const runs: Record<string, (flow: ExtendedFlow, n: number) => Promise<unknown>> = {
     method: async (_, n) => fail(n),
     step: (flow, n) => flow.step('call', () => fail(n), once),
     remote: (flow, n) => flow.step('call', { topic: 'requests', input: n }, once),

@@ -19,7 +19,7 @@ async function storeWithLostKey(name: string): Promise<WorkflowStore> {
   const store = Object.assign(memoryWorkflowStore(), { name: 'shared' });
   const lost = withPayloadCodec(store, aesGcmCodec({ keys: { k1: new Uint8Array(32) }, encryptWith: 'k1' }));
   await store.open();
-  await lost.restore!({ record: storedRecord(name, 1, { input: 'tea' }), journal: [] });
+  await lost.restore({ record: storedRecord(name, 1, { input: 'tea' }), journal: [] });
   const schedule = { version: 1, seed: 'controller', input: {}, attributes: { 'pulsework.controller': 'schedule' } };
   await lost.start({ name: `pulsework/schedule/${name}`, id: 'nightly' }, schedule, Date.now());
   return store;
@@ -62,8 +62,8 @@ test('a bulk retry skips an unreadable workflow and retries the others', async (
   const store = await storeWithLostKey('once');
   const lost = withPayloadCodec(store, aesGcmCodec({ keys: { k1: new Uint8Array(32) }, encryptWith: 'k1' }));
   const failed = { input: 'tea', status: 'failed', error: { name: 'Error', message: 'declined' } } as const;
-  await store.restore!({ record: storedRecord('once', 2, failed), journal: [] });
-  await lost.restore!({ record: storedRecord('once', 3, failed), journal: [] });
+  await store.restore({ record: storedRecord('once', 2, failed), journal: [] });
+  await lost.restore({ record: storedRecord('once', 3, failed), journal: [] });
   const { board, reaches } = await openShop(context, { store, definitions });
   const { body: selection } = await callApi(board, 'workflows/selection?action=retry');
 

@@ -65,7 +65,7 @@ test('a bulk retry affects only the previewed workflows, skips one whose status 
 
 test('a bulk retry selects at most 1,000 workflows, and neither cancelled ones nor children of selected ones', async (context) => {
   const shop = await openShop(context);
-  const restore = (record: ReturnType<typeof storedRecord>) => shop.store.restore!({ record, journal: [] });
+  const restore = (record: ReturnType<typeof storedRecord>) => shop.store.restore({ record, journal: [] });
   const parent = storedRecord('order', 0, { status: 'failed' });
   await restore(parent);
   await restore(storedRecord('order', 1, { status: 'cancelled' }));

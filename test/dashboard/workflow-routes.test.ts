@@ -132,7 +132,7 @@ test('the overview groups failed workflows by name, redacts their error and stop
   const { runtime, store } = await openShop(context, { redact: [/secret/] });
   const failed = { status: 'failed', error: { name: 'Error', message: 'bad secret' } } as const;
   for (let n = 0; n < 40; n++) {
-    await store.restore!({ record: storedRecord(n < 2 ? 'parcel' : 'order', n, failed), journal: [] });
+    await store.restore({ record: storedRecord(n < 2 ? 'parcel' : 'order', n, failed), journal: [] });
   }
   expect(await new WorkflowOperations(runtime).listProblemGroups()).toMatchObject([
     { workflow: 'order', status: 'failed', count: 20, isCapped: true, reason: 'bad [redacted]' },

@@ -1,6 +1,5 @@
 // The counts, waits and warnings that the dashboard shows for each type of workflow.
 import { poison } from 'pulsework';
-import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import type { Overview } from '../../src/operations/monitor/types.js';
 import type { StatusCount } from '../../src/operations/workflows/workflow-operations.js';
@@ -8,7 +7,6 @@ import { callApi } from '../support/dashboard-api.js';
 import { openShop, type Shop } from '../support/workflow/dashboard-shop.js';
 import { define } from '../support/workflow/fleet-tools.js';
 import { queueingWorkflows } from '../support/workflow/queueing-service.js';
-import { storeWith } from '../support/workflow/store-with.js';
 
 const refund = define('refund', async (flow) => {
   await flow.signal('approved');
@@ -79,18 +77,6 @@ it.for([
 
   expect((await shop.workflows.describe('approval', 'booking'))?.status === 'terminated').toBe(isOn);
   expect(shop.logs.some((line) => line.includes('"children":'))).toBe(isOn);
-});
-
-it('the list says so if its store can only list the oldest workflows first', async (context) => {
-  const inner = memoryWorkflowStore();
-  const store = storeWith(inner, { capabilities: { ...inner.capabilities, listsNewestFirst: false } });
-  const { board, workflows } = await openShop(context, { store });
-  for (const id of ['a', 'b']) await (await workflows.start('parcel', { id, input: id })).result();
-
-  expect((await callApi(board, 'workflows?name=parcel')).body).toMatchObject({
-    order: 'oldest',
-    rows: [{ id: 'a' }, { id: 'b' }],
-  });
 });
 
 it('a waiting workflow has no failing step, and shows a pause of its own', async (context) => {

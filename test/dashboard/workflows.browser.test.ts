@@ -112,7 +112,7 @@ test('the workflow list shows loading, error and empty states, and supports sear
   await page.getByText('Workflows appear here').waitFor();
 
   for (let n = 0; n < 53; n++) {
-    await inner.restore!({ record: storedRecord('order', n, { attributes: { last: `=${n % 10}` } }), journal: [] });
+    await inner.restore({ record: storedRecord('order', n, { attributes: { last: `=${n % 10}` } }), journal: [] });
   }
   const ids = () => page.locator('tbody a').allTextContents();
   await page.getByRole('button', { name: 'Next page' }).click();
@@ -129,7 +129,7 @@ test('the workflow list shows loading, error and empty states, and supports sear
 
 test('the timeline draws only the visible part of 5,000 steps, and offers no actions in read-only mode', async (context) => {
   const { board, store } = await openShop(context, { readOnly: true });
-  await store.restore!(longHistory(storedRecord('order', 1, { status: 'failed' }), 5_000));
+  await store.restore(longHistory(storedRecord('order', 1, { status: 'failed' }), 5_000));
   const page = await browser.open(context, board, '/workflows/order/w-1');
   const rows = page.getByRole('listbox').getByRole('option');
   await page.getByRole('listbox').press('End');

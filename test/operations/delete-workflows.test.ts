@@ -125,7 +125,7 @@ it('a deletion gets past more kept children than it lists', async () => {
   await fleet.advanceBy(seconds(5));
   const kept = (await store.read({ name: 'child', id: 'live' }))!;
   for (let n = 0; n < MAX_SELECTED_WORKFLOWS + 4; n++) {
-    await store.restore?.({ ...kept, record: { ...kept.record, id: `copy ${n}`, createdMs: fleet.clock.now() } });
+    await store.restore({ ...kept, record: { ...kept.record, id: `copy ${n}`, createdMs: fleet.clock.now() } });
   }
 
   const { workflows, hasMore, warnings } = await selectForDeletion(operations, { createdBeforeMs: Infinity });

@@ -32,7 +32,7 @@ async function limitedRole(postgres: PostgresPlace, limit: number) {
       const { pool, store } = newStore();
       await store.open();
       onTestFinished(() => store.close());
-      onTestFinished(store.changes!.watch(KEY, 0, () => undefined));
+      onTestFinished(store.changes.watch(KEY, 0, () => undefined));
       await clock.advanceBy(5);
       await store.get(KEY);
       const fillPool = () => Promise.all(Array.from({ length: POOL_SIZE }, () => pool.connect()));

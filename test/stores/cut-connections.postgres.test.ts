@@ -2,7 +2,7 @@
 import { Runtime, days, defineHandler, effects, fixedBackoff, seconds, success, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { postgresEffects, postgresOutbox, postgresWorkflowStore } from 'pulsework/postgres';
-import { Workflows, defineWorkflow, type StepContext } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, type RunningStep } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { consoleLogger } from '../../src/index.js';
@@ -65,7 +65,7 @@ test('transactional inbox writes happen once, outbox messages arrive and workflo
     version: 1,
     input: z.number(),
     async run(flow, number) {
-      const key = ({ idempotencyKey }: StepContext): string => idempotencyKey;
+      const key = ({ idempotencyKey }: RunningStep): string => idempotencyKey;
       const packed = await flow.step('pack', key);
       await flow.sleep('rest', 100);
       return [number, packed, await flow.step('send', key)];

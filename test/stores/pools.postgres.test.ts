@@ -246,7 +246,7 @@ describe('behind PgBouncer', () => {
       onTestFinished(() => store.close());
       await startAndAcquireLease(store);
       let polls = 0;
-      onTestFinished(store.changes!.watch(WORKFLOW_KEY, 0, () => void polls++));
+      onTestFinished(store.changes.watch(WORKFLOW_KEY, 0, () => void polls++));
       await expect.poll(() => polls, PATIENT).toBeGreaterThan(10);
       const queries = Promise.all([1, 2, 3].map(() => pool.query('SELECT pg_sleep(0.2)')));
 

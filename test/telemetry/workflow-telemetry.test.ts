@@ -3,7 +3,7 @@ import { context, trace } from '@opentelemetry/api';
 import { consoleLogger, days, fixedBackoff, hours, minutes, seconds, type Telemetry } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { testWorkflow, type TestWorkflowOptions } from 'pulsework/testing';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
 import { OtelSdk } from '../support/fixtures/otel-sdk.js';
@@ -15,7 +15,7 @@ beforeEach(() => {
 });
 afterEach(() => OtelSdk.unregister());
 
-const define = (name: string, run: (flow: Flow) => Promise<unknown>) =>
+const define = (name: string, run: (flow: ExtendedFlow) => Promise<unknown>) =>
   defineWorkflow({ name, version: 1, input: z.null(), run: (flow) => run(flow) });
 const soon = { redelivery: { backoff: fixedBackoff(seconds(2)), maxDeliveries: 2 } };
 const fail = (): never => {

@@ -1,9 +1,9 @@
 // Workflow trace scenarios without delays, which run both in virtual time and on a real broker.
 import { defineHandler } from 'pulsework';
-import { defineWorkflow, stepResult, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, stepResult, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
-export const defineJob = (name: string, run: (flow: Flow) => Promise<unknown>) =>
+export const defineJob = (name: string, run: (flow: ExtendedFlow) => Promise<unknown>) =>
   defineWorkflow({ name, version: 1, input: z.null(), run: (flow) => run(flow) });
 
 export const START = { id: '1', input: null };
@@ -21,7 +21,7 @@ const scales = defineHandler({
 export const SURROUNDINGS = { definitions: [ship], handlers: [scales] };
 
 /** Each is started and comes to its end by itself. By the name of the file with what is expected. */
-export const PROMPT_WORKFLOWS: Readonly<Record<string, (flow: Flow) => Promise<unknown>>> = {
+export const PROMPT_WORKFLOWS: Readonly<Record<string, (flow: ExtendedFlow) => Promise<unknown>>> = {
   child: (flow) => flow.child(ship, null),
   'step-of-a-handler': (flow) => flow.step('weigh', { topic: 'weighings', input: { id: flow.id } }),
 };

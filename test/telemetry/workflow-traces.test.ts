@@ -6,7 +6,7 @@ import { SpanKind, trace } from '@opentelemetry/api';
 import { days, defineHandler, fixedBackoff, hours, minutes, seconds, success } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
-import type { Flow } from 'pulsework/workflow';
+import type { ExtendedFlow } from 'pulsework/workflow';
 import { afterEach, expect, it } from 'vitest';
 import { OtelSdk } from '../support/fixtures/otel-sdk.js';
 import { traceTree } from '../support/trace-tree.js';
@@ -21,7 +21,7 @@ const bank = async (what: string): Promise<void> => {
   trace.getTracer('app').startSpan(`bank ${what}`, { kind: SpanKind.CLIENT }).end();
 };
 
-type Scenario = readonly [string, (flow: Flow) => Promise<unknown>, (test: WorkflowTest) => Promise<unknown>];
+type Scenario = readonly [string, (flow: ExtendedFlow) => Promise<unknown>, (test: WorkflowTest) => Promise<unknown>];
 
 const SCENARIOS: readonly Scenario[] = [
   [

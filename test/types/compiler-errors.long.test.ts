@@ -14,12 +14,12 @@ const KNOWN_NAMES = '"approved" | "withdrawn"';
 const PRELUDE = `
 import { defineHandler, success, topic, type Delivery } from 'pulsework';
 import { Subscribe } from 'pulsework/decorators';
-import { Query, Signal, Workflow, type FlowOf, type WorkflowClient } from 'pulsework/workflow';
+import { Query, Signal, Workflow, type ExtendedFlow, type WorkflowClient } from 'pulsework/workflow';
 import { z } from 'zod';
 const source = topic('orders', { payload: z.string() });
-declare const flow: FlowOf<unknown>;
+declare const flow: ExtendedFlow;
 declare const client: WorkflowClient;
-declare class Expense { approved(by: string): void; withdrawn(): void; run(flow: FlowOf<Expense>): Promise<void> }
+declare class Expense { approved(by: string): void; withdrawn(): void; run(flow: ExtendedFlow<Expense>): Promise<void> }
 const named = { name: 'a', subscription: 'a', source };
 `;
 
@@ -43,7 +43,7 @@ const MISTAKES = Object.entries({
   'defineHandler({ ...named, batch: {}, concurency: 2, handle: (all) => all.map(() => success()) });': TYPO,
   'export class E { @Signal(z.string()) a(_: number) {} }': 'ParameterMustAccept<string>',
   "export class F { @Query({ result: z.number() }) a() { return ''; } }": 'MethodMustReturn<number>',
-  "@Workflow('g', { version: 1, input: z.string() }) export class G { async run(_: FlowOf<G>, _n: number) {} }":
+  "@Workflow('g', { version: 1, input: z.string() }) export class G { async run(_: ExtendedFlow<G>, _n: number) {} }":
     'ParameterMustAccept<string>',
   "void client.signal(Expense, 'a', 'aproved', 'ann');": KNOWN_NAMES,
   "void client.query(Expense, 'a', 'aproved', 'ann');": KNOWN_NAMES,

@@ -3,7 +3,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { defineHandler, success, type Delivery, type HandlerDefinition, type Outcome, type Topic } from 'pulsework';
 import { Subscribe, type BatchMethodDecorator, type HandlerMethodDecorator } from 'pulsework/decorators';
-import { Workflow, type Flow, type WorkflowClass } from 'pulsework/workflow';
+import { Workflow, type ExtendedFlow, type WorkflowClass } from 'pulsework/workflow';
 import { z } from 'zod';
 import { orders } from './topics.js';
 
@@ -38,7 +38,7 @@ export abstract class Base<Result extends Outcome> {
 export function workflowClassOf<S extends StandardSchemaV1>(input: S): WorkflowClass {
   @Workflow('generic', { version: 1, input })
   class Generic {
-    async run(_: Flow, given: StandardSchemaV1.InferOutput<S>): Promise<unknown> {
+    async run(_: ExtendedFlow, given: StandardSchemaV1.InferOutput<S>): Promise<unknown> {
       return given;
     }
   }

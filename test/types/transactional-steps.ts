@@ -1,10 +1,10 @@
-// A step has `tx` exactly when it has `effects`, and `ExtendedFlow` still fits the other flow types.
+// A step has `tx` exactly when it has `effects`.
 import type { EffectStore } from 'pulsework';
-import type { ExtendedFlow, Flow, FlowOf } from 'pulsework/workflow';
+import type { ExtendedFlow } from 'pulsework/workflow';
 
 declare const effects: EffectStore<{ add(cents: number): Promise<number> }>;
 
-export async function pay(flow: ExtendedFlow): Promise<[number, number[], Flow, FlowOf<unknown>]> {
+export async function pay(flow: ExtendedFlow): Promise<[number, number[]]> {
   const balance = await flow.step('debit', ({ tx }) => tx.add(-5), {
     effects,
     compensate: (done, { tx }) => tx.add(done),
@@ -17,5 +17,5 @@ export async function pay(flow: ExtendedFlow): Promise<[number, number[], Flow, 
   // @ts-expect-error -- a remote step has no transaction
   await flow.step('remote', { topic: 'debits', input: 5 }, { effects });
   const balances = await flow.map('debit', [1, 2], (cents, { tx }) => tx.add(cents), { effects, concurrency: 1 });
-  return [balance, balances, flow, flow];
+  return [balance, balances];
 }

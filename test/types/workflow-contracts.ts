@@ -9,12 +9,10 @@ import {
   Workflow,
   defineWorkflow,
   workflowContract,
-  type Flow,
-  type FlowOf,
+  type ExtendedFlow,
   type WorkflowClient,
-  type WorkflowContext,
   type WorkflowDefinition,
-  type WorkflowHandle,
+  type ExtendedHandle,
   type WorkflowReference,
 } from 'pulsework/workflow';
 import { expectTypeOf } from 'vitest';
@@ -24,9 +22,9 @@ declare const client: WorkflowClient;
 declare const test: WorkflowTest;
 declare const anyName: string;
 declare const body: unknown;
-declare function plainHelper(flow: Flow): Promise<void>;
-declare function contextHelper(flow: WorkflowContext): Promise<void>;
-declare function anyWorkflowHelper(flow: FlowOf<unknown>): Promise<void>;
+declare function plainHelper(flow: ExtendedFlow): Promise<void>;
+declare function contextHelper(flow: ExtendedFlow): Promise<void>;
+declare function anyWorkflowHelper(flow: ExtendedFlow): Promise<void>;
 
 const contract = workflowContract({
   name: 'order',
@@ -90,7 +88,7 @@ class Order {
     return item;
   }
 
-  async run(flow: FlowOf<typeof contract>): Promise<void> {
+  async run(flow: ExtendedFlow<typeof contract>): Promise<void> {
     // @ts-expect-error -- the name is misspelled
     await flow.signal('pakced');
   }
@@ -141,7 +139,7 @@ class Account {
   }
 
   @Update({ input: z.number(), validate: (cents, account: Account) => cents <= account.balance })
-  async withdraw(cents: number, flow: FlowOf<Account>) {
+  async withdraw(cents: number, flow: ExtendedFlow<Account>) {
     await flow.sleep('settle', 1);
     return (this.balance -= cents);
   }
@@ -150,7 +148,7 @@ class Account {
   @Signal()
   static close(): void {}
 
-  async run(flow: FlowOf<Account>, opening: number) {
+  async run(flow: ExtendedFlow<Account>, opening: number) {
     await anyWorkflowHelper(flow);
     if (opening < 0) return flow.continueAsNew('0');
     if (opening === 0) return flow.continueAsNew(1);
@@ -172,7 +170,7 @@ await account.update('balance', 5);
 
 @Workflow('approval', { version: 1, input: z.null() })
 class Approval {
-  async run(flow: FlowOf<Approval>) {
+  async run(flow: ExtendedFlow<Approval>) {
     flow.query('stage', () => 'waiting');
     return flow.scope('wait', () => flow.signal('approved', { payload: z.string() }));
   }
@@ -187,7 +185,7 @@ await client.signal(order, '1', 'packed', body);
 await client.signal('order', '1', 'anything', 1);
 await handle.signal(anyName, body);
 await handle.query(anyName);
-export const untyped: [WorkflowHandle, WorkflowDefinition, WorkflowReference] = [handle, order, Account];
+export const untyped: [ExtendedHandle, WorkflowDefinition, WorkflowReference] = [handle, order, Account];
 
 const bare = defineWorkflow({
   name: 'bare',
@@ -205,11 +203,11 @@ await client.signal(bare, '1', 'anything', 1);
 
 @Workflow('plain', { version: 1, input: z.null() })
 class Plain {
-  async approve(flow: Flow): Promise<void> {
+  async approve(flow: ExtendedFlow): Promise<void> {
     await flow.signal('approve');
   }
 
-  run(flow: Flow): Promise<void> {
+  run(flow: ExtendedFlow): Promise<void> {
     return this.approve(flow);
   }
 }

@@ -1,16 +1,9 @@
 // Type tests for workflows. Checked by `tsc`, never run.
-import {
-  Workflow,
-  defineWorkflow,
-  type ExtendedFlow,
-  type Flow,
-  type WorkflowHandle,
-  type Workflows,
-} from 'pulsework/workflow';
+import { Workflow, defineWorkflow, type ExtendedFlow, type ExtendedHandle, type Workflows } from 'pulsework/workflow';
 import { poison, retryAfter, topic } from 'pulsework';
 import { z } from 'zod';
 
-declare const flow: Flow;
+declare const flow: ExtendedFlow;
 declare const workflows: Workflows;
 
 const Order = z.object({ id: z.string(), amount: z.coerce.number() });
@@ -27,7 +20,7 @@ const order = defineWorkflow({
   },
 });
 
-const handle: WorkflowHandle<{ charge: string }> = await workflows.start(order, {
+const handle: ExtendedHandle<typeof order> = await workflows.start(order, {
   id: '1',
   input: { id: '1', amount: '5' },
 });
@@ -48,11 +41,11 @@ defineWorkflow({
 
 @Workflow('class-order', { version: 1, input: Order, result: z.object({ charge: z.string() }) })
 export class ClassOrder {
-  async run(inner: Flow, input: z.infer<typeof Order>): Promise<{ charge: string }> {
+  async run(inner: ExtendedFlow, input: z.infer<typeof Order>): Promise<{ charge: string }> {
     return { charge: await inner.step('charge', () => input.id) };
   }
 }
-const ofClass: WorkflowHandle<{ charge: string }> = await workflows.start(ClassOrder, {
+const ofClass: ExtendedHandle<typeof ClassOrder> = await workflows.start(ClassOrder, {
   id: '1',
   input: { id: '1', amount: 5 },
 });
@@ -60,7 +53,7 @@ const ofClass: WorkflowHandle<{ charge: string }> = await workflows.start(ClassO
 // @ts-expect-error -- the method takes another input than the schema gives
 @Workflow('wrong', { version: 1, input: Order })
 export class WrongInput {
-  async run(_: Flow, input: { readonly other: string }): Promise<unknown> {
+  async run(_: ExtendedFlow, input: { readonly other: string }): Promise<unknown> {
     return input.other;
   }
 }

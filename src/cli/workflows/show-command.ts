@@ -34,10 +34,11 @@ export function addShowCommand(group: Command, cli: Cli): void {
 
 function describeRelatedRuns(related: RelatedRuns): string[] {
   const { queue, children = [], stuckDescendants = [], mayMissDescendants, forks = [] } = related;
-  const position = queue?.ahead === undefined ? '' : `, with about ${queue.ahead.toLocaleString('en-US')} ahead`;
   const hidden = children.length - MAX_CHILDREN_SHOWN;
   return [
-    ...(queue === undefined ? [] : [`queued: behind ${queue.limit}${position}`]),
+    ...(queue === undefined
+      ? []
+      : [`queued: behind ${queue.limit}, with about ${queue.ahead.toLocaleString('en-US')} ahead`]),
     ...children.slice(0, MAX_CHILDREN_SHOWN).map(({ name, id }) => `child: ${name} ${JSON.stringify(id)}`),
     ...(hidden > 0 ? [`and ${hidden.toLocaleString('en-US')} more (--json has all children)`] : []),
     // Scripts read the `child:` lines, so each status has a line of its own.

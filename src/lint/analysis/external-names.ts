@@ -48,12 +48,10 @@ function importedNameOf(local: Node): ExternalName | undefined {
 
 /** An import path of the project itself. */
 const LOCAL_MODULE = /^([.~#]|@\/)/;
-/** Other libraries use these names too, so they count only when they are imported from Pulsework itself. */
-const COMMON_NAMES = new Set(['Flow', 'WorkflowContext']);
 
 /** The name of the Pulsework export that a node stands for. A project may re-export it from a module of its own. */
 export function pulseworkNameOf(file: SourceFile, node: Node): string | undefined {
   const { module, name } = externalNameOf(file, node) ?? {};
   if (module === undefined || name === undefined) return undefined;
-  return module === 'pulsework/workflow' || (LOCAL_MODULE.test(module) && !COMMON_NAMES.has(name)) ? name : undefined;
+  return module === 'pulsework/workflow' || LOCAL_MODULE.test(module) ? name : undefined;
 }

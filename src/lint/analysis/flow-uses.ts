@@ -4,8 +4,6 @@ import { pulseworkNameOf } from './external-names.js';
 import type { SourceFile } from './source-file.js';
 import { accessOn, isFunction, methodCallOf, parentOf, patternOf, unwrap, type Node } from './syntax.js';
 
-const FLOW_TYPES = new Set<string | undefined>(['ExtendedFlow', 'FlowOf', 'FullFlow', 'WorkflowContext', 'Flow']);
-
 /** The methods of `flow` that return a promise. */
 const ASYNC_OPERATIONS = new Set<string | undefined>([
   'all',
@@ -145,7 +143,7 @@ export class FlowUses {
     if (annotation?.type !== 'TSTypeAnnotation') return false;
     const types = new Set<Node>([annotation.typeAnnotation]);
     for (const type of types) {
-      if (type.type === 'TSTypeReference' && FLOW_TYPES.has(pulseworkNameOf(this.#file, type.typeName))) return true;
+      if (type.type === 'TSTypeReference' && pulseworkNameOf(this.#file, type.typeName) === 'ExtendedFlow') return true;
       for (const part of this.#partsOf(type)) types.add(part);
     }
     return false;

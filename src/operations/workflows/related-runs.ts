@@ -31,8 +31,8 @@ export interface RelatedRuns {
   /** Set if the search for them has reached a limit, or has met an unreadable run. */
   readonly mayMissDescendants?: true | undefined;
   readonly forks: readonly KnownFork[] | undefined;
-  /** `limit` describes the limit. `ahead` is an estimate, which a custom store may lack. */
-  readonly queue: { readonly limit: string; readonly ahead: number | undefined } | undefined;
+  /** `limit` describes the limit. `ahead` is an estimate. */
+  readonly queue: { readonly limit: string; readonly ahead: number } | undefined;
 }
 
 export async function findRelatedRuns(

@@ -5,10 +5,11 @@ import { OptionChecker, seconds } from '../../core/base/options.js';
 import type { PulseworkConfig } from '../../operations/config.js';
 import { loadAutoCodec } from '../../operations/installed-codec.js';
 import type { Transport } from '../../ports/transport.js';
-import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../../ports/workflow-store.js';
+import type { WorkflowStore } from '../../ports/workflow-store.js';
 import { registerTestClock } from '../../runtime/base/late-reference.js';
 import { AttemptMemory } from '../../stores/memory/memory-attempt-store.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
+import { checkWorkflowStore } from '../../workflow/base/store-option.js';
 import { WorkflowClient, type WorkflowClientOptions } from '../../workflow/client/workflow-client.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { TestKit } from '../runtime/test-kit.js';
@@ -47,7 +48,7 @@ const FLEET_OPTIONS = {
   workers: option.positiveInteger(),
   strict: option.boolean(),
   stepResults: stepResultsOption,
-  workflowStore: option.methods(['open', 'close', ...WORKFLOW_STORE_METHODS], 'e.g. memoryWorkflowStore()'),
+  workflowStore: option.custom(checkWorkflowStore),
 } satisfies OptionTable<TestFleetOptions>;
 
 const DEPLOY_OPTIONS = {

@@ -5,7 +5,7 @@ import type { IntakeDependencies } from './intake-dependencies.js';
 type Dependencies = Pick<IntakeDependencies, 'records' | 'clock' | 'feed' | 'startRanks'>;
 
 /**
- * @param inbox the first events. These and start options need a store with the `keepsStartOptions` capability.
+ * @param inbox the first events
  * @returns whether the workflow was created
  */
 export async function createWorkflow(

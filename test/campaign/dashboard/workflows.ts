@@ -26,10 +26,10 @@ export async function fillWorkflows(folder: string, count: number): Promise<void
   const add = (n: number) => {
     const attributes = { customer: `c-${n}`, region: `r-${n % 3}` };
     const failure = n % 20 === 0 && ({ status: 'failed', error: { name: 'Error', message: 'no courier' } } as const);
-    return store.restore!(longHistory(storedRecord('order', n, { input: attributes, attributes, ...failure }), 1));
+    return store.restore(longHistory(storedRecord('order', n, { input: attributes, attributes, ...failure }), 1));
   };
   await store.open();
-  await store.restore!(longHistory(storedRecord('import', -1), STEPS));
+  await store.restore(longHistory(storedRecord('import', -1), STEPS));
   for (let first = 0; first < count; first += BATCH) {
     await Promise.all(Array.from({ length: Math.min(BATCH, count - first) }, (_, n) => add(first + n)));
   }

@@ -248,7 +248,7 @@ function shipping({ style, row }: Application, services: Services) {
     triggers: triggers && [startOn(orders, { ...triggers, id })],
   };
 
-  async function run(flow: Workflows.WorkflowContext, { text }: Text, [runtime]: Services): Promise<string> {
+  async function run(flow: Workflows.ExtendedFlow, { text }: Text, [runtime]: Services): Promise<string> {
     flow.query('stage', () => 'started');
     if (has(row, 'workflow.updates')) flow.onUpdate('address', (address) => address);
     const undo = async () => void (await runtime.publisher(receipts).publish(note(`undone ${flow.id}`)));
@@ -289,7 +289,7 @@ function shipping({ style, row }: Application, services: Services) {
       readonly workflows = services[1],
     ) {}
 
-    run(flow: Workflows.WorkflowContext, input: Text) {
+    run(flow: Workflows.ExtendedFlow, input: Text) {
       return run(flow, input, [this.runtime, this.workflows]);
     }
   }

@@ -1,7 +1,7 @@
 // The workflows of the guides, for the `recovery` campaign.
 import { z } from 'zod';
 import { days } from '../../../src/index.js';
-import type { FullFlow, WorkflowsOptions } from '../../../src/workflow.js';
+import type { ExtendedFlow, WorkflowsOptions } from '../../../src/workflow.js';
 import { INPUT_TOPIC, MAIN, type Caller, type Host, type SetUp } from './set-up.js';
 
 const ROUND_TRIPS_PER_STEP = 20;
@@ -17,7 +17,7 @@ function workflowsOf(define: (host: Host) => WorkflowsOptions['definitions']): S
 }
 
 function steps({ callService, countRun, scale }: Host, names = ['reserve', 'charge', 'ship']) {
-  return async (flow: Pick<FullFlow, 'id' | 'step'>): Promise<void> => {
+  return async (flow: Pick<ExtendedFlow, 'id' | 'step'>): Promise<void> => {
     const { id } = flow;
     for (const name of names) {
       await flow.step(name, () => {

@@ -40,7 +40,7 @@ const database = { pool, schema: name };
 const tell = (line: string) => void process.stdout.write(`${line}\n`);
 const record = async (id: number, step: string, key = '', client: postgres.PostgresQuerier = pool) =>
   void (await client.query(INSERT, [id, step, key]));
-const recordStep = (flow: workflow.Flow, id: number, step: string, options?: workflow.StepOptions<unknown>) =>
+const recordStep = (flow: workflow.ExtendedFlow, id: number, step: string, options?: workflow.StepOptions<unknown>) =>
   flow.step(step, ({ idempotencyKey }) => record(id, step, idempotencyKey), options);
 const topicOf = (source: string) => api.topic(source, { payload: z.number() });
 const on = (source: string, handler: string) => ({ name: handler, source: topicOf(source), subscription: handler });

@@ -29,7 +29,7 @@ export class Repairs {
       restore: async (next) => {
         const { name, id, retries } = next.record;
         const isBulk = name === 'order' && retries !== undefined && !this.#singleRetries.includes(id);
-        const isStored = await inner.restore!(next);
+        const isStored = await inner.restore(next);
         if (isStored && isBulk && this.#cancelledSeeds.has(next.replacesSeed ?? '')) {
           this.problems.push(`a bulk retry has revived the cancelled ${id}`);
         }

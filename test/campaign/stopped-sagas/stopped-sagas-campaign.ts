@@ -112,7 +112,7 @@ function observeRuns() {
   const runs: ObservedRun[] = [];
   const store = storeWith(inner, {
     async restore(next) {
-      const [earlier, isStored] = await Promise.all([inner.read(next.record), inner.restore!(next)]);
+      const [earlier, isStored] = await Promise.all([inner.read(next.record), inner.restore(next)]);
       if (isStored && earlier) {
         runs.push({
           ...earlier,

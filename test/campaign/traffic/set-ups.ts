@@ -5,7 +5,7 @@ import { minutes, seconds, type Delivery, type HandlerOptions, type Outcome } fr
 import type { PulseworkConfig } from '../../../src/operations.js';
 import * as Testing from '../../../src/testing.js';
 import * as Workflow from '../../../src/workflow.js';
-import type { FullFlow } from '../../../src/workflow.js';
+import type { ExtendedFlow } from '../../../src/workflow.js';
 
 /** This checkout or a release. Every definition must come from the build that runs it. */
 export type Build = typeof Core & typeof Testing & typeof Workflow;
@@ -19,7 +19,7 @@ export interface World {
 }
 
 type SetUp = (build: Build, world: World) => Pick<PulseworkConfig, 'handlers' | 'workflows'>;
-type CallStep = (flow: FullFlow, item: number) => Promise<unknown>;
+type CallStep = (flow: ExtendedFlow, item: number) => Promise<unknown>;
 
 export class Unavailable extends Error {}
 
@@ -77,12 +77,12 @@ function batchHandler(options: HandlerOptions): SetUp {
 }
 
 function workflow(
-  body: (flow: FullFlow, item: number, call: CallStep) => Promise<unknown>,
+  body: (flow: ExtendedFlow, item: number, call: CallStep) => Promise<unknown>,
   options: object = {},
 ): SetUp {
   return ({ defineWorkflow, memoryWorkflowStore }, world) => {
     const call: CallStep = (flow, item) => flow.step('call', ({ signal }) => world.call(item, signal), { timeoutMs });
-    async function run(flow: FullFlow, item: number): Promise<void> {
+    async function run(flow: ExtendedFlow, item: number): Promise<void> {
       const hasSucceeded = await body(flow, item, call).then(
         () => true,
         () => false,

@@ -43,7 +43,7 @@ export async function play(program: Program, fleet: Fleet, database: Database): 
       restore(next) {
         const turns = database.codec === undefined ? readRunOrigin(next.journal)?.turns : undefined;
         if (turns !== undefined) plans.push({ eventCount: ledger.events.length, turns });
-        return store.restore!(next);
+        return store.restore(next);
       },
     });
   const world = new World({ ...database, newStore: () => observe(database.newStore()) });

@@ -20,7 +20,7 @@ import { openTelemetry } from '../../../src/otel.js';
 import { healthEndpoint } from '../../../src/plugins.js';
 import { postgresWorkflowStore } from '../../../src/postgres.js';
 import { wire } from '../../../src/wire.js';
-import { defineWorkflow, type Flow } from '../../../src/workflow.js';
+import { defineWorkflow, type ExtendedFlow } from '../../../src/workflow.js';
 import { runCli } from '../../support/fixtures/run-cli.js';
 import type { Place } from './servers.js';
 
@@ -33,7 +33,7 @@ type Code = Pick<PulseworkConfig, 'handlers'> &
 
 const handler = (name: string, handle: () => Outcome | Promise<Outcome>, options: HandlerOptions = {}) =>
   defineHandler({ name, source: name, subscription: 'app', concurrency: 2, ...options, handle });
-const workflow = (name: string, run: (flow: Flow) => Promise<unknown>, limits?: { concurrency: number }) =>
+const workflow = (name: string, run: (flow: ExtendedFlow) => Promise<unknown>, limits?: { concurrency: number }) =>
   defineWorkflow({ name, version: 1, input: z.null(), limits, run: (flow) => run(flow) });
 const succeedAfter = (ms: number) => () => sleep(ms, success());
 const fail = () => retryAfter(BACKOFF_MS, 'try later');

@@ -1,6 +1,6 @@
 // Turns a control program into workflows whose steps write to a ledger.
 import { poison } from 'pulsework';
-import { defineWorkflow, type RunningStep, type FullFlow, type WorkflowDefinition } from 'pulsework/workflow';
+import { defineWorkflow, type RunningStep, type ExtendedFlow, type WorkflowDefinition } from 'pulsework/workflow';
 import { z } from 'zod';
 import type { Clock } from '../../../src/ports/clock.js';
 import { withCleanup } from '../../support/workflow/fleet-tools.js';
@@ -93,12 +93,12 @@ export function controlWorkflows(program: ControlProgram, ledger: ControlLedger,
 }
 
 class ControlRun {
-  readonly #flow: FullFlow;
+  readonly #flow: ExtendedFlow;
   readonly #state: ControlState;
   readonly #ledger: ControlLedger;
   readonly #clock: Clock;
 
-  constructor(flow: FullFlow, state: ControlState, ledger: ControlLedger, clock: Clock) {
+  constructor(flow: ExtendedFlow, state: ControlState, ledger: ControlLedger, clock: Clock) {
     this.#flow = flow;
     this.#state = state;
     this.#ledger = ledger;

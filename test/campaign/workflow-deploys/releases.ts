@@ -1,7 +1,7 @@
 // A series of releases of one application. Each makes one change to the release before it.
 import { z } from 'zod';
 import { topic } from '../../../src/index.js';
-import { defineWorkflow, signalOn, startOn, type FlowOf } from '../../../src/workflow.js';
+import { defineWorkflow, signalOn, startOn, type ExtendedFlow } from '../../../src/workflow.js';
 
 export const CHANGES = ['step', 'patch', 'version', 'schema', 'signal', 'trigger', 'limit', 'schedule'] as const;
 export type Change = (typeof CHANGES)[number];
@@ -58,7 +58,7 @@ function orderOf(name: string, version: number, changes: readonly Change[], reco
       signalOn(events, { signal, ...on('paid') }),
       ...(has('trigger') ? [signalOn(events, { signal: 'packed', ...on('packed') })] : []),
     ],
-    async run(flow: FlowOf<unknown>, order) {
+    async run(flow: ExtendedFlow, order) {
       const cents = version * (has('patch') && flow.patched('price') ? 200 : 100);
       await flow.step('quote', () => record(order.id, 'quote', cents).then(() => has('step')));
       if (has('trigger')) await flow.signal('packed');

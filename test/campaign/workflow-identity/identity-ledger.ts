@@ -1,5 +1,5 @@
 // What the callers were told and what the workflows saw. A run is known by the token in the input of its start.
-import type { WorkflowHandle } from 'pulsework/workflow';
+import type { ExtendedHandle, ResultOptions } from 'pulsework/workflow';
 import type { Action } from './identity-program.js';
 
 export const FORK_ID_PREFIX = 'fork';
@@ -18,6 +18,10 @@ export interface RunState {
   readonly seen: readonly string[];
 }
 
+export interface RunHandle extends ExtendedHandle {
+  result(options?: ResultOptions): Promise<RunState>;
+}
+
 interface Call {
   readonly id: string;
   /** The position among all calls and endings. */
@@ -30,7 +34,7 @@ interface Call {
 export interface Send extends Call {
   readonly token?: string | undefined;
   readonly message?: Message | undefined;
-  readonly handles: WorkflowHandle<RunState>[];
+  readonly handles: RunHandle[];
   /** What the `result()` calls of the handles returned. */
   readonly results: RunState[];
 }

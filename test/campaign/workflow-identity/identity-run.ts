@@ -1,8 +1,15 @@
 // Makes the calls of a program one after the other, and notes in the ledger what each caller was told.
 import { PulseworkError, seconds } from 'pulsework';
-import type { WorkflowHandle, WorkflowRecord } from 'pulsework/workflow';
+import type { ExtendedHandle, WorkflowRecord } from 'pulsework/workflow';
 import { identityViolations } from './identity-checks.js';
-import { FORK_ID_PREFIX, IdentityLedger, type Message, type RunState, type Send } from './identity-ledger.js';
+import {
+  FORK_ID_PREFIX,
+  IdentityLedger,
+  type Message,
+  type RunState,
+  type Send,
+  type RunHandle,
+} from './identity-ledger.js';
 import { generateProgram, type IdentityProgram, type Operation } from './identity-program.js';
 import { COMPENSATION_MS, Money, SIGNAL_NAMES, TIMEOUT_MS } from './identity-workflows.js';
 import { IdentityWorld } from './identity-world.js';
@@ -122,13 +129,13 @@ class Caller {
     const { id, token, message } = send;
     const { workflows } = this.#world;
     const start = { id, input: { token, seen: [] }, eventId: message?.eventId ?? token };
-    const call = (): Promise<WorkflowHandle | 'sent'> => {
+    const call = (): Promise<ExtendedHandle | 'sent'> => {
       if (message === undefined) return workflows.start(NAME, start);
       const { name, eventId } = message;
       if (token !== undefined) return workflows.signalWithStart(NAME, { ...start, signal: name, payload: message });
       return workflows.signal(NAME, id, name, message, { eventId }).then(() => 'sent');
     };
-    const handle = (await this.#duringOutage(operation, call)) as WorkflowHandle<RunState> | 'sent' | undefined;
+    const handle = (await this.#duringOutage(operation, call)) as RunHandle | 'sent' | undefined;
     if (handle === undefined || handle === 'sent') return handle === 'sent';
     send.handles.push(handle);
     // Half of the callers wait at once. The others ask only at the end.
@@ -201,7 +208,7 @@ class Caller {
     const { workflows, store } = this.#world;
     this.#mayHaveCopyOnTopic &&= this.#world.hasEventsOnTopic;
     const isElsewhere = choice % 2 === 0 && !this.#mayHaveCopyOnTopic;
-    const deleting = isElsewhere ? store.delete!({ name: NAME, id }) : unlessRefused(workflows.delete(NAME, id));
+    const deleting = isElsewhere ? store.delete({ name: NAME, id }) : unlessRefused(workflows.delete(NAME, id));
     if (await this.#world.settled(deleting)) this.#repeatable = this.#repeatable.filter((send) => send.id !== id);
   }
 

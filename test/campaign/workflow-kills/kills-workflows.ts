@@ -19,7 +19,7 @@ import {
   remoteStep,
   stepFailure,
   stepResult,
-  type Flow,
+  type ExtendedFlow,
   type WorkflowDefinition,
 } from '../../../src/workflow.js';
 import { z } from 'zod';
@@ -75,7 +75,7 @@ function orderOn(ledger: Ledger, mistake: Mistake | undefined): WorkflowDefiniti
 }
 
 /** The same, whose waits are over sooner. */
-function faster<F extends Flow>(flow: F): F {
+function faster<F extends ExtendedFlow>(flow: F): F {
   const sleep = (name: string, ms: number): Promise<void> => flow.sleep(name, ms / FASTER);
   const signal = (name: string, options: { readonly timeoutMs: number }): Promise<unknown> =>
     flow.signal(name, { ...options, timeoutMs: options.timeoutMs / FASTER });

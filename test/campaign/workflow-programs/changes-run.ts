@@ -3,7 +3,7 @@
 import { Runtime, days, seconds } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock, replayHistory } from 'pulsework/testing';
-import { Workflows, memoryWorkflowStore, type HandleOf } from 'pulsework/workflow';
+import { Workflows, memoryWorkflowStore, type ExtendedHandle } from 'pulsework/workflow';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { scattered } from '../../support/seeded.js';
 import { generateChanges, type Action, type ChangesProgram, type Line } from './changes-program.js';
@@ -33,7 +33,7 @@ class ChangesWorld {
   readonly #answers = new Map<number, 'confirmed' | 'refused' | 'rejected'>();
   #signalsToSend: number;
   #calls = 0;
-  #handle!: HandleOf<string>;
+  #handle!: ExtendedHandle;
 
   constructor(seed: number) {
     this.#seed = seed;

@@ -2,7 +2,7 @@
 // which it began, like a worker during a rolling deploy.
 import { poison } from 'pulsework';
 import type { FakeClock } from 'pulsework/testing';
-import { defineWorkflow, type FullFlow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 import { codeOf } from '../../support/workflow/ledger-workflow.js';
 import type { ChangesProgram, Line } from './changes-program.js';
@@ -46,7 +46,7 @@ class Money {
   constructor(readonly reference: number) {}
 }
 
-function isPatchedIn(deploy: number, { id, change }: Extract<Line, { kind: 'patch' }>, flow: FullFlow): boolean {
+function isPatchedIn(deploy: number, { id, change }: Extract<Line, { kind: 'patch' }>, flow: ExtendedFlow): boolean {
   const asks = { initial: deploy === 0, step: deploy > 0, price: deploy % 2 === 1 }[change];
   return asks ? flow.patched(id) : change === 'initial';
 }
@@ -77,7 +77,7 @@ export function changingWorkflows(program: ChangesProgram, ledger: ChangesLedger
   });
 
   async function runLine(
-    flow: FullFlow,
+    flow: ExtendedFlow,
     line: Line,
     facts: Facts,
     deploy: number,
@@ -149,7 +149,7 @@ export function changingWorkflows(program: ChangesProgram, ledger: ChangesLedger
     }
   }
 
-  async function runLanes(flow: FullFlow, inputFacts: Facts): Promise<Outcome> {
+  async function runLanes(flow: ExtendedFlow, inputFacts: Facts): Promise<Outcome> {
     const { deploy } = ledger;
     const signals: number[] = [];
     const updates: number[] = [];
@@ -212,7 +212,7 @@ export function changingWorkflows(program: ChangesProgram, ledger: ChangesLedger
     signals: { go: payload, pay: payload, close: z.unknown(), wake: z.unknown() },
     updates: { add: { input: payload.extend({ isSlow: z.boolean() }) } },
     async run(given, input): Promise<Outcome> {
-      const flow = given as unknown as FullFlow;
+      const flow = given as unknown as ExtendedFlow;
       if (program.firstRoundFailures !== undefined) {
         if (input.round === 1) await flow.step('load', () => work('load', program.firstRoundFailures));
         const paid = flow.child(payout, null, { id: 'invoice' });

@@ -2,7 +2,7 @@
 // period, and must end with that period or with its last compensation. No ended scope may keep the lock.
 import { minutes, poison } from 'pulsework';
 import { replayHistory, testWorkflow, type FakeClock } from 'pulsework/testing';
-import { defineWorkflow, type FullFlow, type RunningStep } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow, type RunningStep } from 'pulsework/workflow';
 import { z } from 'zod';
 import { codeOf } from '../../support/workflow/ledger-workflow.js';
 import {
@@ -89,7 +89,7 @@ class DeadlineWorld {
     if (endedMs > latestMs) this.violations.add(`ends late: ${name} by ${endedMs - latestMs} ms`);
   }
 
-  async #main(flow: FullFlow): Promise<void> {
+  async #main(flow: ExtendedFlow): Promise<void> {
     const { bounded, body, timeoutMs, graceMs } = this.#program;
     const code: Code = { flow, lock: Promise.resolve(), scopeCount: 0 };
     if (bounded === 'workflow') {
@@ -153,7 +153,7 @@ class DeadlineWorld {
     }
   }
 
-  #step(flow: FullFlow, step: DeadlineStep, regions: readonly Region[]): Promise<unknown> {
+  #step(flow: ExtendedFlow, step: DeadlineStep, regions: readonly Region[]): Promise<unknown> {
     const { name, ms, honoursAbort, hasCompensation, reruns } = step;
     const work = async (duration: number, isUndoWork: boolean, signal?: AbortSignal): Promise<void> => {
       const span = { regions, startedMs: this.#clock.now(), endedMs: Infinity };
@@ -183,7 +183,7 @@ class DeadlineWorld {
 
 /** The state of one execution of the method. */
 interface Code {
-  readonly flow: FullFlow;
+  readonly flow: ExtendedFlow;
   lock: Promise<unknown>;
   scopeCount: number;
 }

@@ -10,7 +10,7 @@ import {
   Workflows,
   defineWorkflow,
   memoryWorkflowStore,
-  type Flow,
+  type ExtendedFlow,
   type RunningStep,
 } from 'pulsework/workflow';
 import { z } from 'zod';
@@ -40,7 +40,8 @@ export async function durableRun(program: Program, times: readonly number[]): Pr
   const clock = new FakeClock();
   const observed: Observed = { states: [], effects: [], end: undefined };
   const settled = async <T>(work: Promise<T>): Promise<T> => (await Promise.all([work, clock.advanceBy(0)]))[0];
-  const run = (flow: Flow, input: Value) => interpret(program, operationsOf(flow, clock, observed.effects), input);
+  const run = (flow: ExtendedFlow, input: Value) =>
+    interpret(program, operationsOf(flow, clock, observed.effects), input);
   const main = defineWorkflow({ ...launchOptions(program), name: 'main', version: 1, input: anyValue, run });
   const transport = embedded({ broker: new EmbeddedBroker({ clock }) });
   const logger = consoleLogger({ level: 'silent' });
@@ -78,7 +79,7 @@ export async function durableRun(program: Program, times: readonly number[]): Pr
   }
 }
 
-function operationsOf(flow: Flow, clock: FakeClock, effects: string[]): Operations {
+function operationsOf(flow: ExtendedFlow, clock: FakeClock, effects: string[]): Operations {
   const work = async (plan: StepPlan, { attempt, signal, progress, heartbeat }: RunningStep) => {
     if (progress !== (attempt === 1 ? undefined : plan.name)) effects.push(`wrong progress in ${plan.name}`);
     heartbeat(plan.name);

@@ -1,5 +1,5 @@
 // Turns a generated program into ordinary async code. The worker and the reference execution run the same code.
-import type { Flow } from 'pulsework/workflow';
+import type { ExtendedFlow } from 'pulsework/workflow';
 import type { Block, Program, Statement } from './program.js';
 
 export interface Value {
@@ -22,7 +22,8 @@ export interface ChildPlan {
   readonly value: Value;
 }
 
-export interface Operations extends Pick<Flow, 'run' | 'all' | 'race' | 'query'> {
+export interface Operations extends Pick<ExtendedFlow, 'run' | 'all' | 'race'> {
+  query(name: string, answer: () => unknown): void;
   step(plan: StepPlan): Promise<Value>;
   child(plan: ChildPlan): Promise<Value>;
   sleep(ms: number): Promise<unknown>;

@@ -1,7 +1,7 @@
 // Turns a saga into a workflow whose steps write to a ledger. The ledger is all that the invariants know of the code.
 import { defer, poison } from 'pulsework';
 import type { FakeClock } from 'pulsework/testing';
-import { defineWorkflow, type RunningStep, type WorkflowContext } from 'pulsework/workflow';
+import { defineWorkflow, type RunningStep, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 import { withCleanup } from '../../support/workflow/fleet-tools.js';
 import type { Saga, SagaBlock, SagaStatement, SagaStep } from './saga.js';
@@ -60,13 +60,13 @@ export function sagaWorkflow(saga: Saga, ledger: Ledger, clock: FakeClock) {
 const ignore = (): void => undefined;
 
 class SagaRun {
-  readonly #flow: WorkflowContext;
+  readonly #flow: ExtendedFlow;
   readonly #state: SagaState;
   readonly #ledger: Ledger;
   readonly #clock: FakeClock;
   readonly #code: CodeState = { hasThrown: false, hasBug: false };
 
-  constructor(flow: WorkflowContext, state: SagaState, ledger: Ledger, clock: FakeClock) {
+  constructor(flow: ExtendedFlow, state: SagaState, ledger: Ledger, clock: FakeClock) {
     this.#flow = flow;
     this.#state = state;
     this.#ledger = ledger;

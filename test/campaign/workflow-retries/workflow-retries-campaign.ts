@@ -9,7 +9,7 @@ import {
   defineWorkflow,
   memoryWorkflowStore,
   workflowContract,
-  type Flow,
+  type ExtendedFlow,
 } from 'pulsework/workflow';
 import { z } from 'zod';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
@@ -89,7 +89,7 @@ export async function runRetries(
 
 /** All steps have the same name, so a result that reaches the wrong branch shows in the workflow's result. */
 function definitionOf(lanes: readonly Task[][]) {
-  const runLane = async (flow: Flow, tasks: readonly Task[]): Promise<string[]> => {
+  const runLane = async (flow: ExtendedFlow, tasks: readonly Task[]): Promise<string[]> => {
     const labels: string[] = [];
     for (const task of tasks) {
       const compensate = task.isUndoable ? ({ key }: { key: string }) => task.applied.delete(key) : undefined;

@@ -1,6 +1,6 @@
 // The workflows of `service.ts` that use the features of release 1a0a6bcc. Do not adapt them to later releases.
 import { hours, poison } from 'pulsework';
-import { defineWorkflow, type FullFlow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 import { ran, writing } from '../0.1.0/workflows.js';
 
@@ -12,7 +12,7 @@ const helper = defineWorkflow({
   run: async (flow, input) => `${input} ${String(await flow.signal('go'))}`,
 });
 
-const hold = (flow: FullFlow) =>
+const hold = (flow: ExtendedFlow) =>
   flow.step('hold', () => ran(`hold ${flow.id}`), { compensate: () => void ran(`undo hold ${flow.id}`) });
 
 /** The input selects the point at which the workflow is waiting when the first process dies. */

@@ -139,7 +139,7 @@ async function resume(): Promise<object> {
   for (const name of ['purchase', 'account']) await workflows.retry(name, 'terminated');
   await workflows.cancel('lease', 'cancelled', { eventId: 'request-1' });
   await workflows.signal('lease', 'cancelled', 'settle', 'settled');
-  results['ahead of c'] = await store.countAhead!((await store.get({ name: 'audit-report', id: 'c' }))!);
+  results['ahead of c'] = await store.countAhead((await store.get({ name: 'audit-report', id: 'c' }))!);
   await workflows.signal('audit-report', 'a', 'go', 'done');
   for (const [name, ...ids] of [
     ['purchase', 'running', 'cancelled', 'retried', 'terminated', 'asks again', 'receipt unread', 'request unread'],

@@ -21,7 +21,7 @@ import { PulseworkModule } from 'pulsework/nestjs';
 import { DeadLetters, defineConfig, startApplication, type PulseworkConfig } from 'pulsework/operations';
 import { healthEndpoint } from 'pulsework/plugins';
 import { testRuntime, testWorkflow } from 'pulsework/testing';
-import { Workflow, WorkflowsRef, defineWorkflow, memoryWorkflowStore, type Flow } from 'pulsework/workflow';
+import { Workflow, WorkflowsRef, defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { deferred } from '../../../src/core/base/waits.js';
@@ -46,7 +46,7 @@ class Ship {
     @inject(RuntimeRef) private readonly runtime: RuntimeRef,
   ) {}
 
-  async run(flow: Flow, id: string): Promise<void> {
+  async run(flow: ExtendedFlow, id: string): Promise<void> {
     await flow.step('ship', async () => {
       await this.runtime.publisher(audits).publish(`shipped ${id}`);
       this.shop.log.push(`shipped ${id}`);

@@ -7,7 +7,7 @@ import { Handler, Subscribe } from 'pulsework/decorators';
 import { inversifyResolver } from 'pulsework/inversify';
 import { rehearse, type PulseworkConfig } from 'pulsework/operations';
 import { testFleet } from 'pulsework/testing';
-import { Workflow, WorkflowsRef, type FlowOf } from 'pulsework/workflow';
+import { Workflow, WorkflowsRef, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { running } from '../../stories/support/story.js';
@@ -31,7 +31,7 @@ function classes(name: string, step: string) {
   class Ship {
     constructor(@Inject(WorkflowsRef) @inject(WorkflowsRef) readonly workflows: WorkflowsRef) {}
 
-    async run(flow: FlowOf<Ship>) {
+    async run(flow: ExtendedFlow<Ship>) {
       await flow.step(step, async () => void (await this.workflows.get()));
       await flow.signal('paid');
     }

@@ -2,7 +2,7 @@
 import { days, defineHandler, idempotent, memoryIdempotencyStore, minutes, seconds, success, topic } from 'pulsework';
 import { rehearse } from 'pulsework/operations';
 import { type TestFleet } from 'pulsework/testing';
-import { defineWorkflow, signalOn, startOn, type FlowOf, type WorkflowOptions } from 'pulsework/workflow';
+import { defineWorkflow, signalOn, startOn, type ExtendedFlow, type WorkflowOptions } from 'pulsework/workflow';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { running } from '../../stories/support/story.js';
@@ -17,7 +17,7 @@ const store = memoryIdempotencyStore();
 const guarded = (scope?: string) => ({ idempotent: idempotent({ key: () => 'a', store, scope, ttlMs: days(1) }) });
 const workflow = (
   options: Partial<WorkflowOptions & { name: string }>,
-  run: (flow: FlowOf<unknown>) => unknown = (f) => f.signal('paid'),
+  run: (flow: ExtendedFlow) => unknown = (f) => f.signal('paid'),
 ) => defineWorkflow({ name: 'ship', version: 1, input: z.unknown(), ...options, run: async (flow) => run(flow) });
 
 describe('triggers', () => {

@@ -7,7 +7,6 @@ import { z } from 'zod';
 import { running } from '../../stories/support/story.js';
 import { fails, passes, rehearsalOf, startFleet, verdictOf } from './verdicts.js';
 
-type Flow = ExtendedFlow;
 type Receipt = { readonly id: { readonly serial: number } };
 type Result = Awaited<ReturnType<typeof leave>>;
 type Sent = [target: unknown, value: { readonly cents?: number; readonly to: string }, options?: unknown];
@@ -36,7 +35,7 @@ interface Change {
   readonly lastSignal?: string;
   readonly options?: Partial<WorkflowOptions>;
   /** The code after the last wait. */
-  readonly leave?: (flow: Flow, facts: Facts) => unknown;
+  readonly leave?: (flow: ExtendedFlow, facts: Facts) => unknown;
 }
 
 const Stay = z.object({ nights: z.number(), email: z.string(), voucher: z.string().optional() });
@@ -45,7 +44,7 @@ const Bill = z.object({ cents: z.number(), to: z.string() });
 const bills = topic('bills', { payload: Bill });
 const review = defineWorkflow({ name: 'review', version: 1, input: z.object({ to: z.string() }), run: async () => 1 });
 
-async function leave(flow: Flow, { stay, rate, room, checked }: Facts) {
+async function leave(flow: ExtendedFlow, { stay, rate, room, checked }: Facts) {
   const cents: number = rate * stay.nights;
   if (checked === 'trusted' && room.isSuite) await flow.step('thank', () => undefined);
   else await flow.step('inspect', () => undefined);
@@ -66,7 +65,7 @@ function hotel(change: Change = {}) {
   const stays = defineWorkflow({
     name: 'stay',
     ...options,
-    async run(flow: Flow, input: unknown) {
+    async run(flow: ExtendedFlow, input: unknown) {
       const stay = input as Facts['stay'];
       const rate = await flow.step('rate', () => change.rate ?? 100);
       const room = await flow.step('room', () => ({ number: 12, isSuite: stay.nights > 2 }));
@@ -100,7 +99,7 @@ const using =
   (map: (facts: Facts) => Partial<Facts>): NonNullable<Change['leave']> =>
   (flow, facts) =>
     leave(flow, { ...facts, ...map(facts) });
-const withResult = (map: (result: Result, facts: Facts, flow: Flow) => unknown): Change => ({
+const withResult = (map: (result: Result, facts: Facts, flow: ExtendedFlow) => unknown): Change => ({
   leave: async (flow, facts) => map(await leave(flow, facts), facts, flow),
 });
 const rateInCents: Change = { rate: { cents: 100 }, leave: using(({ rate }) => ({ rate: centsOf(rate) })) };
@@ -112,7 +111,7 @@ const charging = (result: unknown, read: (receipt: Receipt) => unknown): Change 
       name === 'charge'
         ? flow.step(name, () => result).then((each) => ({ number: read(each as Receipt) }))
         : flow.step(name, run);
-    return leave(Object.create(flow, { step: { value: step } }) as Flow, facts);
+    return leave(Object.create(flow, { step: { value: step } }) as ExtendedFlow, facts);
   },
 });
 
@@ -205,7 +204,7 @@ describe('changed values', () => {
     leave(flow, facts) {
       const send = flow[method] as unknown as (...args: Sent) => unknown;
       return leave(
-        Object.create(flow, { [method]: { value: (...args: Sent) => send(...map(...args)) } }) as Flow,
+        Object.create(flow, { [method]: { value: (...args: Sent) => send(...map(...args)) } }) as ExtendedFlow,
         facts,
       );
     },

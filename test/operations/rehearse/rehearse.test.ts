@@ -16,12 +16,10 @@ import {
 import { avroCodec } from 'pulsework/avro';
 import { rehearse } from 'pulsework/operations';
 import { testFleet, type FleetRelease, type TestFleet } from 'pulsework/testing';
-import { defineWorkflow, startOn, type FlowOf, type WorkflowOptions } from 'pulsework/workflow';
+import { defineWorkflow, startOn, type ExtendedFlow, type WorkflowOptions } from 'pulsework/workflow';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { ids, running } from '../../stories/support/story.js';
-
-type Flow = FlowOf<unknown>;
 
 async function startFleet(release: FleetRelease) {
   const fleet = await testFleet(release, { workers: 2 });
@@ -42,13 +40,13 @@ async function expectOnlyNewReleaseFails(fleet: TestFleet, before: FleetRelease,
   expect(ok).toBe(false);
 }
 
-const ship = (first: (flow: Flow) => unknown, options: Partial<WorkflowOptions> = {}) =>
+const ship = (first: (flow: ExtendedFlow) => unknown, options: Partial<WorkflowOptions> = {}) =>
   defineWorkflow({
     name: 'ship',
     version: 1,
     input: z.unknown(),
     ...options,
-    async run(flow: Flow) {
+    async run(flow: ExtendedFlow) {
       const price = await first(flow);
       await flow.signal('paid');
       return price;
@@ -56,12 +54,12 @@ const ship = (first: (flow: Flow) => unknown, options: Partial<WorkflowOptions> 
   });
 const steps =
   (...names: string[]) =>
-  async (flow: Flow) => {
+  async (flow: ExtendedFlow) => {
     for (const name of names) await flow.step(name, () => 1);
   };
 const scanning = running(ship(steps('scan', 'pack')));
 const other = defineWorkflow({ name: 'other', version: 1, input: z.unknown(), run: async () => 1 });
-const patched = (flow: Flow) => steps(...(flow.patched('check') ? ['check'] : []), 'scan', 'pack')(flow);
+const patched = (flow: ExtendedFlow) => steps(...(flow.patched('check') ? ['check'] : []), 'scan', 'pack')(flow);
 const current = { patches: { current: ['check'] } };
 const withKey = (id: string) => ({
   ...scanning,
@@ -70,7 +68,8 @@ const withKey = (id: string) => ({
 const recordOf = async (fleet: TestFleet) => (await fleet.workflows.list({ name: 'ship', limit: 1 }))[0];
 
 describe('waiting runs', () => {
-  const buggy = (flow: Flow) => steps('scan', 'pack')(flow).then(() => (undefined as never as { id: string }).id);
+  const buggy = (flow: ExtendedFlow) =>
+    steps('scan', 'pack')(flow).then(() => (undefined as never as { id: string }).id);
   const timing = running(ship((flow) => (Date.now(), steps('scan', 'pack')(flow))));
   const guarded = { workflows: { ...timing.workflows, determinismGuard: 'block' as const } };
   const UNSAFE: [string, FleetRelease, RegExp, 'blocked' | 'running', FleetRelease?][] = [

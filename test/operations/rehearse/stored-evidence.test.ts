@@ -443,7 +443,7 @@ describe('a limit of one run at a time', () => {
     const records = runs.map((fields, number) => storedRecord('order', number, fields));
     const workflow = runnableWorkflow('order', { limits, input: z.string() });
     const stored = await storedWorkflows({}, [workflow]);
-    for (const record of records) await stored.store.restore!({ record, journal: [], inbox: [] });
+    for (const record of records) await stored.store.restore({ record, journal: [], inbox: [] });
     const entries = traits.map((trait) => ({ trait: JSON.stringify(trait) }));
     await stored.records.sharedList('releases', 'order').update('worker', () => entries);
 

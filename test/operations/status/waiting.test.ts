@@ -25,7 +25,7 @@ import { WorkerStatusWatcher } from '../../../src/operations/workers/worker-stat
 import type { PulseworkConfig } from '../../../src/operations/config.js';
 import { embedded } from '../../../src/embedded.js';
 import { testFleet, type TestFleet } from '../../../src/testing.js';
-import { defineWorkflow, memoryWorkflowStore, type Flow } from '../../../src/workflow.js';
+import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from '../../../src/workflow.js';
 
 const mails = topic<string>('mails');
 
@@ -250,7 +250,7 @@ it('a producer batch of which only retries are left does not wait for the handle
 
 async function startScans(
   count: number,
-  run: (flow: Flow, sleep: (ms: number) => Promise<void>) => Promise<unknown>,
+  run: (flow: ExtendedFlow, sleep: (ms: number) => Promise<void>) => Promise<unknown>,
   { limit = 0, concurrency = 100 } = {},
 ) {
   const store = Object.assign(memoryWorkflowStore(), { name: 'shared' });

@@ -5,7 +5,7 @@ import { RuntimeRef, minutes, poison, seconds, success, type Delivery } from 'pu
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { DELIVERY, inversifyResolver } from 'pulsework/inversify';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
-import { Workflow, WorkflowsRef, type Flow } from 'pulsework/workflow';
+import { Workflow, WorkflowsRef, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { SHORT_EVENTS } from '../support/events.js';
@@ -24,7 +24,7 @@ class OrderContext {
 class Shipping {
   constructor(@inject(RuntimeRef) private readonly runtime: RuntimeRef) {}
 
-  async run(flow: Flow, id: string) {
+  async run(flow: ExtendedFlow, id: string) {
     await flow.sleep('pack', seconds(10));
     await flow.step('notify', async () => void (await this.runtime.publisher(receipts).publish(id)));
     return id;

@@ -6,7 +6,7 @@ import { RuntimeRef, minutes, seconds, success, type Delivery } from 'pulsework'
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { embedded } from 'pulsework/embedded';
 import { PulseworkModule } from 'pulsework/nestjs';
-import { Workflow, WorkflowsRef, memoryWorkflowStore, type FlowOf } from 'pulsework/workflow';
+import { Workflow, WorkflowsRef, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { CrashableClock } from '../../../src/testing/faults/crashable-clock.js';
@@ -54,7 +54,7 @@ async function startShop() {
   class Shipping {
     constructor(@Inject(Database) private readonly database: Database) {}
 
-    async run(flow: FlowOf<Shipping>, id: string) {
+    async run(flow: ExtendedFlow<Shipping>, id: string) {
       await flow.step('pack', () => this.database.query());
       await flow.step('ship', () => shipped.push(this.database.isClosed ? 'closed' : id));
     }

@@ -130,6 +130,6 @@ function forwardingTo(current: () => WorkflowStore): WorkflowStore {
 async function copyOf(store: WorkflowStore): Promise<WorkflowStore> {
   const copy = memoryWorkflowStore();
   await copy.open();
-  for (const record of await store.list({ limit: 1_000 })) await copy.restore!((await store.read(record))!);
+  for (const record of await store.list({ limit: 1_000 })) await copy.restore((await store.read(record))!);
   return copy;
 }

@@ -9,7 +9,7 @@ import { PulseworkModule } from 'pulsework/nestjs';
 import { rehearse } from 'pulsework/operations';
 import { rateLimit } from 'pulsework/plugins';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
-import { Workflow, defineWorkflow, memoryWorkflowStore, startOn, type FlowOf } from 'pulsework/workflow';
+import { Workflow, defineWorkflow, memoryWorkflowStore, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { SHORT_EVENTS } from '../support/events.js';
@@ -51,7 +51,7 @@ function createShop() {
           record('created Shipping');
         }
 
-        async run(flow: FlowOf<Shipping>, id: string) {
+        async run(flow: ExtendedFlow<Shipping>, id: string) {
           await flow.step('ship', () => record('shipped'));
           return `shipped ${id}`;
         }

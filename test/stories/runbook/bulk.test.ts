@@ -1,6 +1,6 @@
 // A bulk action that is repeated reaches the workflows beyond its limit, although the first ones match again.
 import { hours, minutes, poison, retryAfter } from 'pulsework';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { performBulkAction, type BulkAction } from '../../../src/operations/workflows/bulk-actions.js';
@@ -12,7 +12,7 @@ import { ids, running, startFleet } from '../support/story.js';
 const LIMIT = 4;
 const JOBS = ids('job', 10);
 
-async function start(run: (flow: Flow, input: unknown) => Promise<unknown>, options = {}) {
+async function start(run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>, options = {}) {
   const fleet = await startFleet(running(defineWorkflow({ name: 'job', version: 1, input: z.any(), ...options, run })));
   const operations = new WorkflowOperations(fleet.worker(1).runtime);
   const select = (action: BulkAction, filter = {}) => fleet.run(selectWorkflows(operations, action, filter, LIMIT));
@@ -29,7 +29,7 @@ async function start(run: (flow: Flow, input: unknown) => Promise<unknown>, opti
   return { fleet, select, startJobs, perform };
 }
 
-it.each<[string, BulkAction, (flow: Flow) => Promise<unknown>, object?]>([
+it.each<[string, BulkAction, (flow: ExtendedFlow) => Promise<unknown>, object?]>([
   ['fail again', 'retry', (flow) => flow.step('ship', () => poison('closed'))],
   ['are held again', 'retry', (flow) => flow.step('ship', () => retryAfter(10)), { onStepExhausted: 'hold' }],
   ['wait again', 'retry-now', (flow) => flow.step('ship', () => retryAfter(hours(1)))],

@@ -1,7 +1,7 @@
 // The runbook's pauses and holds, crossed with limits, children, timeouts and other repairs.
 import { hours, minutes, retryAfter, seconds } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
-import { defineWorkflow, type ExtendedFlow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { ORDERS, results, startOrders, statuses } from '../support/shop.js';
@@ -43,9 +43,9 @@ const stallsOf = (fleet: TestFleet) =>
     .flatMap((worker) => (worker.isRunning ? worker.runtime.stalls() : []).map(({ reason }) => reason))
     .join();
 
-const charge = (flow: Flow, { ran }: World) =>
+const charge = (flow: ExtendedFlow, { ran }: World) =>
   flow.step('charge', () => ran.push('charge'), { compensate: () => ran.push('refund') });
-const ship = (flow: Flow, world: World) =>
+const ship = (flow: ExtendedFlow, world: World) =>
   flow.step('ship', () => (world.isBroken ? retryAfter(100) : world.ran.push('ship')));
 const checkout: Run = (flow, world) => charge(flow, world).then(() => ship(flow, world));
 

@@ -16,7 +16,7 @@ import {
 } from 'pulsework';
 import { Messages, type ReplayOptions } from 'pulsework/operations';
 import { testFleet, type FleetProcess, type TestFleet } from 'pulsework/testing';
-import { defineWorkflow, startOn, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
@@ -39,7 +39,7 @@ import {
 } from '../support/shop.js';
 import { ids, running, startFleet } from '../support/story.js';
 
-const job = (run: (flow: Flow) => Promise<unknown>, options = {}) =>
+const job = (run: (flow: ExtendedFlow) => Promise<unknown>, options = {}) =>
   running(defineWorkflow({ name: 'job', version: 1, input: z.string(), ...options, run }));
 const once = (ttlMs = days(7)) =>
   idempotent(orders, { key: ({ payload }) => payload, scope: 'charges', store: memoryIdempotencyStore(), ttlMs });

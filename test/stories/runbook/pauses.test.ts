@@ -1,7 +1,7 @@
 // The runbook's pauses, holds and stalls, crossed with other features and events.
 import { hours, minutes, retryAfter, seconds } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
-import { defineWorkflow, startOn, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { SHORT_EVENTS, stayDown } from '../support/events.js';
@@ -12,13 +12,13 @@ const JOB = { name: 'job', version: 1, input: z.any() };
 const stalls = (fleet: TestFleet) =>
   fleet.workers.flatMap((worker) => (worker.isRunning ? worker.runtime.stalls() : []));
 
-async function start(run: (flow: Flow, ran: string[]) => Promise<unknown>, options = {}) {
+async function start(run: (flow: ExtendedFlow, ran: string[]) => Promise<unknown>, options = {}) {
   const ran: string[] = [];
   const fleet = await startFleet(running(defineWorkflow({ ...JOB, ...options, run: (flow) => run(flow, ran) })));
   return { fleet, ran };
 }
-const ship = (flow: Flow, ran: string[]) => flow.step('ship', () => ran.push(flow.id));
-const shipLater = (flow: Flow, ran: string[]) => flow.sleep('wait', minutes(2)).then(() => ship(flow, ran));
+const ship = (flow: ExtendedFlow, ran: string[]) => flow.step('ship', () => ran.push(flow.id));
+const shipLater = (flow: ExtendedFlow, ran: string[]) => flow.sleep('wait', minutes(2)).then(() => ship(flow, ran));
 
 it.each(SHORT_EVENTS)('a paused type runs no step of a triggered workflow through %s', async (_, event) => {
   const { fleet, ran } = await start(ship, { triggers: [startOn(orders, { id: ({ payload }) => payload })] });

@@ -2,7 +2,7 @@
 import { inspect } from 'node:util';
 import { hours, minutes, poison, retryAfter } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { crashAll } from '../support/events.js';
@@ -10,7 +10,7 @@ import { ids, running, startFleet } from '../support/story.js';
 
 type Sleep = (ms: number) => Promise<void>;
 
-async function start(run: (flow: Flow, sleep: Sleep) => Promise<unknown>, options = {}, count = 1) {
+async function start(run: (flow: ExtendedFlow, sleep: Sleep) => Promise<unknown>, options = {}, count = 1) {
   const fleet = await startFleet(({ sleep }) => {
     const job = defineWorkflow({
       name: 'job',
@@ -30,8 +30,8 @@ async function stallsAfter(fleet: TestFleet, ms: number) {
   return fleet.workers.flatMap(({ runtime }) => runtime.stalls().map(({ reason }) => reason)).join();
 }
 
-const hang = (flow: Flow, sleep: Sleep) => flow.step('read', () => sleep(hours(5)));
-const fail = (flow: Flow) =>
+const hang = (flow: ExtendedFlow, sleep: Sleep) => flow.step('read', () => sleep(hours(5)));
+const fail = (flow: ExtendedFlow) =>
   flow.step(
     'call',
     () => {

@@ -1,6 +1,6 @@
 // The incidents of the runbook that concern workflows.
 import { hours, minutes, poison, retryAfter } from 'pulsework';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
@@ -11,7 +11,7 @@ import { running, startFleet } from '../support/story.js';
 const JOB = { name: 'job', version: 1, input: z.any() };
 type Sleep = (ms: number) => Promise<void>;
 
-async function start(run: (flow: Flow, sleep: Sleep, input: unknown) => Promise<unknown>, options = {}) {
+async function start(run: (flow: ExtendedFlow, sleep: Sleep, input: unknown) => Promise<unknown>, options = {}) {
   const fleet = await startFleet((process) =>
     running(defineWorkflow({ ...JOB, ...options, run: (flow, input) => run(flow, (ms) => process.sleep(ms), input) })),
   );

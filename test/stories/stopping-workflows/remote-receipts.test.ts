@@ -17,7 +17,7 @@ import {
   stepResult,
   workflowEvents,
   workflowTimeline,
-  type FullFlow,
+  type ExtendedFlow,
 } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -29,14 +29,14 @@ const refunds = topic('refunds');
 const publishes = [workflowEvents('order')];
 const compensate = { topic: refunds, input: (key: unknown) => key };
 
-function charge(flow: FullFlow, options: object = {}) {
+function charge(flow: ExtendedFlow, options: object = {}) {
   const redelivery = { maxDeliveries: 4, backoff: fixedBackoff(seconds(10)) };
   const request = { topic: charges, input: flow.id };
   return flow.step('charge', request, { timeoutMs: minutes(1), redelivery, compensate, ...options });
 }
 
 interface Shop {
-  readonly run?: (flow: FullFlow) => Promise<unknown>;
+  readonly run?: (flow: ExtendedFlow) => Promise<unknown>;
   readonly limits?: { readonly timeoutMs: number; readonly graceMs: number };
   readonly kind?: 'plain' | 'batch' | 'transactional';
   /** The service crashes after its first charge, unless this is set. */
@@ -178,7 +178,7 @@ describe('a stopped run whose remote charge has begun', () => {
 
   it.each([2, 4])('stops asking at a failure reply, and names the key (%i attempts)', async (maxDeliveries) => {
     const redelivery = { maxDeliveries, backoff: fixedBackoff(seconds(10)) };
-    const options = { run: (flow: FullFlow) => charge(flow, { redelivery }), declines: () => true };
+    const options = { run: (flow: ExtendedFlow) => charge(flow, { redelivery }), declines: () => true };
     const { fleet, service, order, outcome, abandonedKeys, charged } = await shop(options);
     await order.cancel();
     await fleet.advanceBy(seconds(130));
@@ -214,7 +214,7 @@ describe('a stopped run whose remote charge has begun', () => {
   ])('delivers the cancellation and runs a finally block after %s', async (_, isDeclined, refundCount) => {
     const cleaned: string[] = [];
     const redelivery = { maxDeliveries: 2, backoff: fixedBackoff(seconds(10)) };
-    async function run(flow: FullFlow) {
+    async function run(flow: ExtendedFlow) {
       try {
         await charge(flow, { redelivery });
       } finally {
@@ -288,7 +288,7 @@ describe('a stopped run whose remote charge has begun', () => {
   });
 });
 
-function boundedCharge(flow: FullFlow, graceMs: number) {
+function boundedCharge(flow: ExtendedFlow, graceMs: number) {
   return flow.scope('pay', () => charge(flow), { timeoutMs: seconds(30), graceMs });
 }
 
@@ -331,7 +331,12 @@ describe('a stopped run that needs no further request', () => {
   });
 
   it('ends after two timeouts if only an observer has seen the request', async () => {
-    const definition = defineWorkflow({ name: 'order', version: 1, input: z.null(), run: (f: FullFlow) => charge(f) });
+    const definition = defineWorkflow({
+      name: 'order',
+      version: 1,
+      input: z.null(),
+      run: (f: ExtendedFlow) => charge(f),
+    });
     const observers = [{ name: 'audit' }, { name: 'metrics', publishes: [] }].map((options) =>
       defineHandler({ ...options, subscription: options.name, source: charges, handle: () => success() }),
     );

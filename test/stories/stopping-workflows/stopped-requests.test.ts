@@ -1,13 +1,6 @@
 // What becomes of the remote requests and updates around a stopped run, as in docs/guides/stopping-workflows.md.
 import { defineHandler, minutes, seconds, success, topic, type Delivery } from 'pulsework';
-import {
-  defineWorkflow,
-  remoteStep,
-  stepResult,
-  workflowEvents,
-  type ExtendedFlow,
-  type FullFlow,
-} from 'pulsework/workflow';
+import { defineWorkflow, remoteStep, stepResult, workflowEvents, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../support/story.js';
@@ -196,7 +189,7 @@ describe('an update after cancel() and start()', () => {
           input: z.string(),
           idReuse: 'after-end',
           updates: { add: { input: z.string() } },
-          async run(flow: FullFlow, owner) {
+          async run(flow: ExtendedFlow, owner) {
             const items: unknown[] = [];
             flow.onUpdate('add', (item) => `${owner}: ${items.push(item)}`);
             await flow.step('hold', () => 1, { compensate: () => process.sleep(cleanup === 'compensation' ? ms : 0) });

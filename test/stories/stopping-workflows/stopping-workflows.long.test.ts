@@ -1,7 +1,13 @@
 // The recipes of docs/guides/stopping-workflows.md on three workers, and each way in which work stops.
 import { days, defineHandler, hours, minutes, seconds, success, topic } from 'pulsework';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
-import { defineWorkflow, stepResult, workflowEvents, type FullFlow, type WorkflowOptions } from 'pulsework/workflow';
+import {
+  defineWorkflow,
+  stepResult,
+  workflowEvents,
+  type ExtendedFlow,
+  type WorkflowOptions,
+} from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { performAction } from '../../../src/operations/workflows/actions.js';
@@ -9,12 +15,12 @@ import { running, startFleet } from '../support/story.js';
 
 type Options = Pick<WorkflowOptions, 'timeoutMs' | 'graceMs' | 'idReuse' | 'limits'>;
 
-const define = (run: (flow: FullFlow, input: unknown) => Promise<unknown>, options: Options = {}, name = 'job') =>
+const define = (run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>, options: Options = {}, name = 'job') =>
   defineWorkflow({ name, version: 1, input: z.unknown(), run, ...options });
 const stateOf = (fleet: TestFleet, id = 'a') => fleet.workflows.describe('job', id);
 const logged = (fleet: TestFleet, text: string) => fleet.logs.filter(({ message }) => message.includes(text));
 
-async function startJob(run: (flow: FullFlow, process: FleetProcess) => Promise<unknown>, options?: Options) {
+async function startJob(run: (flow: ExtendedFlow, process: FleetProcess) => Promise<unknown>, options?: Options) {
   const fleet = await startFleet((process) => running(define((flow) => run(flow, process), options)));
   await fleet.workflows.start('job', { id: 'a', input: null });
   await fleet.advanceBy(seconds(1));
@@ -56,7 +62,7 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
         return seats;
       }
       const undo = { compensate: (seats: unknown) => void released.push(seats) };
-      const runs: Record<Kind, (flow: FullFlow) => Promise<unknown>> = {
+      const runs: Record<Kind, (flow: ExtendedFlow) => Promise<unknown>> = {
         'local step': (flow) => flow.step('book', work, undo),
         'remote step and its handler': (flow) => flow.step('book', { topic: requests, input: null }, undo),
         child: (flow) => flow.child('booking', null, undo),
@@ -343,7 +349,7 @@ describe('clean up after a cancellation', () => {
 
 describe('end a blocked workflow', () => {
   function order(refunded: string[], { isFixed = false, step = 'charge' } = {}) {
-    const run = async (flow: FullFlow) => {
+    const run = async (flow: ExtendedFlow) => {
       await flow.step(step, () => flow.id, {
         compensate: {
           run(id, { attempt }) {
@@ -463,7 +469,7 @@ describe('stop a run and start again', () => {
   });
 
   it('still delivers a signal that the cleanup waits for', async () => {
-    const run = async (flow: FullFlow) => {
+    const run = async (flow: ExtendedFlow) => {
       try {
         return await flow.signal('never');
       } finally {

@@ -108,7 +108,7 @@ async function findHarmedRuns({ release, stored, atMs }: Deploy) {
   await copy.clock.advanceBy(atMs - copy.clock.now());
   // The workers of the earlier release are not part of this fleet.
   for (const { record, journal, inbox } of stored.filter((each) => recordKindOf(each.record) !== 'releases')) {
-    await workflowStore.restore!({ record: { ...record, status: 'running' }, journal, inbox });
+    await workflowStore.restore({ record: { ...record, status: 'running' }, journal, inbox });
   }
   const written = new Set<string>();
   const harmed: string[] = [];

@@ -1,6 +1,6 @@
 // The recipes of docs/guides/workflow-client.md on three workers.
 import { minutes, poison, seconds, success } from 'pulsework';
-import { Query, Signal, Update, Workflow, WorkflowsRef, defineWorkflow, type FlowOf } from 'pulsework/workflow';
+import { Query, Signal, Update, Workflow, WorkflowsRef, defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { EVENTS, SHORT_EVENTS } from '../support/events.js';
@@ -13,7 +13,7 @@ class Cart {
   isPaid = false;
 
   @Update({ input: z.string(), validate: (_, cart: Cart) => !cart.isPaid })
-  async add(item: string, flow: FlowOf<unknown>) {
+  async add(item: string, flow: ExtendedFlow) {
     await flow.sleep('check stock', seconds(5));
     return this.items.push(item);
   }
@@ -28,7 +28,7 @@ class Cart {
     this.isPaid = true;
   }
 
-  async run(flow: FlowOf<Cart>) {
+  async run(flow: ExtendedFlow<Cart>) {
     await flow.condition('paid', () => this.isPaid);
     return this.items;
   }

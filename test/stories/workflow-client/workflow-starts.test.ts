@@ -2,7 +2,13 @@
 import { hours, minutes, seconds } from 'pulsework';
 import { rehearse } from 'pulsework/operations';
 import type { TestFleet } from 'pulsework/testing';
-import { Workflow, defineWorkflow, workflowContract, type FlowOf, type WorkflowOptions } from 'pulsework/workflow';
+import {
+  Workflow,
+  defineWorkflow,
+  workflowContract,
+  type ExtendedFlow,
+  type WorkflowOptions,
+} from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { SHORT_EVENTS, stayDown } from '../support/events.js';
@@ -136,7 +142,7 @@ it.each([
 it('the timeout of a start spans continueAsNew, and applies again to a retry', async () => {
   @Workflow('poll', { version: 1, input: z.number() })
   class Poll {
-    async run(flow: FlowOf<Poll>, round: number) {
+    async run(flow: ExtendedFlow<Poll>, round: number) {
       await flow.sleep('wait', seconds(40));
       return flow.continueAsNew(round + 1);
     }

@@ -1,12 +1,12 @@
 // Parallel branches repeat one step name, and go on after a failure. A client without the code retries the workflow.
 import { minutes, poison } from 'pulsework';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../support/story.js';
 
 interface Job {
-  readonly flow: Flow;
+  readonly flow: ExtendedFlow;
   readonly queue: number[];
   readonly errors: readonly unknown[];
   /** Returns false if the item has failed. */

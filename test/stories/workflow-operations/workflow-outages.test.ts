@@ -1,7 +1,7 @@
 // The outages of the incident guides on three workers: a timeout waits while its answer cannot arrive.
 import { defineHandler, hours, minutes, seconds, success, topic, type Delivery } from 'pulsework';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
-import { defineWorkflow, signalOn, stepResult, workflowEvents, type FullFlow } from 'pulsework/workflow';
+import { defineWorkflow, signalOn, stepResult, workflowEvents, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { ids, running, startFleet } from '../support/story.js';
@@ -12,12 +12,12 @@ const outcomesOf = async (fleet: TestFleet) =>
 describe('an order that waits for a payment from a trigger', () => {
   const payments = topic<string>('payments');
   const ORDERS = ids('order', 15);
-  const awaitPayment = async (flow: FullFlow) =>
+  const awaitPayment = async (flow: ExtendedFlow) =>
     (await flow.signal('paid', { timeoutMs: minutes(5) })) === undefined ? 'unpaid' : 'paid';
   const triggerOf = (fleet: TestFleet) =>
     fleet.worker(2).runtime.subscription('pulsework-workflow-checkout', 'payments');
 
-  async function placeOrders(run: (flow: FullFlow) => Promise<string> = awaitPayment) {
+  async function placeOrders(run: (flow: ExtendedFlow) => Promise<string> = awaitPayment) {
     const triggers = [signalOn(payments, { signal: 'paid', id: ({ payload }) => payload })];
     const fleet = await startFleet(
       running(defineWorkflow({ name: 'checkout', version: 1, input: z.null(), triggers, run })),
@@ -87,10 +87,10 @@ describe('an order that waits for a payment from a trigger', () => {
 describe('a remote step', () => {
   const charges = topic<string>('charges');
   const once = { timeoutMs: minutes(5), redelivery: { maxDeliveries: 1 } };
-  const order = (run: (flow: FullFlow) => Promise<unknown>) =>
+  const order = (run: (flow: ExtendedFlow) => Promise<unknown>) =>
     running(defineWorkflow({ name: 'order', version: 1, input: z.null(), run }));
 
-  async function shop(options: Parameters<FullFlow['step']>[2], repliesTo = ['order']) {
+  async function shop(options: Parameters<ExtendedFlow['step']>[2], repliesTo = ['order']) {
     const charged: string[] = [];
     const audited: string[] = [];
     const fleet = await startFleet(order((flow) => flow.step('charge', { topic: charges, input: flow.id }, options)));

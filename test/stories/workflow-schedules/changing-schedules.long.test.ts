@@ -12,7 +12,7 @@ import {
   defineWorkflow,
   memoryWorkflowStore,
   scheduledTime,
-  type FlowOf,
+  type ExtendedFlow,
   type ScheduleDefinition,
 } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
@@ -178,7 +178,7 @@ it('testRuntime and the NestJS module run the schedule of a decorated class', as
   const inputs: string[] = [];
   @Workflow('report', { version: 1, input: z.string() })
   class Report {
-    run(flow: FlowOf<Report>, input: string) {
+    run(flow: ExtendedFlow<Report>, input: string) {
       return flow.step('send', () => inputs.push(input));
     }
   }

@@ -2,12 +2,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { hours, minutes, seconds } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
-import { defineWorkflow, type FullFlow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../support/story.js';
 
-type Run = (flow: FullFlow) => Promise<unknown>;
+type Run = (flow: ExtendedFlow) => Promise<unknown>;
 
 const job = (run: Run) => running(defineWorkflow({ name: 'job', version: 1, input: z.null(), run }));
 const stateOf = (fleet: TestFleet) => fleet.workflows.describe('job', 'a');
@@ -36,7 +36,7 @@ class Answer {
     return this.parts.join('');
   }
 }
-const ask = (flow: FullFlow, name = 'ask') => flow.step(name, () => new Answer());
+const ask = (flow: ExtendedFlow, name = 'ask') => flow.step(name, () => new Answer());
 
 describe('a field that a step result has lost', () => {
   it.each<[string, Run]>([
@@ -97,14 +97,14 @@ describe('a field that a step result has lost', () => {
 });
 
 describe('a step that calls flow', () => {
-  it.each<[string, (flow: FullFlow) => unknown]>([
+  it.each<[string, (flow: ExtendedFlow) => unknown]>([
     ['step', (flow) => flow.step('refund', () => 1)],
     ['sleep', (flow) => flow.sleep('nap', seconds(1))],
     ['publish', (flow) => flow.publish('answers', 1)],
     ['uuid', (flow) => flow.uuid()],
     ['patched', (flow) => flow.patched('new tool')],
   ])('.%s() stays blocked through a restart, and runs again once it is corrected', async (_, tool) => {
-    const agent = async (flow: FullFlow) => {
+    const agent = async (flow: ExtendedFlow) => {
       await Promise.resolve()
         .then(() => tool(flow))
         .catch(() => undefined);

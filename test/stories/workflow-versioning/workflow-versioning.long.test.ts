@@ -6,15 +6,14 @@ import {
   memoryWorkflowStore,
   signalOn,
   startOn,
-  type FlowOf,
+  type ExtendedFlow,
   type WorkflowOptions,
 } from 'pulsework/workflow';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { ids, running, startFleet } from '../support/story.js';
 
-type Flow = FlowOf<unknown>;
-const order = (run: (flow: Flow, input: unknown) => Promise<unknown>, options: Partial<WorkflowOptions> = {}) =>
+const order = (run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>, options: Partial<WorkflowOptions> = {}) =>
   defineWorkflow({ name: 'order', version: 1, input: z.unknown(), ...options, run });
 const records = (fleet: TestFleet) => fleet.workflows.list({ name: 'order', limit: 1_000 });
 const results = async (fleet: TestFleet) => (await records(fleet)).map(({ result, status }) => result ?? status);
@@ -31,21 +30,21 @@ interface Change {
 }
 
 /** Quotes a price, waits for the payment, and reports whether it charges the same price. */
-const billing = (priceOf: (flow: Flow) => number, options?: Partial<WorkflowOptions>) =>
+const billing = (priceOf: (flow: ExtendedFlow) => number, options?: Partial<WorkflowOptions>) =>
   order(async (flow) => {
     const price = priceOf(flow);
     const quoted = await flow.step('quote', () => price);
     await flow.signal('paid');
     return flow.step('charge', () => (price === quoted ? 'right' : `quoted ${quoted}, charged ${price}`));
   }, options);
-const shipping = (checks: (flow: Flow) => boolean, options?: Partial<WorkflowOptions>, label = 'plain') =>
+const shipping = (checks: (flow: ExtendedFlow) => boolean, options?: Partial<WorkflowOptions>, label = 'plain') =>
   order(async (flow) => {
     if (checks(flow)) await flow.step('check', () => 'clean');
     await flow.step('pack', () => label);
     await flow.signal('paid');
     return 'right';
   }, options);
-const patchedPrice = (flow: Flow) => (flow.patched('price') ? 200 : 100);
+const patchedPrice = (flow: ExtendedFlow) => (flow.patched('price') ? 200 : 100);
 const current = { patches: { current: ['price', 'check'] } };
 const paidBy = (signal: string, options: Partial<WorkflowOptions>) =>
   order((flow) => flow.signal(signal).then(() => 'right'), options);
@@ -224,7 +223,7 @@ test('a run that no worker can execute is reported, and can be terminated', asyn
 });
 
 test('an old worker passes a query to a worker that knows the patch', async () => {
-  const quoting = (priceOf: (flow: Flow) => number, options?: Partial<WorkflowOptions>) =>
+  const quoting = (priceOf: (flow: ExtendedFlow) => number, options?: Partial<WorkflowOptions>) =>
     running(
       order((flow) => {
         const price = priceOf(flow);
@@ -241,7 +240,7 @@ test('an old worker passes a query to a worker that knows the patch', async () =
 
 test('adding a forgotten patch finishes the runs of both releases without repeating a step', async () => {
   const steps: string[] = [];
-  const release = (checks: (flow: Flow) => boolean, options?: Partial<WorkflowOptions>) =>
+  const release = (checks: (flow: ExtendedFlow) => boolean, options?: Partial<WorkflowOptions>) =>
     running(
       order(async (flow) => {
         for (const name of checks(flow) ? ['check', 'pack'] : ['pack']) {

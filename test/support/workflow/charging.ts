@@ -1,6 +1,6 @@
 // An order workflow with one remote step, whose handler makes a charge and returns its id.
 import { defineHandler, fixedBackoff, minutes, seconds, topic, type Delivery, type Outcome } from 'pulsework';
-import { defineWorkflow, workflowEvents, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, workflowEvents, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export const Charge = z.object({ orderId: z.string(), amount: z.number() });
@@ -14,7 +14,7 @@ export function charger(handle: (delivery: Delivery<Charge>) => Outcome | Promis
   return defineHandler({ name: 'Bank.charge', source: charges, subscription: 'bank', publishes, handle });
 }
 
-export function workflow(run: (flow: Flow) => Promise<unknown>) {
+export function workflow(run: (flow: ExtendedFlow) => Promise<unknown>) {
   return defineWorkflow({ name: 'order', version: 1, input: z.object({ amount: z.number() }), run });
 }
 

@@ -1,12 +1,12 @@
 // Runs one workflow in virtual time, across deploys and retries.
 import { minutes, seconds } from 'pulsework';
-import { defineWorkflow, type FullFlow, type WorkflowDefinition, type HandleOf } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow, type WorkflowDefinition, type ExtendedHandle } from 'pulsework/workflow';
 import { z } from 'zod';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { NO_SCANS } from './fleet-tools.js';
 import type { VirtualFleet } from './virtual-fleet.js';
 
-type Run = (flow: FullFlow, input: never) => Promise<unknown>;
+type Run = (flow: ExtendedFlow, input: never) => Promise<unknown>;
 
 /** Defines the workflow "main", which declares the update "add". */
 export function main(run: Run, options: object = {}): WorkflowDefinition {
@@ -15,7 +15,7 @@ export function main(run: Run, options: object = {}): WorkflowDefinition {
 }
 
 export class Deployed {
-  handle!: HandleOf<string>;
+  handle!: ExtendedHandle;
   readonly #fleet: VirtualFleet;
 
   constructor(fleet: VirtualFleet) {
@@ -45,7 +45,7 @@ export class Deployed {
     )[0];
   }
 
-  async retry(options?: Parameters<HandleOf<string>['retry']>[0]): Promise<void> {
+  async retry(options?: Parameters<ExtendedHandle['retry']>[0]): Promise<void> {
     await Promise.all([this.handle.retry(options), this.#fleet.advanceBy(500)]);
   }
 

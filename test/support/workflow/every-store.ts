@@ -9,7 +9,7 @@ import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import {
   Workflows,
   memoryWorkflowStore,
-  type WorkflowHandle,
+  type ExtendedHandle,
   type WorkflowStore,
   type WorkflowsOptions,
 } from 'pulsework/workflow';
@@ -51,7 +51,7 @@ export class Fleet {
   }
 
   /** Resolves once the workflow waits for the step, sleep or signal `name`. */
-  async waitsFor(handle: Pick<WorkflowHandle, 'describe'>, name: string): Promise<void> {
+  async waitsFor(handle: Pick<ExtendedHandle, 'describe'>, name: string): Promise<void> {
     const names = async () => (await handle.describe())?.waits.map((wait) => wait.name);
     await eventually(names, this.expect).toContain(name);
   }

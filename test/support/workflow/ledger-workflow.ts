@@ -2,7 +2,7 @@
 import {
   defineWorkflow,
   type RunningStep,
-  type FullFlow,
+  type ExtendedFlow,
   type WorkflowDefinition,
   type WorkflowOptions,
 } from 'pulsework/workflow';
@@ -19,11 +19,11 @@ interface Setup extends Partial<Pick<WorkflowOptions, 'timeoutMs' | 'limits' | '
 
 export async function startWithLedger(
   fleet: VirtualFleet,
-  run: (flow: FullFlow, work: Work, input: unknown) => Promise<unknown>,
+  run: (flow: ExtendedFlow, work: Work, input: unknown) => Promise<unknown>,
   { others = [], ...options }: Setup = {},
 ) {
   const ledger: string[] = [];
-  const work = (flow: FullFlow, name: string, ms = 0): Promise<string> => {
+  const work = (flow: ExtendedFlow, name: string, ms = 0): Promise<string> => {
     const attempt = async ({ signal }: RunningStep): Promise<string> => {
       await fleet.pause(ms);
       ledger.push(signal.aborted ? `aborted ${name}` : name);

@@ -24,11 +24,11 @@ export class VirtualFleet {
 
   newStore(): WorkflowStore {
     const inner = this.#createStore();
-    const methods = [...WORKFLOW_STORE_METHODS, 'open', 'close', 'restore', 'delete', 'takeExpiredSignals'] as const;
+    const methods = [...WORKFLOW_STORE_METHODS, 'open', 'close'] as const;
     const tracked =
       (name: (typeof methods)[number]) =>
       (...args: unknown[]): unknown => {
-        const call = Reflect.apply(inner[name]!, inner, args) as Promise<unknown>;
+        const call = Reflect.apply(inner[name], inner, args) as Promise<unknown>;
         this.#calls.push(call.catch(ignore));
         return call;
       };

@@ -371,11 +371,11 @@ describe('the search for steps that a cancellation leaves at risk', () => {
     const unfinished = { status: 'running', endedMs: undefined } as const;
     const order = storedRecord('order', 0, { ...unfinished, id: 'b' });
     const child = storedRecord('part', 1, { ...unfinished, parent: { name: 'order', id: parentId, run: 1, at: 0 } });
-    await store.restore!({
+    await store.restore({
       record: order,
       journal: [marker(), issued(0, 'child', 'part', { child: child.id, awaits })],
     });
-    await store.restore!({ record: child, journal: [marker(), issued(0, 'step', 'pay'), attempted(0), retried(0)] });
+    await store.restore({ record: child, journal: [marker(), issued(0, 'step', 'pay'), attempted(0), retried(0)] });
 
     const found = await new StepsAtRiskFinder(operations).find(order);
 
@@ -499,7 +499,7 @@ it('a deletion warns that the children of an unreadable workflow are unknown', a
 it("a deletion lists two workflows once if a reused id has made them each other's parent", async () => {
   const { store, operations } = await withOrder((flow) => flow.signal('go'));
   const restore = (id: string, status: 'completed' | 'running', other: string) =>
-    store.restore!({
+    store.restore({
       record: storedRecord('part', 0, { id, status, parent: { name: 'part', id: other, run: 1, at: 0 } }),
       journal: [marker(), issued(0, 'child', 'part', { child: other, awaits: 'start' })],
     });
@@ -527,7 +527,6 @@ it.each([
   vi.spyOn(operations, 'search').mockResolvedValue({
     records: [await record(), ...others],
     hasMore: false,
-    order: 'newest',
   });
   const history = client.history.bind(client);
   const childless = { ...(await fleet.workflows.history('order', 'a')), journal: [] };

@@ -19,7 +19,7 @@ const records = Array.from({ length: 2_300 }, (_, n) =>
 
 beforeAll(async () => {
   await store.open();
-  await Promise.all(records.map((record) => store.restore!({ record, journal: [] })));
+  await Promise.all(records.map((record) => store.restore({ record, journal: [] })));
 });
 afterAll(() => store.close().then(() => void database.close()));
 
@@ -104,8 +104,8 @@ describe('a SQLite workflow whose id was reused', () => {
     onTestFinished(() => void own.close());
     const opened = sqliteWorkflowStore({ database: own });
     await opened.open();
-    for (const record of [first, other]) await opened.restore!({ record, journal: [] });
-    await opened.restore!({ record: reused, journal: [], replacesSeed: first.seed });
+    for (const record of [first, other]) await opened.restore({ record, journal: [] });
+    await opened.restore({ record: reused, journal: [], replacesSeed: first.seed });
     const idsOf = async (filter: Partial<WorkflowFilter>) =>
       (await opened.list({ limit: 5, ...filter })).map(({ id }) => id);
     return { own, opened, idsOf };

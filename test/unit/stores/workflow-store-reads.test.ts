@@ -79,7 +79,7 @@ describe.each([
     for (const event of [signal('kept'), signal('early'), cancel]) {
       await store.append(KEY, event, { nowMs: 0, keepMs: 101 });
     }
-    await store.restore?.({ record: createInitialState(KEY, NEW, 100), journal: [], inbox: [signal('kept')] });
+    await store.restore({ record: createInitialState(KEY, NEW, 100), journal: [], inbox: [signal('kept')] });
 
     expect((await store.inbox(KEY, 0)).map(({ eventId }) => eventId)).toEqual(['kept', 'early']);
   });
@@ -89,7 +89,7 @@ describe.each([
     const key = { name: 'job', id: '"a"' };
     await store.append(key, signal('e'), { nowMs: 0, keepMs: 1 });
 
-    expect(await store.takeExpiredSignals?.(1, 10)).toMatchObject([{ key }]);
+    expect(await store.takeExpiredSignals(1, 10)).toMatchObject([{ key }]);
   });
 
   it('counts only the running workflows that wait for the same limiter as ahead in a queue', async () => {
@@ -106,9 +106,9 @@ describe.each([
       status,
       waits: [{ command: 'signal', name: 'limit', limiter }],
     }));
-    for (const record of records) await store.restore?.({ record, journal: [] });
+    for (const record of records) await store.restore({ record, journal: [] });
 
-    expect(await store.countAhead?.(records[3]!)).toBe(1);
+    expect(await store.countAhead(records[3]!)).toBe(1);
   });
 });
 

@@ -1,7 +1,7 @@
 // The test kits answer every call, and report what a real worker would.
 import { hours, minutes, topic } from 'pulsework';
 import { testRuntime, testWorkflow } from 'pulsework/testing';
-import { Workflow, defineWorkflow, startOn, type FlowOf } from 'pulsework/workflow';
+import { Workflow, defineWorkflow, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { running } from '../../stories/support/story.js';
@@ -71,7 +71,7 @@ describe('a non-deterministic call while a workflow class is constructed', () =>
     startMs = Date.now();
   }
   class Sleeper {
-    run(flow: FlowOf<unknown>) {
+    run(flow: ExtendedFlow) {
       return flow.sleep('wait', hours(1));
     }
   }

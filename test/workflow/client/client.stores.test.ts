@@ -2,17 +2,10 @@
 import { Runtime, consoleLogger, hours, poison } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { replayHistory } from 'pulsework/testing';
-import {
-  WorkflowClient,
-  defineWorkflow,
-  memoryWorkflowStore,
-  workflowContract,
-  type WorkflowStore,
-} from 'pulsework/workflow';
-import { expect, expectTypeOf, it, onTestFinished } from 'vitest';
+import { WorkflowClient, defineWorkflow, workflowContract } from 'pulsework/workflow';
+import { expect, expectTypeOf, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
-import { Fleet, eventually, isPostgresRun, onEveryStore } from '../../support/workflow/every-store.js';
+import { Fleet, onEveryStore } from '../../support/workflow/every-store.js';
 
 const cart = workflowContract({
   name: 'cart',
@@ -89,33 +82,3 @@ onEveryStore('a client finds workflows by changed attributes, and deletes them',
   expect(await ids({})).toEqual(['c', 'b']);
   expect(await (await client.signalWithStart(cart, { id: 'c', ...closed })).result()).toBe(7);
 });
-
-if (!isPostgresRun()) {
-  it.each([false, true])(
-    'a workflow store with only the required methods makes optional features fail with NOT_SUPPORTED (attributes: %s)',
-    (sets) => {
-      const inner = memoryWorkflowStore();
-      const methods = (['open', 'close', ...WORKFLOW_STORE_METHODS] as const).map((name) => [
-        name,
-        inner[name].bind(inner),
-      ]);
-      return new Fleet(() => ({ name: 'custom', ...Object.fromEntries(methods) }) as WorkflowStore).run(
-        async (fleet) => {
-          const { client } = await shop(fleet, sets);
-          const handle = await client.start(cart, { id: 'a', input: 1 });
-          expect(await handle.update('add', 2)).toBe(3);
-          await client.signalWithStart(cart, { id: 'a', input: 1, signal: 'close', payload: true });
-          await eventually(async () => (await handle.describe())?.error?.message).toMatch(
-            sets ? 'updatesAttributes' : 'closed',
-          );
-          await handle.terminate();
-          await expect(handle.result()).rejects.toThrow(sets ? 'terminated' : 'failed');
-
-          for (const call of [() => handle.retry(), () => handle.delete(), () => client.list({ order: 'newest' })]) {
-            await expect(call()).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
-          }
-        },
-      );
-    },
-  );
-}

@@ -32,7 +32,7 @@ onEveryStore('search pages contain each matching workflow once, and no internal 
       attributes: { tenth: `${n % 10}`, all: 'yes' },
     }),
   );
-  await Promise.all(records.map((record) => store.restore!({ record, journal: [] })));
+  await Promise.all(records.map((record) => store.restore({ record, journal: [] })));
 
   for (const search of SEARCHES) {
     const found: WorkflowRecord[] = [];

@@ -2,11 +2,11 @@
 // npx vitest run --project framework test/workflow/client/timeline.test.ts -u
 import { days, defer, fixedBackoff, hours, minutes, seconds } from 'pulsework';
 import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
-import { defineWorkflow, workflowTimeline, type Flow, type WorkflowHistory } from 'pulsework/workflow';
+import { defineWorkflow, workflowTimeline, type ExtendedFlow, type WorkflowHistory } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 
-const define = (name: string, run: (flow: Flow) => Promise<unknown>) =>
+const define = (name: string, run: (flow: ExtendedFlow) => Promise<unknown>) =>
   defineWorkflow({ name, version: 1, input: z.null(), run: (flow) => run(flow) });
 const soon = { redelivery: { backoff: fixedBackoff(seconds(2)), maxDeliveries: 2 } };
 
@@ -14,7 +14,7 @@ const child = define('ship', async (flow) => flow.sleep('on its way', days(2)));
 
 const STORIES: readonly [
   string,
-  (flow: Flow, test: WorkflowTest) => Promise<unknown>,
+  (flow: ExtendedFlow, test: WorkflowTest) => Promise<unknown>,
   ((test: WorkflowTest) => Promise<unknown>)?,
 ][] = [
   [

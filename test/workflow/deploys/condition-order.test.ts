@@ -1,6 +1,6 @@
 // The journal decides whether a condition came before a publish, so each release replays the order of the other.
 import { seconds } from 'pulsework';
-import type { FullFlow } from 'pulsework/workflow';
+import type { ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { skipWithoutCommit } from '../../support/git-history.js';
@@ -8,7 +8,7 @@ import { current, twoReleases } from '../../support/workflow/two-releases.js';
 
 const RELEASE_1_2 = '506a99dd';
 
-async function run(flow: FullFlow): Promise<readonly string[]> {
+async function run(flow: ExtendedFlow): Promise<readonly string[]> {
   const order: string[] = [];
   void flow
     .condition('always', () => true)
@@ -30,7 +30,7 @@ it.for([
   skipWithoutCommit(context, RELEASE_1_2);
   const fleet = await twoReleases(
     ({ defineWorkflow }) => [
-      defineWorkflow({ name: 'job', version: 1, input: z.null(), run: (flow) => run(flow as FullFlow) }),
+      defineWorkflow({ name: 'job', version: 1, input: z.null(), run: (flow) => run(flow as ExtendedFlow) }),
     ],
     RELEASE_1_2,
   );

@@ -2,7 +2,13 @@
 import { Runtime, consoleLogger, minutes, seconds } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock, testWorkflow } from 'pulsework/testing';
-import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow, type WorkflowDefinition } from 'pulsework/workflow';
+import {
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  type ExtendedFlow,
+  type WorkflowDefinition,
+} from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 
@@ -87,7 +93,7 @@ it('continueAsNew uses the newest version whose schema accepts the input', async
       name: 'loop',
       version,
       input,
-      async run(flow: Flow) {
+      async run(flow: ExtendedFlow) {
         await flow.sleep('nap', minutes(1));
         return flow.continueAsNew({ n: 1 });
       },

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { embedded } from 'pulsework/embedded';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
-import { WorkflowClient, defineWorkflow, type FullFlow, type WorkflowStore } from 'pulsework/workflow';
+import { WorkflowClient, defineWorkflow, type ExtendedFlow, type WorkflowStore } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe } from 'vitest';
 import { z } from 'zod';
 import { releasesToCheck } from '../../compat/releases-to-check.js';
@@ -20,13 +20,13 @@ const IDS = Array.from({ length: 6 }, (_, n) => `w${n}`);
 
 let released: Package;
 
-const echo = { name: 'echo', version: 1, input: z.string(), run: async (_: FullFlow, text: string) => text };
+const echo = { name: 'echo', version: 1, input: z.string(), run: async (_: ExtendedFlow, text: string) => text };
 const account = {
   name: 'account',
   version: 1,
   input: z.null(),
   idReuse: 'after-end',
-  async run(flow: FullFlow) {
+  async run(flow: ExtendedFlow) {
     const received: unknown[] = [];
     for (const name of ['paid', 'paid/late']) flow.onSignal(name, (payload) => void received.push(payload));
     await flow.signal('close');

@@ -1,7 +1,7 @@
 // Runs that began on a release replay, continue and are retried with the values and results that they had.
 import { poison } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
-import type { FullFlow, HandleOf } from 'pulsework/workflow';
+import type { ExtendedFlow, ExtendedHandle } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe, expect } from 'vitest';
 import { z } from 'zod';
 import { LAST_RELEASE, STABLE_RELEASES } from '../../compat/stored-data.js';
@@ -21,8 +21,8 @@ let released: Package;
 
 async function onRelease(
   fleet: Fleet,
-  run: (flow: FullFlow) => Promise<unknown>,
-  body: (handle: HandleOf<string>) => Promise<void>,
+  run: (flow: ExtendedFlow) => Promise<unknown>,
+  body: (handle: ExtendedHandle) => Promise<void>,
   options = OPTIONS,
 ): Promise<void> {
   const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
@@ -36,7 +36,7 @@ async function onRelease(
   }
 }
 
-const quoteAndWait = async (flow: FullFlow): Promise<unknown> => {
+const quoteAndWait = async (flow: ExtendedFlow): Promise<unknown> => {
   const values = [flow.patched('price'), flow.uuid()];
   return [await flow.step('quote', () => values), values, await flow.signal('go')];
 };
@@ -52,7 +52,7 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
       `a retry keeps the values and work of a run that the release retried ${releasedRetries} times`,
       async (fleet) => {
         const created: unknown[] = [];
-        const run = async (flow: FullFlow): Promise<unknown> => {
+        const run = async (flow: ExtendedFlow): Promise<unknown> => {
           // In the second run this fails, before the results of the first run have been delivered.
           await flow.step('reserve', () => (flow.run === 2 ? poison('down') : 1), { compensate: ignore });
           const values = [flow.uuid(), flow.patched('new'), flow.uuid(), flow.random()];
@@ -84,7 +84,7 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
   }
 
   onEveryStore('a released run keeps its values, and its second patch when the first is removed', async (fleet) => {
-    const code = (asks: boolean) => async (flow: FullFlow) => {
+    const code = (asks: boolean) => async (flow: ExtendedFlow) => {
       const values = [!asks || flow.patched('fee'), flow.patched('price'), flow.uuid()];
       return [await flow.step('quote', () => values), await flow.signal('go').then(() => values)];
     };

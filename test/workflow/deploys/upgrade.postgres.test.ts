@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { embedded } from 'pulsework/embedded';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
-import type { Flow, WorkflowStore } from 'pulsework/workflow';
+import type { ExtendedFlow, WorkflowStore } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe } from 'vitest';
 import { z } from 'zod';
 import { ADDITIVE_MIGRATIONS, MIGRATIONS, migrate } from '../../../src/stores/postgres/database/postgres-migrations.js';
@@ -23,7 +23,7 @@ let released: Package;
 async function upgradeAndRollBack(fleet: Fleet, oldStore: () => WorkflowStore): Promise<void> {
   const { expect } = fleet;
   const steps: string[] = [];
-  const run = (release: string) => async (flow: Flow) => {
+  const run = (release: string) => async (flow: ExtendedFlow) => {
     const first = await flow.step('first', () => (release === 'new' && flow.id === 'dated' ? new Date(5) : 5));
     await flow.signal('go');
     await flow.signal('never', { timeoutMs: 10 });

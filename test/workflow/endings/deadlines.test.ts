@@ -1,7 +1,7 @@
 // A deadline with a grace period is a bound, whatever the code catches.
 import { days, hours, minutes, poison, topic, type Plugin } from 'pulsework';
 import { replayHistory } from 'pulsework/testing';
-import { Workflow, type FullFlow } from 'pulsework/workflow';
+import { Workflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { main } from '../../support/workflow/deploys.js';
@@ -11,17 +11,17 @@ import { startInKit } from '../../support/workflow/started-in-kit.js';
 
 const ignore = (): void => undefined;
 const BOUND = { timeoutMs: minutes(3), graceMs: minutes(1) };
-const charge = (flow: FullFlow) => flow.step('charge', ignore, { compensate: ignore });
+const charge = (flow: ExtendedFlow) => flow.step('charge', ignore, { compensate: ignore });
 const never = (): Promise<never> => new Promise(ignore);
 
-type Code = (flow: FullFlow) => Promise<unknown>;
+type Code = (flow: ExtendedFlow) => Promise<unknown>;
 
 const BOUNDED = {
   workflow: (code: Code, bound: object) => main(code, bound),
   scope: (code: Code, bound: object) => main((flow) => flow.scope('all', () => code(flow), bound)),
 };
 
-async function pollForEver(flow: FullFlow): Promise<never> {
+async function pollForEver(flow: ExtendedFlow): Promise<never> {
   await charge(flow);
   for (;;) await flow.sleep('pause', minutes(30)).catch(ignore);
 }
@@ -37,7 +37,7 @@ for (const [subject, bounded] of Object.entries(BOUNDED)) {
   });
 
   it(`a ${subject} cleans up during its grace period, and starts nothing after it`, async () => {
-    const cleanUp = async (flow: FullFlow): Promise<void> => {
+    const cleanUp = async (flow: ExtendedFlow): Promise<void> => {
       await flow.step('early', ignore);
       await flow.sleep('pause', minutes(2)).catch(ignore);
       await flow.step('late', ignore).catch(ignore);
@@ -233,7 +233,7 @@ it('a scope keeps its deadline if its first call receives the cancellation of th
 it('the test kit advances to the end of the grace period of a workflow class', async () => {
   @Workflow('main', { version: 1, input: z.null(), ...BOUND })
   class Stubborn {
-    async run(flow: FullFlow): Promise<never> {
+    async run(flow: ExtendedFlow): Promise<never> {
       for (;;) await flow.step('ask', { topic: 'unanswered', input: null }).catch(ignore);
     }
   }

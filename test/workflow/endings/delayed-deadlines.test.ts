@@ -1,11 +1,11 @@
 // What a deadline does when workers were away, or when an operator has paused or held the run.
 import { hours, minutes, seconds, topic } from 'pulsework';
-import { defineWorkflow, type FullFlow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../../stories/support/story.js';
 
-type Code = (flow: FullFlow) => Promise<unknown>;
+type Code = (flow: ExtendedFlow) => Promise<unknown>;
 interface Options {
   readonly timeoutMs?: number;
   readonly graceMs?: number;

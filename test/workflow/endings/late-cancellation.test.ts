@@ -1,6 +1,6 @@
 // A cancellation has its effect although the workflow is blocked, backing off, busy or already cancelled.
 import { minutes, seconds } from 'pulsework';
-import type { FullFlow } from 'pulsework/workflow';
+import type { ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { main } from '../../support/workflow/deploys.js';
 import { startInKit } from '../../support/workflow/started-in-kit.js';
@@ -31,7 +31,7 @@ it('a child is cancelled once the bug that blocked the cancellation of its paren
 });
 
 it.each([1, 2])('a cancellation stops code that only publishes, in %i loops', async (count) => {
-  const loop = async (flow: FullFlow): Promise<void> => {
+  const loop = async (flow: ExtendedFlow): Promise<void> => {
     for (let n = 0; n < 300; n++) await flow.publish('out', n);
   };
   const code = main((flow) => Promise.all(Array.from({ length: count }, () => loop(flow))), { name: 'loops' });

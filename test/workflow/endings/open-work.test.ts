@@ -1,7 +1,7 @@
 // What happens to unfinished steps, waits, updates and children when the code that started them ends.
 import { once } from 'node:events';
 import { days, fixedBackoff, hours, minutes, poison, retryAfter, seconds } from 'pulsework';
-import type { FullFlow } from 'pulsework/workflow';
+import type { ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { main } from '../../support/workflow/deploys.js';
@@ -81,7 +81,7 @@ it.each([TypeError, ReferenceError, SyntaxError])('%o blocks the workflow and co
   expect([(await run.endAfter(seconds(1))).status, run.test.steps]).toEqual(['blocked', ['charge']]);
 });
 
-it.each<[string, (flow: FullFlow) => Promise<unknown>]>([
+it.each<[string, (flow: ExtendedFlow) => Promise<unknown>]>([
   ['loses Promise.any', (flow) => Promise.any([flow.signal('go'), flow.sleep('nap', 1)])],
   ['is in a rejected flow.all', (flow) => flow.all([flow.signal('go'), flow.step('check', () => poison('no'))])],
   ['is in a rejected Promise.all', (flow) => Promise.all([flow.signal('go'), flow.step('check', () => poison('no'))])],

@@ -1,12 +1,12 @@
 // What the overdue timer, retry or signal of a child does when an ancestor was cancelled during an outage.
 import { fixedBackoff, minutes, seconds } from 'pulsework';
-import { defineWorkflow, memoryWorkflowStore, type FullFlow } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { Runs } from '../../../src/workflow/records/runs.js';
 import { running, startFleet } from '../../stories/support/story.js';
 
-type Code = (flow: FullFlow) => Promise<unknown>;
+type Code = (flow: ExtendedFlow) => Promise<unknown>;
 
 const child: Code = (flow) => flow.child('trial', null);
 const fanOut: Code = (flow) => Promise.all(Array.from({ length: 20 }, () => child(flow)));

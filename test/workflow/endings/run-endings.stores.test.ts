@@ -1,6 +1,6 @@
 // What happens to open work when a run throws, is cancelled, continues as new or has a bug.
 import { defer, minutes, poison, seconds } from 'pulsework';
-import { defineWorkflow, type Flow, type RunningStep } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow, type RunningStep } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { NO_SCANS, define, withCleanup } from '../../support/workflow/fleet-tools.js';
@@ -9,7 +9,7 @@ import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual
 /** Starts `run` as a workflow. Its `work` is a step of `ms` that ignores its abort signal and has a compensation. */
 async function started(
   fleet: VirtualFleet,
-  run: (flow: Flow, work: (name: string, ms?: number) => Promise<unknown>) => Promise<unknown>,
+  run: (flow: ExtendedFlow, work: (name: string, ms?: number) => Promise<unknown>) => Promise<unknown>,
 ) {
   const ledger: string[] = [];
   const main = define('main', (flow) =>

@@ -1,6 +1,6 @@
 // Cancellations, timeouts and failing writes stop the right work, and leave no workflow waiting for nothing.
 import { defineHandler, dependencyDown, hours, minutes, poison, seconds, topic } from 'pulsework';
-import { stepFailure, stepResult, workflowEvents, type FullFlow, type StepOptions } from 'pulsework/workflow';
+import { stepFailure, stepResult, workflowEvents, type ExtendedFlow, type StepOptions } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { main } from '../../support/workflow/deploys.js';
@@ -78,7 +78,7 @@ it.each([false, true])('a remote result after twice the timeout is reported (run
 });
 
 it('a timeout does not wait for a remote step that has no compensation', async () => {
-  const order = async (flow: FullFlow): Promise<void> => {
+  const order = async (flow: ExtendedFlow): Promise<void> => {
     await flow.step('charge', ignore, { compensate: ignore });
     await flow.step('ask', { topic: 'unanswered', input: null });
   };

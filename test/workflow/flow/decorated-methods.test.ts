@@ -1,7 +1,15 @@
 // `@Signal`, `@Query` and `@Update` methods.
 import { transformSync } from 'esbuild';
 import { testWorkflow } from 'pulsework/testing';
-import { Query, Signal, Update, Workflow, workflowContract, type FlowOf, type WorkflowClass } from 'pulsework/workflow';
+import {
+  Query,
+  Signal,
+  Update,
+  Workflow,
+  workflowContract,
+  type ExtendedFlow,
+  type WorkflowClass,
+} from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 
@@ -67,7 +75,7 @@ class Cart {
     return cents + 1;
   }
 
-  run(flow: FlowOf<typeof contract>): Promise<boolean> {
+  run(flow: ExtendedFlow<typeof contract>): Promise<boolean> {
     return flow.condition('never', () => false);
   }
 }

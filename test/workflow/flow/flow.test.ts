@@ -1,12 +1,12 @@
 // Signals, races, children, random values and continueAsNew in workflow code.
 import { days, hours, minutes, seconds, topic } from 'pulsework';
 import { testWorkflow, workflowCrashes } from 'pulsework/testing';
-import { defineWorkflow, type Flow, type FullFlow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { problemLog } from '../../support/problem-log.js';
 
-function workflow(run: (flow: Flow, input: number) => Promise<unknown>, name = 'job') {
+function workflow(run: (flow: ExtendedFlow, input: number) => Promise<unknown>, name = 'job') {
   return defineWorkflow({ name, version: 1, input: z.number(), run });
 }
 
@@ -94,7 +94,7 @@ it("a signal wait that lost a race does not consume a later wait's signal", asyn
   expect(await test.result(Job, '1')).toEqual(['nap', 'for the second']);
 });
 
-it.each<[string, (flow: Flow) => Promise<unknown>]>([
+it.each<[string, (flow: ExtendedFlow) => Promise<unknown>]>([
   ['all', (flow) => flow.all([flow.signal('a'), flow.signal('b')])],
   ['race', (flow) => flow.race({ a: flow.signal('a'), b: flow.signal('b') })],
   ['all of races', (flow) => flow.all([flow.race({ a: flow.signal('a'), b: flow.signal('b') }), flow.signal('c')])],
@@ -125,7 +125,7 @@ it('awaiting a finished flow.race again inside flow.all returns the same winner'
   expect(await test.result(Job, '1')).toEqual([won, won, 'c']);
 });
 
-describe.each<[string, (flow: FullFlow) => Promise<unknown>]>([
+describe.each<[string, (flow: ExtendedFlow) => Promise<unknown>]>([
   ['a signal wait', (flow) => flow.signal('b')],
   ['a sleep', (flow) => flow.sleep('long', seconds(150))],
   ['a flow.all', (flow) => flow.all([flow.signal('a'), flow.signal('b')])],
@@ -141,7 +141,7 @@ describe.each<[string, (flow: FullFlow) => Promise<unknown>]>([
   ],
 ])('%s that lost a flow.race', (_what, create) => {
   it.each(['raced', 'awaited'])('ends on time when it is %s again', async (how) => {
-    const run = async (flow: FullFlow) => {
+    const run = async (flow: ExtendedFlow) => {
       const startedMs = flow.now();
       const wait = create(flow);
       while ((await flow.race({ wait, nap: flow.sleep('nap', minutes(1)) })).winner === 'nap') {
@@ -392,7 +392,7 @@ describe("workflow payloads above the broker's message size limit", () => {
 it('a condition with the name of a buffered signal is not reported as the loser of a race', async () => {
   const { logger, problems } = problemLog();
   const Job = workflow(async (flow) => {
-    await (flow as FullFlow).condition('approved', () => false, { timeoutMs: seconds(5) });
+    await flow.condition('approved', () => false, { timeoutMs: seconds(5) });
     return flow.signal('approved');
   });
   await using test = await testWorkflow(Job, { logger });

@@ -7,7 +7,7 @@ import { poison, success, topic } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { inversifyResolver } from 'pulsework/inversify';
 import { testRuntime, testWorkflow } from 'pulsework/testing';
-import { Signal, Workflow, defineWorkflow, memoryWorkflowStore, type FlowOf } from 'pulsework/workflow';
+import { Signal, Workflow, defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { problemLog } from '../../support/problem-log.js';
@@ -18,7 +18,7 @@ afterEach(() => void vi.restoreAllMocks());
 class Cart {
   readonly items: string[] = [];
 
-  async run(_: FlowOf<Cart>, item: string): Promise<string[]> {
+  async run(_: ExtendedFlow<Cart>, item: string): Promise<string[]> {
     this.items.push(item);
     return this.items;
   }
@@ -66,7 +66,7 @@ describe('a workflow class that is bound as a singleton', () => {
 });
 
 describe('a failure that nothing awaits', () => {
-  type Method = (flow: FlowOf<unknown>) => Promise<unknown>;
+  type Method = (flow: ExtendedFlow) => Promise<unknown>;
   const charge: Method = (flow) => flow.step('charge', () => poison('card declined'));
   const ship: Method = (flow) => flow.sleep('ship', 1_000);
   const failing = defineWorkflow({ name: 'failing', version: 1, input: z.null(), run: charge });

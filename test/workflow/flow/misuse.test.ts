@@ -2,7 +2,7 @@
 import { Runtime, minutes, seconds, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { testWorkflow } from 'pulsework/testing';
-import { Workflows, defineWorkflow, memoryWorkflowStore, stepFailure, type Flow } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, stepFailure, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { problemLog } from '../../support/problem-log.js';
@@ -10,7 +10,7 @@ import { problemLog } from '../../support/problem-log.js';
 type Loose = Record<string, (...args: unknown[]) => Promise<unknown>>;
 
 const START = { id: '1', input: null };
-const job = (run: (flow: Flow) => Promise<unknown>) =>
+const job = (run: (flow: ExtendedFlow) => Promise<unknown>) =>
   defineWorkflow({ name: 'job', version: 1, input: z.null(), run: (flow) => run(flow) });
 const loose = (run: (flow: Loose) => Promise<unknown>) => job((flow) => run(flow as unknown as Loose));
 const strict = defineWorkflow({ name: 'strict', version: 1, input: z.number(), run: async (_flow, n) => n });
@@ -62,7 +62,7 @@ it.each(CALLS)('%s blocks the workflow with an explanation', async (_what, run, 
   });
 });
 
-it.each<[string, (flow: Flow) => Promise<unknown>, string]>([
+it.each<[string, (flow: ExtendedFlow) => Promise<unknown>, string]>([
   ['in a step that does not await it', (flow) => flow.step('a', () => void flow.continueAsNew(1)), 'completed'],
   ['in a step that awaits it', (flow) => flow.step('a', () => flow.continueAsNew(1)), 'running'],
   [
@@ -74,7 +74,7 @@ it.each<[string, (flow: Flow) => Promise<unknown>, string]>([
     'completed',
   ],
 ])('flow.continueAsNew %s causes a warning', async (_where, first, status) => {
-  const run = async (flow: Flow, n: number) => (n === 0 ? first(flow) : 'second run');
+  const run = async (flow: ExtendedFlow, n: number) => (n === 0 ? first(flow) : 'second run');
   const Job = defineWorkflow({ name: 'job', version: 1, input: z.number(), run });
   const { logger, problems } = problemLog();
   await using test = await testWorkflow(Job, { logger });
@@ -145,7 +145,7 @@ describe('a parent workflow is notified that its child workflow could not start'
 
   it("because the child's name and id are those of the parent's own parent", async () => {
     const first = job((flow) => flow.child('second', null, { id: 's' }));
-    const run = (flow: Flow): Promise<unknown> => flow.child('job', null, { id: '1' });
+    const run = (flow: ExtendedFlow): Promise<unknown> => flow.child('job', null, { id: '1' });
     const second = defineWorkflow({ name: 'second', version: 1, input: z.null(), run });
     await using test = await testWorkflow([first, second]);
     await test.start(first, START);

@@ -2,7 +2,7 @@
 import { Runtime, consoleLogger, minutes, seconds, topic, type Logger } from 'pulsework';
 import { FakeClock, testWorkflow } from 'pulsework/testing';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
-import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow, type FullFlow } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { storeWith } from '../../support/workflow/store-with.js';
@@ -10,12 +10,12 @@ import { storeWith } from '../../support/workflow/store-with.js';
 const START = { id: '1', input: null };
 const logger: Logger = consoleLogger({ level: 'silent' });
 
-function workflow(run: (flow: Flow) => Promise<unknown>, name = 'job') {
+function workflow(run: (flow: ExtendedFlow) => Promise<unknown>, name = 'job') {
   return defineWorkflow({ name, version: 1, input: z.null(), run: (flow) => run(flow) });
 }
 
 describe('workflow code that never waits', () => {
-  const ENDLESS: readonly [string, (flow: Flow, turn: number) => Promise<unknown>][] = [
+  const ENDLESS: readonly [string, (flow: ExtendedFlow, turn: number) => Promise<unknown>][] = [
     ['publishes forever', (flow, turn) => flow.publish('out', turn)],
     ['sleeps for 0 ms forever', (flow) => flow.sleep('none', 0)],
   ];
@@ -43,7 +43,7 @@ describe('workflow code that never waits', () => {
   it.each([false, true])('is cancelled in a loop over a met condition, with publishes: %s', async (publishes) => {
     const job = workflow(async (flow) => {
       for (let n = 0; n < 1_000; n++) {
-        await (flow as FullFlow).condition('not paused', () => true);
+        await flow.condition('not paused', () => true);
         if (publishes) await flow.publish('out', n);
       }
     });
@@ -55,10 +55,10 @@ describe('workflow code that never waits', () => {
   });
 
   it.each([undefined, 0])('is cancelled by its timeout, with graceMs %s', async (graceMs) => {
-    const loop = async (flow: Flow): Promise<void> => {
+    const loop = async (flow: ExtendedFlow): Promise<void> => {
       for (;;) await flow.publish('out', null);
     };
-    const run = (flow: Flow) => Promise.all([loop(flow), loop(flow)]);
+    const run = (flow: ExtendedFlow) => Promise.all([loop(flow), loop(flow)]);
     const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), timeoutMs: 50, graceMs, run });
     const runtime = await Runtime.start({ transport: embedded(), handlers: [], logger });
     const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [job] });
@@ -89,7 +89,7 @@ describe('a completed workflow step does not run again', () => {
     }),
   });
 
-  it.each<[string, (flow: Flow) => Promise<unknown>]>([
+  it.each<[string, (flow: ExtendedFlow) => Promise<unknown>]>([
     ['a published message', (flow) => flow.publish(broken, { n: 1 })],
     ["a remote step's input", (flow) => flow.step('ship', { topic: broken, input: { n: 1 } })],
   ])('when the schema of %s throws', async (_what, next) => {

@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { hours, poison } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import { defineWorkflow, type Flow, type StepContext } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow, type RunningStep } from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { captureWarnings } from '../../support/process-warnings.js';
 
-type Method = (flow: Flow) => Promise<unknown>;
+type Method = (flow: ExtendedFlow) => Promise<unknown>;
 
 async function started(run: Method) {
   const test = await testWorkflow(defineWorkflow({ name: 'job', version: 1, input: z.null(), run }));
@@ -19,10 +19,10 @@ async function started(run: Method) {
 
 const capturedRace = Promise.race.bind(Promise);
 const capturedAll = Promise.all.bind(Promise);
-const fail = (flow: Flow) => flow.step('check', () => poison('down'));
+const fail = (flow: ExtendedFlow) => flow.step('check', () => poison('down'));
 const plainValue = (): number | Promise<number> => 1;
 const asThenable = (promise: Promise<unknown>): PromiseLike<unknown> => ({ then: promise.then.bind(promise) });
-const nextSignal = (flow: Flow) => flow.signal('ok', { timeoutMs: 1_000 });
+const nextSignal = (flow: ExtendedFlow) => flow.signal('ok', { timeoutMs: 1_000 });
 const afterRace =
   (loser: Method): Method =>
   async (flow) => {
@@ -175,7 +175,7 @@ it('a workflow blocked by an unserialisable step result does not repeat the step
 });
 
 it('a step attempt that succeeds after its timeout is compensated if the retry fails, even after a restart', async () => {
-  const charge = ({ attempt, signal }: StepContext) =>
+  const charge = ({ attempt, signal }: RunningStep) =>
     attempt === 1 ? once(signal, 'abort').then(() => 7) : poison('no');
   const refunds: number[] = [];
   await using test = await started((flow) =>

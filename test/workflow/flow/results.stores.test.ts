@@ -1,16 +1,16 @@
 // Ordinary workflow code gives the right result on every store.
 import { once } from 'node:events';
 import { poison } from 'pulsework';
-import { Workflow, defineWorkflow, type Flow, type StepContext } from 'pulsework/workflow';
+import { Workflow, defineWorkflow, type ExtendedFlow, type RunningStep } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { eventually, onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
 
-type Method = (flow: Flow, input: unknown) => Promise<unknown>;
+type Method = (flow: ExtendedFlow, input: unknown) => Promise<unknown>;
 
 const CANCELLED = { code: 'WORKFLOW_CANCELLED' };
 const define = (run: Method, name = 'job') => defineWorkflow({ name, version: 1, input: z.unknown(), run });
-const aborted = async ({ signal }: StepContext) => signal.aborted || once(signal, 'abort');
+const aborted = async ({ signal }: RunningStep) => signal.aborted || once(signal, 'abort');
 
 async function start(fleet: Fleet, run: Method, options: Parameters<Fleet['worker']>[1] = {}, input: unknown = null) {
   const worker = await fleet.worker([define(run), define((_, given) => Promise.resolve(given), 'echo')], options);
@@ -116,7 +116,7 @@ for (const [title, onCancel, throws, expected] of [
 ] as const) {
   onEveryStore(`a cancelled step ${title}`, async (fleet) => {
     const log: string[] = [];
-    const send = async (context: StepContext): Promise<number> => {
+    const send = async (context: RunningStep): Promise<number> => {
       if (log.push('send') > 1) return 100;
       await aborted(context);
       if (throws) context.signal.throwIfAborted();
@@ -153,7 +153,7 @@ onEveryStore('each workflow execution has its own instance of the workflow class
   class Greeting {
     readonly names: string[] = [];
 
-    async run(flow: Flow, name: string): Promise<string[]> {
+    async run(flow: ExtendedFlow, name: string): Promise<string[]> {
       this.names.push(name);
       await flow.sleep('wait', 20);
       return this.names;

@@ -2,7 +2,7 @@
 // deadline and a cancellation.
 import { days, fixedBackoff, hours, minutes, poison, seconds } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { sampleSize } from '../../support/sample.js';
@@ -30,7 +30,7 @@ class Bank {
 }
 
 function transferOn(bank: Bank) {
-  const moved = (flow: Flow, step: string, account: string, amount: number) =>
+  const moved = (flow: ExtendedFlow, step: string, account: string, amount: number) =>
     flow.step(
       step,
       ({ idempotencyKey }) => {

@@ -1,6 +1,6 @@
 // A workflow does not pay for the slow parts of features that it does not use.
 import { testWorkflow } from 'pulsework/testing';
-import { Workflow, defineWorkflow, type Flow } from 'pulsework/workflow';
+import { Workflow, defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
 
@@ -9,7 +9,7 @@ const job = defineWorkflow({ name: 'job', ...options, run: async (flow) => (awai
 
 @Workflow('job', options)
 class Job {
-  async run(flow: Flow) {
+  async run(flow: ExtendedFlow) {
     return (await flow.step('one', () => 1)) + 1;
   }
 }

@@ -2,12 +2,12 @@
 import { Runtime } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { testWorkflow } from 'pulsework/testing';
-import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 
 const first = { id: '1', input: null };
-const job = (run: (flow: Flow) => Promise<unknown>) =>
+const job = (run: (flow: ExtendedFlow) => Promise<unknown>) =>
   defineWorkflow({ name: 'job', version: 1, input: z.null(), run });
 const newLogger = () => ({ debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() });
 

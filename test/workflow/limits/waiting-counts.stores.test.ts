@@ -85,7 +85,7 @@ onEveryStore('countAhead counts the earlier starts that wait for the same key', 
   };
   await withWorkflows(store, all, async () => {
     const ids = ['first', 'same time, earlier', 'same time, after', 'last', 'other key'];
-    const ahead = ids.map(async (id) => store.countAhead!((await store.get({ name: 'scan', id }))!));
+    const ahead = ids.map(async (id) => store.countAhead((await store.get({ name: 'scan', id }))!));
 
     expect(await Promise.all(ahead)).toEqual([0, 1, 2, 3, 0]);
   });

@@ -1,7 +1,7 @@
 // Calls take effect in the order in which they were confirmed, and before later timers, also around an outage.
 import { PulseworkError, minutes, seconds } from 'pulsework';
 import type { FleetProcess } from 'pulsework/testing';
-import { defineWorkflow, memoryWorkflowStore, type FullFlow } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { checkTimersBehindBacklog } from '../../campaign/workflow-backlog/workflow-backlog-campaign.js';
@@ -106,7 +106,7 @@ it.each([
 });
 
 describe('a workflow that charges after 10 seconds', () => {
-  async function startTrial(wait = (flow: FullFlow, _process: FleetProcess) => flow.sleep('trial', seconds(10))) {
+  async function startTrial(wait = (flow: ExtendedFlow, _process: FleetProcess) => flow.sleep('trial', seconds(10))) {
     const charged: string[] = [];
     const store = memoryWorkflowStore();
     const append = vi.spyOn(store, 'append');

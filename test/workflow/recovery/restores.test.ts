@@ -12,7 +12,7 @@ import {
   stepFailure,
   stepResult,
   workflowEvents,
-  type Flow,
+  type ExtendedFlow,
   type WorkflowTrigger,
   type WorkflowsOptions,
 } from 'pulsework/workflow';
@@ -23,7 +23,7 @@ import { VirtualFleet } from '../../support/workflow/virtual-fleet.js';
 const EVENTS = 'pulsework-workflow-order';
 const shipments = topic<string>('shipments');
 
-const orderThat = (run: (flow: Flow) => Promise<unknown>, triggers: readonly WorkflowTrigger<null>[] = []) =>
+const orderThat = (run: (flow: ExtendedFlow) => Promise<unknown>, triggers: readonly WorkflowTrigger<null>[] = []) =>
   defineWorkflow({ name: 'order', version: 1, input: z.null(), triggers, run });
 
 const courierThat = (handle: (delivery: Delivery<string>) => Outcome) =>
@@ -99,7 +99,7 @@ async function openShop(
 
 describe('a result from before the restore does not suppress the real one', () => {
   const pack = defineWorkflow({ name: 'pack', version: 1, input: z.null(), run: async () => 'packed' });
-  const ship = (flow: Flow) => flow.step('ship', { topic: shipments, input: 'A' });
+  const ship = (flow: ExtendedFlow) => flow.step('ship', { topic: shipments, input: 'A' });
 
   it.each([
     {
@@ -116,7 +116,7 @@ describe('a result from before the restore does not suppress the real one', () =
     },
     {
       name: 'the result of a child in another service',
-      ask: (flow: Flow) => flow.child('pack', null),
+      ask: (flow: ExtendedFlow) => flow.child('pack', null),
       other: { definitions: [pack] },
       end: { status: 'completed', result: 'packed' },
     },
@@ -165,7 +165,7 @@ it('a remote step counts a failure and a success once if its service publishes e
 });
 
 describe("another service's start", () => {
-  const charging = (keys: string[]) => (flow: Flow) =>
+  const charging = (keys: string[]) => (flow: ExtendedFlow) =>
     flow.step('charge', ({ idempotencyKey }) => void keys.push(idempotencyKey));
   const triggers = [startOn(topic('orders'), { id: () => 'unused', input: () => null })];
 

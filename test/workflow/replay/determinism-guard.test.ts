@@ -3,16 +3,22 @@ import { randomUUID } from 'node:crypto';
 import { Runtime, consoleLogger, minutes } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
-import { Workflows, defineWorkflow, memoryWorkflowStore, type Flow, type WorkflowsOptions } from 'pulsework/workflow';
+import {
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  type ExtendedFlow,
+  type WorkflowsOptions,
+} from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 
-const job = (run: (flow: Flow) => Promise<unknown>) =>
+const job = (run: (flow: ExtendedFlow) => Promise<unknown>) =>
   defineWorkflow({ name: 'job', version: 1, input: z.null(), run: (flow) => run(flow) });
 const START = { id: '1', input: null };
 const originalNow = Date.now;
 
-const USES: readonly [string, (flow: Flow) => unknown, string][] = [
+const USES: readonly [string, (flow: ExtendedFlow) => unknown, string][] = [
   ['the current time', () => Date.now(), 'the workflow code called Date.now() (determinism-guard.test.ts:'],
   ['a new Date', () => new Date().toISOString(), 'use new Date(flow.now())'],
   ['a random number', () => Math.random(), 'which is not deterministic on replay; use flow.random()'],
@@ -94,7 +100,7 @@ it('the determinism guard can be turned off, and restores the globals after a ki
 });
 
 async function ended(
-  run: (flow: Flow) => Promise<unknown>,
+  run: (flow: ExtendedFlow) => Promise<unknown>,
   determinismGuard: WorkflowsOptions['determinismGuard'],
 ): Promise<readonly string[]> {
   const lines: string[] = [];
@@ -108,7 +114,7 @@ async function ended(
 }
 
 it('the determinism guard is off outside tests, and in warn mode warns once per call site', async () => {
-  const run = async (flow: Flow): Promise<unknown> => (Date.now(), Date.now(), flow.step('work', () => 1));
+  const run = async (flow: ExtendedFlow): Promise<unknown> => (Date.now(), Date.now(), flow.step('work', () => 1));
 
   expect(await ended(run, undefined)).toEqual([]);
   expect(await ended(run, 'warn')).toEqual([

@@ -1,18 +1,18 @@
 // Replay detects workflow code that no longer matches its journal.
 import { minutes, seconds } from 'pulsework';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 
-function version(number: number, run: (flow: Flow) => Promise<unknown>) {
+function version(number: number, run: (flow: ExtendedFlow) => Promise<unknown>) {
   return defineWorkflow({ name: 'job', version: number, input: z.null(), run: (flow) => run(flow) });
 }
 
-const job = (run: (flow: Flow) => Promise<unknown>) => version(1, run);
+const job = (run: (flow: ExtendedFlow) => Promise<unknown>) => version(1, run);
 const START = { id: '1', input: null };
-const nap = (flow: Flow) => flow.sleep('nap', minutes(1));
+const nap = (flow: ExtendedFlow) => flow.sleep('nap', minutes(1));
 const old = job(async (flow) => {
   await flow.step('charge', () => 1);
   await nap(flow);
@@ -20,7 +20,7 @@ const old = job(async (flow) => {
   return 'ended';
 });
 
-const CHANGES: readonly [string, (flow: Flow) => Promise<unknown>, string][] = [
+const CHANGES: readonly [string, (flow: ExtendedFlow) => Promise<unknown>, string][] = [
   [
     'a renamed step',
     (flow) => flow.step('authorise', () => 1),

@@ -1,6 +1,6 @@
 // Histories in journal format 1 replay as they were recorded, and then continue.
 import { readFileSync } from 'node:fs';
-import { defineWorkflow, type Flow, type WorkflowHistory } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow, type WorkflowHistory } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import {
@@ -13,7 +13,7 @@ import { FORMAT_1_WORKFLOWS } from '../../support/workflow/format-1-workflows.js
 
 const file = new URL('../../support/workflow/format-1-histories.json', import.meta.url);
 const histories = JSON.parse(readFileSync(file, 'utf8')) as WorkflowHistory[];
-const definitions = Object.entries<(flow: Flow) => Promise<unknown>>(FORMAT_1_WORKFLOWS).map(([name, run]) =>
+const definitions = Object.entries<(flow: ExtendedFlow) => Promise<unknown>>(FORMAT_1_WORKFLOWS).map(([name, run]) =>
   defineWorkflow({ name, version: 1, input: z.null(), run }),
 );
 

@@ -1,7 +1,7 @@
 // A replay under other schemas, validators or patches gives the code what it had the first time.
 import { poison, seconds } from 'pulsework';
 import { replayHistory } from 'pulsework/testing';
-import { defineWorkflow, type FullFlow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { main, started } from '../../support/workflow/deploys.js';
@@ -9,7 +9,7 @@ import { define } from '../../support/workflow/fleet-tools.js';
 import { inVirtualTime } from '../../support/workflow/virtual-fleet.js';
 
 /** Returns what `read` gave before and after a replay. */
-async function twice(flow: FullFlow, read: () => unknown): Promise<unknown[]> {
+async function twice(flow: ExtendedFlow, read: () => unknown): Promise<unknown[]> {
   const before = await flow.step('before', read);
   await flow.sleep('wait', seconds(1));
   return [before, await flow.step('after', read)];
@@ -110,7 +110,7 @@ inVirtualTime('a parent receives the parsed result of a child, directly and thro
   ]);
 });
 
-const account = (validate: (cents: number, flow: FullFlow) => unknown) =>
+const account = (validate: (cents: number, flow: ExtendedFlow) => unknown) =>
   main(async (flow) => {
     let balance = 0;
     flow.onUpdate('add', (cents) => (balance += cents as number), {
@@ -124,7 +124,8 @@ for (const [kind, below] of [
   ['a validator', (ceiling: number) => (cents: number) => cents <= ceiling],
   [
     'a validator that runs a step',
-    (ceiling: number) => async (cents: number, flow: FullFlow) => (await flow.step('check', () => cents)) <= ceiling,
+    (ceiling: number) => async (cents: number, flow: ExtendedFlow) =>
+      (await flow.step('check', () => cents)) <= ceiling,
   ],
 ] as const) {
   for (const ceiling of [10, 1_000]) {
@@ -235,13 +236,17 @@ const score = define('score', async () => 42);
 for (const [change, before, after] of [
   [
     'startChild to child',
-    (flow: FullFlow) => flow.startChild(score, null),
-    (flow: FullFlow) => flow.child(score, null),
+    (flow: ExtendedFlow) => flow.startChild(score, null),
+    (flow: ExtendedFlow) => flow.child(score, null),
   ],
-  ['condition to signal', (flow: FullFlow) => flow.condition('ok', () => true), (flow: FullFlow) => flow.signal('ok')],
+  [
+    'condition to signal',
+    (flow: ExtendedFlow) => flow.condition('ok', () => true),
+    (flow: ExtendedFlow) => flow.signal('ok'),
+  ],
 ] as const) {
   inVirtualTime(`changing ${change} blocks the workflow`, async (fleet) => {
-    const code = (call: (flow: FullFlow) => Promise<unknown>) =>
+    const code = (call: (flow: ExtendedFlow) => Promise<unknown>) =>
       main((flow) => call(flow).then(() => flow.sleep('wait', seconds(1))));
     const workflow = await started(fleet, [code(before), score]);
     const replayed = replayHistory(code(after), await workflow.handle.history());

@@ -1,6 +1,6 @@
 // Forks and retries compensate a step at most once, and warn when they may rely on a compensated step.
 import { poison, topic } from 'pulsework';
-import type { Flow, FullFlow } from 'pulsework/workflow';
+import type { ExtendedFlow } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { NO_SCANS, define } from '../../support/workflow/fleet-tools.js';
 import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual-fleet.js';
@@ -8,7 +8,7 @@ import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual
 const SHARED = 'workflow fork reuses a step that only its original compensates';
 
 /** Starts workflow A, which charges and then runs `rest`. */
-async function charged(fleet: VirtualFleet, rest: (flow: Flow, payment: string) => Promise<unknown>) {
+async function charged(fleet: VirtualFleet, rest: (flow: ExtendedFlow, payment: string) => Promise<unknown>) {
   const refunds: string[] = [];
   const order = define('order', async (flow) => {
     await flow.step('check', () => 'ok');
@@ -84,7 +84,7 @@ for (const [from, expected] of [
 
 inVirtualTime('a retry does not warn about reusing the compensation of a scope', async (fleet) => {
   const { handle } = await charged(fleet, async (flow) => {
-    const context = flow as FullFlow;
+    const context = flow as ExtendedFlow;
     const hold = async (): Promise<void> => {
       await flow.step('hold', () => 'seat', { compensate: () => undefined });
       await flow.sleep('confirmation', 1_000);

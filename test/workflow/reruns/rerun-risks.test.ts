@@ -1,14 +1,14 @@
 // The cleanup, first steps and signals that the preview of a retry or fork names, and the warnings of the call itself.
 import { poison } from 'pulsework';
-import type { FullFlow } from 'pulsework/workflow';
+import type { ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { main } from '../../support/workflow/deploys.js';
 import { withCleanup } from '../../support/workflow/fleet-tools.js';
 import { oneWorker } from '../../support/workflow/one-worker.js';
 
-type Code = (flow: FullFlow) => Promise<unknown>;
+type Code = (flow: ExtendedFlow) => Promise<unknown>;
 
-const step = (flow: FullFlow, name: string, options = {}) => flow.step(name, () => 1, options);
+const step = (flow: ExtendedFlow, name: string, options = {}) => flow.step(name, () => 1, options);
 const described = (kind: string, names: string[]) => names.map((name) => `${kind} "${name}"`);
 const ship: Code = (flow) => flow.step('ship', () => poison('down'));
 const shipAndRelease: Code = (flow) => withCleanup(ship(flow), () => step(flow, 'release'));

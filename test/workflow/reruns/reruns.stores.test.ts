@@ -1,6 +1,6 @@
 // What a retry runs again, and what a fork may undo.
 import { poison, seconds } from 'pulsework';
-import { defineWorkflow, type Flow, type WorkflowStore } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow, type WorkflowStore } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { NO_SCANS, define, gate, withCleanup } from '../../support/workflow/fleet-tools.js';
@@ -9,7 +9,8 @@ import { inVirtualTime } from '../../support/workflow/virtual-fleet.js';
 
 const START = { id: 'A', input: null };
 /** A step that fails in the first run. */
-const call = (flow: Flow, name = 'call') => flow.step(name, () => (flow.run === 1 ? poison('fetch failed') : flow.run));
+const call = (flow: ExtendedFlow, name = 'call') =>
+  flow.step(name, () => (flow.run === 1 ? poison('fetch failed') : flow.run));
 
 inVirtualTime('a retry runs the step whose error was thrown, although a later error looks the same', async (fleet) => {
   const main = define('main', (flow) =>

@@ -2,15 +2,15 @@
 import { days, minutes, poison, retryAfter, topic } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { testWorkflow } from 'pulsework/testing';
-import { Workflows, defineWorkflow, memoryWorkflowStore, type WorkflowContext } from 'pulsework/workflow';
+import { Workflows, defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { workflowRetriesCampaign } from '../../campaign/workflow-retries/workflow-retries-campaign.js';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 
-const updates = { add: { input: z.number() } };
-const define = (run: (flow: WorkflowContext<typeof updates>, input: number) => Promise<unknown>, name = 'main') =>
-  defineWorkflow({ name, version: 1, input: z.number(), updates, run });
+const contract = { name: 'main', version: 1, input: z.number(), updates: { add: { input: z.number() } } };
+const define = (run: (flow: ExtendedFlow<typeof contract>, input: number) => Promise<unknown>, name = 'main') =>
+  defineWorkflow({ ...contract, name, run });
 const START = { id: '1', input: 0 };
 
 function failingOn(...calls: number[]) {

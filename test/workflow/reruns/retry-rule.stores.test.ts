@@ -1,6 +1,6 @@
 // A retry keeps what the code has seen and callers have been told, and neither skips nor repeats an effect.
 import { poison, seconds } from 'pulsework';
-import type { FullFlow } from 'pulsework/workflow';
+import type { ExtendedFlow } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { main, started } from '../../support/workflow/deploys.js';
@@ -8,14 +8,15 @@ import { define } from '../../support/workflow/fleet-tools.js';
 import { inVirtualTime } from '../../support/workflow/virtual-fleet.js';
 
 /** A step that fails in the first run. */
-const ship = (flow: FullFlow, result?: unknown) => flow.step('ship', () => (flow.run === 1 ? poison('down') : result));
+const ship = (flow: ExtendedFlow, result?: unknown) =>
+  flow.step('ship', () => (flow.run === 1 ? poison('down') : result));
 /** A compensated step that returns true only in the first run. */
-const reserve = (flow: FullFlow) => flow.step('reserve', () => flow.run === 1, { compensate: () => undefined });
+const reserve = (flow: ExtendedFlow) => flow.step('reserve', () => flow.run === 1, { compensate: () => undefined });
 
 for (const cause of ['cancellation', 'scope timeout']) {
   inVirtualTime(`the cleanup after a ${cause} does not stand in for work of the same name`, async (fleet) => {
     const mails: string[] = [];
-    const pack = async (flow: FullFlow): Promise<void> => {
+    const pack = async (flow: ExtendedFlow): Promise<void> => {
       const report = (status: string) =>
         flow.step('mail', () => void mails.push(status)).then(() => flow.publish('out', status));
       try {
@@ -68,8 +69,8 @@ inVirtualTime('a retry on another path keeps signals, updates and the work after
 });
 
 for (const [doubt, rest] of [
-  ['several results', (flow: FullFlow) => flow.step('charge', () => 1).then(() => flow.step('charge', () => 2))],
-  ['a result from other random values', (flow: FullFlow, id = flow.uuid()) => flow.step('charge', () => id)],
+  ['several results', (flow: ExtendedFlow) => flow.step('charge', () => 1).then(() => flow.step('charge', () => 2))],
+  ['a result from other random values', (flow: ExtendedFlow, id = flow.uuid()) => flow.step('charge', () => id)],
 ] as const) {
   inVirtualTime(`a retry on another path blocks at a step that has ${doubt}`, async (fleet) => {
     const code = main(async (flow) => {
@@ -184,7 +185,7 @@ for (const version of [1, 2]) {
   inVirtualTime(`a retry with version ${version} keeps the default that the input had`, async (fleet) => {
     let count = 0;
     const input = z.object({ id: z.number().default(() => ++count) });
-    const run = async (flow: FullFlow, { id }: { id: number }) =>
+    const run = async (flow: ExtendedFlow, { id }: { id: number }) =>
       ship(flow, (await flow.step('create', () => id)) === id);
     const workflow = await started(fleet, [main(run, { input })], {});
     await workflow.deploy(main(run, { input }), main(run, { input, version: 2 }));
@@ -265,10 +266,10 @@ for (const failingRound of [1, 2]) {
 
 type Step = (name: string, ms?: number) => Promise<void>;
 
-const failsInRetry = (flow: FullFlow) =>
+const failsInRetry = (flow: ExtendedFlow) =>
   flow.step('reserve', () => (flow.run === 1 ? true : poison('sold out')), { compensate: () => undefined });
 
-const DOUBTFUL_PATHS: Record<string, (flow: FullFlow, step: Step) => Promise<unknown>> = {
+const DOUBTFUL_PATHS: Record<string, (flow: ExtendedFlow, step: Step) => Promise<unknown>> = {
   'a step fails into a fallback': async (flow, step) => {
     await failsInRetry(flow).catch(() => step('order in'));
     await step('invoice').then(() => ship(flow));
@@ -377,7 +378,7 @@ inVirtualTime('a patch does not make a retry start a child from its beginning', 
 });
 
 /** A step that fails after `ship`, in the first `runs` runs. */
-const check = (flow: FullFlow, pause: (ms: number) => Promise<unknown>, runs = 1) =>
+const check = (flow: ExtendedFlow, pause: (ms: number) => Promise<unknown>, runs = 1) =>
   flow.step('check', () => pause(20).then(() => (flow.run <= runs ? poison('no answer') : undefined)));
 
 async function withCleanup(work: Promise<unknown>, cleanUp: () => Promise<unknown>): Promise<void> {

@@ -1,11 +1,11 @@
 // A retry continues where the earlier run left its signals and children, on every store.
 import { poison } from 'pulsework';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { onEveryStore } from '../../support/workflow/every-store.js';
 
-const define = (name: string, run: (flow: Flow) => Promise<unknown>) =>
+const define = (name: string, run: (flow: ExtendedFlow) => Promise<unknown>) =>
   defineWorkflow({ name, version: 1, input: z.null(), run });
 
 onEveryStore('a retry receives the signals that the failed run had not read, in order and once', async (fleet) => {

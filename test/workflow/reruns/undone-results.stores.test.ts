@@ -1,6 +1,6 @@
 // A retry keeps a step that a scope has compensated, but never goes on with its result or compensates it again.
 import { minutes } from 'pulsework';
-import type { ExtendedFlow, StepContext, WorkflowsOptions } from 'pulsework/workflow';
+import type { ExtendedFlow, RunningStep, WorkflowsOptions } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { NO_SCANS, define, withCleanup } from '../../support/workflow/fleet-tools.js';
 import { PayingShop } from '../../support/workflow/paying-shop.js';
@@ -159,7 +159,7 @@ function payWithOptionalCoupon(flow: ExtendedFlow, shop: PayingShop): Promise<st
 
 inVirtualTime('a retry does not complete on a refund, also if its code catches a cancellation', async (fleet) => {
   const { handle, act, retry } = await startOrder(fleet, async (flow, shop) => {
-    const reserve = ({ signal }: StepContext) => Promise.race([fleet.pause(5_000), rejectOnAbort(signal)]);
+    const reserve = ({ signal }: RunningStep) => Promise.race([fleet.pause(5_000), rejectOnAbort(signal)]);
     const [charge] = await flow.all([
       payWithOptionalCoupon(flow, shop),
       flow.step('reserve', reserve, { compensate: () => undefined }).catch(() => undefined),

@@ -31,7 +31,7 @@ for (const first of ['topic', 'client']) {
       else await Promise.all([workflows.resume(pay, '1'), fleet.advanceBy(minutes(2))]);
       await fleet.advanceBy(seconds(1));
       expect(await workflows.list({ name: 'pay' })).toMatchObject([{ status: 'completed' }]);
-      await outage.store.delete!({ name: 'pay', id: '1' });
+      await outage.store.delete({ name: 'pay', id: '1' });
       events.resume();
       await fleet.advanceBy(seconds(1));
       await settled(fleet, workflows.start(pay, { id: '1', input: 7 }));
@@ -131,23 +131,16 @@ inVirtualTime('a retry remembers the signals of its run and of the runs before, 
   expect(await deposit('ann', 1, 10, 100, 0)).toBe(111);
 });
 
-for (const store of ['a built-in store', 'a store that cannot forget single ids']) {
-  inVirtualTime(`a retry from a step accepts the later signals again on ${store}`, async (fleet) => {
-    const capabilities = { keepsEventIds: true, guardsLastWrite: true };
-    const inner = fleet.newStore();
-    const { handle, deposit } = await startAccount(
-      fleet,
-      store === 'a built-in store' ? inner : storeWith(inner, { capabilities }),
-    );
-    await deposit('ann', 1, -2);
-    await handle.retry();
-    await deposit('ann', 10);
-    await settled(fleet, handle.terminate());
-    await handle.retry({ from: 'check' });
+inVirtualTime('a retry from a step accepts the later signals again', async (fleet) => {
+  const { handle, deposit } = await startAccount(fleet);
+  await deposit('ann', 1, -2);
+  await handle.retry();
+  await deposit('ann', 10);
+  await settled(fleet, handle.terminate());
+  await handle.retry({ from: 'check' });
 
-    expect(await deposit('ann', 1, 10, 10, 0)).toBe(11);
-  });
-}
+  expect(await deposit('ann', 1, 10, 10, 0)).toBe(11);
+});
 
 inVirtualTime('a fork remembers the signals that it copies, and no others', async (fleet) => {
   const { handle, deposit } = await startAccount(fleet);

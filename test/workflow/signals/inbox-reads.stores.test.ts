@@ -17,7 +17,7 @@ if (isPostgresRun()) {
     const job = define('job', async (flow) => (await flow.step('one', () => 1)) + (await flow.step('two', () => 2)));
     const inner = fleet.newStore();
     let reads = 0;
-    const changes = { watch: () => () => undefined };
+    const changes = { watch: () => () => undefined, announce: () => undefined };
     const store = storeWith(inner, { changes, inbox: (...args) => (reads++, inner.inbox(...args)) });
     const workflows = await fleet.worker([job], { store });
     await fleet.advanceBy(0);

@@ -97,7 +97,7 @@ it('a retry copies 8 MB in small reads and writes, and begins again if its worke
   let hasCrashed = false;
   const workflowStore = storeWith(inner, {
     async readStream(key, range) {
-      const page = await inner.readStream!(key, range);
+      const page = await inner.readStream(key, range);
       largest.read = Math.max(largest.read, JSON.stringify(page).length);
       return page;
     },

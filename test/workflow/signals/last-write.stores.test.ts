@@ -1,6 +1,6 @@
 // Signals that arrive while a workflow ends, or after it has ended.
 import { defineHandler, poison, seconds, success, topic } from 'pulsework';
-import { defineWorkflow, signalOn, startOn, type WorkflowHandle, type WorkflowStore } from 'pulsework/workflow';
+import { defineWorkflow, signalOn, startOn, type ExtendedHandle, type WorkflowStore } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { NO_SCANS, define } from '../../support/workflow/fleet-tools.js';
@@ -23,7 +23,7 @@ async function signalledAtEnd(fleet: VirtualFleet, main: typeof drain, name: str
     return inner.write(key, written);
   };
   const workflows = await fleet.worker([main], { ...NO_SCANS, store: storeWith(inner, { write }) });
-  const handle: WorkflowHandle & { retry(): Promise<void> } = workflows.handle(main, '1');
+  const handle: ExtendedHandle = workflows.handle(main, '1');
   await workflows.start(main, { id: '1', input: null });
   await fleet.advanceBy(seconds(1));
   return handle;

@@ -1,7 +1,7 @@
 // Queries with an input, from a worker and from a client without the workflow code, on every store.
 import { Runtime, consoleLogger, hours } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
-import { WorkflowClient, defineWorkflow, workflowContract, type FlowOf } from 'pulsework/workflow';
+import { WorkflowClient, defineWorkflow, workflowContract, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { eventually, onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
@@ -14,7 +14,7 @@ const stock = workflowContract({
   queries: { count: { input: z.string(), result: z.bigint() }, broken: {} },
 });
 
-async function run(flow: FlowOf<typeof stock>): Promise<void> {
+async function run(flow: ExtendedFlow<typeof stock>): Promise<void> {
   const items: string[] = [];
   flow.query('count', (item) => BigInt(items.filter((each) => each === item).length));
   flow.query('broken', () => Promise.reject(new Error('no answer')));

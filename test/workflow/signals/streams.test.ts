@@ -1,17 +1,7 @@
 // The rules of docs/guides/workflow-streams.md, on one worker in virtual time.
-import { Runtime, defineHandler, seconds, topic } from 'pulsework';
-import { embedded } from 'pulsework/embedded';
+import { defineHandler, seconds, topic } from 'pulsework';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
-import {
-  Workflow,
-  WorkflowClient,
-  Workflows,
-  defineWorkflow,
-  memoryWorkflowStore,
-  stepResult,
-  workflowContract,
-  type ExtendedFlow,
-} from 'pulsework/workflow';
+import { Workflow, defineWorkflow, stepResult, workflowContract, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { buildWorkflowSpans } from '../../../src/operations/workflows/spans.js';
@@ -238,16 +228,4 @@ it('a decorated class streams, and its history names the writers but holds no ch
   expect(await handle.timeline()).toMatch(/"out" +written by the workflow\n.*"out" +written by step "generate"\n/s);
   expect(buildWorkflowSpans(history).map(({ name }) => name)).toContain('generate wrote to stream out');
   await replayHistory(Job, history);
-});
-
-it('a store without readStream is rejected at start only if a workflow declares streams', async () => {
-  const runtime = await Runtime.start({ transport: embedded(), handlers: [] });
-  onTestFinished(async () => void (await runtime.close()));
-  const store = Object.assign(memoryWorkflowStore(), { readStream: undefined });
-  const definitions = [defineWorkflow({ ...contract, run: async () => undefined })];
-  const error = { code: 'NOT_SUPPORTED', message: expect.stringContaining('WorkflowStore.readStream') as string };
-
-  await expect(Workflows.start({ runtime, store, definitions })).rejects.toMatchObject(error);
-  await expect(WorkflowClient.connect({ runtime, store, contracts: [contract] })).rejects.toMatchObject(error);
-  await WorkflowClient.connect({ runtime, store, contracts: [{ ...contract, streams: undefined }] });
 });

@@ -110,12 +110,6 @@ inVirtualTime('signals that the code never reads begin one run each, and are log
   expect(fleet.logs).toEqual(Array(2).fill('workflow ended with signals that it did not read'));
 });
 
-inVirtualTime('a worker rejects idReuse on a store that cannot remember starts', async (fleet) => {
-  const store = storeWith(fleet.newStore(), { capabilities: {} });
-
-  await expect(fleet.worker([job('after-end', [])], { store })).rejects.toThrow('capabilities.keepsEventIds');
-});
-
 inVirtualTime('children reuse an id, and a retried workflow still recognizes its start', async (fleet) => {
   const runs: string[] = [];
   const parent = define('parent', async (flow) => [

@@ -17,7 +17,7 @@ for (const removal of ['delete', 'purge']) {
     const stalled = await startAndAcquireLease(old);
     const last = (await old.acquire(WORKFLOW_KEY, { ...LEASE_REQUEST, nowMs: 2_000 }))!;
     await old.write(WORKFLOW_KEY, createWorkflowWrite(last, { change: { status: 'completed', result: 1 } }));
-    await (removal === 'delete' ? old.delete?.(WORKFLOW_KEY) : old.purge({ nowMs: 1, endedBeforeMs: 1, limit: 1 }));
+    await (removal === 'delete' ? old.delete(WORKFLOW_KEY) : old.purge({ nowMs: 1, endedBeforeMs: 1, limit: 1 }));
     await old.close();
     await store.open();
     const current = await startAndAcquireLease(store);

@@ -1,7 +1,7 @@
 // Replies and handles belong to one run, although its id is used again.
 import { Runtime, defineHandler, poison, seconds, success, topic, type Delivery, type Plugin } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
-import { defineWorkflow, stepResult, type IdReusePolicy, type WorkflowHandle } from 'pulsework/workflow';
+import { defineWorkflow, stepResult, type IdReusePolicy, type ExtendedHandle } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { performAction } from '../../../src/operations/workflows/actions.js';
@@ -13,7 +13,7 @@ import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual
 const settled = <T>(fleet: VirtualFleet, call: Promise<T>): Promise<T> =>
   Promise.all([call, fleet.advanceBy(seconds(1))]).then(([value]) => value);
 
-async function replace(fleet: VirtualFleet, handle: WorkflowHandle & { delete(): Promise<boolean> }): Promise<void> {
+async function replace(fleet: VirtualFleet, handle: ExtendedHandle): Promise<void> {
   await fleet.advanceBy(100);
   await handle.terminate();
   await fleet.advanceBy(100);

@@ -1,6 +1,6 @@
 // The start options on every store, with a codec, and through failures of the store.
-import { Runtime, days, defineHandler, minutes, seconds, success, topic } from 'pulsework';
-import { defineWorkflow, WorkflowClient, type WorkflowStore } from 'pulsework/workflow';
+import { Runtime, days, defineHandler, seconds, success, topic } from 'pulsework';
+import { defineWorkflow, WorkflowClient } from 'pulsework/workflow';
 import { embedded } from 'pulsework/embedded';
 import { expect } from 'vitest';
 import { z } from 'zod';
@@ -44,7 +44,7 @@ inVirtualTime(
     let isDown = false;
     const store = storeWith(inner, {
       append: (...args) => (written.push(args), inner.append(...args)),
-      restore: (...args) => (written.push(args), inner.restore!(...args)),
+      restore: (...args) => (written.push(args), inner.restore(...args)),
       get: (key) => (isDown ? ((isDown = false), Promise.reject(new Error('down'))) : inner.get(key)),
     });
     const workflows = await fleet.worker([job], { runtime, store });
@@ -97,15 +97,4 @@ inVirtualTime('a caller that stops after any write of a replacement leaves both 
     await Promise.all([runtime.close(), fleet.advanceBy(0)]);
   }
   expect([...new Set(outcomes)]).toEqual(['old running', 'new running']);
-});
-
-inVirtualTime('a store without the capability rejects start options', async (fleet) => {
-  const inner = fleet.newStore();
-  const store: WorkflowStore = storeWith(inner, { capabilities: { ...inner.capabilities, keepsStartOptions: false } });
-  const workflows = await fleet.worker([job], { store });
-  await expect(workflows.start(job, { id: 'a', input: 'a', startAt: at(fleet, minutes(1)) })).rejects.toMatchObject({
-    code: 'NOT_SUPPORTED',
-    message: expect.stringContaining('keepsStartOptions'),
-  });
-  expect(await workflows.list()).toEqual([]);
 });

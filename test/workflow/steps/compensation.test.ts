@@ -1,11 +1,11 @@
 // Compensation after a failure, cancellation or termination.
 import { fixedBackoff, hours, minutes, seconds } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 
-function workflow(run: (flow: Flow) => Promise<unknown>, name = 'job') {
+function workflow(run: (flow: ExtendedFlow) => Promise<unknown>, name = 'job') {
   return defineWorkflow({ name, version: 1, input: z.null(), run: (flow) => run(flow) });
 }
 
@@ -220,7 +220,7 @@ it('a failed parent cancels the children that it has not awaited', async () => {
   await expect(test.result(Child, 'c')).rejects.toMatchObject({ code: 'WORKFLOW_CANCELLED' });
 });
 
-it.each<[string, (flow: Flow, child: () => Promise<unknown>) => Promise<unknown>, unknown]>([
+it.each<[string, (flow: ExtendedFlow, child: () => Promise<unknown>) => Promise<unknown>, unknown]>([
   ['immediately', (_flow, child) => (void child(), Promise.resolve()), null],
   [
     "while its child's start is being rejected",

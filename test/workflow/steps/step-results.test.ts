@@ -1,12 +1,12 @@
 // A step's result is complete, or the worker says that it is not.
 import { hours } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { problemLog } from '../../support/problem-log.js';
 
-const define = (run: (flow: Flow) => Promise<unknown>) =>
+const define = (run: (flow: ExtendedFlow) => Promise<unknown>) =>
   defineWorkflow({ name: 'job', version: 1, input: z.null(), run });
 
 class Answer {

@@ -12,22 +12,28 @@ import {
   success,
 } from 'pulsework';
 import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
-import { WorkflowError, defineWorkflow, type Flow, type StepContext, type StepOptions } from 'pulsework/workflow';
+import {
+  WorkflowError,
+  defineWorkflow,
+  type ExtendedFlow,
+  type RunningStep,
+  type StepOptions,
+} from 'pulsework/workflow';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 
-function workflow(run: (flow: Flow) => Promise<unknown>) {
+function workflow(run: (flow: ExtendedFlow) => Promise<unknown>) {
   return defineWorkflow({ name: 'job', version: 1, input: z.unknown(), run: (flow) => run(flow) });
 }
 
 const START = { id: '1', input: null };
 
-function oneStep(run: (context: StepContext) => unknown, options?: StepOptions<unknown>) {
+function oneStep(run: (context: RunningStep) => unknown, options?: StepOptions<unknown>) {
   return workflow((flow) => flow.step('work', run, options));
 }
 
 it('a step that throws is retried after its backoff with the same idempotency key', async () => {
-  const seen: StepContext[] = [];
+  const seen: RunningStep[] = [];
   const Job = oneStep(
     (context) => {
       seen.push(context);

@@ -114,7 +114,7 @@ async function startPair({ pool, schema }: PostgresPlace, lockstep: Lockstep) {
   for (const { store } of [worker, caller]) await store.open();
   const client = await lockstep.run(async () => {
     await Workflows.start({ ...worker, definitions });
-    const unwatch = caller.store.changes?.watch({ name: 'leaf', id: 'none' }, 0, () => undefined);
+    const unwatch = caller.store.changes.watch({ name: 'leaf', id: 'none' }, 0, () => undefined);
     await sleep(clock, 10).finally(unwatch);
     return WorkflowClient.connect({ ...caller, contracts: definitions });
   });

@@ -39,8 +39,8 @@ test('an announcement reaches a watcher of another store', async ({ postgres }) 
   const client = await open(postgres);
   const listener = vi.fn<() => void>();
   // The workflow does not exist, so polling reports nothing.
-  onTestFinished(client.changes!.watch(KEY, 0, listener));
-  await eventually(() => (worker.changes!.announce!(KEY), listener.mock.calls.length)).toBeGreaterThan(0);
+  onTestFinished(client.changes.watch(KEY, 0, listener));
+  await eventually(() => (worker.changes.announce(KEY), listener.mock.calls.length)).toBeGreaterThan(0);
 
   expect(listener).toHaveBeenCalledWith({ ended: false, inboxSeq: 0, isAnnounced: true });
 });
@@ -51,7 +51,7 @@ test('the listening connection closes soon after the pool has ended', async ({ p
   const pool = new pg.Pool({ connectionString: url, application_name: schema, max: 1 });
   const sql = `SELECT FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE application_name = $1 AND locktype = 'advisory' AND objsubid = 1`;
   const listeners = async () => (await postgres.pool.query(sql, [schema])).rowCount;
-  const unwatch = (await open({ pool, schema, clock })).changes!.watch(KEY, 0, () => undefined);
+  const unwatch = (await open({ pool, schema, clock })).changes.watch(KEY, 0, () => undefined);
   await clock.advanceBy(5);
   await eventually(listeners).toBe(1);
   unwatch();

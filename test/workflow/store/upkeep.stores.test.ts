@@ -89,7 +89,7 @@ inVirtualTime('a schedule that is set while a worker deletes its record survives
       if (write.change.status === 'completed') await setOnce('write', key.id);
       return inner.write(key, write);
     },
-    delete: (key) => setOnce('delete', key.id).then(() => inner.delete!(key)),
+    delete: (key) => setOnce('delete', key.id).then(() => inner.delete(key)),
   });
   const { schedules } = await fleet.worker([payment], { store, retentionMs: hours(1), ...RARE_SCANS });
   for (const id of ['write', 'delete', 'gone']) {
@@ -238,9 +238,9 @@ if (!isPostgresRun()) {
   test('doctor finds an old key behind many finished workflows that do not need it', async () => {
     const store = memoryWorkflowStore();
     await store.open();
-    for (let n = 0; n < 600; n++) await store.restore!({ record: storedRecord('payment', n), journal: [] });
+    for (let n = 0; n < 600; n++) await store.restore({ record: storedRecord('payment', n), journal: [] });
     const later = storedRecord('payment', days(1), { input: 'x' });
-    await withPayloadCodec(store, codecOf('k1', 1)).restore!({ record: later, journal: [] });
+    await withPayloadCodec(store, codecOf('k1', 1)).restore({ record: later, journal: [] });
     const keys = { k1: new Uint8Array(32).fill(1), k2: new Uint8Array(32).fill(2) };
     const workflowCodec = aesGcmCodec({ keys, encryptWith: 'k2' });
 

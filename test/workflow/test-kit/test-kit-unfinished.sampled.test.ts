@@ -1,7 +1,7 @@
 // The test kit explains why a workflow cannot finish.
 import { days, defineHandler, hours, poison, success, topic } from 'pulsework';
 import { testWorkflow, type TestWorkflowOptions, type WorkflowTest } from 'pulsework/testing';
-import { defineWorkflow, type Flow, type WorkflowContext, type WorkflowDefinition } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow, type WorkflowDefinition } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { sampleSize } from '../../support/sample.js';
@@ -19,7 +19,7 @@ const HANG_MS = sampleSize(hours(1), days(2));
 const hang = (): Promise<never> => new Promise(() => undefined);
 
 async function toldOf(
-  run: (flow: Flow) => Promise<unknown>,
+  run: (flow: ExtendedFlow) => Promise<unknown>,
   happen: (test: WorkflowTest, job: WorkflowDefinition) => Promise<unknown> = async () => undefined,
   options: TestWorkflowOptions = {},
 ): Promise<string> {
@@ -32,13 +32,13 @@ async function toldOf(
 }
 
 it('the test kit names the condition that an unfinished workflow waits for', async () => {
-  expect(await toldOf((flow) => (flow as WorkflowContext).condition('paid', () => false))).toBe(
+  expect(await toldOf((flow) => flow.condition('paid', () => false))).toBe(
     'the workflow is running and cannot finish: it waits for condition "paid"',
   );
 });
 
 it('the test kit names the signal that an unfinished workflow waits for, and reports a dropped signal', async () => {
-  const run = (flow: Flow) => flow.signal('packed', { payload: z.object({ by: z.string() }) });
+  const run = (flow: ExtendedFlow) => flow.signal('packed', { payload: z.object({ by: z.string() }) });
   expect(await toldOf(run)).toBe('the workflow is running and cannot finish: it waits for signal "packed"');
   expect(await toldOf(run, (test, job) => test.signal(job, '1', 'packed', { by: 7 }))).toBe(
     'the workflow is running and cannot finish: it waits for signal "packed"; ' +
@@ -47,7 +47,7 @@ it('the test kit names the signal that an unfinished workflow waits for, and rep
 });
 
 it("the test kit explains that a workflow waits for a remote step's reply", async () => {
-  const run = (flow: Flow) => flow.step('label', { topic: labels, input: 1 });
+  const run = (flow: ExtendedFlow) => flow.step('label', { topic: labels, input: 1 });
   expect(await toldOf(run, undefined, { handlers: [forgetful] })).toBe(
     'the workflow is running and cannot finish: ' +
       'it waits for step "label", which no handler has answered with stepResult or stepFailure',
@@ -72,11 +72,11 @@ it("the test kit explains that a workflow's step hangs", async () => {
 it.each([
   [
     "the step's timeout",
-    (flow: Flow) => flow.step('read', hang, { timeoutMs: HANG_MS, redelivery: { maxDeliveries: 1 } }),
+    (flow: ExtendedFlow) => flow.step('read', hang, { timeoutMs: HANG_MS, redelivery: { maxDeliveries: 1 } }),
   ],
   [
     'a sleep that races with the step',
-    (flow: Flow) => flow.race({ read: flow.step('read', hang), limit: flow.sleep('limit', HANG_MS) }),
+    (flow: ExtendedFlow) => flow.race({ read: flow.step('read', hang), limit: flow.sleep('limit', HANG_MS) }),
   ],
 ])('the test kit advances virtual time past a hanging step until %s fires', async (_what, run) => {
   const job = defineWorkflow({
@@ -110,7 +110,7 @@ it('the test kit reports why a workflow cannot finish when it awaits a non-workf
   expect(await toldOf(() => new Promise(() => undefined))).toMatch(
     /^the workflow is blocked and cannot finish: the workflow method is awaiting/,
   );
-  const stuck = async (flow: Flow) => {
+  const stuck = async (flow: ExtendedFlow) => {
     await flow.step('charge', () => 1, { compensate: () => poison('the bank is closed') });
     throw flow.failure('no');
   };

@@ -137,7 +137,7 @@ async function plantSecrets(newStore: () => WorkflowStore, workflowCodec: Workfl
   // Records every call, because the database soon deletes events, progress and outgoing messages.
   const recorded = (state = { isDown: false }): WorkflowStore => {
     const store = newStore();
-    const methods = [...WORKFLOW_STORE_METHODS, 'restore' as const].map((name) => [
+    const methods = WORKFLOW_STORE_METHODS.map((name) => [
       name,
       (...args: unknown[]): unknown => {
         stored.push(JSON.stringify(args));

@@ -1,16 +1,15 @@
 // Replays the runs of one version, without performing a command or writing anything.
 import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
+import type { ExtendedFlow } from '../../../workflow/define/flow-of.js';
 import type { RunnableWorkflow } from '../../../workflow/define/runnable-workflow.js';
 import type { Execution, ExecutionDependencies } from '../../../workflow/replay/execution.js';
 import { applyPendingEvents, replaySnapshot, type DryRunDependencies } from '../../../workflow/worker/dry-replay.js';
 
 export type ReplayDependencies = ExecutionDependencies & Pick<DryRunDependencies, 'clock' | 'random'>;
 
-type Flow = Parameters<Awaited<ReturnType<RunnableWorkflow['method']>>>[0];
-
 /** Replace the arguments of the workflow method in a trial. */
 export interface Replacements {
-  readonly flow?: (flow: Flow) => Flow;
+  readonly flow?: (flow: ExtendedFlow) => ExtendedFlow;
   readonly input?: (input: unknown) => unknown;
 }
 

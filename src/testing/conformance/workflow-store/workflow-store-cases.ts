@@ -20,7 +20,9 @@ import { expectEqual, expectThat, expectRejectedWithCode } from './workflow-stor
 import { LEASE_CASES } from './workflow-store-lease-cases.js';
 import { PARTIAL_READ_CASES } from './workflow-store-partial-read-cases.js';
 import { STREAM_CASES } from './workflow-store-stream-cases.js';
-import { OPTIONAL_METHOD_CASES } from './workflow-store-optional-cases.js';
+import { ENDING_CASES } from './workflow-store-ending-cases.js';
+import { SEARCH_CASES } from './workflow-store-search-cases.js';
+import { WORKER_CASES } from './workflow-store-worker-cases.js';
 import { QUERY_AND_RETENTION_CASES } from './workflow-store-reading-cases.js';
 
 const INBOX_CASES: readonly StoreCase[] = [
@@ -246,7 +248,9 @@ export const workflowStoreCases: readonly (WorkflowStoreCase & Pick<CaseTitleFie
   ...WRITE_CASES,
   ...LEASE_CASES,
   ...QUERY_AND_RETENTION_CASES,
-  ...OPTIONAL_METHOD_CASES,
+  ...SEARCH_CASES,
+  ...WORKER_CASES,
+  ...ENDING_CASES,
   ...STREAM_CASES,
   ...PARTIAL_READ_CASES,
 ].map(withStableTitle);

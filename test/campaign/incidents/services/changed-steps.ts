@@ -2,11 +2,11 @@
 import { fixedBackoff, seconds } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';
-import { defineWorkflow, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 import { call, importSample, pool, RELEASE, SITE_CONFIG } from './outside.js';
 
-type ShipOrderClass = new () => { run(flow: Flow, orderId: string): Promise<void> };
+type ShipOrderClass = new () => { run(flow: ExtendedFlow, orderId: string): Promise<void> };
 
 const shop = { checkAddress: (id: string) => call('check', id), ship: (id: string) => call('ship', id) };
 const redelivery = { maxDeliveries: 1_000, backoff: fixedBackoff(seconds(2)) };

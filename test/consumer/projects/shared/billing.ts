@@ -5,7 +5,7 @@ import type { Delivery, Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { testRuntime } from 'pulsework/testing';
 import { Workflow, Workflows, memoryWorkflowStore } from 'pulsework/workflow';
-import type { Flow } from 'pulsework/workflow';
+import type { ExtendedFlow } from 'pulsework/workflow';
 
 export const orders = topic<string>('orders');
 export const text = {
@@ -37,7 +37,7 @@ class Refunds extends Billing {
 
 @Workflow('shipping', { version: 1, input: text })
 export class Shipping {
-  async run(flow: Flow, id: string): Promise<string> {
+  async run(flow: ExtendedFlow, id: string): Promise<string> {
     await flow.sleep('packing', 1_000);
     return `shipped ${id}`;
   }

@@ -3,7 +3,7 @@ import { success } from 'pulsework';
 import type { Delivery, Outcome } from 'pulsework';
 import { Subscribe } from 'pulsework/decorators';
 import { Signal, Workflow, defineWorkflow, workflowContract } from 'pulsework/workflow';
-import type { Flow, FlowOf, Workflows } from 'pulsework/workflow';
+import type { ExtendedFlow, Workflows } from 'pulsework/workflow';
 import { orders, text } from './billing.js';
 
 export class Methods {
@@ -42,7 +42,7 @@ export class Methods {
 // @ts-expect-error the input is a string
 @Workflow('wrong-input', { version: 1, input: text })
 export class WrongInput {
-  async run(_: Flow, input: number): Promise<number> {
+  async run(_: ExtendedFlow, input: number): Promise<number> {
     return input;
   }
 }
@@ -54,7 +54,7 @@ export class Door {
   open(): void {
     this.isOpen = true;
   }
-  async run(flow: FlowOf<Door>) {
+  async run(flow: ExtendedFlow<Door>) {
     await flow.step('unlock', () => 1, { compensate: (done: number) => done });
     // @ts-expect-error the step returns a number
     await flow.step('unlock', () => 1, { compensate: (done: string) => done });
@@ -68,6 +68,6 @@ export const misspelled = (workflows: Workflows) => workflows.signal(Door, 'a', 
 
 // The flow of one workflow fits a function that names another type for it.
 const gate = workflowContract({ name: 'gate', version: 1, input: text, signals: { open: text } });
-const runGate = (flow: FlowOf<typeof gate>) => flow.signal('open');
+const runGate = (flow: ExtendedFlow<typeof gate>) => flow.signal('open');
 export const definedGate = defineWorkflow({ ...gate, run: runGate });
-export const runAsGate = (flow: FlowOf<Door>) => runGate(flow);
+export const runAsGate = (flow: ExtendedFlow<Door>) => runGate(flow);

@@ -19,7 +19,7 @@ const IGNORED = 'workflow event ignored';
 
 async function workerWith(run: WorkflowSnapshot | undefined) {
   const { store, records, clock } = await memoryRecords();
-  if (run !== undefined) await store.restore!(run);
+  if (run !== undefined) await store.restore(run);
   const lines: [string, object][] = [];
   const log = (message: string, fields: object = {}) => void lines.push([message, fields]);
   const logger = { ...SILENT_LOGGER, info: log, warn: log };

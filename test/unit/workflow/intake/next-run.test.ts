@@ -33,7 +33,7 @@ const withStart = (eventId: string) =>
 
 async function stored(run: WorkflowSnapshot | undefined, idReuse: IdReusePolicy = 'after-end') {
   const { store, records, clock } = await memoryRecords();
-  if (run !== undefined) await store.restore!(run);
+  if (run !== undefined) await store.restore(run);
   const started: unknown[] = [];
   const deps = {
     ...intakeParts(records, new FakeClock(clock.now())),
@@ -107,7 +107,7 @@ it('a signal with a start is one request for the next run', () => {
 
 it('a start does not wait for a next run if its workflow is deleted during the check', async () => {
   const { store, records } = await memoryRecords();
-  await store.restore!(builtRun('running', [], [CANCEL, start('a')]));
+  await store.restore(builtRun('running', [], [CANCEL, start('a')]));
   store.read = async () => undefined;
 
   expect(await awaitsNextRun(JOB, startRequestId('a'), intakeParts(records))).toBe(false);
@@ -135,12 +135,6 @@ describe('a new start after the end', () => {
     await startNextRun(await read(), 'after-end', NEXT, [], deps);
 
     expect((await read()).inbox).toMatchObject([{ eventId: startRequestId('first') }]);
-  });
-
-  it('is rejected by a store that cannot replace a workflow', async () => {
-    const deps = intakeParts((await memoryRecords({ restore: undefined })).records);
-
-    await expect(startNextRun(builtRun('completed'), 'after-end', NEXT, [], deps)).rejects.toThrow('id reuse');
   });
 });
 

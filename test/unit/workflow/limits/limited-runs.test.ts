@@ -11,22 +11,16 @@ import { intakeParts } from '../../../support/workflow/worker-parts.js';
 const WRITER = { owner: 'me', leaseMs: 1_000 };
 const JOB = { name: 'job', id: 'a' };
 
-it.each([
-  [true, 2],
-  [false, 1],
-])(
-  'a version counts as deployed only if the sample of running workflows has it (newest first: %s)',
-  async (listsNewestFirst, version) => {
-    const { store, records, clock } = await memoryRecords({ capabilities: { listsNewestFirst } });
-    for (let n = 0; n < 100; n++) {
-      const record = storedRecord('job', n, { status: 'running', version: n < 50 ? 1 : 2 });
-      await store.restore!({ record, journal: [], inbox: [] });
-    }
-    const runs = new LimitedRuns('job', intakeParts(records, new FakeClock(clock.now())));
+it('a version counts as deployed only if the newest running workflows have it', async () => {
+  const { store, records, clock } = await memoryRecords();
+  for (let n = 0; n < 100; n++) {
+    const record = storedRecord('job', n, { status: 'running', version: n < 50 ? 1 : 2 });
+    await store.restore({ record, journal: [], inbox: [] });
+  }
+  const runs = new LimitedRuns('job', intakeParts(records, new FakeClock(clock.now())));
 
-    expect([await runs.isDeployed(version), await runs.isDeployed(3 - version)]).toEqual([true, false]);
-  },
-);
+  expect([await runs.isDeployed(2), await runs.isDeployed(1)]).toEqual([true, false]);
+});
 
 it('each revocation of a permit is stored, but none while the workflow is running', async () => {
   const { records, start, lease } = await memoryRecords();

@@ -9,7 +9,7 @@ import { createQueryEnd, queryReplyOf } from '../../../../src/workflow/records/q
 import { createRecordWrite } from '../../../../src/workflow/records/stored-records.js';
 import { createTimeoutExtensionEvent } from '../../../../src/workflow/records/timeout-extension.js';
 import { createSeenIdEvent, startRequestId } from '../../../../src/workflow/records/waiting-starts.js';
-import { builtRun, marker, signalEvent } from '../../../support/workflow/built-runs.js';
+import { builtRun, marker } from '../../../support/workflow/built-runs.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';
 import { intakeParts } from '../../../support/workflow/worker-parts.js';
 
@@ -57,12 +57,6 @@ it.each([
   );
 });
 
-it('a store without restore starts a workflow whose first events it cannot take', async () => {
-  const { records } = await memoryRecords({ restore: undefined });
-
-  expect(await records.runs.create(JOB, { version: 1, seed: 's', attributes: {} }, 0, [signalEvent('e')])).toBe(true);
-});
-
 it.each([
   ['is missing', false, true],
   ['has started meanwhile', true, false],
@@ -81,7 +75,7 @@ it.each([
   ['the start of an earlier run', 'earlier', false],
 ])('a completed run whose id cannot be reused answers only its own handles: %s', async (_, eventId, isFound) => {
   const { records, store, lease } = await memoryRecords();
-  await store.restore!(
+  await store.restore(
     builtRun('running', [marker()], [createSeenIdEvent(startRequestId('earlier'))], { createdMs: 0 }),
   );
   const write = createRecordWrite((await lease(JOB))!, 0, { change: { status: 'completed' } });

@@ -33,7 +33,7 @@ async function storeOf({ store = memoryWorkflowStore(), ...history }: History) {
   const journal = Array.from({ length: entries }, (_, at) => completed(at, { value: at === 0 ? mark : at }));
   const inbox = Array.from({ length: events }, (_, n) => ({ ...signalEvent(`e${n}`, signal), payload: mark }));
   await store.open();
-  await store.restore!({ ...builtRun('running', journal.slice(0, -1), [], { ...key, seed }), inbox });
+  await store.restore({ ...builtRun('running', journal.slice(0, -1), [], { ...key, seed }), inbox });
   const acquired = await store.acquire(key, { owner: 'other', nowMs: 0, leaseMs: 1 });
   const write = createRecordWrite(acquired!, 0, { change: { status: 'running', waits: [] } });
   await store.write(key, { ...write, entries: journal.slice(-1), consumed });

@@ -1,6 +1,6 @@
-// The stored forms of a start that waits for its run, which workers of older releases read too.
+// The stored forms of a start that waits for its run.
 import { describe, expect, it } from 'vitest';
-import { ENGINE_SIGNAL_NAMES } from '../../../../src/core/records/engine-signals.js';
+import { ENGINE_SIGNAL_NAMES, ENGINE_SIGNAL_PREFIXES } from '../../../../src/core/records/engine-signals.js';
 import { createNoteEntry, noteOf, type UnreadSignal } from '../../../../src/core/records/workflow-journal.js';
 import {
   createSeenIdEvent,
@@ -8,7 +8,6 @@ import {
   createTakenStartsEvent,
   decodeStartRequest,
   findUnfinishedReplacement,
-  toNotedSignal,
   withNotedStarts,
   type NextRunCommand,
 } from '../../../../src/workflow/records/waiting-starts.js';
@@ -24,27 +23,40 @@ const signal = (eventId: string, fields: Partial<UnreadSignal> = {}): UnreadSign
 });
 
 it.each([
-  ['without options', START, 'start'],
-  ['with options', TIMED, 'startWithOptions'],
-])('a signal whose start is %s keeps it in a field of its own', (_, start, field) => {
+  ['without options', START],
+  ['with options', TIMED],
+])('a signal keeps its start %s', (_, start) => {
   const given = signal('e', { payload: 1, start });
-  const event = createSignalWithStartEvent(given);
 
-  expect(event.payload).toEqual({ payload: 1, [field]: start });
-  expect(toNotedSignal(given)).toEqual({ ...signal('e', { payload: 1 }), [field]: start });
-  expect(decodeStartRequest(event)).toEqual(given);
+  expect(decodeStartRequest(createSignalWithStartEvent(given))).toEqual(given);
 });
 
 it.each([
-  ['a plain start', START, true],
-  ['a start with a timeout', TIMED, false],
-  ['a replacement', { ...START, replaces: true as const }, false],
-  ['a list of joined starts', undefined, true],
-])('%s has the form that every release reads only if every release can obey it', (_, start, isOldForm) => {
+  ['a plain start', START],
+  ['a start with a timeout', TIMED],
+  ['a replacement', { ...START, replaces: true as const }],
+  ['a list of joined starts', undefined],
+])('%s is read back from its event', (_, start) => {
   const event = createTakenStartsEvent('e', ['joined'], start);
 
-  expect(event.name === ENGINE_SIGNAL_NAMES.start).toBe(isOldForm);
   expect(decodeStartRequest(event)).toEqual({ kind: 'start', eventId: event.eventId, startIds: ['joined'], start });
+});
+
+describe('a start with options that release 1.9.0 has stored', () => {
+  const stored = (name: string, payload: unknown) =>
+    ({ kind: 'signal', name: ENGINE_SIGNAL_PREFIXES.signalWithStart + name, eventId: 'e', payload }) as const;
+
+  it('is read with its signal', () => {
+    const event = stored('go', { payload: 1, startWithOptions: TIMED });
+
+    expect(decodeStartRequest(event)).toEqual(signal('e', { payload: 1, start: TIMED }));
+  });
+
+  it('is read without a signal', () => {
+    const event = stored(ENGINE_SIGNAL_NAMES.nextStart, { payload: { startIds: ['joined'], start: TIMED } });
+
+    expect(decodeStartRequest(event)).toEqual({ kind: 'start', eventId: 'e', startIds: ['joined'], start: TIMED });
+  });
 });
 
 it('an event that only records an id lists no starts', () => {
@@ -55,19 +67,19 @@ describe('the unread signals in the journal of an ended run', () => {
   const waiting = signal('start', { name: ENGINE_SIGNAL_NAMES.nextStart, seq: 2, payload: { start: TIMED } });
   const journalOf = (signals: UnreadSignal[]) => [
     completed(0),
-    createNoteEntry({ kind: 'unread', signals: signals.map(toNotedSignal) }, 0),
+    createNoteEntry({ kind: 'unread', signals }, 0),
     createNoteEntry({ kind: 'attributes', attributes: {} }, 0),
   ];
 
   it('return to the inbox from a waiting start on, unless they have a start of their own', () => {
     const before = signal('before');
     const after = signal('after');
-    const own = signal('own', { start: TIMED, seq: 4 });
+    const own = { ...signal('own', { seq: 4 }), startWithOptions: TIMED };
     const journal = journalOf([before, waiting, after, own]);
     const read = withNotedStarts(builtRun('cancelled', journal, [signalEvent('first')]));
 
     expect(read.inbox.map(({ eventId }) => eventId)).toEqual(['first', 'start', 'after']);
-    expect(noteOf(read.journal[1])).toMatchObject({ signals: [before, own] });
+    expect(noteOf(read.journal[1])).toMatchObject({ signals: [before, { ...own, start: TIMED }] });
     expect([read.journal[0], read.journal[2]]).toEqual([journal[0], journal[2]]);
   });
 

@@ -102,19 +102,13 @@ it('a cancellation is read with its own time, and not that of a later event', as
   expect(await records.runs.readCancellation(JOB)).toMatchObject({ run: 1, cancelledMs: 2_000 });
 });
 
-it('an abandoned record is removed, unless the store cannot delete', async () => {
-  const stores = [await memoryRecords(), await memoryRecords({ delete: undefined })];
-  const results = [];
-  for (const { records, store, start } of stores) {
-    await start(CONTROLLER);
-    await records.runs.removeAbandoned(CONTROLLER);
-    results.push([records.canDelete, (await store.get(CONTROLLER))?.status]);
-  }
+it('a record is removed in any state', async () => {
+  const { records, store, start } = await memoryRecords();
+  await start(CONTROLLER);
 
-  expect(results).toEqual([
-    [true, undefined],
-    [false, 'running'],
-  ]);
+  await records.runs.remove(CONTROLLER);
+
+  expect(await store.get(CONTROLLER)).toBeUndefined();
 });
 
 it('two clients with the same random ids get different query records', async () => {

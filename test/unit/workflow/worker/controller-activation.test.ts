@@ -15,8 +15,6 @@ interface Pass {
   readonly hasCommand?: boolean;
   readonly record?: Partial<WorkflowRecord>;
   readonly nextRunAt?: number;
-  readonly guardsLastWrite?: boolean;
-  readonly canDelete?: boolean;
   readonly isCommandedMeanwhile?: boolean;
 }
 
@@ -24,25 +22,14 @@ it.each<[string, Pass, boolean]>([
   ['has had nothing to do for a day', {}, true],
   ['has just read a command', { hasCommand: true }, false],
   ['had a pass just under a day ago', { record: { runStartedMs: 1 } }, false],
-  ['was created by a release that expects it to stay', { record: { seed: 'controller' } }, false],
+  ['was last written by release 1.9.0', { record: { seed: 'deletable controller' } }, true],
   ['has a further pass', { nextRunAt: days(2) }, false],
   ['gets a command during its last write', { isCommandedMeanwhile: true }, false],
-  ['has a store that could lose such a command', { guardsLastWrite: false }, false],
-  ['has a store that cannot delete', { canDelete: false }, false],
 ])('an unused controller is deleted only if that loses nothing: it %s', async (_, pass, isDeleted) => {
-  const {
-    hasCommand = false,
-    nextRunAt,
-    guardsLastWrite = true,
-    canDelete = true,
-    isCommandedMeanwhile = false,
-  } = pass;
-  const { store, records } = await memoryRecords({
-    capabilities: { guardsLastWrite },
-    ...(!canDelete && { delete: undefined }),
-  });
-  const fields = { ...KEY, seed: 'deletable controller', runStartedMs: 0, endedMs: undefined, ...pass.record };
-  await store.restore!(builtRun('running', [], hasCommand ? [signalEvent('command')] : [], fields));
+  const { hasCommand = false, nextRunAt, isCommandedMeanwhile = false } = pass;
+  const { store, records } = await memoryRecords();
+  const fields = { ...KEY, seed: 'controller', runStartedMs: 0, endedMs: undefined, ...pass.record };
+  await store.restore(builtRun('running', [], hasCommand ? [signalEvent('command')] : [], fields));
   const write = store.write.bind(store);
   if (isCommandedMeanwhile) {
     vi.spyOn(store, 'write').mockImplementationOnce(async (...call) => {

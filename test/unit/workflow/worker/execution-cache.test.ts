@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { z } from 'zod';
 import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
-import type { Flow } from '../../../../src/workflow/define/definition.js';
+import type { ExtendedFlow } from '../../../../src/workflow/define/flow-of.js';
 import { systemGlobalGuard } from '../../../../src/system/global-guard.js';
 import { Execution } from '../../../../src/workflow/replay/execution.js';
 import type { RunnableWorkflow } from '../../../../src/workflow/define/runnable-workflow.js';
@@ -46,7 +46,7 @@ it("a workflow execution's estimated size in bytes includes its journal entries 
   const workflow = {
     name: 'job',
     options: { version: 1, input: z.null() },
-    method: () => Promise.resolve((flow: Flow) => flow.step('work', () => 1)),
+    method: () => Promise.resolve((flow: ExtendedFlow) => flow.step('work', () => 1)),
   } as unknown as RunnableWorkflow;
   const record = { name: 'job', id: '1', run: 1, seed: 's', input: null, runStartedMs: 0 } as unknown as WorkflowRecord;
   const about = { at: 0, atMs: 0 };

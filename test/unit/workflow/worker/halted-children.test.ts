@@ -21,7 +21,7 @@ async function parent(...events: readonly TestEvent[]) {
     storePausedChild: (status: WorkflowStatus, sinceMs: number) => {
       const error = { name: 'WorkflowPaused', message: 'paused', fields: { sinceMs } };
       const fields = { name: 'bill', id: 'b', error, parent: { ...KEY, run: 1, at: 0 }, runStartedMs: 0 };
-      return worker.memory.restore!(builtRun(status, [], [], fields));
+      return worker.memory.restore(builtRun(status, [], [], fields));
     },
   };
 }

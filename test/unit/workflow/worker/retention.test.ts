@@ -12,7 +12,7 @@ async function storeOf(...workflows: Partial<WorkflowRecord>[]) {
   const { store, records } = await memoryRecords();
   const restore = (fields: Partial<WorkflowRecord>, n = 0) => {
     const record = storedRecord('bill', n, { createdMs: n, runStartedMs: n, endedMs: 10, ...fields });
-    return store.restore!({ record, journal: [], inbox: [] });
+    return store.restore({ record, journal: [], inbox: [] });
   };
   for (const [n, fields] of workflows.entries()) await restore(fields, n);
   return {
@@ -40,7 +40,7 @@ it('retention deletes the children of a completed parent, but not those of a run
   // A new run takes the id after retention has listed the old one.
   const get = store.get.bind(store);
   vi.spyOn(store, 'get').mockImplementation(async (key) => {
-    if (key.id === 'reused') await store.delete!(key).then(() => restore({ id: key.id, endedMs: 200 }));
+    if (key.id === 'reused') await store.delete(key).then(() => restore({ id: key.id, endedMs: 200 }));
     return get(key);
   });
 

@@ -9,7 +9,7 @@ import { IGNORED_STALLS, runnableWorkflow, workerParts } from '../../../support/
 async function monitorOf(...blockedVersions: number[]) {
   const { store, records } = await memoryRecords();
   for (const version of blockedVersions) {
-    await store.restore!(builtRun('blocked', [], [], { id: `v${version}`, version, endedMs: undefined }));
+    await store.restore(builtRun('blocked', [], [], { id: `v${version}`, version, endedMs: undefined }));
   }
   const wake = vi.fn();
   const monitor = new StrandedWorkflowMonitor(

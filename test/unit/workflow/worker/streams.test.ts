@@ -49,7 +49,7 @@ function leaseWith(stored: readonly { readonly items: readonly StreamItem[]; rea
 describe('a running step', () => {
   const writing = () => activated((flow, work) => (flow.onSignal('note', ignore), work('write')), STREAMS);
   const storedBy = async ({ memory }: ManualWorker) =>
-    (await memory.readStream!(KEY, { fromSeq: 0, limit: 100, maxBytes: MIB }))
+    (await memory.readStream(KEY, { fromSeq: 0, limit: 100, maxBytes: MIB }))
       .flatMap(({ items }) => items as StreamItem[])
       .map(({ value }) => value);
 

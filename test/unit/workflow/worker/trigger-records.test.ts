@@ -13,7 +13,6 @@ const RECORD = triggerRecordKey('main', 2);
 it.each<[string, number, object, boolean]>([
   ['has had no worker for two hours', hours(2), {}, true],
   ['had a worker just under two hours ago', hours(2) - 1, {}, false],
-  ['is in a store that cannot delete', hours(2), { delete: undefined }, false],
   ['was not deleted by the store', hours(2), { delete: async () => false }, false],
 ])('a forwarded message is reported as deleted only if it is: its version %s', async (_, nowMs, methods, isDeleted) => {
   const clock = new FakeClock(0);

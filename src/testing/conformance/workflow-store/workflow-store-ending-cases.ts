@@ -1,4 +1,4 @@
-// Conformance cases for the optional members of WorkflowStore. A store without the member passes its case.
+// Conformance cases for the last write of a run, and for restoring and deleting ended workflows.
 import { createInitialState } from '../../../ports/workflow-state.js';
 import type { WorkflowEvent } from '../../../ports/workflow-store.js';
 import {
@@ -19,49 +19,7 @@ const MARK_WORKFLOW_FAILED_WRITE = {
   entries: [createStepJournalEntry(0)],
 } as const;
 
-export const OPTIONAL_METHOD_CASES: readonly StoreCase[] = [
-  {
-    description: 'one of several scans claims a due workflow, until the claim expires or an event arrives',
-    run: async (store) => {
-      if (store.claimsDue !== true) return;
-      await store.start(WORKFLOW_KEY, NEW_WORKFLOW, 100);
-      const question = { names: [WORKFLOW_KEY.name], beforeMs: 500, limit: 10 };
-      const claim = async (nowMs: number): Promise<number> =>
-        (await store.due({ ...question, claim: { nowMs, forMs: 50 } })).length;
-      expectEqual((await Promise.all([0, 0, 0].map(claim))).filter(Boolean), [1]);
-      expectEqual([await claim(149), (await store.due(question)).length, await claim(150)], [0, 1, 1]);
-      await store.append(WORKFLOW_KEY, createSignalEvent('a'), SIGNAL_RETENTION);
-      expectEqual(await claim(150), 1);
-      expectThat((await store.acquire(WORKFLOW_KEY, LEASE_REQUEST)) !== undefined, 'a claim does not prevent a lease');
-    },
-  },
-  {
-    description: 'concurrent commands for an internal record keep their order, and a repeated one is dropped',
-    run: async (store) => {
-      const key = { name: 'pulsework/limiter/fulfil', id: 'type' };
-      await store.start(key, NEW_WORKFLOW, 0);
-      const answers = await Promise.all(
-        ['c', 'a', 'c', 'b'].map((id) => store.append(key, createSignalEvent(id), SIGNAL_RETENTION)),
-      );
-      expectEqual(answers, ['added', 'added', 'known', 'added']);
-      expectEqual(
-        (await store.inbox(key, 0)).map(({ eventId }) => eventId),
-        ['c', 'a', 'b'],
-      );
-    },
-  },
-  {
-    description: 'a journal above maxJournalBytes is either returned whole, or left out with its size',
-    run: async (store) => {
-      const entries = [createStepJournalEntry(0)];
-      await store.write(WORKFLOW_KEY, createWorkflowWrite(await startAndAcquireLease(store), { entries }));
-      expectEqual((await store.read(WORKFLOW_KEY, { maxJournalBytes: 1_000 }))?.journal, entries);
-      const request = { ...LEASE_REQUEST, nowMs: 1_000, maxJournalBytes: 10 };
-      for (const found of [await store.read(WORKFLOW_KEY, request), await store.acquire(WORKFLOW_KEY, request)]) {
-        expectEqual(found?.journal, (found?.omittedJournalBytes ?? 0) > 10 ? [] : entries);
-      }
-    },
-  },
+export const ENDING_CASES: readonly StoreCase[] = [
   {
     description: 'restore replaces an ended workflow once, and rejects writes from its earlier run',
     run: async (store) => {
@@ -199,32 +157,6 @@ export const OPTIONAL_METHOD_CASES: readonly StoreCase[] = [
       const record = { ...createInitialState(WORKFLOW_KEY, { ...NEW_WORKFLOW, seed: 'next' }, 0), run: 2, retries: 1 };
       await store.restore({ record, journal: [], inbox: [createSignalEvent('late')], replacesSeed: NEW_WORKFLOW.seed });
       expectEqual((await store.inbox(WORKFLOW_KEY, 0)).length, 1);
-    },
-  },
-  {
-    description: 'a write replaces the search attributes',
-    run: async (store) => {
-      const attributes = { stage: 'paid' };
-      await store.write(WORKFLOW_KEY, createWorkflowWrite(await startAndAcquireLease(store), { attributes }));
-      expectEqual(
-        (await store.list({ attributes, limit: 9 })).map((record) => record.attributes),
-        [attributes],
-      );
-      expectEqual(await store.list({ attributes: NEW_WORKFLOW.attributes, limit: 9 }), []);
-    },
-  },
-  {
-    description: 'a newest-first listing pages through workflows with equal creation times',
-    run: async (store) => {
-      for (const [id, nowMs] of Object.entries({ a: 2, b: 1, c: 1 })) {
-        await store.start({ ...WORKFLOW_KEY, id }, NEW_WORKFLOW, nowMs);
-      }
-      const first = await store.list({ order: 'newest', limit: 2 });
-      const second = await store.list({ order: 'newest', limit: 2, after: first.at(-1) });
-      expectEqual(
-        [...first, ...second].map(({ id }) => id),
-        ['a', 'c', 'b'],
-      );
     },
   },
 ];
