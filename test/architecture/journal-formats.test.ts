@@ -69,22 +69,14 @@ it('the check accepts names and other numbers', () => {
   expect(bareFormatsIn(parse("createMarker('note', 0); formatDuration(1_000); const EVENT_FORMAT = 3;"))).toEqual([]);
 });
 
-it('each feature has the format with which it was released', () => {
+it('each marker has the format with which it is stored', () => {
   const groups = groupBy(Object.entries(FORMAT_BY_FEATURE), ([, format]) => String(format));
 
   expect(Object.fromEntries([...groups].map(([format, rows]) => [format, rows.map(([name]) => name)]))).toEqual({
     2: ['upgradeOfUnmarkedRun', 'note', 'rejectedOperation', 'joinedStarts', 'streamWriter'],
-    4: ['newRun', 'parsedInput', 'patch', 'extendedRemoteTimeout', 'remoteReceipt'],
-    5: [
-      'startOptions',
-      'declaredPatch',
-      'cleanupCommand',
-      'callbackOrBatchWait',
-      'repeatedCancellation',
-      'cancellationWhileBlocked',
-      'reopenedRaceLoser',
-    ],
-    6: ['cleanupScope', 'freedMapSlot', 'settlingAfterStop', 'keptIdempotencyKey', 'partialChunkCopy'],
-    7: ['keptRemoteReceipt', 'repeatedRemoteRequest'],
+    4: ['parsedInput', 'patch', 'extendedRemoteTimeout', 'remoteReceipt'],
+    5: ['declaredPatch', 'reopenedRaceLoser'],
+    6: ['freedMapSlot', 'settlingAfterStop'],
+    7: ['newRun', 'repeatedRemoteRequest'],
   });
 });

@@ -68,15 +68,6 @@ export function createAnswerCarryOverEvent(
   return { kind: 'signal', name: ENGINE_SIGNAL_NAMES.answers, eventId: `answers-${run}`, payload: { run, answers } };
 }
 
-/**
- * Makes the next worker that runs the code record `createTurnsSeenEntry`, even if its release does not know unseen results.
- * @param uniqueId must not contain a slash
- */
-export function createTurnsSeenEvent(uniqueId: string): WorkflowEvent {
-  const payload: CarriedUpdateAnswers = { run: 0, answers: [] };
-  return { kind: 'signal', name: ENGINE_SIGNAL_NAMES.answers, eventId: `seen-${uniqueId}`, payload };
-}
-
 /** The result of a callback stands for the answer to the update that brought it. */
 export function updateAnswersIn(entry: JournalEntry): readonly UpdateAnswer[] {
   if (entry.kind === 'completed' && entry.eventId?.startsWith(UPDATE_SIGNAL_PREFIX) === true) {

@@ -45,12 +45,12 @@ export class JournalFormat {
       : this.#currentFormat >= MIN_CURRENT_FORMAT_BY_RULE[rule];
   }
 
-  /** Call when the run does something that a worker which reads only an older format would replay differently. */
+  /** Call when the run does something that the rules of an earlier format would replay differently. */
   require(feature: JournalFeature): void {
     this.#requiredFormat = Math.max(this.#requiredFormat, FORMAT_BY_FEATURE[feature]);
   }
 
-  /** Returns the marker that keeps those workers away, unless the journal has it. */
+  /** Returns the marker for the required features, unless the journal has it. */
   requiredMarkers(atMs: number): readonly CommandEntry[] {
     return this.#currentFormat < this.#requiredFormat ? [createFormatVersionEntry(this.#requiredFormat, atMs)] : [];
   }
@@ -59,10 +59,7 @@ export class JournalFormat {
     this.#currentFormat = Math.max(this.#currentFormat, format);
   }
 
-  /**
-   * Returns the marker to write before a new entry, if any. An older journal is upgraded only when it needs a newer
-   * rule, so that older workers can run it for as long as possible.
-   */
+  /** Returns the marker to write before a new entry, if any. A format 1 journal is upgraded when it needs a newer rule. */
   formatVersionEntriesToWriteBefore(entry: JournalEntry, isCancelled: boolean): readonly JournalEntry[] {
     const target = FORMAT_BY_FEATURE.upgradeOfUnmarkedRun;
     const upgrades = this.#currentFormat < target && (isCancelled || needsFormatUpgrade(entry));

@@ -1,7 +1,7 @@
 // Before format 6, a stop dropped a rerun between its attempts, and the remaining items of a `flow.map` for cleanup.
 // A failing retry also dropped the kept results that it had yet to receive.
 // A run adopts the present rule in the first new turn in which it makes a difference, and records that in a marker.
-// Earlier turns replay as they were, and a run that never needs the rule stays open to older workers.
+// Earlier turns replay as they were.
 import { createMarker, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type { JournalFormat } from './journal-format.js';
 import { lastFinishedTurn } from './turns.js';

@@ -1,7 +1,7 @@
 // What a retry makes of the steps, children and sleeps that had no result when their run ended.
 import { describe, expect, it } from 'vitest';
 import type { CommandEntry, JournalEntry, KeptTurn, RunOrigin } from '../../../../src/core/records/workflow-journal.js';
-import { findKeptKeys, formatMarkersForKeptKeys } from '../../../../src/workflow/rerun/kept-keys.js';
+import { findKeptKeys } from '../../../../src/workflow/rerun/kept-keys.js';
 import { findOpenSleep } from '../../../../src/workflow/rerun/open-sleep.js';
 import { findWorkInDoubt } from '../../../../src/workflow/rerun/steps-in-doubt.js';
 import {
@@ -66,16 +66,6 @@ describe('the idempotency key of a step', () => {
     ['has a receipt for its second attempt', [retried(0), receipt({ attempt: 2 })], true],
   ])('that %s is marked as begun only if a handler may still run', (_, entries, hasBegun) => {
     expect(keyAfter([sent, ...entries])?.hasBegun).toBe(hasBegun);
-  });
-
-  it.each([
-    ['no key', undefined, []],
-    ['a key', { key: 'k', requests: [] }, [6]],
-    ['a key with a receipt', { key: 'k', requests: [], hasBegun: true as const }, [7]],
-  ])('keeps away only the workers that would ignore it, if the retry has %s', (_, keptKey, formats) => {
-    const turn: KeptTurn = { key: -1, commands: [{ place: 0, command: 'step', name: 'charge', keptKey }] };
-
-    expect(formatMarkersForKeptKeys([turn], 0).map(({ format }) => format)).toEqual(formats);
   });
 });
 
