@@ -60,7 +60,7 @@ export function tenantContext(): Plugin {
   return {
     name: 'tenant-context',
     onStart(runtime) {
-      for (const { name, isBatch } of runtime.handlers?.() ?? []) if (isBatch) batchHandlers.add(name);
+      for (const { name, isBatch } of runtime.handlers()) if (isBatch) batchHandlers.add(name);
     },
     // With a parent, the hook may run in the async context of unrelated work.
     onCreate: ({ parentProperties }) => ({ tenant: parentProperties ? parentProperties['tenant'] : currentTenant() }),

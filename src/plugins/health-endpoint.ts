@@ -195,7 +195,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
   #phase(): 'starting' | 'running' | 'shutting-down' {
     // Either this plugin or the subscriptions may learn of the shutdown first.
     if (this.#isDraining || this.#runtime?.health().some(({ state }) => state === 'draining')) return 'shutting-down';
-    return this.#runtime?.isStarting?.() === true ? 'starting' : 'running';
+    return this.#runtime?.isStarting() === true ? 'starting' : 'running';
   }
 
   #readinessReply(): Reply {
@@ -208,7 +208,7 @@ class HttpHealthEndpoint implements HealthEndpoint {
       fullKey: each.fullKey && (this.#runtime?.redact?.(each.fullKey, each.handler) ?? each.fullKey),
     }));
     // The trouble of single workflows must not take a worker out of service.
-    const stalls = (this.#runtime?.stalls?.() ?? []).filter(({ subkind }) => subkind !== 'workflow');
+    const stalls = (this.#runtime?.stalls() ?? []).filter(({ subkind }) => subkind !== 'workflow');
     const otherCauses = new Set(stalls.map(({ reason }) => reason));
     for (const { state, reason = '' } of health) if (state === 'degraded') otherCauses.delete(reason);
     const phase = this.#phase();

@@ -77,7 +77,7 @@ class RateLimit implements Plugin {
       .filter(({ name }) => this.#limitedHandlerNames?.has(name) !== false);
     this.#failoverWarning = new FailoverLimitWarning(this.name, limited ?? [], runtime.logger);
     this.#failoverWarning.checkTopics(this.#isLimitPerHandler);
-    const known = runtime.handlers?.().map(({ name }) => name) ?? runtime.health().map(({ handler }) => handler);
+    const known = runtime.handlers().map(({ name }) => name);
     const missing = [...(this.#limitedHandlerNames ?? [])].filter((handler) => !known.includes(handler));
     if (missing.length === 0) return;
     const check = new OptionChecker('rateLimit');

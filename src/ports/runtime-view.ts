@@ -168,12 +168,12 @@ export interface RuntimeView {
   readonly transport: string;
   health(): readonly SubscriptionHealth[];
   /** Undefined without the option `outbox`. */
-  outboxHealth?(): OutboxHealth | undefined;
-  tableHealth?(): readonly TableHealth[];
+  outboxHealth(): OutboxHealth | undefined;
+  tableHealth(): readonly TableHealth[];
   /** The conditions that currently stop progress, oldest first. */
-  stalls?(): readonly StallHealth[];
+  stalls(): readonly StallHealth[];
   /** True until the handlers have started, and while workflows are starting. */
-  isStarting?(): boolean;
+  isStarting(): boolean;
 }
 
 /** A handler, as plugins see it. A handler with `when` is listed once for each route, with the same name. */
@@ -183,11 +183,8 @@ export interface HandlerInfo extends Pick<HandlerDefinition, 'name' | 'declaredB
 
 /** Passed to a plugin's `onStart`. */
 export interface RuntimeControl extends RuntimeView {
-  /**
-   * The handlers that have started, and those that `only` leaves to other processes. The runtime always provides this
-   * method; tests may omit it.
-   */
-  handlers?(): readonly HandlerInfo[];
+  /** The handlers that have started, and those that `only` leaves to other processes. */
+  handlers(): readonly HandlerInfo[];
   /** See `Runtime.drain`. Do not await it inside a hook, because it waits for the hook. */
   drain(): Promise<unknown>;
   /** See `Runtime.close`. Also ends a graceful shutdown that is in progress. */

@@ -82,7 +82,7 @@ export class HealthGauges {
     for (const attributes of this.#runtimeAttributeSets) {
       const counts = { ...ZERO_STALL_COUNTS };
       const sources = [...this.#sources].filter((source) => source.attributes === attributes);
-      for (const stall of sources.flatMap(({ runtime }) => runtime.stalls?.() ?? [])) counts[exactKindOf(stall)] += 1;
+      for (const stall of sources.flatMap(({ runtime }) => runtime.stalls())) counts[exactKindOf(stall)] += 1;
       for (const [kind, count] of Object.entries(counts)) {
         result.observe(instrument, count, { ...attributes, [STALL_KIND]: kind });
       }
@@ -110,7 +110,7 @@ export class HealthGauges {
   #observeOutboxes(result: BatchObservableResult): void {
     const bySeries = new Map<Attributes, OutboxHealth[]>();
     for (const { runtime, outboxAttributesOf } of this.#sources) {
-      const health = runtime.outboxHealth?.();
+      const health = runtime.outboxHealth();
       if (health === undefined) continue;
       const attributes = outboxAttributesOf(health.store);
       this.#outboxAttributeSets.add(attributes);
@@ -132,7 +132,7 @@ export class HealthGauges {
   /** An unused table series also reports 0. */
   #observeTables(result: BatchObservableResult): void {
     const copies = [...this.#sources].flatMap(({ runtime, tableAttributesOf }) =>
-      (runtime.tableHealth?.() ?? []).map((health) => ({ health, attributes: tableAttributesOf(health.topic) })),
+      runtime.tableHealth().map((health) => ({ health, attributes: tableAttributesOf(health.topic) })),
     );
     for (const { attributes } of copies) this.#tableAttributeSets.add(attributes);
     for (const attributes of this.#tableAttributeSets) {

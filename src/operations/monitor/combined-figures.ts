@@ -54,7 +54,6 @@ function mergeHealth(all: readonly ReportedHealth[]): ReportedHealth {
   const state = states.find((each) => all.some((health) => health.state === each)) ?? 'draining';
   const example = all.find((health) => health.state === state);
   const runAges = all.flatMap(({ oldestRunMs }) => oldestRunMs ?? []);
-  const waits = all.flatMap(({ oldestWaitMs }) => oldestWaitMs ?? []);
   return {
     state,
     reason: example?.reason,
@@ -65,7 +64,7 @@ function mergeHealth(all: readonly ReportedHealth[]): ReportedHealth {
     running: sumOf(all, ({ running }) => running),
     blocked: sumOf(all, ({ blocked }) => blocked),
     oldestRunMs: runAges.length === 0 ? undefined : Math.max(...runAges),
-    oldestWaitMs: waits.length === 0 ? undefined : Math.max(...waits),
+    oldestWaitMs: Math.max(0, ...all.map(({ oldestWaitMs }) => oldestWaitMs)),
   };
 }
 

@@ -16,13 +16,12 @@ export interface HandlerBacklog extends Pick<HandlerSummary, 'name' | 'label' | 
 
 /** Adds a long wait to `computeHandlerStatus`, which `status --strict` goes by and which must not fail for a backlog. */
 export function computeStatusWithWaits(facts: StatusInputs): HandlerStatus {
-  const { worker, sources } = facts;
+  const { worker } = facts;
   if (worker === undefined) return computeHandlerStatus(facts);
-  const { oldestWaitMs = 0, oldestRunMs = 0, running } = worker.health;
-  // The growth of the backlog stands in for waits that a worker does not report, or cannot see behind its long runs.
+  const { oldestWaitMs, oldestRunMs = 0, running } = worker.health;
+  // The growth of the backlog stands in for waits that a worker cannot see behind its long runs.
   const mayHideWaits = oldestRunMs >= LONG_WAIT_MS && oldestWaitMs < LONG_WAIT_MS;
-  const knowsWaits = !mayHideWaits && sources.every(({ health }) => health.oldestWaitMs !== undefined);
-  const status = computeHandlerStatus(knowsWaits ? { ...facts, history: [], reportedHistory: [] } : facts);
+  const status = computeHandlerStatus(mayHideWaits ? facts : { ...facts, history: [], reportedHistory: [] });
   if (status.level !== 'ok' || oldestWaitMs < LONG_WAIT_MS) return status;
   const formatOldestRun = (): string =>
     oldestRunMs < 1_000 ? formatDuration(Math.floor(oldestRunMs)) : formatWait(oldestRunMs);

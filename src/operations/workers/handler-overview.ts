@@ -71,11 +71,9 @@ function countWaiting(facts: HandlerFacts): Count {
   if (retries === undefined) return `the retry topic could not be counted: ${retryLetters.error}`;
   const entries = backlog + retries;
   const reports = groupReportsByHandler(workers)(row);
-  const running = reports.reduce((sum, { runningEntries, health }) => sum + (runningEntries ?? health.running), 0);
-  if (running <= entries) return entries - running;
-  // Runs have ended since the report, unless an older worker has counted each message of a producer batch.
-  const countsMessages = reports.some(({ runningEntries }) => runningEntries === undefined);
-  return countsMessages ? entries : 0;
+  const running = reports.reduce((sum, { runningEntries }) => sum + runningEntries, 0);
+  // Runs may have ended since the report.
+  return Math.max(0, entries - running);
 }
 
 function countRunning({ row: { figures }, plan, workers, subscriptions }: HandlerFacts): Count {

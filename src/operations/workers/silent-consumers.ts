@@ -25,9 +25,6 @@ type ConsumerList =
   | { readonly state: 'listed'; readonly names: readonly string[] }
   | Exclude<ConsumerCheck, { state: 'checked' }>;
 
-/** The end of the name that a runtime gives its consumers. */
-const DEFAULT_CONSUMER_NAME = /@.*:\d+-\w+$/;
-
 /** Undefined if the consumers were checked, or needed no check. */
 export function describeMissingCheck(check: ConsumerCheck | undefined): string | undefined {
   if (check === undefined || check.state === 'checked') return undefined;
@@ -99,21 +96,10 @@ function withoutConsumersOf(
   consumers: readonly string[],
 ): string[] {
   const left = [...consumers];
-  const removeFirst = (matches: (name: string) => boolean): boolean => {
-    const at = left.findIndex(matches);
-    if (at < 0) return false;
-    left.splice(at, 1);
-    return true;
-  };
-  const unnamed: string[] = [];
   for (const { report } of workers) {
     const own = report.handlers.find((each) => isSameHandler(each, handler));
-    if (own?.consumerName !== undefined) removeFirst((name) => name === own.consumerName);
-    else if (own !== undefined) unnamed.push(`${own.handler}@${report.host}:${report.processId}-`);
-  }
-  // A worker of Pulsework 1.0 does not report the name, which is the default or a configured one.
-  for (const prefix of unnamed) {
-    if (!removeFirst((name) => name.startsWith(prefix))) removeFirst((name) => !DEFAULT_CONSUMER_NAME.test(name));
+    const at = own === undefined ? -1 : left.indexOf(own.consumerName);
+    if (at >= 0) left.splice(at, 1);
   }
   return left;
 }

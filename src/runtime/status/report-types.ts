@@ -56,7 +56,7 @@ export interface TruncatedList<Row> {
 export interface HandlerIdentity {
   readonly handler: string;
   readonly subscription: string;
-  /** The first source topics without their partitions, or the pattern. Pulsework 1.0 neither sends nor reads it. */
+  /** The first source topics without their partitions, or the pattern. A pause from release 1.0 has none. */
   readonly sources?: readonly string[] | undefined;
 }
 
@@ -64,8 +64,8 @@ export type ReportedHealth = Pick<
   SubscriptionHealth,
   'state' | 'reason' | 'warning' | 'pausedBy' | 'dependenciesDown' | 'running' | 'blocked' | 'fullKey' | 'oldestRunMs'
 > & {
-  /** 0 if nothing waits. Pulsework 1.3 does not send it. */
-  readonly oldestWaitMs?: number | undefined;
+  /** 0 if nothing waits. */
+  readonly oldestWaitMs: number;
 };
 
 export interface ReportedRouting {
@@ -81,24 +81,23 @@ export interface BacklogPoint {
 }
 
 export interface HandlerReport extends HandlerIdentity {
-  /** Pulsework 1.0 does not send it. */
-  readonly consumerName?: string | undefined;
-  /** The scope of `idempotent` or `effects`, or empty without them. Pulsework 1.1 does not send it. */
-  readonly idempotencyScope?: string | undefined;
+  readonly consumerName: string;
+  /** The scope of `idempotent` or `effects`, or empty without them. */
+  readonly idempotencyScope: string;
   /** For the handler of a workflow's triggers. @internal */
   readonly signals?: readonly TriggerSignal[] | undefined;
-  /** Pulsework 1.1 does not send it. @internal */
-  readonly subscriptionType?: string | undefined;
+  /** @internal */
+  readonly subscriptionType: string;
   /** True for a broadcast, whose `subscription` does not exist on the broker. Otherwise omitted. */
   readonly isBroadcast?: boolean | undefined;
   /** Omitted if the handler has no routes. @internal */
   readonly routing?: ReportedRouting | undefined;
   readonly health: ReportedHealth;
-  /** Up to a minute, oldest first. Pulsework 1.2 does not send it. @internal */
+  /** Up to a minute, oldest first. Omitted for a broadcast. @internal */
   readonly backlogs?: readonly BacklogPoint[] | undefined;
-  /** The entries of the backlog whose unacknowledged messages are all running. Older workers do not send it. @internal */
-  readonly runningEntries?: number | undefined;
-  /** Pulsework 1.2 does not send it. @internal */
+  /** The entries of the backlog whose unacknowledged messages are all running. @internal */
+  readonly runningEntries: number;
+  /** Omitted unless a full buffer pauses the handler. @internal */
   readonly fullBuffer?: FullBuffer | undefined;
   /** Since the worker started. */
   readonly totals: OutcomeCounts;
@@ -125,9 +124,7 @@ export interface CommandConfirmation {
   readonly unblocked: number;
 }
 
-/** Pulsework 1.0 sends only `reason` and `refused`. */
-export type ReportedOutbox = Pick<OutboxHealth, 'reason' | 'refused'> &
-  Partial<Pick<OutboxHealth, 'role' | 'waiting' | 'oldestMs'>>;
+export type ReportedOutbox = Pick<OutboxHealth, 'role' | 'reason' | 'waiting' | 'refused' | 'oldestMs'>;
 
 export interface WorkerReport {
   /** Unique for each start of a runtime. */

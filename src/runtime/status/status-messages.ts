@@ -59,10 +59,10 @@ const truncatedListGuard = (row: Readonly<Record<string, TypeGuard>>): TypeGuard
 
 const isHandlerReport = objectGuard({
   ...HANDLER_IDENTITY_FIELDS,
-  consumerName: optional(isString),
-  idempotencyScope: optional(isString),
+  consumerName: isString,
+  idempotencyScope: isString,
   signals: optional(listOf(objectGuard({ workflow: isString, version: isNumber, signal: isString }))),
-  subscriptionType: optional(isString),
+  subscriptionType: isString,
   isBroadcast: optional(isBoolean),
   routing: optional(objectGuard({ types: listOf(isEventType), skipsUnmatched: isBoolean })),
   health: objectGuard({
@@ -75,10 +75,10 @@ const isHandlerReport = objectGuard({
     blocked: isNumber,
     fullKey: optional(isString),
     oldestRunMs: optional(isNumber),
-    oldestWaitMs: optional(isNumber),
+    oldestWaitMs: isNumber,
   }),
   backlogs: optional(listOf(objectGuard({ ageMs: isNumber, entries: isNumber }))),
-  runningEntries: optional(isNumber),
+  runningEntries: isNumber,
   fullBuffer: optional(
     objectGuard({ limit: isString, keys: listOf(objectGuard({ key: isString, waiting: isNumber })) }),
   ),
@@ -137,8 +137,8 @@ const isWorkerReport = objectGuard({
     objectGuard({
       reason: optional(isString),
       refused: isNumber,
-      role: optional(isString),
-      waiting: optional(isNumber),
+      role: isString,
+      waiting: isNumber,
       oldestMs: optional(isNumber),
     }),
   ),

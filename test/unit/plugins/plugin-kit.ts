@@ -6,6 +6,7 @@ import type {
   Logger,
   Outcome,
   Plugin,
+  HandlerInfo,
   RuntimeControl,
   SettlementReport,
   SubscriptionHealth,
@@ -45,6 +46,26 @@ export class Control implements RuntimeControl {
 
   health(): readonly SubscriptionHealth[] {
     return this.subscriptions;
+  }
+
+  handlers(): readonly HandlerInfo[] {
+    return this.subscriptions.map(({ handler }) => ({ name: handler, isBatch: false }));
+  }
+
+  outboxHealth(): undefined {
+    return undefined;
+  }
+
+  tableHealth(): [] {
+    return [];
+  }
+
+  stalls(): [] {
+    return [];
+  }
+
+  isStarting(): boolean {
+    return false;
   }
 
   drain(): Promise<unknown> {

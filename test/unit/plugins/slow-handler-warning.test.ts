@@ -125,14 +125,10 @@ it('slowHandlerWarning logs each warning in the AsyncLocalStorage context of the
   const active = new AsyncLocalStorage<string>();
   const seen: (string | undefined)[] = [];
   const plugin = slowHandlerWarning({ afterMs: 1_000 });
-  const { clock, logger: kept, transport } = control;
+  const { clock, logger: kept } = control;
   const logger = { ...kept, warn: () => void seen.push(active.getStore()) };
-  await plugin.onStart?.({ clock, transport, logger, health: () => [], drain: fail, close: fail });
+  await plugin.onStart?.(Object.assign(control, { logger }));
   for (const name of ['first', 'second']) active.run(name, () => void run(plugin, never));
   await clock.advanceBy(1_000);
   expect(seen).toEqual(['first', 'second']);
 });
-
-function fail(): never {
-  throw new Error('not asked for');
-}

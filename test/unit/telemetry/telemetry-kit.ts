@@ -30,6 +30,18 @@ export class RuntimeStub {
   outboxHealth(): OutboxHealth | undefined {
     return this.outbox;
   }
+
+  tableHealth(): [] {
+    return [];
+  }
+
+  stalls(): [] {
+    return [];
+  }
+
+  isStarting(): boolean {
+    return false;
+  }
 }
 
 export function runStart(more: Partial<RunStart> = {}): RunStart {

@@ -95,19 +95,11 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
   const reportedNames = new Map<LiveConsumer, string>();
   const workerByReport = new Map<WorkerReport, string>();
   for (const { report } of (await readWorkers(inspection)).filter(({ isMissing }) => !isMissing)) {
-    const names = report.handlers.map(({ consumerName = '' }) => CONSUMER_NAME_PATTERN.exec(consumerName)?.[2]);
+    const names = report.handlers.map(({ consumerName }) => CONSUMER_NAME_PATTERN.exec(consumerName)?.[2]);
     const worker = names.find((name) => name !== undefined) ?? report.id;
     workerByReport.set(report, worker);
     for (const reported of report.handlers) {
-      const {
-        handler,
-        subscription,
-        consumerName = '',
-        idempotencyScope,
-        signals,
-        routing,
-        subscriptionType,
-      } = reported;
+      const { handler, subscription, consumerName, idempotencyScope, signals, routing, subscriptionType } = reported;
       const consumer = { handler, worker, idempotencyScope, signals, routing, subscriptionType };
       reportedNames.set(consumer, consumerName);
       for (const topic of await reportedTopics(reported, inspection)) {
