@@ -1,6 +1,5 @@
 // Turns a journal into spans for a graphical timeline: one for each command, and one for each other event.
 import {
-  awaitsOf,
   hasEnded,
   type CommandEntry,
   type CommandKind,
@@ -134,7 +133,7 @@ class SpanBuilder {
 
   #addCommand(entry: CommandEntry): void {
     const { at, command, name, atMs, dueMs, child, format, note, admitted, turn, streamed } = entry;
-    const awaits = awaitsOf(entry);
+    const { awaits } = entry;
     if (admitted) this.#addEvent('waited for its limits', atMs, { startMs: this.#record.runStartedMs });
     if (note !== undefined) this.#addNote(note, atMs);
     if (streamed !== undefined) this.#addStreamWriter(streamed, atMs);

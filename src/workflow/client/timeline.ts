@@ -2,7 +2,6 @@
 import { formatDuration } from '../../core/base/format-duration.js';
 import { decodeMarker } from '../../core/records/decoded-entry.js';
 import {
-  awaitsOf,
   hasEnded,
   isCommandEntry,
   type CommandEntry,
@@ -57,7 +56,7 @@ type TimelineItem = (WorkflowProgress & WaitFlags) | (Line & { readonly kind: 'l
 function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal']): readonly TimelineItem[] {
   const progress = new JournalProgressMapper();
   const reusedCommands = new Set(journal.flatMap((entry) => ('keptMs' in entry ? entry.at : [])));
-  const awaits = new Map(journal.flatMap((entry) => ('awaits' in entry ? [[entry.at, awaitsOf(entry)] as const] : [])));
+  const awaits = new Map(journal.flatMap((entry) => ('awaits' in entry ? [[entry.at, entry.awaits] as const] : [])));
   const commands = journal.filter(isCommandEntry);
   return journal.flatMap((entry): readonly TimelineItem[] => {
     const line = ([subject, detail]: readonly [string, string]): TimelineItem => ({

@@ -50,20 +50,14 @@ export interface ResolveOnOptions<P> {
 export type WorkflowTrigger<In = unknown> = { readonly topic: Topic<never> } & (
   | ({ readonly kind: 'start' } & StartOnOptions<unknown, In>)
   | ({ readonly kind: 'signal' } & SignalOnOptions<unknown>)
+  | ({ readonly kind: 'callback'; readonly id: (message: Delivery) => undefined } & ResolveOnOptions<unknown>)
 );
 
-/**
- * The result of `resolveOn`. Programs switch over `WorkflowTrigger['kind']`, so that union omits it. Its `id` returns
- * undefined, because the message names no workflow.
- */
-export interface CallbackTrigger extends ResolveOnOptions<unknown>, Pick<TriggerOptions<unknown>, 'id'> {
-  readonly kind: 'callback';
-  readonly topic: Topic<never>;
-}
+/** The result of `resolveOn`. */
+export type CallbackTrigger = Extract<WorkflowTrigger, { readonly kind: 'callback' }>;
 
-export function asCallbackTrigger(trigger: WorkflowTrigger | CallbackTrigger): CallbackTrigger | undefined {
-  return trigger.kind === 'callback' ? trigger : undefined;
-}
+/** A trigger whose messages name their workflow. */
+export type TriggerById = Exclude<WorkflowTrigger, CallbackTrigger>;
 
 /** A topic without a schema is checked only at runtime. */
 type DefaultTriggerInput<S> = unknown extends PayloadOf<S> ? never : PayloadOf<S>;
@@ -115,13 +109,8 @@ export function resolveOn<S extends Topic<never> | string>(
   check.nonEmptyString('callback', options.callback);
   check.function('key', options.key);
   check.throwIfAny();
-  const trigger: CallbackTrigger = {
-    ...(options as ResolveOnOptions<unknown>),
-    kind: 'callback',
-    topic: topicOf(source),
-    id: () => undefined,
-  };
-  return trigger as unknown as WorkflowTrigger<never>;
+  // The message names no workflow. The text of `id` is part of the stored fingerprint of the trigger.
+  return { ...(options as ResolveOnOptions<unknown>), kind: 'callback', topic: topicOf(source), id: () => undefined };
 }
 
 /** Checks the `triggers` option of a workflow against its declared `signals`. */
@@ -162,11 +151,11 @@ export function sharesSubscription(a: WorkflowTrigger, b: WorkflowTrigger): bool
 }
 
 function callbackOf(trigger: WorkflowTrigger): string | undefined {
-  return asCallbackTrigger(trigger)?.callback;
+  return trigger.kind === 'callback' ? trigger.callback : undefined;
 }
 
 function isTrigger(value: unknown): value is WorkflowTrigger {
-  const given = (value ?? {}) as Partial<WorkflowTrigger | CallbackTrigger>;
+  const given = (value ?? {}) as Partial<WorkflowTrigger>;
   return (given.kind === 'start' || given.kind === 'signal' || given.kind === 'callback') && isTopic(given.topic);
 }
 

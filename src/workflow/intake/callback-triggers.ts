@@ -5,7 +5,7 @@ import type { EncodedPayload } from '../../core/message/codec.js';
 import { replaySuffix } from '../../runtime/base/replay-marks.js';
 import { toStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { asCallbackTrigger, type CallbackTrigger } from '../define/triggers.js';
+import type { CallbackTrigger } from '../define/triggers.js';
 import { describeLimitViolation } from '../events/event-limits.js';
 import {
   LATE_ANSWER_WARNING,
@@ -40,15 +40,13 @@ export function callbackSubscriptionsOf(
     subscription ?? `pulsework-callback-${name}-${callback.replaceAll(/[^\w.-]/g, '_')}`;
   const handlerOf = (trigger: CallbackTrigger): string => `${subscriptionOf(trigger)}:${trigger.topic.name}`;
   const declared = new Set(versions.flatMap(({ options }) => options.triggers ?? []));
-  const all = [...declared].flatMap((each) => asCallbackTrigger(each) ?? []);
+  const all = [...declared].filter((each) => each.kind === 'callback');
   return all.flatMap((first) => {
     const group = all.filter((each) => handlerOf(each) === handlerOf(first));
     if (group[0] !== first) return [];
     const byVersion = versions.map((workflow) => ({
       workflow,
-      triggers: group.filter((trigger) =>
-        workflow.options.triggers?.some((each) => asCallbackTrigger(each) === trigger),
-      ),
+      triggers: group.filter((trigger) => workflow.options.triggers?.includes(trigger)),
     }));
     return { name: handlerOf(first), subscription: subscriptionOf(first), first, group, versions: byVersion };
   });

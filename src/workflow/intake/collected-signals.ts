@@ -1,5 +1,5 @@
 // What becomes of the unread signals of `flow.collect` when a workflow with `idReuse` has ended.
-import { awaitsOf, type UnreadSignal } from '../../core/records/workflow-journal.js';
+import { type UnreadSignal } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 
 /**
@@ -41,5 +41,5 @@ export function signalsToPassOn(
 }
 
 function collectedNames(journal: WorkflowSnapshot['journal']): ReadonlySet<string> {
-  return new Set(journal.flatMap((entry) => ('awaits' in entry && awaitsOf(entry) === 'batch' ? entry.name : [])));
+  return new Set(journal.flatMap((entry) => ('awaits' in entry && entry.awaits === 'batch' ? entry.name : [])));
 }

@@ -6,7 +6,7 @@ import { FIRST_PUBLISH_TIME_PROPERTY } from '../../core/message/origin.js';
 import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
 import { replaySuffix, reportSuppressed } from '../../runtime/base/replay-marks.js';
 import { toStoredValue } from '../define/plain-value.js';
-import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, type WorkflowTrigger } from '../define/triggers.js';
+import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, type TriggerById } from '../define/triggers.js';
 import { isStringMap, type EventMessage } from '../events/event-message.js';
 import { storeEvent, deadLetterReason } from './event-intake.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
@@ -85,7 +85,7 @@ function mergeIntoSignalWithStart(events: readonly EventMessage[]): EventMessage
 }
 
 /** @throws the errors of the trigger's functions */
-export function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | undefined {
+export function eventOf(trigger: TriggerById, message: Delivery): EventMessage | undefined {
   const id = trigger.id(message);
   if (id === undefined) return undefined;
   requireString('id', id);

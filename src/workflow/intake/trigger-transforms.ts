@@ -6,7 +6,7 @@ import { withKnownFields } from '../releases/input-fields.js';
 import { fieldsOfSchema } from '../values/schema-shape.js';
 import { toStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import type { WorkflowTrigger } from '../define/triggers.js';
+import type { TriggerById } from '../define/triggers.js';
 import type { EventMessage } from '../events/event-message.js';
 import { isChangedBySecondParse, parseOnce, withMissingFields } from '../values/parsed-values.js';
 import { SECOND_TRANSFORM_WARNING, warnOnce } from '../values/field-warnings.js';
@@ -21,7 +21,7 @@ interface TriggerPayload {
 
 export async function withoutRepeatedTransform(
   event: EventMessage,
-  trigger: WorkflowTrigger,
+  trigger: TriggerById,
   workflow: DeclaredWorkflow,
   payload: TriggerPayload,
   logger: Logger | undefined,

@@ -10,7 +10,7 @@ import { decodePayload, DecodeFailure } from '../../runtime/base/payload.js';
 import { PayloadWithRoundedIntegers } from '../../runtime/base/rounded-integers.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import { asCallbackTrigger, type CallbackTrigger, type WorkflowTrigger } from '../define/triggers.js';
+import type { TriggerById, WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, type EventMessage, type InboxMessage } from '../events/event-message.js';
 import { takesSignal, type ValidationDependencies } from './event-validation.js';
 import { idReuseOf } from './id-reuse.js';
@@ -18,12 +18,12 @@ import { eventOf } from './trigger-events.js';
 import { withoutRepeatedTransform } from './trigger-transforms.js';
 
 /** The triggers of one version on one subscription. */
-export interface VersionTriggers<Trigger = WorkflowTrigger> {
+export interface VersionTriggers<Trigger = TriggerById> {
   readonly workflow: DeclaredWorkflow;
   readonly triggers: readonly Trigger[];
 }
 
-export interface TriggerSubscription<Trigger = WorkflowTrigger> {
+export interface TriggerSubscription<Trigger = TriggerById> {
   /** The name of the handler. */
   readonly name: string;
   /** Supplies the topic, its schema and the subscription's settings. */
@@ -32,8 +32,7 @@ export interface TriggerSubscription<Trigger = WorkflowTrigger> {
   readonly versions: readonly VersionTriggers<Trigger>[];
 }
 
-type AnyTrigger = WorkflowTrigger | CallbackTrigger;
-export type AnySubscription = TriggerSubscription<AnyTrigger>;
+export type AnySubscription = TriggerSubscription<WorkflowTrigger>;
 
 export interface VersionEvents extends VersionTriggers {
   readonly events: readonly EventMessage[];
@@ -41,7 +40,7 @@ export interface VersionEvents extends VersionTriggers {
 
 /** @param versions newest first */
 export function triggerSubscriptionsOf(versions: readonly DeclaredWorkflow[]): readonly TriggerSubscription[] {
-  const firstByName = new Map<string, WorkflowTrigger>();
+  const firstByName = new Map<string, TriggerById>();
   for (const [i, workflow] of versions.entries()) {
     for (const trigger of triggersById(workflow)) {
       const name = handlerNameOf(workflow, trigger);
@@ -59,8 +58,8 @@ export function triggerSubscriptionsOf(versions: readonly DeclaredWorkflow[]): r
 }
 
 /** The triggers of callbacks have handlers of their own. */
-function triggersById({ options: { triggers = [] } }: DeclaredWorkflow): readonly WorkflowTrigger[] {
-  return triggers.filter((trigger) => asCallbackTrigger(trigger) === undefined);
+function triggersById({ options: { triggers = [] } }: DeclaredWorkflow): readonly TriggerById[] {
+  return triggers.filter((trigger) => trigger.kind !== 'callback');
 }
 
 export function handlerNameOf(
@@ -71,13 +70,13 @@ export function handlerNameOf(
 }
 
 /** Reads a message with the codec and schema of another version. @throws PulseworkError PAYLOAD_UNDECODABLE */
-export async function decodeForTrigger({ topic }: AnyTrigger, encoded: EncodedPayload): Promise<unknown> {
+export async function decodeForTrigger({ topic }: WorkflowTrigger, encoded: EncodedPayload): Promise<unknown> {
   const payload = await decodePayload(encoded, topic);
   if (payload instanceof DecodeFailure) throw payload.error;
   return payload instanceof PayloadWithRoundedIntegers ? payload.payload : payload;
 }
 
-export function decodeWithoutSchema(trigger: AnyTrigger, encoded: EncodedPayload): Promise<unknown> {
+export function decodeWithoutSchema(trigger: WorkflowTrigger, encoded: EncodedPayload): Promise<unknown> {
   return decodeForTrigger({ ...trigger, topic: { ...trigger.topic, schema: undefined } }, encoded);
 }
 
@@ -92,7 +91,7 @@ export function withPayload(message: Delivery, payload: unknown): Delivery {
  * message may have a form that only the newest triggers know.
  * @throws the errors of the newest version that has triggers on the subscription
  */
-export function readByVersion<Trigger extends AnyTrigger, Result>(
+export function readByVersion<Trigger extends WorkflowTrigger, Result>(
   { first, versions }: TriggerSubscription<Trigger>,
   message: Delivery,
   encoded: () => EncodedPayload,

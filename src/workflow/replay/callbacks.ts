@@ -6,7 +6,6 @@ import { OptionChecker } from '../../core/base/options.js';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Callback, CallbackOptions } from '../define/flow-of.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
-import { asCallbackTrigger } from '../define/triggers.js';
 import { checkSchema } from '../define/workflow-plans.js';
 import { answerNameOf } from '../events/callback-tokens.js';
 import type { Command } from './command.js';
@@ -47,7 +46,7 @@ function checkCallback(
   checkSchema('payload', payload, check);
   check.nonEmptyString('key', key);
   check.durationMs('timeoutMs', timeoutMs);
-  if (key !== undefined && !triggers.some((each) => asCallbackTrigger(each)?.callback === name)) {
+  if (key !== undefined && !triggers.some((each) => each.kind === 'callback' && each.callback === name)) {
     check.problem('nothing can answer its "key"; add resolveOn() with this callback name to the "triggers" option');
   }
   check.throwIfAny();

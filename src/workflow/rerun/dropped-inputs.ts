@@ -1,5 +1,5 @@
 // The signals, updates and callback answers that a run has received, and that its retry or fork does not keep.
-import { awaitsOf, type KeptTurn } from '../../core/records/workflow-journal.js';
+import { type KeptTurn } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
 import { fromStoredValue, toStoredValue } from '../define/plain-value.js';
 import { createKeptSignalEvent } from '../records/kept-signals.js';
@@ -51,7 +51,7 @@ function signalsOf({ key, name = '', message, result }: KeptTurn): readonly Work
 
 function describeOtherInput({ turn, command }: RunTurn): string | [] {
   if (turn.message?.kind === 'update') return describeTurn(turn);
-  const isAnswer = command !== undefined && awaitsOf(command) === 'callback' && !isTimeout(turn);
+  const isAnswer = command?.awaits === 'callback' && !isTimeout(turn);
   return isAnswer ? `callback ${JSON.stringify(command.name)}` : [];
 }
 

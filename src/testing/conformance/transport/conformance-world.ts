@@ -88,11 +88,6 @@ export class ConformanceWorld {
     return this.#harness.elapse(ms);
   }
 
-  /** @deprecated No case needs this pause. `wire()` recovers from the stall that it avoided. */
-  letReadsFinish(): Promise<void> {
-    return this.elapse(300);
-  }
-
   /** A delivery time that makes the broker hold a message for at least `ms` from now. */
   heldFor(ms: number): number {
     return this.clock.now() + ms + this.broker.earlyDeliveryMs;

@@ -62,7 +62,7 @@ export class SignalCommand extends WaitCommand<SignalWork> {
 
   entryFields(atMs: number): Partial<CommandEntry> {
     const { timeoutMs } = this.work;
-    const awaits = this.awaits as CommandEntry['awaits'];
+    const { awaits } = this;
     return {
       ...(timeoutMs !== undefined && { dueMs: atMs + timeoutMs }),
       ...(awaits !== undefined && { awaits }),
