@@ -1,11 +1,13 @@
 // Recognises a request that the role may not make, and names the grant that it lacks.
+import { subcodeOf } from '../core/base/error-subcodes.js';
 import { PulseworkError, TransportError } from '../core/base/errors.js';
 import { shellQuote } from '../core/base/text.js';
-import { isConnectionLimitReached } from '../transports/wire/network/server-errors.js';
 import { namespaceOf } from './doctor/topic-uses.js';
 
 export function isDenied(error: unknown): boolean {
-  return error instanceof PulseworkError && error.code === 'NOT_ALLOWED' && !isConnectionLimitReached(error);
+  return (
+    error instanceof PulseworkError && error.code === 'NOT_ALLOWED' && subcodeOf(error) !== 'CONNECTION_LIMIT_REACHED'
+  );
 }
 
 /** The role may list a namespace with any grant on it, so this replaces no earlier grant of a role that may not. */

@@ -1,12 +1,4 @@
-// The texts that tell apart broker errors with the same code. A transport writes them, and the runtime reads them.
-
-const TOPIC_SIZE_POLICY = 'maxMessageSize policy';
-
-export const TOPIC_SIZE_LIMIT_TEXT: string = `the topic's ${TOPIC_SIZE_POLICY} is lower than the broker's limit`;
-
-export function isTopicSizeLimitText(text: string): boolean {
-  return text.includes(TOPIC_SIZE_POLICY);
-}
+// Pulsar's texts that tell apart errors with the same code. The embedded broker writes them too, and the runtime reads them.
 
 /** Pulsar's wording. */
 export function deliveryDelayLimitText(maxDelayMs: number): string {

@@ -1,9 +1,9 @@
 // Checks an application against a cluster without changing the cluster.
+import { isQuotaExceeded, subcodeOf } from '../../core/base/error-subcodes.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { planStart } from '../../runtime/plan/start-checks.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
-import { isConnectionLimitReached, isQuotaExceeded } from '../../transports/wire/network/server-errors.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 import { planApplication } from '../application-plan.js';
 import { resolveFullTopicName, runtimeOptionsOf, type PulseworkConfig } from '../config.js';
@@ -108,7 +108,7 @@ export async function diagnose(
 }
 
 function connectionFinding(error: Error): Finding {
-  if (isConnectionLimitReached(error)) {
+  if (subcodeOf(error) === 'CONNECTION_LIMIT_REACHED') {
     const fix = 'close other clients, or raise brokerMaxConnections or brokerMaxConnectionsPerIp on the broker';
     return createFinding('connection', 'error', `the broker's connection limit is full: ${error.message}`, fix);
   }
@@ -191,7 +191,7 @@ class Doctor {
       }
     } catch (error) {
       const { message } = toError(error);
-      if (isConnectionLimitReached(toError(error))) this.#add(connectionFinding(toError(error)));
+      if (subcodeOf(error) === 'CONNECTION_LIMIT_REACHED') this.#add(connectionFinding(toError(error)));
       else if (hasCode(error, 'NOT_ALLOWED')) this.#reportPermissionDenied(use, 'access');
       else if (hasCode(error, 'NOT_SUPPORTED')) {
         this.#addFinding('topics', 'error', message, 'upgrade the brokers, or rename the topic');
@@ -306,7 +306,7 @@ class Doctor {
         .then(
           () => false,
           (error: unknown) => {
-            if (isQuotaExceeded(toError(error))) this.#add(fullTopicError(topic));
+            if (isQuotaExceeded(error)) this.#add(fullTopicError(topic));
             else if (isUnanswered(error)) throw error;
             return hasCode(error, 'TOPIC_TERMINATED');
           },
@@ -386,7 +386,7 @@ class Doctor {
         const { message } = toError(error);
         if (/not authorized/i.test(message)) {
           this.#reportPermissionDenied(use, action === 'produce' ? 'produce to' : 'consume from');
-        } else if (isQuotaExceeded(toError(error))) {
+        } else if (isQuotaExceeded(error)) {
           this.#add(fullTopicError(topic));
         } else if (isUnanswered(error)) {
           this.#addFinding('permissions', 'error', message, 'check the broker, and run doctor again');

@@ -52,16 +52,10 @@ export function optionalIfSkipped(finding: Finding): Finding {
   return finding.status === 'skipped' ? { ...finding, isOptional: true } : finding;
 }
 
-const ADMIN_FAILURE_PREFIX = 'cannot read';
-
 /** @param subject what the admin API did not return. */
 export function adminFailureFinding(check: Finding['check'], subject: string, error: unknown): Finding {
-  const message = `${ADMIN_FAILURE_PREFIX} ${subject}: ${toError(error).message}`;
+  const message = `cannot read ${subject}: ${toError(error).message}`;
   return isAdminAccessDenied(error)
     ? createFinding(check, 'skipped', message, 'run doctor again as an administrator of the tenant')
     : createFinding(check, 'error', message, 'check PULSAR_ADMIN_URL and the broker, and run doctor again');
-}
-
-export function isAdminFailure({ message }: Pick<Finding, 'message'>): boolean {
-  return message.startsWith(ADMIN_FAILURE_PREFIX);
 }

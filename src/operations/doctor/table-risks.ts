@@ -21,11 +21,11 @@ import {
 const EVICTION = 'consumer_backlog_eviction';
 
 /**
- * Empty if the table is safe. A policy that cannot be read is a `skipped` finding or an `error`. Changes nothing, and
- * never rejects.
+ * Empty if the table is safe. A policy that the role may not read is a `skipped` finding. Changes nothing.
  * @param topic the full name. It need not exist.
+ * @throws errors of the admin API
  */
-export async function findTableRisks(
+export async function readTableRisks(
   topic: string,
   inspector: ClusterInspector,
   reader: PolicyReader = new PolicyReader(inspector),
@@ -34,18 +34,23 @@ export async function findTableRisks(
     const message = `only the admin API shows whether the broker keeps the keys of table ${topic}`;
     return [createFinding('retention', 'skipped', message, "set PULSAR_ADMIN_URL to the cluster's HTTP address")];
   }
-  try {
-    const exists = (await inspector.topicExists(topic)) !== false;
-    const policies = await reader.policiesOf(topic, exists);
-    const threshold = await reader.fetchCompactionThreshold(topic, exists);
-    return [
-      ...compactionRisks(topic, policies, threshold),
-      ...quotaRisks(topic, policies, threshold),
-      ...deletionRisks(topic, policies),
-    ];
-  } catch (error) {
-    return [adminFailureFinding('retention', `the policies of table ${topic}`, error)];
-  }
+  const exists = (await inspector.topicExists(topic)) !== false;
+  const policies = await reader.policiesOf(topic, exists);
+  const threshold = await reader.fetchCompactionThreshold(topic, exists);
+  return [
+    ...compactionRisks(topic, policies, threshold),
+    ...quotaRisks(topic, policies, threshold),
+    ...deletionRisks(topic, policies),
+  ];
+}
+
+/** Like `readTableRisks`, but reports a failure of the admin API as a finding. */
+export function findTableRisks(topic: string, inspector: ClusterInspector, reader?: PolicyReader): Promise<Finding[]> {
+  return readTableRisks(topic, inspector, reader).catch((error: unknown) => [unreadPoliciesFinding(topic, error)]);
+}
+
+export function unreadPoliciesFinding(topic: string, error: unknown): Finding {
+  return adminFailureFinding('retention', `the policies of table ${topic}`, error);
 }
 
 /**

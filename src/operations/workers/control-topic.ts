@@ -1,10 +1,10 @@
 // Writes commands to the control topic, and decides how many of them its subscription retains.
+import { isQuotaExceeded } from '../../core/base/error-subcodes.js';
 import { TransportError, toError } from '../../core/base/errors.js';
 import { hours } from '../../core/base/options.js';
 import type { OperatorCommand } from '../../runtime/status/report-types.js';
 import { CONTROL_SUBSCRIPTION, CONTROL_TOPIC, encodeCommand } from '../../runtime/status/status-messages.js';
 import { withProvisioningHint } from '../../runtime/status/topic-follower.js';
-import { isQuotaExceeded } from '../../transports/wire/network/server-errors.js';
 import type { StatusChannel, WorkerStatusWatcher } from './worker-status-watcher.js';
 
 /** Covers wrong clocks, and workers that must still read a resume after a disconnect. */
@@ -54,8 +54,7 @@ async function publishInNewBacklog({ channel, pauses }: WorkerStatusWatcher, com
       const text = `${message}; the broker may delete the stored pauses, so pause these handlers again: ${names.join(', ')}`;
       throw new TransportError('BROKER_ERROR', text, { retriable: true, cause });
     });
-    if (!isQuotaExceeded(toError(cause))) throw cause;
-    // The readers of Pulsework 1.0 workers count towards the quota.
+    if (!isQuotaExceeded(cause)) throw cause;
     const text = `${message}; raise this topic's quota with "pulsar-admin topicPolicies set-backlog-quota"`;
     throw new TransportError('BROKER_ERROR', text, { retriable: false, cause });
   }

@@ -1,5 +1,6 @@
 // Decides whether a failed publish is the fault of the message or of its destination.
-import { isTopicSizeLimitText, mayBeDeliveryDelayLimitText } from '../../core/base/broker-texts.js';
+import { mayBeDeliveryDelayLimitText } from '../../core/base/broker-texts.js';
+import { subcodeOf } from '../../core/base/error-subcodes.js';
 import {
   PulseworkError,
   TransportError,
@@ -89,7 +90,7 @@ export function isPermanent({ kind, error }: PublishFailure): boolean {
 
 /** Whether the broker rejected an entry for the topic's `maxMessageSize` policy, which clients do not know. */
 export function exceedsTopicSizeLimit({ error }: PublishFailure): boolean {
-  return error instanceof TransportError && error.code === 'MESSAGE_TOO_LARGE' && isTopicSizeLimitText(error.message);
+  return subcodeOf(error) === 'TOPIC_SIZE_LIMIT';
 }
 
 /** Call before throwing a failure to user code, so that `findOutageCause` recognises it if that code rethrows it. */

@@ -1,5 +1,6 @@
 // Shows a test the non-deterministic calls of its workflows: as a process warning, or in a strict test as a failure.
 // It also fails a test for a changed step result.
+import { subcodeOf } from '../../core/base/error-subcodes.js';
 import { toError } from '../../core/base/errors.js';
 import type { PulseworkConfig } from '../../operations/config.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
@@ -11,7 +12,7 @@ import {
   REPLAY_AFTER_STEP_TEST_HOOK,
   type WrapFlow,
 } from '../../workflow/base/workflows-options.js';
-import { NONDETERMINISM_WARNING, isNondeterminismError } from '../../workflow/define/determinism.js';
+import { NONDETERMINISM_WARNING } from '../../workflow/define/determinism.js';
 import { NonFlowAwaitError, WorkflowError } from '../../workflow/define/workflow-errors.js';
 import { StepResults, type StepResultsFile } from '../step-results/step-results.js';
 
@@ -69,7 +70,7 @@ export class DeterminismCheck {
       ...boundMethodsOf(logger),
       error: (message, fields) => {
         const error = fields?.['error'];
-        if (isNondeterminismError(error) || error instanceof NonFlowAwaitError) this.#recordFailure(fields);
+        if (subcodeOf(error) === 'NOT_DETERMINISTIC' || error instanceof NonFlowAwaitError) this.#recordFailure(fields);
         logger.error(message, fields);
       },
     };

@@ -1,4 +1,5 @@
 // Tests workflow recovery by injecting each fault, including a crash, at each broker and store call in turn.
+import { subcodeOf } from '../../core/base/error-subcodes.js';
 import { describeValue, toError } from '../../core/base/errors.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker, minutes, seconds } from '../../core/base/options.js';
@@ -7,6 +8,7 @@ import { jsonCodec } from '../../core/message/codec.js';
 import { MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import { bindRuntimeAndWorkflowsRefs } from '../../operations/references.js';
 import type { EffectStore } from '../../ports/effect-store.js';
+import type { Telemetry } from '../../ports/telemetry.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowRecord, type WorkflowStore } from '../../ports/workflow-store.js';
 import type { HandlerResolver } from '../../runtime/plan/handler-resolver.js';
 import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
@@ -14,10 +16,8 @@ import { Runtime } from '../../runtime/runtime.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { consoleLogger } from '../../system/console-logger.js';
 import { EFFECT_STORE_TEST_HOOK } from '../../workflow/base/workflows-options.js';
-import { workflowNameOf, type RunningStep, type WorkflowReference } from '../../workflow/define/definition.js';
-import type { ExtendedStep } from '../../workflow/define/flow-of.js';
+import { workflowNameOf, type WorkflowReference } from '../../workflow/define/definition.js';
 import { toStoredValue } from '../../workflow/define/plain-value.js';
-import { isSignalAfterEndReason } from '../../workflow/define/workflow-errors.js';
 import type { DefinitionOrClass } from '../../workflow/define/workflow-plans.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../workflow/events/event-message.js';
 import { isInternalRecord } from '../../workflow/records/record-kinds.js';
@@ -42,13 +42,13 @@ export type CrashEvent = { readonly afterMs: number; readonly workflow: Workflow
 );
 
 /** A scenario to test. Create it anew for each run, so that side effects do not carry over. */
-export interface CrashScenario<Step = RunningStep> {
+export interface CrashScenario {
   /** The workflows that each simulated process runs. */
   readonly definitions: readonly DefinitionOrClass[];
   /** Creates the resolver of workflow and handler classes for each simulated process. @default `new Class()` */
   readonly resolve?: (() => HandlerResolver) | undefined;
   /** Stubs that replace the named steps. @default none */
-  readonly steps?: WorkflowStepStubs<Step> | undefined;
+  readonly steps?: WorkflowStepStubs | undefined;
   /** Handlers to run alongside the workflows, such as step workers. Created for each process. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
   /** The starts, signals and cancellations to send, each at its `afterMs`. */
@@ -93,7 +93,7 @@ const CRASH_OPTIONS = {
  * @param newScenario Creates a fresh scenario for each run.
  * @throws ConfigurationError
  */
-export async function* workflowCrashes<S extends CrashScenario<ExtendedStep>>(
+export async function* workflowCrashes<S extends CrashScenario>(
   newScenario: () => S,
   options: CrashOptions = {},
 ): AsyncGenerator<{ readonly scenario: S; readonly run: CrashedRun }, void> {
@@ -116,7 +116,7 @@ export async function* workflowCrashes<S extends CrashScenario<ExtendedStep>>(
   }
 }
 
-function checkScenario(scenario: CrashScenario<ExtendedStep>): void {
+function checkScenario(scenario: CrashScenario): void {
   const check = new OptionChecker('workflowCrashes');
   if (check.object('scenario', scenario, '{ definitions: [order], events: [...] }')) {
     for (const name of ['definitions', 'events']) {
@@ -129,7 +129,7 @@ function checkScenario(scenario: CrashScenario<ExtendedStep>): void {
 }
 
 async function runScenarioWithFault(
-  scenario: CrashScenario<ExtendedStep>,
+  scenario: CrashScenario,
   cut: Cut | undefined,
 ): Promise<{ readonly run: CrashedRun; readonly calls: number }> {
   const ledger = new StepRunTracker();
@@ -138,6 +138,12 @@ async function runScenarioWithFault(
   const values = new SeededRandomValues('workflow crashes');
   const random = (): number => values.next(0) / 2 ** 32;
   const names = scenario.definitions.map((definition) => workflowNameOf(definition) ?? '');
+  const lateSignalReasons = new Set<string>();
+  const telemetry: Telemetry = {
+    onSettled: ({ failure }) => {
+      if (failure && subcodeOf(failure.error) === 'SIGNAL_AFTER_END') lateSignalReasons.add(failure.reason);
+    },
+  };
   const startService: StartService = async (transport, wrap) => {
     const logger = consoleLogger({ level: 'silent' });
     const { definitions, handlers = [] } = scenario;
@@ -148,7 +154,7 @@ async function runScenarioWithFault(
     const targets = { runtime: () => running.promise, workflows: () => workflows.get() };
     await bindRuntimeAndWorkflowsRefs({ workflows: given }, { ...targets, isClosed: () => false, isFallback: false });
     const resolve = withConstructorFallback(given.resolve, handlers);
-    const runtime = await Runtime.start({ transport, handlers, resolve, logger, random });
+    const runtime = await Runtime.start({ transport, handlers, resolve, logger, random, telemetry });
     running.resolve(runtime);
     const { clock } = transport;
     const hooks = clock instanceof CrashableClock && {
@@ -179,7 +185,7 @@ async function runScenarioWithFault(
     hit: world.hit,
     workflows,
     runs: ledger.runs,
-    violations: [...ledger.invariantViolations, ...(await findLostEvents(world, scenario, kept))],
+    violations: [...ledger.invariantViolations, ...(await findLostEvents(world, scenario, kept, lateSignalReasons))],
     messageIds: async (topic) => {
       if (!world.broker.topics().includes(world.broker.fullName(topic))) return [];
       const messages = await world.read(topic);
@@ -192,13 +198,14 @@ async function runScenarioWithFault(
 /** A scenario whose events never reach their workflows tests nothing. A signal may rightly come after the end. */
 async function findLostEvents(
   world: CrashWorld,
-  { events }: CrashScenario<ExtendedStep>,
+  { events }: CrashScenario,
   store: WorkflowStore,
+  lateSignalReasons: ReadonlySet<string>,
 ): Promise<string[]> {
   const lost: string[] = [];
   for (const name of new Set(events.map(({ workflow }) => workflowNameOf(workflow) ?? ''))) {
     for (const reason of await deadLetterReasons(world.broker, name, (topic) => world.read(topic))) {
-      if (!isSignalAfterEndReason(reason)) lost.push(`an event for ${name} was rejected: ${reason}`);
+      if (!lateSignalReasons.has(reason)) lost.push(`an event for ${name} was rejected: ${reason}`);
     }
   }
   for (const event of events) {

@@ -1,9 +1,11 @@
 // Translates the official client's errors, which carry only a message of the form `<prefix>: <Result>`.
+import { withSubcode, type ErrorSubcode } from '../../core/base/error-subcodes.js';
 import { TransportError, toError, type ErrorCode } from '../../core/base/errors.js';
 
 interface ErrorMapping {
   readonly code: ErrorCode;
   readonly retriable: boolean;
+  readonly subcode?: ErrorSubcode | undefined;
 }
 
 const retriableMapping = (code: ErrorCode): ErrorMapping => ({ code, retriable: true });
@@ -19,6 +21,8 @@ const ERROR_MAPPING_BY_RESULT: Readonly<Record<string, ErrorMapping>> = {
   Interrupted: retriableMapping('CONNECTION_LOST'),
   ConsumerBusy: retriableMapping('CONSUMER_BUSY'),
   ProducerBusy: retriableMapping('PRODUCER_BUSY'),
+  ProducerBlockedQuotaExceededError: { ...retriableMapping('BROKER_ERROR'), subcode: 'QUOTA_HOLDS_PRODUCERS' },
+  ProducerBlockedQuotaExceededException: { ...retriableMapping('BROKER_ERROR'), subcode: 'QUOTA_REJECTS_PRODUCERS' },
   ProducerFenced: nonRetriableMapping('PRODUCER_FENCED'),
   AuthenticationError: nonRetriableMapping('AUTHENTICATION_FAILED'),
   ErrorGettingAuthenticationData: nonRetriableMapping('AUTHENTICATION_FAILED'),
@@ -56,9 +60,9 @@ export function resultCodeNameOf(error: unknown): string | undefined {
 export function toTransportError(subject: string, error: unknown): TransportError {
   const cause = toError(error);
   if (cause instanceof TransportError) return cause;
-  const { code, retriable } =
+  const { code, retriable, subcode } =
     ERROR_MAPPING_BY_RESULT[resultCodeNameOf(error) ?? ''] ?? retriableMapping('BROKER_ERROR');
-  return new TransportError(code, `${subject}: ${cause.message}`, { retriable, cause });
+  return withSubcode(new TransportError(code, `${subject}: ${cause.message}`, { retriable, cause }), subcode);
 }
 
 const CHECK_CERTIFICATE_HINT =

@@ -1,5 +1,4 @@
 // Handles non-deterministic calls, such as `Date.now()`, in workflow methods.
-import { isError } from '../../core/base/errors.js';
 import type { NondeterminismDetector, NondeterministicCall } from '../../ports/nondeterminism-detector.js';
 import type { Logger } from '../../ports/logger.js';
 import { replayDivergedError } from './workflow-errors.js';
@@ -10,12 +9,6 @@ export const DETERMINISM_GUARD_MODES: readonly DeterminismGuard[] = ['off', 'war
 
 /** The log message of `warn` mode. */
 export const NONDETERMINISM_WARNING = 'workflow method called a non-deterministic function';
-const NOT_DETERMINISTIC = 'which is not deterministic on replay';
-
-/** Whether `block` mode caused this error. */
-export function isNondeterminismError(error: unknown): boolean {
-  return isError(error) && error.message.includes(NOT_DETERMINISTIC);
-}
 
 /** Runs a method under the guard. @param refuse blocks the workflow with the given reason */
 export type RunWithDeterminismGuard = <T>(refuse: (sentence: string) => void, run: () => T) => T;
@@ -68,7 +61,7 @@ export function guardConstruction<T>(
   if (watch === undefined || workflowClass === undefined) return instantiate;
   return () =>
     new Promise((resolve, reject) => {
-      watch((reason) => reject(replayDivergedError(reason)), instantiate).then(resolve, reject);
+      watch((reason) => reject(replayDivergedError(reason, 'NOT_DETERMINISTIC')), instantiate).then(resolve, reject);
     });
 }
 
@@ -78,5 +71,5 @@ function describeNondeterministicCall({
   sourceLocation,
 }: NondeterministicCall): string {
   const where = sourceLocation === undefined ? '' : ` (${sourceLocation})`;
-  return `the workflow code called ${expression}${where}, ${NOT_DETERMINISTIC}; use ${deterministicAlternative}`;
+  return `the workflow code called ${expression}${where}, which is not deterministic on replay; use ${deterministicAlternative}`;
 }

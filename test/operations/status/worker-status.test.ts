@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { Handler, Subscribe } from 'pulsework/decorators';
+import { SERVER_ERROR_NUMBERS, serverError } from '../../../src/transports/wire/network/server-errors.js';
 import { embedded } from '../../../src/embedded.js';
 import {
   Runtime,
@@ -501,7 +502,7 @@ it('a command that loses the broker while it replaces the backlog names the paus
   const subscribe = transport.subscribe.bind(transport);
   const subscribing = vi.spyOn(transport, 'subscribe').mockImplementationOnce(subscribe).mockRejectedValue(lost);
   vi.spyOn(transport, 'publisher')
-    .mockRejectedValueOnce(new Error('ProducerBlockedQuotaExceededException'))
+    .mockRejectedValueOnce(serverError('PRODUCER', SERVER_ERROR_NUMBERS.quotaExceeded, 'Cannot create producer'))
     .mockRejectedValue(lost);
   const onReplaceBacklog = vi.fn<() => number>(() => subscribing.mock.calls.length);
 

@@ -1,11 +1,11 @@
 // Collects what the code of a replayed run sends and returns, and finds the first sign that the code is broken.
+import { subcodeOf } from '../../../core/base/error-subcodes.js';
 import { toError } from '../../../core/base/errors.js';
 import { isHistoryMismatchText } from '../../../core/base/released-texts.js';
 import type { MessageOptions } from '../../../core/message/message.js';
 import type { Topic } from '../../../core/message/topic.js';
 import { fromStoredValue } from '../../../workflow/define/plain-value.js';
 import { validateValue, type DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
-import { isRecordedValueMismatch, isWorkflowMethodError } from '../../../workflow/define/workflow-errors.js';
 import type { Command } from '../../../workflow/replay/command.js';
 import { isChild } from '../../../workflow/replay/commands/child.js';
 import { PublishCommand } from '../../../workflow/replay/commands/publish.js';
@@ -78,7 +78,10 @@ function outputOf(command: Command, versions: HarmSearch['versions']): Omit<Outp
 
 /** Whether the code does not match the history, which says nothing about a run that has yet to get there. */
 export function hasDiverged({ problem }: Execution): boolean {
-  return problem !== undefined && (isHistoryMismatchText(problem.message) || isRecordedValueMismatch(problem));
+  return (
+    problem !== undefined &&
+    (isHistoryMismatchText(problem.message) || subcodeOf(problem) === 'RECORDED_VALUE_MISMATCH')
+  );
 }
 
 /** @returns a phrase such as `produce NaN in the result` */
@@ -125,7 +128,7 @@ function findHarmInEnd(execution: Execution, hasGuessed: boolean): string | unde
   const { problem, ending } = execution;
   if (problem !== undefined && !hasDiverged(execution)) {
     // The engine rejects a wildcard wherever it checks an argument.
-    const isThrown = isWorkflowMethodError(problem);
+    const isThrown = subcodeOf(problem) === 'WORKFLOW_CODE_THREW';
     return !hasGuessed || isThrown || problem.message.includes('NaN') ? `block: ${problem.message}` : undefined;
   }
   return ending?.kind === 'failed' && !hasGuessed ? `fail: ${toError(ending.error).message}` : undefined;

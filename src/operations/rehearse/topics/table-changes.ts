@@ -1,8 +1,8 @@
 // Compares the tables of the new release with those of the running workers, and with the policies of their topics.
 import { COMPACTION_SUBSCRIPTION } from '../../../core/message/subscription-spec.js';
 import type { WireTransport } from '../../../transports/wire/wire-transport.js';
-import { isAdminFailure } from '../../doctor/finding.js';
-import { findTableRisks } from '../../doctor/table-risks.js';
+import type { Finding } from '../../doctor/finding.js';
+import { readTableRisks, unreadPoliciesFinding } from '../../doctor/table-risks.js';
 import type { Inspection } from '../../messages/inspection.js';
 import { existingTopics } from '../base/live-subscriptions.js';
 import type { TrafficContext } from './lost-consumers.js';
@@ -51,10 +51,12 @@ export async function checkTablePolicies(inspection: Inspection): Promise<Partia
     inspection.start.tables.map((each) => each.topic),
     inspection,
   )) {
-    for (const { status, message, fix } of await findTableRisks(topic, inspector)) {
-      if (status === 'skipped' || isAdminFailure({ message })) {
-        notChecked.push(`the policies of a table: ${message}`);
-      } else findings.push({ check, status: 'warning', message, fix });
+    const risks = await readTableRisks(topic, inspector).catch((error: unknown): Finding[] => [
+      { ...unreadPoliciesFinding(topic, error), status: 'skipped' },
+    ]);
+    for (const { status, message, fix } of risks) {
+      if (status === 'skipped') notChecked.push(`the policies of a table: ${message}`);
+      else findings.push({ check, status: 'warning', message, fix });
     }
   }
   return { findings, notChecked };

@@ -3,11 +3,11 @@
 // If a reader subscribes during an unload, Pulsar 4.0.7 can add its subscription to the closing topic. The broker never
 // disconnects that reader or sends it a new message, and keeps reporting the old end of the topic. A second SUBSCRIBE
 // with the same name goes to the live topic, which answers "busy" only if it has the reader.
-import { TransportError, catchIfPromise, isPermanentError, toError } from '../../../core/base/errors.js';
+import { subcodeOf } from '../../../core/base/error-subcodes.js';
+import { TransportError, catchIfPromise, isPermanentError } from '../../../core/base/errors.js';
 import { Alarm } from '../../../core/base/timers.js';
 import type { WireContext } from '../cluster/wire-context.js';
 import type { Connection } from '../network/connection.js';
-import { isServiceNotReady } from '../network/server-errors.js';
 import { buildSubscribeCommand, type ConsumerSpec } from './subscribe-command.js';
 
 /** Most short-lived readers have closed by then, which spares the broker a request and a warning in its log. */
@@ -50,7 +50,7 @@ async function probe({ spec, brokerName: topic, connection }: CheckedReader, con
 
 function verdictOfError(error: unknown): Verdict {
   const code = error instanceof TransportError ? error.code : undefined;
-  if (code === 'TOPIC_NOT_FOUND' || isServiceNotReady(toError(error))) return 'orphaned';
+  if (code === 'TOPIC_NOT_FOUND' || subcodeOf(error) === 'SERVICE_NOT_READY') return 'orphaned';
   // A policy can forbid Failover subscriptions. The reader then goes unchecked.
   return code === 'CONSUMER_BUSY' || isPermanentError(error) ? 'attached' : 'unknown';
 }

@@ -1,5 +1,5 @@
 // Maps the broker's error numbers to error codes and retriability.
-import { TOPIC_SIZE_LIMIT_TEXT } from '../../../core/base/broker-texts.js';
+import { withSubcode, type ErrorSubcode } from '../../../core/base/error-subcodes.js';
 import { TransportError, type ErrorCode } from '../../../core/base/errors.js';
 
 interface ErrorMapping {
@@ -7,6 +7,7 @@ interface ErrorMapping {
   readonly code: ErrorCode;
   readonly retriable: boolean;
   readonly remedy?: string | undefined;
+  readonly subcode?: ErrorSubcode | undefined;
 }
 
 const retriableMapping = (name: string, code: ErrorCode = 'BROKER_ERROR'): ErrorMapping => ({
@@ -29,9 +30,9 @@ const ERROR_MAPPINGS: readonly ErrorMapping[] = [
   permanentMapping('AuthenticationError', 'AUTHENTICATION_FAILED'),
   permanentMapping('AuthorizationError', 'NOT_ALLOWED', 'grant this role the "consume" or "produce" permission'),
   retriableMapping('ConsumerBusy', 'CONSUMER_BUSY'),
-  retriableMapping('ServiceNotReady'),
-  retriableMapping('ProducerBlockedQuotaExceededError'),
-  retriableMapping('ProducerBlockedQuotaExceededException'),
+  { ...retriableMapping('ServiceNotReady'), subcode: 'SERVICE_NOT_READY' },
+  { ...retriableMapping('ProducerBlockedQuotaExceededError'), subcode: 'QUOTA_HOLDS_PRODUCERS' },
+  { ...retriableMapping('ProducerBlockedQuotaExceededException'), subcode: 'QUOTA_REJECTS_PRODUCERS' },
   retriableMapping('ChecksumError'),
   permanentMapping('UnsupportedVersionError', 'NOT_SUPPORTED'),
   permanentMapping('TopicNotFound', 'TOPIC_NOT_FOUND', 'create the topic and its namespace, or correct the name'),
@@ -75,19 +76,22 @@ export function serverError(subject: string, number: number, message: string | u
     retriableMapping(`error ${number}`);
   const detail = reason === '' ? '' : `, "${reason}"`;
   const remedy = mapping.remedy === undefined ? '' : `; ${mapping.remedy}`;
-  const text = `${subject}: ${describeAnswer(mapping.name)}${detail}${remedy}`;
-  return new TransportError(mapping.code, text, { retriable: mapping.retriable });
+  const text = `${subject}: the broker answered ${mapping.name}${detail}${remedy}`;
+  const error = new TransportError(mapping.code, text, { retriable: mapping.retriable });
+  return withSubcode(error, isConnectionLimit(reason) ? 'CONNECTION_LIMIT_REACHED' : mapping.subcode);
 }
 
-function describeAnswer(errorName: string): string {
-  return `the broker answered ${errorName}`;
+/** A broker has no error number for this. */
+function isConnectionLimit(reason: string): boolean {
+  return reason.includes('Reached the maximum number of connections');
 }
 
 /** Brokers use NotAllowedError for unrelated conditions. All but these two concern the topic or a delivery time. */
 function notAllowedMapping(number: number, reason: string): ErrorMapping | undefined {
   if (number !== SERVER_ERROR_NUMBERS.notAllowed) return undefined;
   if (reason.includes('Exceed maximum message size')) {
-    return permanentMapping('NotAllowedError', 'MESSAGE_TOO_LARGE', TOPIC_SIZE_LIMIT_TEXT);
+    const remedy = "the topic's maxMessageSize policy is lower than the broker's limit";
+    return { ...permanentMapping('NotAllowedError', 'MESSAGE_TOO_LARGE', remedy), subcode: 'TOPIC_SIZE_LIMIT' };
   }
   return reason.includes('subscribe rate limit') ? retriableMapping('NotAllowedError') : undefined;
 }
@@ -117,26 +121,6 @@ function reclassifyServerError(number: number, reason: string, isForwarded: bool
   const isInvalidSchema =
     number === SERVER_ERROR_NUMBERS.unknown && reason.includes('org.apache.avro.AvroTypeException');
   return isInvalidSchema ? SERVER_ERROR_NUMBERS.incompatibleSchema : number;
-}
-
-/** Whether `serverError` created the error for a topic that is being unloaded, or that another broker serves. */
-export function isServiceNotReady(error: Error): boolean {
-  return error.message.includes(describeAnswer('ServiceNotReady'));
-}
-
-/** Whether `serverError` created the error for a backlog quota with the policy `producer_exception`. */
-export function isQuotaException(error: Error): boolean {
-  return error.message.includes(describeAnswer('ProducerBlockedQuotaExceededException'));
-}
-
-/** Whether `serverError` created the error for a backlog quota with either policy that blocks producers. */
-export function isQuotaExceeded(error: Error): boolean {
-  return error.message.includes('ProducerBlockedQuotaExceeded');
-}
-
-/** Whether `serverError` created the error for `brokerMaxConnections` or `brokerMaxConnectionsPerIp`. */
-export function isConnectionLimitReached(error: Error): boolean {
-  return error.message.includes('Reached the maximum number of connections');
 }
 
 /** The role that subscription names must start with, if a namespace with `subscriptionAuthMode=Prefix` caused the error. */

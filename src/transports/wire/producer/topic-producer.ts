@@ -2,6 +2,7 @@
 // Transactional entries are never resent.
 import { DeletedPartitionGuard } from '../cluster/deleted-partition-guard.js';
 import { brokerReportsTopicNotFound } from '../cluster/missing-topic.js';
+import { subcodeOf } from '../../../core/base/error-subcodes.js';
 import { TransportError, toError, type ErrorCode } from '../../../core/base/errors.js';
 import type { MessageId } from '../../../core/message/message-id.js';
 import { partitionOf } from '../../../core/message/topic-name.js';
@@ -34,7 +35,6 @@ import {
   SERVER_ERROR_NUMBERS,
   alreadyClosedError,
   connectionLostError,
-  isQuotaException,
   serverError,
 } from '../network/server-errors.js';
 import type { HostPort } from '../network/service-url.js';
@@ -390,7 +390,7 @@ export class TopicProducer implements ProducerListener {
   #onAttachFailed(error: Error): never {
     this.#attachError = error;
     if (!this.#closing && this.#fatalError === undefined) this.#stall.set(error);
-    if (isQuotaException(error)) this.#failPending(error);
+    if (subcodeOf(error) === 'QUOTA_REJECTS_PRODUCERS') this.#failPending(error);
     throw error;
   }
 

@@ -3,18 +3,17 @@ import {
   deliveryDelayLimitText,
   exclusiveProducerText,
   isProducerConflictText,
-  isTopicSizeLimitText,
   mayBeDeliveryDelayLimitText,
   takenProducerNameText,
 } from '../../../../src/core/base/broker-texts.js';
 import { SERVER_ERROR_NUMBERS, serverError } from '../../../../src/transports/wire/network/server-errors.js';
 
-const RECOGNISERS = [isTopicSizeLimitText, mayBeDeliveryDelayLimitText, isProducerConflictText];
+const RECOGNISERS = [mayBeDeliveryDelayLimitText, isProducerConflictText];
 
 const notAllowed = (reason: string): string => serverError('SEND', SERVER_ERROR_NUMBERS.notAllowed, reason).message;
 
 it.each([
-  { text: notAllowed('Exceed maximum message size'), recognisedBy: [isTopicSizeLimitText] },
+  { text: notAllowed('Exceed maximum message size'), recognisedBy: [] },
   { text: notAllowed(''), recognisedBy: [mayBeDeliveryDelayLimitText] },
   { text: deliveryDelayLimitText(1_000), recognisedBy: [mayBeDeliveryDelayLimitText] },
   { text: takenProducerNameText('relay', 'orders'), recognisedBy: [isProducerConflictText] },

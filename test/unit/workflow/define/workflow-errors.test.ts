@@ -1,18 +1,13 @@
 // A rehearsal and the test kit tell these errors apart by their messages.
 import { expect, it } from 'vitest';
 import { z } from 'zod';
+import { subcodeOf } from '../../../../src/core/base/error-subcodes.js';
 import {
   createFormatVersionEntry,
   createNoteEntry,
   type JournalEntry,
 } from '../../../../src/core/records/workflow-journal.js';
-import {
-  isRecordedValueMismatch,
-  isSignalAfterEndReason,
-  isWorkflowMethodError,
-  signalAfterEndError,
-  workflowNotFoundError,
-} from '../../../../src/workflow/define/workflow-errors.js';
+import { signalAfterEndError, workflowNotFoundError } from '../../../../src/workflow/define/workflow-errors.js';
 import { completed, issued } from '../../../support/workflow/built-runs.js';
 import { replayed, work, type Code } from '../../../support/workflow/replayed-code.js';
 
@@ -81,13 +76,13 @@ it.each<BlockedReplay>([
   const message = problem?.message ?? '';
 
   expect(message.slice(0, start.length)).toBe(start);
-  expect(isRecordedValueMismatch({ message })).toBe(kind === 'recorded value');
-  expect(isWorkflowMethodError({ message })).toBe(kind === 'thrown');
+  expect(subcodeOf(problem) === 'RECORDED_VALUE_MISMATCH').toBe(kind === 'recorded value');
+  expect(subcodeOf(problem) === 'WORKFLOW_CODE_THREW').toBe(kind === 'thrown');
 });
 
 it('a signal after the end of its workflow is told from other rejected events', () => {
   const key = { name: 'order', id: 'a' };
 
-  expect(isSignalAfterEndReason(signalAfterEndError(key, 'use another id').message)).toBe(true);
-  expect(isSignalAfterEndReason(workflowNotFoundError(key).message)).toBe(false);
+  expect(subcodeOf(signalAfterEndError(key, 'use another id'))).toBe('SIGNAL_AFTER_END');
+  expect(subcodeOf(workflowNotFoundError({ ...key, id: 'has ended' }))).toBeUndefined();
 });

@@ -1,0 +1,38 @@
+import { expect, it } from 'vitest';
+import { subcodeOf } from '../../../../src/core/base/error-subcodes.js';
+import { PulseworkError, copyErrorAsNotSent } from '../../../../src/core/base/errors.js';
+import { toTransportError } from '../../../../src/transports/pulsar/official-errors.js';
+import { SERVER_ERROR_NUMBERS, serverError } from '../../../../src/transports/wire/network/server-errors.js';
+
+const { notAllowed, quotaExceeded, serviceNotReady, unknown } = SERVER_ERROR_NUMBERS;
+
+it.each([
+  { number: serviceNotReady, reason: 'Topic is being unloaded', subcode: 'SERVICE_NOT_READY' },
+  { number: quotaExceeded - 1, reason: 'Cannot create producer', subcode: 'QUOTA_HOLDS_PRODUCERS' },
+  { number: quotaExceeded, reason: 'Cannot create producer', subcode: 'QUOTA_REJECTS_PRODUCERS' },
+  { number: notAllowed, reason: 'Reached the maximum number of connections', subcode: 'CONNECTION_LIMIT_REACHED' },
+  { number: notAllowed, reason: 'Exceed maximum message size', subcode: 'TOPIC_SIZE_LIMIT' },
+  { number: notAllowed, reason: 'Reached the subscribe rate limit', subcode: undefined },
+])('the answer "$reason" has the subcode $subcode, also as a copy and as a cause', ({ number, reason, subcode }) => {
+  const error = serverError('PRODUCER', number, reason);
+  const timeout = new PulseworkError('CALL_TIMED_OUT', 'no answer', { cause: error });
+
+  expect([error, copyErrorAsNotSent(error), timeout].map(subcodeOf)).toEqual([subcode, subcode, subcode]);
+});
+
+it('a topic whose name looks like an error has no effect on the subcode', () => {
+  expect(subcodeOf(serverError('PRODUCER of "ProducerBlockedQuotaExceeded"', unknown, 'failed'))).toBeUndefined();
+});
+
+it("the official client's result for a full topic has the same subcode", () => {
+  const error = new Error('Failed to create producer: ProducerBlockedQuotaExceededException');
+
+  expect(subcodeOf(toTransportError('opening a producer', error))).toBe('QUOTA_REJECTS_PRODUCERS');
+});
+
+it('an error that is its own cause has no subcode', () => {
+  const error = new Error('cyclic');
+  error.cause = error;
+
+  expect(subcodeOf(error)).toBeUndefined();
+});
