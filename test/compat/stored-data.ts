@@ -32,6 +32,7 @@ export const COMMIT_BY_VERSION = {
   '1.6.0': '2bf3beae',
   '1.7.0': 'ee226efd',
   '1.8.0': '561143c6',
+  '1.9.0': 'a15108ca',
 } as const;
 export const RELEASES = Object.values(COMMIT_BY_VERSION);
 export type Release = (typeof RELEASES)[number];
