@@ -6,9 +6,16 @@ import * as workflow from 'pulsework/workflow';
 import { onTestFinished } from 'vitest';
 import type { Release as Commit } from '../../compat/stored-data.js';
 import { releasedPackage } from './released-package.js';
+import { storeWith } from './store-with.js';
 
 export const current = { ...core, ...workflow };
 export type Release = typeof current;
+
+/** The store object of an earlier release over the same data. Its engine reads `capabilities`, which differ by release. */
+export function storeOfRelease(release: Release, store: workflow.WorkflowStore): workflow.WorkflowStore {
+  const capabilities: unknown = Reflect.get(release.memoryWorkflowStore(), 'capabilities');
+  return storeWith(store, { capabilities } as Partial<workflow.WorkflowStore>);
+}
 
 /** @param commit the earlier release, by default 1.1.0 */
 export async function twoReleases(
@@ -40,11 +47,12 @@ export async function twoReleases(
     minute: () => Math.floor((clock.now() - zeroMs) / 60_000),
     addWorker: async (release: Release, options: Partial<workflow.WorkflowsOptions> = {}) => {
       const runtime = await startRuntime(release);
+      const shared = options.store ?? store;
       const workflows = await release.Workflows.start({
         runtime,
-        store,
         definitions: definitionsOf(release),
         ...options,
+        store: release === old ? storeOfRelease(old, shared) : shared,
       });
       return { workflows, stop: () => stop(runtime) };
     },
