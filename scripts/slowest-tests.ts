@@ -161,7 +161,7 @@ export const SLOWEST_TESTS: readonly string[] = [
   'test/workflow/client/timeline.test.ts',
   'test/workflow/deploys/changed-definitions.test.ts',
   'test/workflow/deploys/condition-order.test.ts',
-  'test/workflow/deploys/format-5-rollback.test.ts',
+  'test/workflow/deploys/format-5-runs.test.ts',
   'test/workflow/deploys/released-runs.stores.test.ts',
   'test/workflow/endings/cancelled-effects.test.ts',
   'test/workflow/endings/cleanup-limits.test.ts',

@@ -10,7 +10,6 @@ export interface Deposit {
   /** The idempotency key of each charge that has no refund. */
   readonly keptKeys: readonly string[];
   readonly hasReceipt: boolean;
-  /** Such a run has a journal format that the release cannot read. */
   readonly hasAskedAgain: boolean;
   /** A worker has recorded a receipt as the failure of an attempt. */
   readonly hasMisreadReceipt: boolean;
@@ -38,15 +37,14 @@ export async function readDeposits(pool: pg.Pool, { name }: Place, orders: reado
 }
 
 /**
- * A charge may stay only if a worker has named its key. This checkout may do that only for a step without a receipt.
+ * A charge may stay only if a worker has named its key, and only for a step without a receipt.
  * @param told the output of all workers
  */
 export function checkDeposits(deposits: readonly Deposit[], told: readonly string[]): string[] {
   return deposits.flatMap(({ order, status, keptKeys, hasReceipt, hasMisreadReceipt }) => {
     if (hasMisreadReceipt) return `deposit ${order} has taken a receipt for a failure`;
     if (status !== 'cancelled') return `deposit ${order} is ${status}`;
-    const mayGiveUp = hasReceipt ? [GAVE_UP.release] : Object.values(GAVE_UP);
-    const lost = keptKeys.filter((key) => !mayGiveUp.some((prefix) => told.includes(`${prefix} ${key}`)));
+    const lost = keptKeys.filter((key) => hasReceipt || !told.includes(`${GAVE_UP} ${key}`));
     return lost.map((key) => `the charge ${key} has no refund`);
   });
 }

@@ -15,7 +15,6 @@ export interface Expectation {
   readonly endMs: number;
   /** After a kill, an effect outside a transaction may repeat with the same key. */
   readonly hasKills: boolean;
-  readonly hasDelivery: boolean;
 }
 
 const STEPS_BY_FATE = {
@@ -27,22 +26,22 @@ const DELIVERY_STEPS = ['insure', 'remind'];
 const TRANSACTIONAL_STEPS = ['charge', 'insure'];
 
 /** @param all oldest first */
-export function checkEffects(all: readonly Effect[], { orders, endMs, hasKills, hasDelivery }: Expectation): string[] {
+export function checkEffects(all: readonly Effect[], { orders, endMs, hasKills }: Expectation): string[] {
   const isFirst = (effect: Effect) =>
     effect === all.find(({ id, step, key }) => id === effect.id && step === effect.step && key === effect.key);
   const effects = all.filter((effect) => !hasKills || TRANSACTIONAL_STEPS.includes(effect.step) || isFirst(effect));
   return [
-    ...orders.flatMap((order) => checkOrder(effects, order, hasDelivery ? DELIVERY_STEPS : [])),
+    ...orders.flatMap((order) => checkOrder(effects, order)),
     ...checkLimit(effects),
     ...checkTicks(effects, endMs),
   ];
 }
 
-function checkOrder(effects: readonly Effect[], order: number, otherSteps: readonly string[]): string[] {
+function checkOrder(effects: readonly Effect[], order: number): string[] {
   const own = effects.filter(({ id }) => id === order);
   const steps = own.map(({ step }) => step);
   const timeOf = (step: string) => Number(own[steps.indexOf(step)]?.at);
-  if (steps.toSorted().join() !== [...STEPS_BY_FATE[fateOf(order)], ...otherSteps].toSorted().join()) {
+  if (steps.toSorted().join() !== [...STEPS_BY_FATE[fateOf(order)], ...DELIVERY_STEPS].toSorted().join()) {
     return [`order ${order} must be ${fateOf(order)}, but has the effects [${steps.join(', ')}]`];
   }
   return timeOf('open box') - timeOf('reserve') < SLEEP_MS ? [`order ${order} woke early`] : [];

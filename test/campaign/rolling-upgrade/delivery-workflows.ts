@@ -1,5 +1,5 @@
-// The part of the application that needs release 1.2.0: transactional steps, streams, callbacks, batches, and delayed
-// and replacing starts. Each order ends with the effects `insure` and `remind`.
+// The part of the application with transactional steps, streams, callbacks, batches, and delayed and replacing starts.
+// Each order ends with the effects `insure` and `remind`.
 import { z } from 'zod';
 import type * as core from '../../../src/index.js';
 import type { PostgresQuerier } from '../../../src/postgres.js';

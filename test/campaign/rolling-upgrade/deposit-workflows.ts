@@ -1,5 +1,5 @@
-// The part of the application that needs release 1.3.0: each order pays a deposit in a remote step, and is cancelled
-// once the service has begun. Every process is both a worker and the service, so all pairs of versions meet.
+// Each order pays a deposit in a remote step, and is cancelled once the service has begun. Every process is both a
+// worker and the service, so all pairs of versions meet.
 import { z } from 'zod';
 import type * as core from '../../../src/index.js';
 import type { PostgresQuerier } from '../../../src/postgres.js';

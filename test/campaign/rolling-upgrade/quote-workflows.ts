@@ -1,5 +1,5 @@
-// The part of the application that needs release 1.4.0: each order has a quote that is paused during a step, and resumed
-// much later. Two patches follow that step, in a turn that issues no command. One is live from the start.
+// Each order has a quote that is paused during a step, and resumed much later. Two patches follow that step, in a turn
+// that issues no command. One is live from the start.
 import { z } from 'zod';
 import type * as core from '../../../src/index.js';
 import type * as workflow from '../../../src/workflow.js';
@@ -8,35 +8,28 @@ export interface QuoteDependencies {
   readonly api: typeof core & typeof workflow;
   /** Resolves once this worker's workflows have started. */
   readonly workflows: Promise<workflow.Workflows>;
-  readonly isRelease: boolean;
   readonly hasLatePatch: boolean;
-  readonly tell: (line: string) => void;
 }
 
 export interface Quote {
-  readonly wasPausedByRelease: boolean;
   readonly hasLivePatch: boolean;
   readonly hasLatePatch: boolean;
 }
 
-export const skippedByRelease = (order: number): string => `the release skipped the patch of quote ${order}`;
-
-export function defineQuotes({ api, workflows, isRelease, hasLatePatch, tell }: QuoteDependencies) {
+export function defineQuotes({ api, workflows, hasLatePatch }: QuoteDependencies) {
   const quote = api.defineWorkflow({
     name: 'quote',
     version: 1,
     input: z.number(),
     triggers: [api.startOn(api.topic('orders', { payload: z.number() }), { id: ({ payload }) => String(payload) })],
-    async run(flow, order): Promise<Quote> {
+    async run(flow): Promise<Quote> {
       const accepted = flow.signal('accepted');
-      const wasPausedByRelease = await flow.step('measure', async () => {
+      await flow.step('measure', async () => {
         await (await workflows).pause('quote', flow.id);
-        return isRelease;
       });
       const patches = { hasLivePatch: flow.patched('live'), hasLatePatch: hasLatePatch && flow.patched('late') };
-      if (isRelease && !patches.hasLivePatch) tell(skippedByRelease(order));
       await accepted;
-      return { wasPausedByRelease, ...patches };
+      return patches;
     },
   });
   const resume = api.defineHandler({

@@ -1,4 +1,4 @@
-// The part of the application that needs release 1.8.0: sagas that fail and refund until an operator repairs them.
+// Sagas that fail and refund until an operator repairs them.
 import { z } from 'zod';
 import type * as core from '../../../src/index.js';
 import type * as workflow from '../../../src/workflow.js';

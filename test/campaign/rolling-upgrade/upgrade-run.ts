@@ -1,4 +1,4 @@
-// Replaces three workers of a release one by one, and then puts them back, with orders in every stage.
+// Replaces three workers of the last release one by one, and then puts them back, with orders in every stage.
 import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
 import { z } from 'zod';
@@ -34,7 +34,7 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
   const runtime = await Runtime.start({
     transport: wire({ serviceUrl: place.pulsarUrl }),
     namespace: place.namespace,
-    handlers: place.hasLoad ? defineObservers(fanOuts, outbox) : [],
+    handlers: defineObservers(fanOuts, outbox),
     logger: consoleLogger({ level: 'error' }),
   });
   const publish = (topicName: string, order: number) => runtime.publisher(topic<number>(topicName)).publish(order);
@@ -43,14 +43,14 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
   const pending: number[] = [];
   const followUp = async (order: number) => {
     await publish('mails', order);
-    if (place.hasQuotes) await publish('quote-resumes', order);
+    await publish('quote-resumes', order);
     if (fateOf(order) !== 'rejected') await publish(fateOf(order) === 'shipped' ? 'pickups' : 'cancellations', order);
   };
   const placeOrders = async (count: number) => {
     for (let i = 0; i < count; i++) {
       const order = orders.push(orders.length + 1);
       await Promise.all([publish('orders', order), publish('mails', order), sleep(random() * 1_000)]);
-      if (place.hasLoad && hasFanOut(order)) await publish(FAN_OUT_TOPIC, order);
+      if (hasFanOut(order)) await publish(FAN_OUT_TOPIC, order);
       pending.push(order);
       if (pending.length > 2 * ORDERS_PER_RESTART) {
         await followUp(pending.splice(Math.floor(random() * pending.length), 1)[0]!);
@@ -76,12 +76,8 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     if (paused.length > 0) return [];
     for (const worker of workers.slice(1)) await worker.terminate();
     await replace(0, undefined, { hasLatePatch: true });
-    const quotes = await endQuotes(
-      client,
-      orders,
-      started.flatMap(({ told }) => told),
-    );
-    violations.push(...checkQuotes(quotes, killed !== undefined, place.releaseSkipsPatches));
+    const quotes = await endQuotes(client, orders);
+    violations.push(...checkQuotes(quotes));
     return quotes;
   };
   let releaseRuntime: Runtime | undefined;
@@ -109,21 +105,21 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     return operator;
   };
   /** Returns how many retried runs have waited from the first replacement until after the last. */
-  const deploy = async (packageUrl: string | undefined, operator: SagaOperator | undefined): Promise<number> => {
-    const before = (await operator?.findWaiting()) ?? [];
+  const deploy = async (packageUrl: string | undefined, operator: SagaOperator): Promise<number> => {
+    const before = await operator.findWaiting();
     for (const index of WORKERS) {
-      const replacing = replace(index, packageUrl).then(() => operator?.repairRound());
+      const replacing = replace(index, packageUrl).then(() => operator.repairRound());
       await Promise.all([replacing, placeOrders(ORDERS_PER_RESTART)]);
     }
-    const after = (await operator?.findWaiting()) ?? [];
+    const after = await operator.findWaiting();
     return before.filter((id) => after.includes(id)).length;
   };
   const upgradeAndRollBack = async () => {
-    const operator = place.hasSagas ? await failSagas() : undefined;
+    const operator = await failSagas();
     for (const index of WORKERS) await replace(index, releaseUrl);
-    await Promise.all([placeOrders(3 * ORDERS_PER_RESTART), operator?.repairRound()]);
+    await Promise.all([placeOrders(3 * ORDERS_PER_RESTART), operator.repairRound()]);
     const atUpgrade = await deploy(undefined, operator);
-    await Promise.all([placeOrders(3 * ORDERS_PER_RESTART), operator?.repairUnderNewFleet()]);
+    await Promise.all([placeOrders(3 * ORDERS_PER_RESTART), operator.repairUnderNewFleet()]);
     const atRollback = await deploy(releaseUrl, operator);
     return { operator, atUpgrade, atRollback };
   };
@@ -143,37 +139,30 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
       orders,
       endMs: systemClock.now(),
       hasKills: killed !== undefined,
-      hasDelivery: place.hasDelivery,
     });
-    if (operator !== undefined) violations.push(...(await operator.endSagas({ atUpgrade, atRollback })));
-    const parents = place.hasLoad ? orders.filter(hasFanOut) : [];
+    violations.push(...(await operator.endSagas({ atUpgrade, atRollback })));
+    const parents = orders.filter(hasFanOut);
     violations.push(...(await untilPassing(() => fanOuts.findViolations(parents, killed !== undefined))));
-    if (place.hasLoad) violations.push(...(await untilPassing(() => outbox.findViolations())));
-    const depositsNow = () => readDeposits(pool, place, place.hasDeposits ? orders : []);
+    violations.push(...(await untilPassing(() => outbox.findViolations())));
+    const depositsNow = () => readDeposits(pool, place, orders);
     const check = (deposits: readonly Deposit[]) =>
       checkDeposits(
         deposits,
         started.flatMap(({ told }) => told),
       );
-    // The release must end every other run. One that has asked again waits for an upgraded worker.
-    violations.push(
-      ...(await untilPassing(async () => check((await depositsNow()).filter((each) => !each.hasAskedAgain)))),
-    );
-    const waiting = (await depositsNow()).filter(({ status }) => status !== 'cancelled').length;
-    if (waiting > 0) await replace(0, undefined);
     violations.push(...(await untilPassing(async () => check(await depositsNow()))));
     const deposits = await depositsNow();
-    if (place.hasDeposits && !deposits.some(({ hasAskedAgain }) => hasAskedAgain)) {
+    if (!deposits.some(({ hasAskedAgain }) => hasAskedAgain)) {
       violations.push('no cancelled step has asked again');
     }
-    const quotes = place.hasQuotes ? await patchAndEndQuotes(violations) : [];
+    const quotes = await patchAndEndQuotes(violations);
     const errors = started.flatMap(({ told }) =>
       told.filter((line) => line.startsWith('error') && !line.includes(REJECTION) && !isExpectedSagaError(line)),
     );
     const load = { fanOuts: parents.length, outboxMessages: outbox.receivedCount };
-    const sagas = { retried: 0, markedDone: 0, ...operator?.counts, atUpgrade, atRollback };
+    const sagas = { ...operator.counts, atUpgrade, atRollback };
     violations.push(...errors);
-    return { orders: orders.length, inFlight, load, deposits, waiting, quotes, sagas, violations };
+    return { orders: orders.length, inFlight, load, deposits, quotes, sagas, violations };
   } finally {
     const closing = Promise.all([runtime.close(), releaseRuntime?.close()]).then(() => pool.end());
     await Promise.all([...workers.map((worker) => worker.kill()), closing]);

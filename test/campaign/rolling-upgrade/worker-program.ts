@@ -16,20 +16,7 @@ import { defineSaga } from './saga-workflows.js';
 import { GAVE_UP, MAX_PACKING, REJECTION, SLEEP_MS, TICK_MS, fateOf, type WorkerSettings } from './workload.js';
 
 const settings = JSON.parse(process.argv[2] ?? '{}') as WorkerSettings;
-const {
-  hasDelivery,
-  hasDeposits,
-  hasQuotes,
-  hasLoad,
-  hasSagas,
-  hasLatePatch = false,
-  hasScopeBug = false,
-  name,
-  namespace,
-  packageUrl,
-  postgresUrl,
-  pulsarUrl,
-} = settings;
+const { hasLatePatch = false, hasScopeBug = false, name, namespace, packageUrl, postgresUrl, pulsarUrl } = settings;
 const current = { ...core, ...postgres, ...workflow, wire };
 const api = packageUrl === undefined ? current : ((await import(packageUrl)) as typeof current);
 
@@ -93,7 +80,7 @@ const outbox = api.postgresOutbox(database);
 const inbox = api.effects(topicOf('orders'), { store: api.postgresEffects(database), scope: 'bill', ttlMs });
 const bill = api.defineHandler({
   ...on('orders', 'bill'),
-  retryTopic: hasDelivery ? 'late-orders' : true,
+  retryTopic: 'late-orders',
   effects: inbox,
   async handle(delivery) {
     const { payload: order, attempt } = delivery;
@@ -134,17 +121,10 @@ async function hasReserved(order: number): Promise<boolean> {
 
 let onStarted: (workflows: workflow.Workflows) => void;
 const started = new Promise<workflow.Workflows>((resolve) => (onStarted = resolve));
-const delivery = hasDelivery
-  ? defineDelivery({ api, effects: api.postgresEffects(database), workflows: started, record })
-  : { handlers: [], definitions: [] };
-const deposits = hasDeposits
-  ? defineDeposits({ api, workflows: started, pool, table: `${name}_deposits` })
-  : { handlers: [], definitions: [] };
-const quotes = hasQuotes
-  ? defineQuotes({ api, workflows: started, isRelease: packageUrl !== undefined, hasLatePatch, tell })
-  : { handlers: [], definitions: [] };
+const delivery = defineDelivery({ api, effects: api.postgresEffects(database), workflows: started, record });
+const deposits = defineDeposits({ api, workflows: started, pool, table: `${name}_deposits` });
+const quotes = defineQuotes({ api, workflows: started, hasLatePatch });
 
-const gaveUp = packageUrl === undefined ? GAVE_UP.checkout : GAVE_UP.release;
 const ignore = () => undefined;
 const runtime = await api.Runtime.start({
   transport: api.wire({ serviceUrl: pulsarUrl }),
@@ -165,13 +145,12 @@ const runtime = await api.Runtime.start({
     debug: ignore,
     info: ignore,
     warn(message, fields) {
-      if (message.includes('cannot compensate a remote step')) tell(`${gaveUp} ${String(fields?.['idempotencyKey'])}`);
+      if (message.includes('cannot compensate a remote step')) tell(`${GAVE_UP} ${String(fields?.['idempotencyKey'])}`);
     },
     error: (message, fields) => tell(`error ${message} ${JSON.stringify(fields)}`),
   },
 });
 const store = api.postgresWorkflowStore(database);
-const regular = { everyMs: TICK_MS, catchUp: 'all', input: null } as const;
 engine.workflows = await api.Workflows.start({
   runtime,
   store,
@@ -182,16 +161,15 @@ engine.workflows = await api.Workflows.start({
     ...delivery.definitions,
     ...deposits.definitions,
     ...quotes.definitions,
-    ...(hasLoad ? defineFanOuts(api, pool, name) : []),
-    ...(hasSagas ? [defineSaga(api, new SagaLedger(pool, name), hasScopeBug)] : []),
+    ...defineFanOuts(api, pool, name),
+    defineSaga(api, new SagaLedger(pool, name), hasScopeBug),
   ],
-  ...(hasDelivery && { schedules: [{ workflow: tick, id: 'regular', ...regular }] }),
+  schedules: [{ workflow: tick, id: 'regular', everyMs: TICK_MS, catchUp: 'all', input: null }],
 });
 onStarted!(engine.workflows);
-if (!hasDelivery) await engine.workflows.schedules.set(tick, 'regular', regular);
-const stopWriters = hasLoad ? startWriters(api, outbox, settings) : undefined;
+const stopWriters = startWriters(api, outbox, settings);
 async function stop(): Promise<void> {
-  await stopWriters?.();
+  await stopWriters();
   await runtime.drain();
   await pool.end();
 }

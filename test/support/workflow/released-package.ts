@@ -10,17 +10,16 @@ import type * as Sqlite from 'pulsework/sqlite';
 import type * as Workflow from 'pulsework/workflow';
 import { extractCommit, hasCommit } from '../git-history.js';
 import { ROOT } from '../repository-root.js';
-import { RELEASE, type Release } from '../../compat/stored-data.js';
+import type { Release } from '../../compat/stored-data.js';
 
 export type Package = typeof Core & typeof Postgres & typeof Sqlite & typeof Workflow;
 
 export { hasCommit };
-export const hasRelease = hasCommit(RELEASE);
 
 const packages = new Map<Release, Promise<Package>>();
 
 /** A test worker builds each release once, for all of its files. */
-export function releasedPackage(release: Release = RELEASE): Promise<Package> {
+export function releasedPackage(release: Release): Promise<Package> {
   const loading = packages.get(release) ?? withReleasedBundle(release, async (url) => (await import(url)) as Package);
   packages.set(release, loading);
   return loading;

@@ -45,6 +45,7 @@ export async function twoReleases(
     clock,
     store,
     minute: () => Math.floor((clock.now() - zeroMs) / 60_000),
+    /** @param release `current`, `old`, or any other result of `releasedPackage` */
     addWorker: async (release: Release, options: Partial<workflow.WorkflowsOptions> = {}) => {
       const runtime = await startRuntime(release);
       const shared = options.store ?? store;
@@ -52,7 +53,7 @@ export async function twoReleases(
         runtime,
         definitions: definitionsOf(release),
         ...options,
-        store: release === old ? storeOfRelease(old, shared) : shared,
+        store: release === current ? shared : storeOfRelease(release, shared),
       });
       return { workflows, stop: () => stop(runtime) };
     },

@@ -1,12 +1,13 @@
-// The journal decides whether a condition came before a publish, so each release replays the order of the other.
+// The journal decides whether a condition came before a publish, so a run keeps the order of release 1.2.0.
 import { seconds } from 'pulsework';
 import type { ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
+import { COMMIT_BY_VERSION } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { current, twoReleases } from '../../support/workflow/two-releases.js';
 
-const RELEASE_1_2 = '506a99dd';
+const RELEASE_1_2 = COMMIT_BY_VERSION['1.2.0'];
 
 async function run(flow: ExtendedFlow): Promise<readonly string[]> {
   const order: string[] = [];
@@ -23,25 +24,22 @@ async function run(flow: ExtendedFlow): Promise<readonly string[]> {
   return order;
 }
 
-it.for([
-  ['this release', 'release 1.2.0', ['condition', 'publish']],
-  ['release 1.2.0', 'this release', ['publish']],
-] as const)('a run that %s began keeps its order on %s', async ([first, , result], context) => {
+it('a run that release 1.2.0 began keeps its order', async (context) => {
   skipWithoutCommit(context, RELEASE_1_2);
   const fleet = await twoReleases(
-    ({ defineWorkflow }) => [
-      defineWorkflow({ name: 'job', version: 1, input: z.null(), run: (flow) => run(flow as ExtendedFlow) }),
-    ],
+    ({ defineWorkflow }) => [defineWorkflow({ name: 'job', version: 1, input: z.null(), run })],
     RELEASE_1_2,
   );
-  const [before, after] = first === 'this release' ? [current, fleet.old] : [fleet.old, current];
-  const beginner = await fleet.addWorker(before);
+  const beginner = await fleet.addWorker(fleet.old);
   await beginner.workflows.start('job', { id: 'a', input: null });
   await fleet.clock.advanceBy(seconds(5));
   await beginner.stop();
-  const finisher = await fleet.addWorker(after);
+  const finisher = await fleet.addWorker(current);
   await finisher.workflows.signal('job', 'a', 'finish', null);
   await fleet.clock.advanceBy(seconds(5));
 
-  expect((await fleet.store.read({ name: 'job', id: 'a' }))?.record).toMatchObject({ status: 'completed', result });
+  expect((await fleet.store.read({ name: 'job', id: 'a' }))?.record).toMatchObject({
+    status: 'completed',
+    result: ['publish'],
+  });
 });

@@ -5,13 +5,13 @@ import type { Workflows, WorkflowsOptions } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { LAST_RELEASE } from '../../compat/stored-data.js';
-import { hasCommit } from '../../support/workflow/released-package.js';
+import { skipWithoutCommit } from '../../support/git-history.js';
 import { current, twoReleases, type Release } from '../../support/workflow/two-releases.js';
 
 const range = (length: number) => Array.from({ length }, (_, n) => n);
 const job = { name: 'job', version: 1, input: z.any() };
 
-beforeEach(({ skip }) => skip(!hasCommit(LAST_RELEASE), `this clone does not contain commit ${LAST_RELEASE}`));
+beforeEach((context) => skipWithoutCommit(context, LAST_RELEASE));
 
 describe.each([
   ['an upgrade', false, false],

@@ -1,12 +1,11 @@
-// A step that has returned after its timeout keeps its refund beside workers of release 1.7.0.
+// A step that has returned after its timeout keeps its refund through an upgrade and a rollback.
 import { fixedBackoff, minutes, seconds } from 'pulsework';
 import type { ExtendedFlow, ExtendedStep } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
+import { COMMIT_BY_VERSION, LAST_RELEASE } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { current, twoReleases, type Release } from '../../support/workflow/two-releases.js';
-
-const RELEASE_1_7 = 'ee226efd';
 
 type Attempt = (step: ExtendedStep, release: Release) => unknown;
 
@@ -17,13 +16,12 @@ function catchesAbort(value: unknown): (step: ExtendedStep) => unknown {
   return ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', () => resolve(value)));
 }
 
-beforeEach((context) => skipWithoutCommit(context, RELEASE_1_7));
-
 describe.each([
-  { first: 'old', second: 'old' },
-  { first: 'old', second: 'new' },
-  { first: 'new', second: 'old' },
-])('a payment that the $first release has received late is refunded by the $second one', ({ first, second }) => {
+  { deploy: 'an upgrade from 1.7.0', commit: COMMIT_BY_VERSION['1.7.0'], isRollback: false },
+  { deploy: 'a rollback', commit: LAST_RELEASE, isRollback: true },
+])('a payment that has arrived late is refunded after $deploy', ({ commit, isRollback }) => {
+  beforeEach((context) => skipWithoutCommit(context, commit));
+
   it.each([
     { name: 'the next attempt is refused', next: refuses, status: 'failed' },
     { name: 'the run is cancelled while the gateway is down', next: throws, status: 'cancelled' },
@@ -42,14 +40,14 @@ describe.each([
       (release) => [
         release.defineWorkflow({ name: 'order', version: 1, input: z.null(), run: (flow) => run(flow, release) }),
       ],
-      RELEASE_1_7,
+      commit,
     );
-    const firstWorker = await addWorker(first === 'old' ? old : current);
+    const firstWorker = await addWorker(isRollback ? current : old);
     await firstWorker.workflows.start('order', { id: 'a', input: null });
     await clock.advanceBy(seconds(15));
     await firstWorker.stop();
 
-    const { workflows } = await addWorker(second === 'old' ? old : current);
+    const { workflows } = await addWorker(isRollback ? old : current);
     if (status === 'cancelled') await workflows.cancel('order', 'a');
     await clock.advanceBy(minutes(3));
 

@@ -1,4 +1,4 @@
-// Workers of a release and current workers exchange events through one database and one broker.
+// Workers of the last release and current workers exchange events through one database and one broker.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,8 +8,8 @@ import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { WorkflowClient, defineWorkflow, type ExtendedFlow, type WorkflowStore } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe } from 'vitest';
 import { z } from 'zod';
-import { releasesToCheck } from '../../compat/releases-to-check.js';
-import { STABLE_RELEASES } from '../../compat/stored-data.js';
+import { LAST_RELEASE } from '../../compat/stored-data.js';
+import { skipWithoutCommit } from '../../support/git-history.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
 import { Fleet, eventually } from '../../support/workflow/every-store.js';
 import { withOutage } from '../../support/workflow/fleet-tools.js';
@@ -99,29 +99,25 @@ async function upgradeSideBySide(fleet: Fleet, oldStore: () => WorkflowStore): P
   }
 }
 
-describe.each(releasesToCheck(STABLE_RELEASES))(
-  'beside a worker of release %s, every event takes effect once',
-  (release) => {
-    beforeAll(async () => {
-      if (hasCommit(release)) released = await releasedPackage(release);
-    }, 180_000);
-    beforeEach(({ skip }) => skip(!hasCommit(release), `this clone does not contain commit ${release}`));
+describe('beside a worker of the last release, every event takes effect once', () => {
+  beforeAll(async () => {
+    if (hasCommit(LAST_RELEASE)) released = await releasedPackage(LAST_RELEASE);
+  }, 180_000);
+  beforeEach(({ skip }) => skipWithoutCommit({ skip }, LAST_RELEASE));
 
-    // Beside release 1.0.0, each test can be idle for most of a minute, so they wait together.
-    test.concurrent('on SQLite', ({ expect, onTestFinished }) => {
-      const dir = mkdtempSync(join(tmpdir(), 'pulsework-mixed-'));
-      onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
-      const options = { path: join(dir, 'workflows.db') };
-      return new Fleet(() => sqliteWorkflowStore(options), expect).run((fleet) =>
-        upgradeSideBySide(fleet, () => released.sqliteWorkflowStore(options)),
-      );
-    });
+  test.concurrent('on SQLite', ({ expect, onTestFinished }) => {
+    const dir = mkdtempSync(join(tmpdir(), 'pulsework-mixed-'));
+    onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+    const options = { path: join(dir, 'workflows.db') };
+    return new Fleet(() => sqliteWorkflowStore(options), expect).run((fleet) =>
+      upgradeSideBySide(fleet, () => released.sqliteWorkflowStore(options)),
+    );
+  });
 
-    test.concurrent('on PostgreSQL', ({ expect, postgres }) => {
-      const options = { pool: postgres.pool, schema: postgres.schema };
-      return new Fleet(() => postgresWorkflowStore(options), expect).run((fleet) =>
-        upgradeSideBySide(fleet, () => released.postgresWorkflowStore(options)),
-      );
-    });
-  },
-);
+  test.concurrent('on PostgreSQL', ({ expect, postgres }) => {
+    const options = { pool: postgres.pool, schema: postgres.schema };
+    return new Fleet(() => postgresWorkflowStore(options), expect).run((fleet) =>
+      upgradeSideBySide(fleet, () => released.postgresWorkflowStore(options)),
+    );
+  });
+});

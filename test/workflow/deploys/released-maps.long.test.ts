@@ -1,17 +1,22 @@
-// A map that workers of this release and of 1.2.0 take over from each other.
+// A map continues after an upgrade from release 1.2.0, and after a rollback to the last release.
 import { minutes, seconds } from 'pulsework';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { hasCommit } from '../../support/workflow/released-package.js';
+import { COMMIT_BY_VERSION, LAST_RELEASE } from '../../compat/stored-data.js';
+import { skipWithoutCommit } from '../../support/git-history.js';
 import { current, twoReleases } from '../../support/workflow/two-releases.js';
 
 const ITEMS = Array.from({ length: 12 }, (_, n) => n);
 
+const RELEASE_1_2 = COMMIT_BY_VERSION['1.2.0'];
+
 it.for([
-  ['runs on both, if no item has given up its slot', 1, 'send'],
-  ['waits for this release, once an item has given up its slot', 2, 'journal format 6'],
-] as const)('a map %s', async ([, concurrency, waitOnOldWorker], context) => {
-  context.skip(!hasCommit('506a99dd'), 'the clone lacks the commit of 1.2.0');
+  { deploy: 'an upgrade from 1.2.0', commit: RELEASE_1_2, isRollback: false, concurrency: 1 },
+  { deploy: 'an upgrade from 1.2.0', commit: RELEASE_1_2, isRollback: false, concurrency: 2 },
+  { deploy: 'a rollback', commit: LAST_RELEASE, isRollback: true, concurrency: 2 },
+])('a map with a concurrency of $concurrency sends each item once through $deploy', async (row, context) => {
+  const { commit, isRollback, concurrency } = row;
+  skipWithoutCommit(context, commit);
   const sent: number[] = [];
   const { old, clock, store, addWorker } = await twoReleases((release) => {
     const send = (n: number, { attempt }: { attempt: number }) =>
@@ -24,26 +29,19 @@ it.for([
         run: (flow) => flow.map('send', ITEMS, send, { concurrency }),
       }),
     ];
-  }, '506a99dd');
-  for (const [release, forMs] of [
-    [old, seconds(90)],
-    [current, seconds(90)],
-    [old, minutes(5)],
-  ] as const) {
-    const worker = await addWorker(release);
-    await worker.workflows.start('job', { id: 'a', input: null });
-    await clock.advanceBy(forMs);
-    await worker.stop();
-  }
-  expect((await store.get({ name: 'job', id: 'a' }))?.waits.at(-1)?.name).toContain(waitOnOldWorker);
-  expect(sent).toHaveLength(6);
-  await addWorker(current);
-  await clock.advanceBy(minutes(35));
+  }, commit);
+  const first = await addWorker(isRollback ? current : old);
+  await first.workflows.start('job', { id: 'a', input: null });
+  await clock.advanceBy(seconds(90));
+  await first.stop();
+  expect((await store.get({ name: 'job', id: 'a' }))?.status).toBe('running');
+  await addWorker(isRollback ? old : current);
+  await clock.advanceBy(minutes(40));
   expect([(await store.get({ name: 'job', id: 'a' }))?.result, sent.toSorted((a, b) => a - b)]).toEqual([ITEMS, ITEMS]);
 });
 
 it('a run survives a rollback after brief failures of its items', async (context) => {
-  context.skip(!hasCommit('506a99dd'), 'the clone lacks the commit of 1.2.0');
+  skipWithoutCommit(context, LAST_RELEASE);
   const { old, clock, store, addWorker } = await twoReleases(
     (release) => [
       release.defineWorkflow({
@@ -59,7 +57,7 @@ it('a run survives a rollback after brief failures of its items', async (context
         },
       }),
     ],
-    '506a99dd',
+    LAST_RELEASE,
   );
   const worker = await addWorker(current);
   await worker.workflows.start('job', { id: 'a', input: null });

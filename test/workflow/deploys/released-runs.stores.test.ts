@@ -5,10 +5,11 @@ import type { ExtendedFlow, ExtendedHandle } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe, expect } from 'vitest';
 import { z } from 'zod';
 import { LAST_RELEASE, STABLE_RELEASES } from '../../compat/stored-data.js';
-import { eventually, isPostgresRun, onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
+import { isPostgresRun, onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { hasCommit, releasedPackage, type Package } from '../../support/workflow/released-package.js';
+import { storeOfRelease } from '../../support/workflow/two-releases.js';
 
 const OPTIONS = { scanIntervalMs: 200 };
 /**
@@ -22,14 +23,15 @@ let released: Package;
 async function onRelease(
   fleet: Fleet,
   run: (flow: ExtendedFlow) => Promise<unknown>,
-  body: (handle: ExtendedHandle) => Promise<void>,
+  body: (handle: ExtendedHandle<string>) => Promise<void>,
   options = OPTIONS,
 ): Promise<void> {
   const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
   const runtime = await released.Runtime.start({ transport: embedded({ broker: fleet.broker }), handlers: [], logger });
   try {
     const definitions = [released.defineWorkflow({ name: 'main', version: 1, input: z.any(), run })];
-    const workflows = await released.Workflows.start({ runtime, store: fleet.newStore(), definitions, ...options });
+    const store = storeOfRelease(released, fleet.newStore());
+    const workflows = await released.Workflows.start({ runtime, store, definitions, ...options });
     await body(await workflows.start('main', { id: 'A', input: null }));
   } finally {
     await runtime.close();
@@ -103,7 +105,7 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
     expect(charged).toEqual(quoted);
   });
 
-  if (release !== '1a0a6bcc') {
+  if (release === LAST_RELEASE) {
     onEveryStore('a current run finishes on the release after a rollback', async (fleet) => {
       const first = await fleet.worker([define('main', quoteAndWait)], OPTIONS);
       await fleet.waitsFor(await first.workflows.start('main', { id: 'A', input: null }), 'go');
@@ -113,23 +115,6 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
         const [quoted, values, approval] = (await handle.result({ timeoutMs: 60_000 })) as unknown[];
         expect([values, approval]).toEqual([quoted, 'ann']);
       });
-    });
-  } else {
-    onEveryStore('a current run stays blocked and intact on the release, and finishes afterwards', async (fleet) => {
-      const first = await fleet.worker([define('main', quoteAndWait)], OPTIONS);
-      const started = await first.workflows.start('main', { id: 'A', input: null });
-      await fleet.waitsFor(started, 'go');
-      const { journal } = await started.history();
-      await first.runtime.drain();
-      await onRelease(fleet, quoteAndWait, async (handle) => {
-        await handle.signal('go', 'ann');
-        await eventually(() => handle.describe()).toMatchObject({ status: 'blocked' });
-        expect((await handle.history()).journal).toEqual(journal);
-      });
-      const { workflows } = await fleet.worker([define('main', quoteAndWait)], OPTIONS);
-
-      const [quoted, values, approval] = (await workflows.handle('main', 'A').result()) as unknown[];
-      expect([values, approval]).toEqual([quoted, 'ann']);
     });
   }
 });

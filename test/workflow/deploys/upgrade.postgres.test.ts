@@ -1,4 +1,4 @@
-// A worker of the last release and a current worker share one database and one broker.
+// A current worker takes over the database of the first release, and shares one with a worker of the last release.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,21 +6,26 @@ import { embedded } from 'pulsework/embedded';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import type { ExtendedFlow, WorkflowStore } from 'pulsework/workflow';
-import { beforeAll, beforeEach, describe } from 'vitest';
+import { beforeEach, describe } from 'vitest';
 import { z } from 'zod';
 import { ADDITIVE_MIGRATIONS, MIGRATIONS, migrate } from '../../../src/stores/postgres/database/postgres-migrations.js';
-import { RELEASE } from '../../compat/stored-data.js';
+import { COMMIT_BY_VERSION, LAST_RELEASE } from '../../compat/stored-data.js';
+import { skipWithoutCommit } from '../../support/git-history.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
-import { Fleet, eventually } from '../../support/workflow/every-store.js';
+import { Fleet } from '../../support/workflow/every-store.js';
 import { define, publishEvent } from '../../support/workflow/fleet-tools.js';
-import { hasRelease, releasedPackage, type Package } from '../../support/workflow/released-package.js';
+import { releasedPackage, type Package } from '../../support/workflow/released-package.js';
 
 const IDS = Array.from({ length: 8 }, (_, n) => `w${n}`);
 const OPTIONS = { scanIntervalMs: 200 };
 
-let released: Package;
+interface Deploy {
+  readonly released: Package;
+  readonly oldStore: () => WorkflowStore;
+  readonly rollsBack: boolean;
+}
 
-async function upgradeAndRollBack(fleet: Fleet, oldStore: () => WorkflowStore): Promise<void> {
+async function upgrade(fleet: Fleet, { released, oldStore, rollsBack }: Deploy): Promise<void> {
   const { expect } = fleet;
   const steps: string[] = [];
   const run = (release: string) => async (flow: ExtendedFlow) => {
@@ -49,44 +54,45 @@ async function upgradeAndRollBack(fleet: Fleet, oldStore: () => WorkflowStore): 
   for (const id of ['dated', ...IDS]) await fleet.waitsFor(await upgraded.workflows.start(job, { id, input: 0 }), 'go');
   await upgraded.workflows.signal(job, 'upgraded', 'go');
   expect(await upgraded.workflows.handle(job, 'upgraded').result()).toBe(5);
+  if (!rollsBack) return;
   await upgraded.runtime.drain();
 
   await withOldWorker(async (old) => {
-    // After a rollback, the old release opens the migrated database, finishes its own journals and runs no newer one.
+    // After a rollback, the old release opens the migrated database, and finishes the runs of both releases.
     for (const id of ['rolled-back', 'dated']) await old.signal('job', id, 'go');
     expect(await old.handle('job', 'rolled-back').result()).toBe(5);
-    await eventually(() => old.describe('job', 'dated'), expect).toMatchObject({ status: 'blocked' });
+    expect(await old.handle('job', 'dated').result()).toBe(5);
 
     // In a mixed fleet, either release may receive a signal or a timeout marker.
     const { workflows } = await fleet.worker([job], OPTIONS);
-    expect(await workflows.handle(job, 'dated').result()).toBe(5);
     for (const id of IDS) await publishEvent(fleet.broker, 'job', { id });
     expect(await Promise.all(IDS.map((id) => workflows.handle(job, id).result()))).toEqual(IDS.map(() => 5));
   });
-  expect(new Set(steps.filter((step) => step.endsWith(' old')))).toEqual(new Set(['rolled-back old']));
+  expect(steps).toEqual(expect.arrayContaining(['upgraded new', 'rolled-back old', 'dated old']));
   expect(fleet.broker.topics().filter((name) => name.endsWith('-DLQ'))).toEqual([]);
 }
 
-describe('across a Pulsework upgrade, a rollback, and old and new workers side by side', () => {
-  beforeAll(async () => {
-    if (hasRelease) released = await releasedPackage();
-  }, 180_000);
-  beforeEach(({ skip }) => skip(!hasRelease, `this clone does not contain commit ${RELEASE}`));
+describe.each([
+  { name: 'an upgrade from the first release', commit: COMMIT_BY_VERSION['0.0.0'], rollsBack: false },
+  { name: 'an upgrade from the last release, a rollback and a mixed fleet', commit: LAST_RELEASE, rollsBack: true },
+])('through $name', ({ commit, rollsBack }) => {
+  beforeEach(({ skip }) => skipWithoutCommit({ skip }, commit));
 
-  // Beside the old worker, each test can be idle for two minutes, so they wait together.
-  test.concurrent('workflows keep running on SQLite', ({ expect, onTestFinished }) => {
+  test.concurrent('workflows keep running on SQLite', async ({ expect, onTestFinished }) => {
+    const released = await releasedPackage(commit);
     const dir = mkdtempSync(join(tmpdir(), 'pulsework-upgrade-'));
     onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
     const options = { path: join(dir, 'workflows.db') };
-    return new Fleet(() => sqliteWorkflowStore(options), expect).run((fleet) =>
-      upgradeAndRollBack(fleet, () => released.sqliteWorkflowStore(options)),
+    await new Fleet(() => sqliteWorkflowStore(options), expect).run((fleet) =>
+      upgrade(fleet, { released, oldStore: () => released.sqliteWorkflowStore(options), rollsBack }),
     );
   });
 
-  test.concurrent('workflows keep running on PostgreSQL', ({ expect, postgres }) => {
+  test.concurrent('workflows keep running on PostgreSQL', async ({ expect, postgres }) => {
+    const released = await releasedPackage(commit);
     const options = { pool: postgres.pool, schema: postgres.schema };
-    return new Fleet(() => postgresWorkflowStore(options), expect).run((fleet) =>
-      upgradeAndRollBack(fleet, () => released.postgresWorkflowStore(options)),
+    await new Fleet(() => postgresWorkflowStore(options), expect).run((fleet) =>
+      upgrade(fleet, { released, oldStore: () => released.postgresWorkflowStore(options), rollsBack }),
     );
   });
 });

@@ -17,7 +17,9 @@ import { test as base } from '../../support/servers/postgres/private-postgres.js
 import { SilentProxy } from '../../support/servers/postgres/silent-proxy.js';
 import { eventually } from '../../support/workflow/every-store.js';
 import { NO_SCANS, gate } from '../../support/workflow/fleet-tools.js';
-import { hasCommit, releasedPackage } from '../../support/workflow/released-package.js';
+import { LAST_RELEASE } from '../../compat/stored-data.js';
+import { skipWithoutCommit } from '../../support/git-history.js';
+import { releasedPackage } from '../../support/workflow/released-package.js';
 
 const CURRENT = { Runtime, WorkflowClient, Workflows, defineWorkflow, postgresWorkflowStore, workflowContract };
 const JOB = { name: 'job', version: 1, input: z.any() };
@@ -236,25 +238,22 @@ test('a worker ignores malformed notifications', async ({ fleet, postgres }) => 
   expect(fleet.published()).toBe(0);
 });
 
-test('clients of both releases wake the workers through an upgrade from 1.2.0 and a rollback', async ({
-  fleet,
-  skip,
-}) => {
-  skip(!hasCommit('506a99dd'), 'this clone lacks the release');
-  const release = await releasedPackage('506a99dd');
+test('clients of both releases wake the workers through an upgrade and a rollback', async ({ fleet, skip }) => {
+  skipWithoutCommit({ skip }, LAST_RELEASE);
+  const release = await releasedPackage(LAST_RELEASE);
+  const expectWakeUps = async (worker: string): Promise<void> => {
+    await eventually(fleet.listeners).toBe(1);
+    expect(await (await fleet.client()).run(5)).toEqual([worker]);
+    expect(await (await fleet.client({ release })).run(5)).toEqual([worker]);
+  };
   const old = await fleet.worker('old', { release });
-  const oldClient = await fleet.client({ release });
-  expect(await (await fleet.client()).run(5)).toEqual(['old']);
+  await expectWakeUps('old');
+
   const upgraded = await fleet.worker('new');
-  await eventually(fleet.listeners).toBe(1);
-  const client = await fleet.client();
-  expect(await client.run(5)).toEqual(['new']);
-  await oldClient.run(5);
   await old.runtime.drain();
-  expect(await oldClient.run(5)).toEqual(['new']);
+  await expectWakeUps('new');
+
   await fleet.worker('rolled back', { release });
   await upgraded.runtime.drain();
-  await eventually(fleet.listeners).toBe(0);
-
-  expect(await client.run(5)).toEqual(['rolled back']);
+  await expectWakeUps('rolled back');
 });

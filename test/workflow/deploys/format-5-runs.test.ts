@@ -1,15 +1,19 @@
-// A worker of release 1.1.0 leaves a run in journal format 5 as it is, and an upgraded worker then finishes the run.
+// Release 1.9.0 begins a run in journal format 5, which release 1.1.0 blocks, cancels or retries after a rollback.
+// This release finishes whatever they have left.
 import * as core from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import * as workflow from 'pulsework/workflow';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
+import { COMMIT_BY_VERSION } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { releasedPackage } from '../../support/workflow/released-package.js';
+import { current, storeOfRelease } from '../../support/workflow/two-releases.js';
 
 const { minutes, seconds } = core;
-const current = { ...core, ...workflow };
+const RELEASE_1_1 = COMMIT_BY_VERSION['1.1.0'];
+const RELEASE_1_9 = COMMIT_BY_VERSION['1.9.0'];
 const KEY = { name: 'job', id: 'a' };
 
 interface Case {
@@ -38,7 +42,7 @@ const CASES: Record<string, Case> = {
   },
   'a batch': {
     async run(flow, isOld) {
-      const batch = isOld ? flow.signal('item') : (flow as workflow.ExtendedFlow).collect('item', { maxItems: 2 });
+      const batch = isOld ? flow.signal('item') : flow.collect('item', { maxItems: 2 });
       await flow.race({ batch, idle: flow.sleep('idle', seconds(1)) });
     },
   },
@@ -51,7 +55,7 @@ const CASES: Record<string, Case> = {
 };
 
 async function startInFormat5({ run, options, cancellations = 0 }: Case) {
-  const old = await releasedPackage('e8249abd');
+  const old = await releasedPackage(RELEASE_1_1);
   const clock = new FakeClock();
   const broker = new EmbeddedBroker({ clock });
   const store = workflow.memoryWorkflowStore();
@@ -79,9 +83,13 @@ async function startInFormat5({ run, options, cancellations = 0 }: Case) {
         await flow.step('ship', () => steps.push(`ship ${String(address)}`));
       },
     });
-    return release.Workflows.start({ runtime, store, definitions: [job] });
+    return release.Workflows.start({
+      runtime,
+      store: release === current ? store : storeOfRelease(release, store),
+      definitions: [job],
+    });
   };
-  const workflows = await addWorker(current);
+  const workflows = await addWorker(await releasedPackage(RELEASE_1_9));
   await workflows.start('job', { id: 'a', input: null });
   for (let n = 0; n < cancellations; n++) await clock.advanceBy(seconds(1)).then(() => workflows.cancel('job', 'a'));
   await clock.advanceBy(minutes(1));
@@ -91,7 +99,7 @@ async function startInFormat5({ run, options, cancellations = 0 }: Case) {
 }
 
 describe.each(Object.entries(CASES))('a run with %s', (_, story) => {
-  beforeEach((context) => skipWithoutCommit(context, 'e8249abd'));
+  beforeEach((context) => skipWithoutCommit(context, RELEASE_1_1));
 
   it('keeps its journal, timer and signal through a rollback', async () => {
     const { old, clock, steps, stop, addWorker, read } = await startInFormat5(story);
@@ -104,17 +112,6 @@ describe.each(Object.entries(CASES))('a run with %s', (_, story) => {
     await stop();
     await addWorker(current);
     await clock.advanceBy(minutes(1));
-
-    expect([(await read()).record.status, steps]).toEqual(['completed', ['charge', 'ship home']]);
-  });
-
-  it('ends once while workers of both releases run', async () => {
-    const { old, clock, steps, stop, addWorker, read } = await startInFormat5(story);
-    await stop();
-    const oldWorkflows = await addWorker(old);
-    await addWorker(current);
-    await oldWorkflows.signal('job', 'a', 'address', 'home');
-    await clock.advanceBy(minutes(5));
 
     expect([(await read()).record.status, steps]).toEqual(['completed', ['charge', 'ship home']]);
   });
@@ -159,10 +156,10 @@ describe.each(Object.entries(CASES))('a run with %s', (_, story) => {
 });
 
 describe('a run with callbacks', () => {
-  beforeEach((context) => skipWithoutCommit(context, 'e8249abd'));
+  beforeEach((context) => skipWithoutCommit(context, RELEASE_1_1));
 
-  it('receives the answers and events that arrive while only release 1.1.0 runs, or both releases', async () => {
-    const old = await releasedPackage('e8249abd');
+  it('receives the answers and events that arrive while release 1.1.0 runs', async () => {
+    const old = await releasedPackage(RELEASE_1_1);
     const clock = new FakeClock();
     const broker = new EmbeddedBroker({ clock });
     const store = workflow.memoryWorkflowStore();
@@ -194,20 +191,27 @@ describe('a run with callbacks', () => {
       });
     const addWorker = async (release: typeof current) => {
       const runtime = await addRuntime(release);
-      await release.Workflows.start({ runtime, store, definitions: [job(release)] });
+      await release.Workflows.start({
+        runtime,
+        store: release === current ? store : storeOfRelease(release, store),
+        definitions: [job(release)],
+      });
       return runtime;
     };
     const within = async <T>(work: Promise<T>) => (await Promise.all([work, clock.advanceBy(minutes(1))]))[0];
-    const runtime = await addRuntime(current);
-    const client = await workflow.WorkflowClient.connect({ runtime, store, contracts: [job(current)] });
+    const writer = await releasedPackage(RELEASE_1_9);
+    const runtime = await addRuntime(writer);
+    const contracts = [job(writer)];
+    const client = await writer.WorkflowClient.connect({ runtime, store: storeOfRelease(writer, store), contracts });
     const publish = (key: string) => within(runtime.publisher(core.topic('events')).publish(key, { key }));
-    const upgraded = await addWorker(current);
+    const first = await addWorker(writer);
     await within(client.start('job', { id: 'a', input: null }));
-    await within(upgraded.drain());
+    await within(first.drain());
 
-    await addWorker(old);
+    const rolledBack = await addWorker(old);
     await publish('first');
     await expect(within(client.resolve(tokens[0]!, 'yes'))).rejects.toMatchObject({ code: 'CALL_TIMED_OUT' });
+    await within(rolledBack.drain());
     await addWorker(current);
     await publish('second');
     await clock.advanceBy(minutes(11));
