@@ -7,6 +7,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 const LONGEST = [
   'test/handlers/faults/cluster.pulsar.test.ts',
   'test/compat/install.npm.test.ts',
+  'test/compat/last-manual.npm.test.ts',
   'test/consumer/consumer.npm.test.ts',
   'test/handlers/transactions/transactions.pulsar.test.ts',
   'test/transports/broker-failures.pulsar.test.ts',

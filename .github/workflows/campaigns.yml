@@ -16,13 +16,11 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # `traffic` and `middle-releases` build releases from their commits.
+          # `traffic` builds the last release from its commit.
           fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: 24
           cache: npm
-      # `middle-releases` starts PostgreSQL from its binaries.
-      - run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends postgresql
       - run: npm ci
       - run: npm run campaigns -- weekly

@@ -34,18 +34,27 @@ export function firstColumn(text: string): string[] {
   return tableRows(text).flatMap(([cell = '']) => codeSpans(cell));
 }
 
+interface Sample {
+  readonly name: string;
+  readonly text: string;
+  readonly prints: string | undefined;
+}
+
 /**
- * The TypeScript samples of the README and the manual, each with the output that follows "It prints:". A sample that
- * starts with a comment such as `// billing.ts` gets that file name, so that others on its page can import it.
+ * The TypeScript samples of a page, each with the output that follows "It prints:". A sample that starts with a comment
+ * such as `// billing.ts` gets that file name, so that others on its page can import it.
  */
-export function documentSamples(): { name: string; text: string; prints: string | undefined }[] {
-  return manualPages.flatMap((path) =>
-    [...textOf(path).matchAll(/^```ts\n(.*?)^```$(?:\n\nIt prints:\n\n^```text\n(.*?)^```$)?/gms)].map(
-      ([, text = '', prints], index) => ({
-        name: `${path.replace(/\.md$/, '')}/${/^\/\/ ([\w-]+)\.ts\n/.exec(text)?.[1] ?? index}.ts`,
-        text,
-        prints,
-      }),
-    ),
+export function samplesOf(path: string, page: string): Sample[] {
+  return [...page.matchAll(/^```ts\n(.*?)^```$(?:\n\nIt prints:\n\n^```text\n(.*?)^```$)?/gms)].map(
+    ([, text = '', prints], index) => ({
+      name: `${path.replace(/\.md$/, '')}/${/^\/\/ ([\w-]+)\.ts\n/.exec(text)?.[1] ?? index}.ts`,
+      text,
+      prints,
+    }),
   );
+}
+
+/** The samples of the README and the manual. */
+export function documentSamples(): Sample[] {
+  return manualPages.flatMap((path) => samplesOf(path, textOf(path)));
 }

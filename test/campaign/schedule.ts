@@ -1,7 +1,7 @@
 // When each campaign runs, and at which size. docs/internals/campaigns.md explains the places.
 import type { CampaignName } from './catalog.js';
 
-/** `weekly` needs only PostgreSQL. A release runs it, `release`, and the share of its minor version modulo 4. */
+/** `weekly` needs only Node. A release runs it, `release`, and the share of its minor version modulo 4. */
 export const PLACES = ['weekly', 'release', 'share-0', 'share-1', 'share-2', 'share-3'] as const;
 
 export type Place = (typeof PLACES)[number];
@@ -43,11 +43,6 @@ export const SCHEDULE: Readonly<Record<CampaignName, readonly [Entry, ...Entry[]
   liveness: [{ place: 'weekly', args: '--runs 50' }],
   'load-balance': [{ place: 'weekly', args: '--runs 3' }],
   'long-outages': [{ place: 'weekly', args: '--runs 4' }],
-  'middle-releases': [
-    { place: 'weekly', args: '--check examples' },
-    { place: 'weekly', args: '--check api' },
-    { place: 'weekly', args: '--check workers' },
-  ],
   'option-pairs': [{ place: 'weekly', args: '--runs 1' }],
   'ordering-model': [{ place: 'weekly', args: '--runs 100' }],
   rehearsals: [
@@ -94,7 +89,6 @@ export const SCHEDULE: Readonly<Record<CampaignName, readonly [Entry, ...Entry[]
   consumers: [{ place: 'release' }],
   drills: [{ place: 'release' }],
   newest: [{ place: 'release' }],
-  'released-tests': [{ place: 'release' }],
   'rolling-upgrade': [{ place: 'release', args: '--runs 1' }],
 
   'batched-retries': [{ place: 'share-0' }],

@@ -1,4 +1,4 @@
-// Lists the commands, arguments and flags of `pulsework`.
+// Lists the commands, arguments and flags of `pulsework`, and compares two such lists.
 import type { Command } from 'commander';
 
 /** Maps each command line, such as `pulsework tail`, to its arguments, flags and flag values. */
@@ -17,4 +17,27 @@ export function commandLines(command: Command, line = command.name()): Record<st
     { [line]: accepted },
     ...command.commands.map((child) => commandLines(child, `${line} ${child.name()}`)),
   ) as Record<string, string[]>;
+}
+
+/** Maps each command, argument or flag that can make a released script fail to the reason. */
+export function commandLineBreaks(
+  released: Record<string, string[]>,
+  current: Record<string, string[]>,
+): Map<string, string> {
+  const breaks = new Map<string, string>();
+  for (const [line, before] of Object.entries(released)) {
+    const now = current[line];
+    if (now === undefined) {
+      breaks.set(line, 'is missing');
+      continue;
+    }
+    // A required argument or flag may become optional.
+    const isAccepted = (word: string): boolean =>
+      now.includes(word) || now.some((each) => word === `required ${each.replace(/ VALUE$/, '')}`);
+    const missing = before.filter((word) => !isAccepted(word));
+    const required = now.filter((word) => word.startsWith('required') && !before.includes(word));
+    for (const word of missing) breaks.set(`${line} ${word}`, 'is missing');
+    for (const word of required) breaks.set(`${line} ${word}`, 'is new');
+  }
+  return breaks;
 }

@@ -9,8 +9,12 @@ export function hasCommit(commit: string): boolean {
   return spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status === 0;
 }
 
+/** Throws instead of skipping if PULSEWORK_REQUIRE_HISTORY is 1, as it is in the gate. */
 export function skipWithoutCommit({ skip }: Pick<TestContext, 'skip'>, commit: string): void {
-  skip(!hasCommit(commit), `needs git and a clone that contains commit ${commit}`);
+  if (hasCommit(commit)) return;
+  const reason = `needs git and a clone that contains commit ${commit}`;
+  if (process.env['PULSEWORK_REQUIRE_HISTORY'] === '1') throw new Error(`${reason}; run "git fetch --unshallow"`);
+  skip(true, reason);
 }
 
 /** Writes these paths of a commit to `folder`, which must be absolute and exist. */

@@ -1,0 +1,18 @@
+// The only parts of the last release's manual that may stop working. `last-manual.npm.test.ts` fails for any other
+// break, and for an entry whose part works. Empty the list after each release.
+
+export interface UpgradeStep {
+  /** A heading in docs/upgrading.md, whose section tells users what to do. */
+  readonly heading: string;
+  /** Each break as the test prints it, such as `flag pulsework tail --from`. */
+  readonly breaks: readonly `${BreakKind} ${string}`[];
+}
+
+export type BreakKind = 'sample' | 'example' | 'export' | 'name' | 'flag';
+
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [
+  {
+    heading: 'Custom workflow stores',
+    breaks: ['name guardsLastWrite', 'name keepsStartOptions', 'name listsNewestFirst', 'name updatesAttributes'],
+  },
+];
