@@ -17,10 +17,10 @@ export function storeOfRelease(release: Release, store: workflow.WorkflowStore):
   return storeWith(store, { capabilities } as Partial<workflow.WorkflowStore>);
 }
 
-/** @param commit the earlier release, by default 1.1.0 */
+/** @param commit the earlier release */
 export async function twoReleases(
   definitionsOf: (release: Release) => workflow.WorkflowsOptions['definitions'],
-  commit: Commit = 'e8249abd',
+  commit: Commit,
 ) {
   const old: Release = await releasedPackage(commit);
   const clock = new FakeClock();

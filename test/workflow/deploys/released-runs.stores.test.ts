@@ -23,7 +23,7 @@ let released: Package;
 async function onRelease(
   fleet: Fleet,
   run: (flow: ExtendedFlow) => Promise<unknown>,
-  body: (handle: ExtendedHandle<string>) => Promise<void>,
+  body: (handle: ExtendedHandle) => Promise<void>,
   options = OPTIONS,
 ): Promise<void> {
   const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
