@@ -48,7 +48,7 @@ function projectWithPackage(compilerOptions?: object): string {
   return project;
 }
 
-/** Returns the compiler's errors by file. */
+/** Returns the compiler's first error in each file. */
 async function compileErrors(project: string): Promise<Breaks> {
   try {
     await compile(project);
@@ -56,7 +56,7 @@ async function compileErrors(project: string): Promise<Breaks> {
   } catch (error) {
     const errors = [...String(error).matchAll(/^(\S+?)\(\d+,\d+\): error .*/gm)];
     if (errors.length === 0) throw error;
-    return new Map(errors.map(([line, file = '']) => [file, line]));
+    return new Map(errors.toReversed().map(([line, file = '']) => [file, line]));
   }
 }
 
