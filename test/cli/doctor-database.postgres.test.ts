@@ -96,8 +96,8 @@ test('doctor warns about indexes that the role could create, without failing `--
 
 test.for([
   [{ options: '-c default_transaction_read_only=on' }, '^error database.*read-only'],
-  [{ max: 2 }, '^error pool.*allows 2 connections.*to 6 or more'],
-  [{ max: 5 }, '^warning pool.*allows 5 connections.*to 6 or more'],
+  [{ max: 2 }, '^error pool.*allows 2 connections.*to 8 or more'],
+  [{ max: 7 }, '^warning pool.*allows 7 connections.*to 8 or more'],
   [{ max: 1_000_000 }, '^warning pool.*the server accepts'],
 ] as const)(
   'doctor reports a problem for a connection pool with the options %j',

@@ -49,7 +49,7 @@ test('commit() fails when the handler rolled the transaction back itself', async
   const place = await placeIn(postgres);
   const transaction = await beginIn(place);
   await (transaction.tx as PostgresQuerier).query('ROLLBACK');
-  await expect(transaction.commit(DONE)).rejects.toThrow(/must not roll back its effects transaction/);
+  await expect(transaction.commit(DONE)).rejects.toThrow(/was rolled back through tx/);
   await transaction.rollback();
 });
 
@@ -67,19 +67,15 @@ test('commit() records the outcome when the handler committed the transaction it
   expect(await place.read()).toEqual(['a']);
 });
 
-test('a handler that commits the transaction itself and then fails blocks its key for at most waitMs', async ({
-  postgres,
-}) => {
+test('a handler that sends COMMIT and then fails keeps no write, and releases its key', async ({ postgres }) => {
   const place = await placeIn(postgres);
   const transaction = await beginIn(place);
+  await place.write(transaction.tx, 'a');
   await (transaction.tx as PostgresQuerier).query('COMMIT');
   await transaction.rollback();
 
-  const answer = await place.store.begin('k', TIMES);
-
-  if (answer.kind === 'begun') await answer.transaction.rollback();
-  expect(answer.kind).not.toBe('recorded');
-  expect(answer.kind === 'busy' ? answer.remainingMs : 0).toBeLessThanOrEqual(TIMES.waitMs);
+  expect(await place.read()).toEqual([]);
+  await (await beginIn(place)).rollback();
 });
 
 test('a transaction whose connection is terminated writes nothing and releases its idempotency key at once', async ({

@@ -315,10 +315,17 @@ base('a transaction whose id the promoted standby reuses does not count as commi
   await store.open();
   await servers.cutOffStandby();
   const lost = await begin(store);
+  const failedCommit = expect(lost.commit(DONE)).rejects.toMatchObject({ code: 'STORE_COMMIT_UNKNOWN' });
+  const waits = `SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'`;
+  await expect.poll(async () => (await postgres.pool.query(waits)).rowCount).toBe(1);
   await servers.failOver();
+  await failedCommit;
+  await lost.rollback();
   await (await begin(store, 'another key')).commit(DONE);
 
-  expect(await lost.wasCommittedByUser?.()).toBe(false);
+  await lost.tx.query(`CREATE TABLE ${postgres.schema}.late ()`);
+
+  await expect(postgres.pool.query(`TABLE ${postgres.schema}.late`)).rejects.toThrow('does not exist');
 });
 
 test("wake-ups use one connection while another application's commit blocks NOTIFY, and then fall back", async ({
