@@ -4,6 +4,7 @@ import type { EffectStore } from 'pulsework';
 import { postgresEffects, postgresOutbox, type PostgresQuerier } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import { expect, onTestFinished } from 'vitest';
+import { waitForRealEventLoopTurn } from '../../src/system/real-event-loop.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 
 const DONE = { version: 1, kind: 'success', messages: [] } as const;
@@ -70,6 +71,11 @@ test.for(['rollback', 'commit'] as const)(
     await blocked.insert;
 
     const ending = blocked.transaction[end](DONE).catch((error: unknown) => error);
+    if (end === 'commit') {
+      // A commit first gives the statement a second to end.
+      await waitForRealEventLoopTurn();
+      await blocked.clock.advanceBy(1_000);
+    }
     await blocked.clock.advanceBy(1_000);
 
     expect(await ending).toEqual(end === 'commit' ? expect.objectContaining({ code: 'STORE_UNREACHABLE' }) : undefined);
