@@ -2,11 +2,17 @@
 import { expect, it } from 'vitest';
 import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
 
-class Works {
-  exec(): void {}
-  prepare(): void {}
-  close(): void {}
+function driverWith(version: string) {
+  return class {
+    exec(): void {}
+    prepare(): object {
+      return { get: () => ({ version }) };
+    }
+    close(): void {}
+  };
 }
+
+const Works = driverWith('3.51.3');
 
 class HasNoBinary extends Works {
   constructor() {
@@ -45,6 +51,26 @@ it('findSqliteDriver prefers better-sqlite3, then libsql, then node:sqlite', asy
   expect(await findSqliteDriver(loader(all))).toBe(first);
   expect(await findSqliteDriver(loader({ ...all, 'better-sqlite3': undefined }))).toBe(second);
   expect(await findSqliteDriver(loader({ 'node:sqlite': all['node:sqlite'] }))).toBe(third);
+});
+
+it.for([
+  { version: '3.44.5', isFixed: false },
+  { version: '3.44.6', isFixed: true },
+  { version: '3.45.1', isFixed: false },
+  { version: '3.50.6', isFixed: false },
+  { version: '3.50.7', isFixed: true },
+  { version: '3.51.2', isFixed: false },
+  { version: '3.51.3', isFixed: true },
+  { version: '3.100.0', isFixed: true },
+])('findSqliteDriver prefers SQLite $version to one with the WAL reset bug: $isFixed', async ({ version, isFixed }) => {
+  const libsql = driverWith('3.45.1');
+  const builtIn = driverWith(version);
+
+  const found = await findSqliteDriver(
+    loader({ libsql: { default: libsql }, 'node:sqlite': { DatabaseSync: builtIn } }),
+  );
+
+  expect(found).toBe(isFixed ? builtIn : libsql);
 });
 
 it('findSqliteDriver skips a driver that is installed but broken', async () => {

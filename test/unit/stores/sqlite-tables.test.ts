@@ -95,7 +95,7 @@ describe.each(Object.entries(sqliteDrivers))(
 describe("Pulsework's SQLite tables", () => {
   const LATER = [
     ...TABLE_MIGRATIONS,
-    'CREATE TABLE later (x); INSERT INTO later SELECT key FROM pulsework_idempotency',
+    'CREATE TABLE pulsework_later (x); INSERT INTO pulsework_later SELECT key FROM pulsework_idempotency',
   ];
   const file = (migrations: readonly string[]): SqliteFile =>
     new SqliteFile({
@@ -114,7 +114,7 @@ describe("Pulsework's SQLite tables", () => {
     const files = Array.from({ length: 4 }, () => file(LATER));
     const [connection] = await Promise.all(files.map((each) => each.open()));
 
-    expect(connection?.prepare('SELECT x FROM later').all()).toMatchObject([{ x: 'kept' }]);
+    expect(connection?.prepare('SELECT x FROM pulsework_later').all()).toMatchObject([{ x: 'kept' }]);
     for (const each of files) await each.close();
   });
 

@@ -13,8 +13,9 @@ export interface SqliteTableOptions {
   /** The file path. Its directory must exist on a local disk, because SQLite locks do not work on network drives. */
   readonly path?: string | undefined;
   /**
-   * The driver class: `Database` from `better-sqlite3` or `libsql`, or `DatabaseSync` from `node:sqlite`.
-   * @default the first of these that is installed and works
+   * The driver class: `Database` from `better-sqlite3` or `libsql`, or `DatabaseSync` from `node:sqlite`. Required if
+   * the file also holds your own tables. Pass the class that you open it with, because two drivers lose each other's writes.
+   * @default the first of these that works, preferring one whose SQLite has the fix for the WAL reset bug
    */
   readonly driver?: SqliteDatabaseClass | undefined;
   /** An open database, which may also hold your own tables. The store does not reconfigure or close it. */

@@ -143,6 +143,7 @@ export function createSharedTablesFormat(
   additions: AdditiveMigrations = ADDITIVE_TABLE_MIGRATIONS,
 ): SqliteFormat {
   return {
+    allowsOtherTables: true,
     check: (connection, name) => void readSupportedSchemaVersion(connection, name, migrations.length),
     migrate: (connection, name) => {
       const version = readSupportedSchemaVersion(connection, name, migrations.length);

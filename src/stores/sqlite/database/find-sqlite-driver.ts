@@ -1,7 +1,7 @@
 // Detects an installed SQLite driver. All are optional: the right one depends on the Node version and on whether
 // install scripts are allowed.
 import { PulseworkError, toError } from '../../../core/base/errors.js';
-import type { SqliteDatabaseClass } from './sqlite-driver.js';
+import { toSqliteConnection, type SqliteDatabaseClass } from './sqlite-driver.js';
 
 interface DriverCandidate {
   readonly name: string;
@@ -16,11 +16,18 @@ const DRIVER_CANDIDATES: readonly DriverCandidate[] = [
   { name: 'node:sqlite', exportName: 'DatabaseSync' },
 ];
 
+/** Without this fix, two processes that write to one file can lose commits. See "The WAL-Reset Bug" in sqlite.org/wal.html. */
+const WAL_RESET_FIXES = [
+  { from: 3_044_006, before: 3_045_000 },
+  { from: 3_050_007, before: 3_051_000 },
+  { from: 3_051_003, before: Infinity },
+];
+
 const INSTALL_HINT =
   'npm install libsql (no install script), or better-sqlite3 (with its install script allowed), or use Node 22.13 or newer, which has node:sqlite';
 
 /**
- * Returns the first driver that can open a database.
+ * Returns the first working driver whose SQLite has the fix for the WAL reset bug, or else the first working one.
  * @param load replaces `import` in tests
  * @throws PulseworkError PEER_NOT_INSTALLED if none is installed, or PEER_NOT_LOADABLE if none works
  */
@@ -28,18 +35,20 @@ export async function findSqliteDriver(
   load: (name: string) => Promise<unknown> = importByName,
 ): Promise<SqliteDatabaseClass> {
   const broken: { readonly name: string; readonly cause: Error }[] = [];
+  let firstWorking: SqliteDatabaseClass | undefined;
   for (const { name, exportName } of DRIVER_CANDIDATES) {
     try {
       const module = (await load(name)) as Readonly<Record<string, SqliteDatabaseClass>>;
       const found = module[exportName] as SqliteDatabaseClass;
-      // Some drivers load their native addon only on first use.
-      new found(':memory:').close();
-      return found;
+      // Some drivers load their native addon only on first use, so this call also shows that the driver works.
+      if (hasWalResetFix(found)) return found;
+      firstWorking ??= found;
     } catch (error) {
       const cause = toError(error);
       if (!isModuleNotFound(name, cause)) broken.push({ name, cause });
     }
   }
+  if (firstWorking !== undefined) return firstWorking;
   const [first] = broken;
   if (first === undefined) {
     throw new PulseworkError('PEER_NOT_INSTALLED', `"pulsework/sqlite" needs a SQLite driver: ${INSTALL_HINT}`);
@@ -49,6 +58,15 @@ export async function findSqliteDriver(
     `${JSON.stringify(first.name)} is installed but could not be loaded; install it again with its install script allowed, or use another driver: ${INSTALL_HINT}`,
     { cause: first.cause },
   );
+}
+
+function hasWalResetFix(Database: SqliteDatabaseClass): boolean {
+  const connection = toSqliteConnection(new Database(':memory:'));
+  const text = String(connection.prepare('SELECT sqlite_version() AS version').get()?.['version']);
+  connection.close();
+  const [major = 0, minor = 0, patch = 0] = text.split('.').map(Number);
+  const version = major * 1_000_000 + minor * 1_000 + patch;
+  return WAL_RESET_FIXES.some(({ from, before }) => version >= from && version < before);
 }
 
 /** A variable specifier keeps compilers and bundlers from resolving these optional packages. */

@@ -48,6 +48,40 @@ export function toSqliteConnection(database: SqliteDatabase): SqliteConnection {
   return hasPragma(database) ? adaptBetterSqlite3(database) : adaptNodeSqlite(database);
 }
 
+/** The state of a database, as `better-sqlite3` and `libsql` name it, and as `node:sqlite` does. */
+interface DatabaseState extends SqliteDatabase {
+  readonly open?: unknown;
+  readonly inTransaction?: boolean;
+  readonly isOpen?: boolean;
+  readonly isTransaction?: boolean;
+}
+
+export function isClosed(database: DatabaseState): boolean {
+  return database.open === false || database.isOpen === false;
+}
+
+export function isInTransaction(database: DatabaseState): boolean {
+  // libsql aborts the process if it is asked about a closed database.
+  if (isClosed(database)) return false;
+  return database.inTransaction ?? database.isTransaction ?? refusesBegin(database);
+}
+
+/** Before Node 22.16, `node:sqlite` has no other way to tell. */
+function refusesBegin(database: SqliteDatabase): boolean {
+  try {
+    database.exec('BEGIN; ROLLBACK');
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+/** Names the driver's copy of SQLite. Unlike the class, the name is the same for a subclass or a wrapper. */
+export function libraryOf(database: SqliteDatabase): string {
+  const source = toSqliteConnection(database).prepare('SELECT sqlite_source_id() AS id').get()?.['id'];
+  return `${hasPragma(database) ? 'addon' : 'node'} ${String(source)}`;
+}
+
 interface DatabaseWithPragma extends SqliteDatabase {
   pragma(source: string): unknown;
 }

@@ -5,6 +5,7 @@ import { dirname } from 'node:path';
 import { PulseworkError } from '../../../core/base/errors.js';
 import type { Clock } from '../../../ports/clock.js';
 import { FileIdentity } from '../../disk/file-identity.js';
+import { UnsharedFile, openWithOneDriver, useWithOneDriver } from './driver-guard.js';
 import { findSqliteDriver } from './find-sqlite-driver.js';
 import { waitForLock, wakeLockWaiters } from './lock-waiters.js';
 import { checkJournalModeIsSafe, enableDurableCommits, withBusyTimeout } from './temporary-settings.js';
@@ -65,6 +66,8 @@ export class SqliteFile {
   #diskError: PulseworkError | undefined;
   #fileIdentities: readonly FileIdentity[] = [];
   #path = '';
+  /** Set if the store has picked the driver for a file that can hold the application's tables. */
+  #unsharedFile: UnsharedFile | undefined;
   #queuedWrites: QueuedWrite[] = [];
   #writeLoopPromise: Promise<void> | undefined;
 
@@ -157,23 +160,41 @@ export class SqliteFile {
   async #open(): Promise<SqliteConnection> {
     const { pathOrDatabase, isReadOnly = false } = this.#options;
     const isGiven = 'exec' in pathOrDatabase;
-    if (!isGiven) await (isReadOnly ? access(pathOrDatabase.path, constants.R_OK) : createFile(pathOrDatabase.path));
     const connection = toSqliteConnection(
-      isGiven ? pathOrDatabase : await openDatabase(pathOrDatabase.path, pathOrDatabase.driver),
+      isGiven ? pathOrDatabase : await this.#openPath(pathOrDatabase.path, pathOrDatabase.driver),
     );
     try {
       await this.retryWhileBusy(() =>
-        this.#withShortBusyTimeout(connection, () =>
-          isReadOnly ? this.#configureForReading(connection) : this.#configureAndMigrate(connection),
-        ),
+        this.#withShortBusyTimeout(connection, () => {
+          this.#checkOneDriver(connection);
+          if (isReadOnly) this.#configureForReading(connection);
+          else this.#configureAndMigrate(connection);
+        }),
       );
     } catch (error) {
+      if (this.#unsharedFile?.isShared() === true) throw error;
       if (this.#options.keepsUserPragmas !== true) ignoreErrors(() => releaseExclusiveLock(connection));
       if (!isGiven) connection.close();
       throw error;
     }
     this.#connection = connection;
     return connection;
+  }
+
+  async #openPath(path: string, driver: SqliteDatabaseClass | undefined): Promise<SqliteDatabase> {
+    const { storeName, isReadOnly = false } = this.#options;
+    await (isReadOnly ? access(path, constants.R_OK) : createFile(path));
+    const Database = driver ?? (await findSqliteDriver());
+    if (driver !== undefined || !this.#format.allowsOtherTables) return openWithOneDriver(storeName, path, Database);
+    this.#unsharedFile = new UnsharedFile(storeName, path, Database);
+    return this.#unsharedFile.database;
+  }
+
+  #checkOneDriver(connection: SqliteConnection): void {
+    const { storeName, pathOrDatabase } = this.#options;
+    if (!('exec' in pathOrDatabase)) return this.#unsharedFile?.check();
+    const path = databasePathOf(connection);
+    if (path !== '') useWithOneDriver(storeName, path, pathOrDatabase);
   }
 
   #configureForReading(connection: SqliteConnection): void {
@@ -241,6 +262,7 @@ export class SqliteFile {
   #commitWrites(group: readonly QueuedWrite[]): (() => void)[] {
     if (this.#diskError !== undefined) throw this.#diskError;
     this.checkFileNotMoved();
+    this.#unsharedFile?.check();
     const connection = this.#connection as SqliteConnection;
     const restore = this.#options.forcesFsync === true ? enableDurableCommits(connection) : () => undefined;
     try {
@@ -275,7 +297,7 @@ export class SqliteFile {
     await this.#writeLoopPromise;
     const connection = this.#connection;
     this.#connection = undefined;
-    if (connection === undefined) return;
+    if (connection === undefined || this.#unsharedFile?.isShared() === true) return;
     const isOurs = !('exec' in this.#options.pathOrDatabase);
     if ((isOurs || this.#options.exclusive) && this.#options.isReadOnly !== true) checkpointAndUnlock(connection);
     if (isOurs) connection.close();
@@ -361,9 +383,4 @@ async function createFile(path: string): Promise<void> {
     if ((error as { readonly code?: unknown }).code !== 'EEXIST') throw error;
     await access(path, constants.W_OK);
   }
-}
-
-async function openDatabase(path: string, driver: SqliteDatabaseClass | undefined): Promise<SqliteDatabase> {
-  const Database = driver ?? (await findSqliteDriver());
-  return new Database(path);
 }

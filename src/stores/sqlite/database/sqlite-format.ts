@@ -79,6 +79,8 @@ export function applyAdditiveMigrations(connection: SqliteConnection, additions:
 
 /** Detects, creates and migrates Pulsework's tables in a database. */
 export interface SqliteFormat {
+  /** Whether the database may also hold the application's tables. */
+  readonly allowsOtherTables: boolean;
   /** Checks the format without writing. @throws PulseworkError STORE_FORMAT_UNKNOWN */
   check(connection: SqliteConnection, name: string): void;
   /**
@@ -94,6 +96,7 @@ export function createFileFormat(
   additions: AdditiveMigrations = ADDITIVE_MIGRATIONS,
 ): SqliteFormat {
   return {
+    allowsOtherTables: false,
     check: (connection, name) => checkFormat(connection, name, migrations),
     migrate: (connection, name) => {
       migrate(connection, name, migrations);
