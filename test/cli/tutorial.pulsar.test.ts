@@ -13,6 +13,7 @@ import { TIMEOUT_MS, env, run } from '../consumer/consumer-lab.js';
 import { callApi } from '../support/dashboard-api.js';
 import { PACKAGE_UNDER_TEST, tarballOf } from '../support/package/packed-package.js';
 import { buildImage } from '../support/process/dockerfile.js';
+import { PostgresServer, postgresMissing } from '../support/servers/postgres/postgres-server.js';
 import { prometheusMissing } from '../support/servers/prometheus.js';
 import { test } from '../support/servers/real-pulsar/integration-test.js';
 
@@ -170,7 +171,11 @@ test('promtool accepts the alert rules', async ({ skip }) => {
 test(
   'a worker built with the commands of the generated Dockerfile handles messages on Pulsar',
   LONG,
-  async ({ pulsar }) => {
+  async ({ pulsar, skip }) => {
+    const missing = postgresMissing();
+    skip(missing !== undefined, missing);
+    const database = await PostgresServer.start();
+    onTestFinished(() => database.stop());
     const namespace = `public/image-${randomUUID()}`;
     await pulsar.admin.createNamespace(namespace);
     const image = await buildImage(project, join(folder, 'docker'));
@@ -178,8 +183,12 @@ test(
       PULSAR_URL: pulsar.serviceUrl,
       PULSAR_ADMIN_URL: pulsar.address.adminUrl,
       PULSEWORK_NAMESPACE: namespace,
+      DATABASE_URL: database.url,
     };
     const inImage = (command: string[]) => startProcess(image.cwd, { ...env, ...image.env, ...cluster }, command);
+    await startProcess(image.cwd, { ...env, ...image.env, ...cluster, DATABASE_URL: '' }, image.command).prints(
+      /set DATABASE_URL/,
+    );
     await inImage([image.command[0]!, 'provision']).prints(/orders-billing-DLQ/);
 
     const worker = inImage([...image.command, '--health-host', '127.0.0.1', '--health-port', '0']);
