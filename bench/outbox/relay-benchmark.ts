@@ -53,7 +53,9 @@ async function drainBacklog(build: Build, eachWayMs: number): Promise<Measuremen
   const orders = topic(newTopic());
   const messages = Array.from({ length: KEYS }, (_, n) => orders.message('x'.repeat(190), { key: `key-${n}` }));
   const client = await pool.connect();
+  await client.query('BEGIN');
   for (let added = 0; added < ROWS; added += KEYS) await outbox.add(client, ...messages);
+  await client.query('COMMIT');
   await client.query(`ANALYZE ${schema}.outbox`);
   client.release();
 

@@ -50,11 +50,12 @@ export interface OutboxStore<Tx = never> {
   open(): Promise<void>;
   /** Called after `open` when a runtime starts. Rejects if this store could never run the relay safely. */
   checkRelay?(): Promise<void>;
-  /** Whether `tx` is a connection pool, which would commit the rows immediately. `outbox.add` then logs a warning. */
+  /** Whether `tx` is a connection pool, which would commit the rows immediately. `outbox.add` refuses it. */
   isPool?(tx: Tx): boolean;
   /**
    * Inserts the rows in order, as part of `tx`. Returns a promise only for an asynchronous database.
-   * @throws the database's error unchanged, because the user owns the transaction.
+   * @throws PulseworkError ILLEGAL_STATE, inserting nothing, if `tx` has no open transaction. The database's errors pass
+   *   unchanged, because the user owns the transaction.
    */
   append(tx: Tx, records: readonly OutboxRecord[]): void | Promise<void>;
   /**

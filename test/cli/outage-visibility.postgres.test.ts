@@ -17,6 +17,7 @@ import { closedAfterTest } from '../support/closed-after-test.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
 import { SilentProxy } from '../support/servers/postgres/silent-proxy.js';
+import { inTransaction } from '../support/servers/postgres/in-transaction.js';
 
 const WAIT = { timeout: 100_000, interval: 200 };
 const orders = topic<number>('orders');
@@ -52,7 +53,7 @@ test('`status` reads the outbox from the database, and fails if it is behind or 
   };
   await expect.poll(() => status('--strict'), WAIT).toMatch(/^0 [^]*Outbox: 0 waiting; 0 rejected/);
 
-  for (const n of [1, 2, 3]) await outbox.add(pool, orders.message(n));
+  for (const n of [1, 2, 3]) await inTransaction(pool, (client) => outbox.add(client, orders.message(n)));
   await pool.query(`UPDATE ${schema}.outbox SET added = now() - interval '10 minutes'`);
   expect(await status('--strict')).toMatch(
     /^1 [^]*The outbox is behind: 3 messages are waiting, the oldest for 10 min/,

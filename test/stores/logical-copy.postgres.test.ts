@@ -13,6 +13,7 @@ import { databaseFindings } from '../../src/operations/doctor/database-findings.
 import { sectionOf } from '../architecture/markdown.js';
 import { PostgresServer, pathWithPostgres, postgresMissing } from '../support/servers/postgres/postgres-server.js';
 import { eventually } from '../support/workflow/every-store.js';
+import { inTransaction } from '../support/servers/postgres/in-transaction.js';
 
 const NEW_BIN = process.env['NEW_POSTGRES_BIN'];
 const [COPY = '', SWITCH = ''] = commandsOf('Copy by logical replication');
@@ -78,11 +79,10 @@ class Shop {
     return {
       pool,
       outbox,
-      debit: async (...names: string[]): Promise<void> => {
-        const client = await pool.connect();
-        await outbox.add(client, ...names.map((name) => entries.message(name, { key: 'debit' })));
-        client.release();
-      },
+      debit: (...names: string[]): Promise<void> =>
+        inTransaction(pool, (client) =>
+          outbox.add(client, ...names.map((name) => entries.message(name, { key: 'debit' }))),
+        ),
       booked: async (): Promise<string[]> =>
         (await pool.query<{ entry: string }>('SELECT entry FROM ledger ORDER BY id')).rows.map(({ entry }) => entry),
       problems: async (): Promise<string[]> =>

@@ -17,6 +17,7 @@ import { PostgresOutboxStore } from '../../src/stores/postgres/outbox/postgres-o
 import { grantStatements } from '../../src/stores/postgres/database/postgres-migrations.js';
 import { problemLog } from '../support/problem-log.js';
 import { PostgresPlace, test } from '../support/servers/postgres/postgres-test.js';
+import { inTransaction } from '../support/servers/postgres/in-transaction.js';
 
 const RECORD = encodeOutboxRecord('orders', { payload: null, properties: {} });
 /** More than a leader needs to fall asleep. */
@@ -117,10 +118,8 @@ test('a lone transaction costs the leader one statement, however many messages i
   const { store } = postgresOutbox({ pool: postgres.pool, schema: postgres.schema });
   for (const count of [0, 1, 3, 3, 0]) {
     if (count > 0) {
-      await store.append(
-        postgres.pool,
-        Array.from({ length: count }, () => RECORD),
-      );
+      const records = Array.from({ length: count }, () => RECORD);
+      await inTransaction(postgres.pool, async (client) => store.append(client, records));
     }
     outbox.statements.length = 0;
 
@@ -404,7 +403,7 @@ test.for([
 
   expect(await outbox.commit('', restricted)).toBe(true);
   const unopened = postgresOutbox({ pool: restricted, schema: own.schema });
-  await unopened.store.append(restricted, [RECORD]);
+  await inTransaction(restricted, async (client) => unopened.store.append(client, [RECORD]));
   expect(await leader.claim()).toBe(2);
   await expect.poll(() => restricted.totalCount - restricted.idleCount).toBe(0);
   expect(await (await outbox.begin('', restricted, unopened.store)).commit()).toBe(true);

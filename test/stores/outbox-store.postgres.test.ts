@@ -8,6 +8,7 @@ import { PostgresOutboxStore } from '../../src/stores/postgres/outbox/postgres-o
 import { OUTBOX_STORE_CASES, type OutboxPlace } from '../conformance/outbox-store-cases.js';
 import { POSTGRES_SETUPS } from '../support/servers/postgres/hosted-postgres.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { inTransaction } from '../support/servers/postgres/in-transaction.js';
 
 function storeIn({ pool, schema }: PostgresPlace, notifies = true): PostgresOutboxStore {
   return new PostgresOutboxStore({
@@ -112,7 +113,7 @@ test('the relay leader is not woken when notify is off', async ({ postgres }) =>
   const lead = await store.lead();
   let told = 0;
   lead?.onNews(() => (told += 1));
-  await store.append(postgres.pool, [record('a')]);
+  await inTransaction(postgres.pool, async (client) => store.append(client, [record('a')]));
   expect(await lead?.claim({ limit: 9, exceptTopics: [], nowMs: 0 })).toHaveLength(1);
   await lead?.summary();
   expect(told).toBe(0);

@@ -24,6 +24,7 @@ import {
 } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { test } from '../support/servers/postgres/postgres-test.js';
+import { inTransaction } from '../support/servers/postgres/in-transaction.js';
 
 const mails = topic('mails');
 const PATIENT = { timeout: 60_000 };
@@ -298,25 +299,11 @@ test('a custom bytea parser does not change payloads', async ({ postgres }) => {
   const { store } = postgresOutbox({ pool: postgres.newPool({ types }), schema: postgres.schema });
   await store.open();
   const payload = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
-  await store.append(postgres.pool, [{ topic: 'mails', orderedBy: undefined, payload, headers: '{}' }]);
+  const record = { topic: 'mails', orderedBy: undefined, payload, headers: '{}' };
+  await inTransaction(postgres.pool, async (client) => store.append(client, [record]));
   const lead = await store.lead();
   expect(await lead?.claim({ limit: 9, exceptTopics: [], nowMs: 0 })).toMatchObject([{ payload }]);
   await lead?.end();
-});
-
-test('outbox.add warns once when given a pool, and never when given a client', async ({
-  postgres: { pool, schema },
-}) => {
-  const outbox = postgresOutbox({ pool, schema });
-  const { runtime, lines } = await start({ outbox });
-  const warnings = () => lines.filter((line) => line.includes('outbox.add received a pool'));
-  const client = await pool.connect();
-  await outbox.add(client, mails.message(1));
-  client.release();
-  expect(warnings()).toEqual([]);
-  for (const n of [2, 3]) await outbox.add(pool, mails.message(n));
-  expect(warnings()).toHaveLength(1);
-  await runtime.drain();
 });
 
 test('a connection that the server ends right after its login fails one call, and not the process', async ({

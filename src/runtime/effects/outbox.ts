@@ -3,8 +3,9 @@
 import { isPromise } from '../../core/base/is-promise.js';
 import { ConfigurationError, PulseworkError, catchIfPromise, describeValue } from '../../core/base/errors.js';
 import { assertValidOptions, option } from '../../core/base/option-table.js';
+import { MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import type { EncodedMessage } from '../../core/message/message.js';
-import type { MessageProperties } from '../../core/message/properties.js';
+import { copyProperties, type MessageProperties } from '../../core/message/properties.js';
 import type { OutgoingMessage } from '../../core/message/topic.js';
 import { encodeOutboxRecord, type OutboxRecord } from '../../core/records/outbox-record.js';
 import { isWorkflowEvent } from '../../core/records/workflow-codec.js';
@@ -14,6 +15,7 @@ import type { OutboxStore, RefusedRow } from '../../ports/outbox-store.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { Telemetry } from '../../ports/telemetry.js';
 import { consoleLogger } from '../../system/console-logger.js';
+import { randomId } from '../../system/random-id.js';
 import { CreationHooks } from '../base/creation-hooks.js';
 import { linkToHandledMessage } from '../base/forwarded-ids.js';
 import { type MessageSnapshot, snapshotMessage, stampMessage } from '../base/message-encoder.js';
@@ -56,7 +58,6 @@ export abstract class Outbox<Tx = never> {
   /** Used by the runtime to relay messages. */
   readonly store: OutboxStore<Tx>;
   readonly #clock: Clock;
-  #hasWarnedPoolPassedAsTx = false;
   /** Holds the hooks of the plugins that were passed to `open`. */
   #openedContext: EncodingContext | undefined;
 
@@ -126,7 +127,8 @@ export abstract class Outbox<Tx = never> {
       const { topic, replyTo } = message;
       const recordOf = (encoded: EncodedMessage): OutboxRecord => {
         const identified = origin === undefined ? linkToHandledMessage(topic.name, encoded) : encoded;
-        return encodeOutboxRecord(topic.name, withTraceContext(identified, context), replyTo, this.#clock.now());
+        const stored = withTraceContext(withMessageId(identified), context);
+        return encodeOutboxRecord(topic.name, stored, replyTo, this.#clock.now());
       };
       const provenance = origin?.nextCorrelationIds(message) ?? {};
       const audience = this.#encodingContextFor(message, origin?.encodingContext);
@@ -163,12 +165,11 @@ export abstract class Outbox<Tx = never> {
       const got = isObject ? 'a message' : describeValue(tx);
       throw new ConfigurationError([`outbox.add takes your open transaction first, then messages, got ${got}`]);
     }
-    if (this.#hasWarnedPoolPassedAsTx || this.store.isPool?.(tx) !== true) return;
-    this.#hasWarnedPoolPassedAsTx = true;
-    (outboxObserverOf(this.store)?.logger ?? consoleLogger()).warn(
-      'outbox.add received a pool, so the message is published even if your transaction rolls back; pass the client that holds the transaction',
-      { store: this.store.name },
-    );
+    if (this.store.isPool?.(tx) === true) {
+      throw new ConfigurationError([
+        'outbox.add received a pool, so a rollback would not remove the message; pass the client that holds your transaction',
+      ]);
+    }
   }
 }
 
@@ -177,8 +178,8 @@ export class AsyncOutbox<Tx> extends Outbox<Tx> {
   /**
    * Adds messages to your transaction `tx`. Await this before committing. The messages are published only if `tx`
    * commits. Messages with the same topic and key stay in the order added, unless their transactions overlap.
-   * @throws PulseworkError PUBLISH_REFUSED if any message is invalid, in which case none is added. Database errors
-   * propagate.
+   * @throws PulseworkError PUBLISH_REFUSED if any message is invalid, in which case none is added. ILLEGAL_STATE if `tx`
+   * has no open transaction, and CONFIGURATION_INVALID if it is a pool. Database errors propagate.
    */
   async add(tx: Tx, ...messages: readonly OutgoingMessage[]): Promise<void> {
     const records = this.recordsOf(tx, messages);
@@ -199,7 +200,7 @@ export class SyncOutbox<Tx> extends Outbox<Tx> {
    * Adds messages to your transaction `tx`. They are published only if `tx` commits, in the order added for each topic
    * and key.
    * @throws PulseworkError PUBLISH_REFUSED if any message is invalid or has an asynchronous schema (call `prepare`
-   * first), in which case none is added. Database errors propagate.
+   * first), in which case none is added. ILLEGAL_STATE if `tx` has no open transaction. Database errors propagate.
    */
   add(tx: Tx, ...messages: readonly OutgoingMessage[]): void {
     const records = this.recordsOf(tx, messages).map((record, index) => {
@@ -225,6 +226,14 @@ function isEventMessage({ topic, payload }: OutgoingMessage): boolean {
 function isMessage(value: unknown): boolean {
   if (Array.isArray(value)) return isMessage(value[0]);
   return typeof value === 'object' && value !== null && 'topic' in value && 'payload' in value && 'options' in value;
+}
+
+/** The id is random, because a restored or copied database repeats its row ids. An id that the message has is kept. */
+function withMessageId(message: EncodedMessage): EncodedMessage {
+  if (message.properties[MESSAGE_ID_PROPERTY] !== undefined) return message;
+  const properties = copyProperties(message.properties);
+  properties[MESSAGE_ID_PROPERTY] = `outbox/${randomId()}`;
+  return { ...message, properties };
 }
 
 /** A trace context that the caller put on the message is kept. */

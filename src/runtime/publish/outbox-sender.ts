@@ -136,6 +136,7 @@ export class OutboxSender {
     try {
       const read = decodeOutboxRow(row);
       if (read.message.properties[MESSAGE_ID_PROPERTY] !== undefined) return read;
+      // Up to 1.9.0, rows were stored without an id. Every relay must derive the same one for them.
       const properties = copyProperties(read.message.properties);
       properties[MESSAGE_ID_PROPERTY] = `outbox/${this.#outboxId}/${row.id}`;
       return { ...read, message: { ...read.message, properties } };

@@ -88,7 +88,6 @@ async function failOver(site: Site): Promise<number> {
   await database.promoteReplica();
   const rows = await rowsOf(site, 'orders');
   await operator.follow(resetCommands(tenant), west);
-  await database.query(new Guide('restore.md', tenant).blockOf('Give the outbox a new id', 'sql'));
   await operator.startWorkers(west);
   traffic.moveTo(west);
   return rows.length;

@@ -11,7 +11,7 @@ import { isFromApi, isFromPartner } from './traffic.js';
 
 export interface Plan {
   readonly route: 'replay' | 'reset';
-  /** The operator goes back only to the backup, leaves the outbox its id, and checks no cancelled order. */
+  /** The operator goes back only to the backup, and checks no cancelled order. */
   readonly isWrong: boolean;
   /** Otherwise the workers stop gracefully first. */
   readonly crashesUnderWorkers: boolean;
@@ -45,7 +45,6 @@ export async function restoreDrill(site: Site, plan: Plan): Promise<string[]> {
   plan.count('orders lost in an outbox', await forgetUnpublishedOrders(site, backupMs));
 
   const sinceMs = plan.isWrong ? backupMs : (await oldestUnfinishedMs(site, restored)) - seconds(1);
-  if (!plan.isWrong) await database.query(site.guide.blockOf('Give the outbox a new id', 'sql'));
   const problems = plan.route === 'replay' ? await replay(site, sinceMs) : await reset(site, sinceMs);
   traffic.startApi();
   await operator.startWorkers(cluster);

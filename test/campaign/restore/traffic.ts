@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Customers } from '../drills/customers.js';
 import { openShop, orders, type ShopSettings } from './shop.js';
+import { inTransaction } from '../../support/servers/postgres/in-transaction.js';
 
 const EVENTS = 'pulsework-workflow-checkout';
 const KINDS = ['web', 'web', 'locked', 'api', 'api', 'partner', 'partner'];
@@ -74,9 +75,7 @@ export class Traffic extends Customers {
   async #orderThroughApi(orderId: string): Promise<boolean> {
     if (this.#api === undefined) return false;
     const { pool, outbox } = this.#api;
-    const call = pool.connect().then(async (client) => {
-      await outbox.add(client, orders.message({ orderId }, { key: orderId })).finally(() => client.release());
-    });
+    const call = inTransaction(pool, (client) => outbox.add(client, orders.message({ orderId }, { key: orderId })));
     this.#apiCalls.push(call);
     await call;
     return true;

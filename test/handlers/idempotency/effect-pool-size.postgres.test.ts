@@ -7,6 +7,7 @@ import { expect } from 'vitest';
 import { billing, orders, reader, receipts } from '../../stories/support/shop.js';
 import { ids } from '../../stories/support/story.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
+import { inTransaction } from '../../support/servers/postgres/in-transaction.js';
 
 test('the relay publishes while every slot of a handler holds a connection', async ({ postgres }) => {
   const { schema } = postgres;
@@ -33,7 +34,7 @@ test('the relay publishes while every slot of a handler holds a connection', asy
     for (const id of backlog) await runtime.publisher(orders).publish(id);
     await expect.poll(() => state.waiting).toBe(16);
 
-    await outbox.add(postgres.pool, receipts.message('earlier'));
+    await inTransaction(postgres.pool, (client) => outbox.add(client, receipts.message('earlier')));
 
     await expect.poll(() => read).toEqual(['earlier']);
     state.release();

@@ -14,6 +14,7 @@ import {
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { worldWithOutbox } from '../../support/fixtures/outbox-world.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
+import { decodeOutboxRow } from '../../../src/core/records/outbox-record.js';
 
 const receipts = topic('receipts');
 const NONE = { handlers: [] };
@@ -92,13 +93,35 @@ describe('an outbox', () => {
     expect(await numbers()).toEqual(['early', 'late']);
   });
 
-  it('gives each message a stable id from the outbox id and row id', async () => {
+  it('publishes the random id that was stored with a message, which every relay reads alike', async () => {
     const { world, outbox, add } = worldWithOutbox();
+    const append = vi.spyOn(outbox.store, 'append');
     await world.start({ ...NONE, outbox });
-    add(receipt(1), receipt(2));
+    const twice = await outbox.prepare(receipt(1));
+    add(twice, twice, receipt(2, { properties: { 'pulsework-message-id': 'own' } }));
     await world.clock.advanceBy(1);
+
+    const stored = append.mock.calls[0]![1].map(
+      (row) => decodeOutboxRow(row).message.properties['pulsework-message-id'],
+    );
+    const random = expect.stringMatching(/^outbox\/[0-9a-f-]{36}$/) as string;
+    expect(stored).toEqual([random, random, 'own']);
+    expect(stored[0]).not.toBe(stored[1]);
+    const published = (await world.read('receipts')).map(({ properties }) => properties['pulsework-message-id']);
+    expect(new Set(published)).toEqual(new Set(stored));
+  });
+
+  it('derives the id of a row that 1.9.0 has stored from the outbox id and row id', async () => {
+    const { world, outbox } = worldWithOutbox();
+    await world.start({ ...NONE, outbox });
+    const tx = outbox.begin();
+    const headers = '{"version":1,"properties":{}}';
+    outbox.store.append(tx, [{ topic: 'receipts', orderedBy: undefined, payload: Buffer.from('1'), headers }]);
+    tx.commit();
+    await world.clock.advanceBy(1);
+
     const ids = (await world.read('receipts')).map(({ properties }) => properties['pulsework-message-id']);
-    expect(ids).toEqual([1, 2].map((id) => `outbox/${outbox.store.outboxId}/${id}`));
+    expect(ids).toEqual([`outbox/${outbox.store.outboxId}/1`]);
   });
 
   it('measures a delivery delay from when the message was added', async () => {

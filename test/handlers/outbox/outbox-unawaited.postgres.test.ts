@@ -11,7 +11,7 @@ describe.each(['synchronous', 'asynchronous'])('with a %s schema', (kind) => {
     ['BEGIN', 'ROLLBACK', 0],
     ['BEGIN', 'ROLLBACK; BEGIN', 0],
     ['BEGIN', 'COMMIT', 1],
-    ['SELECT', 'SELECT', 1],
+    ['SELECT', 'SELECT', 0],
   ] as const)('an unawaited add between %s and %s leaves %i rows', async ([before, after, count], { postgres }) => {
     const { pool, schema } = postgres;
     const validated = deferred<boolean>();
@@ -24,7 +24,8 @@ describe.each(['synchronous', 'asynchronous'])('with a %s schema', (kind) => {
     await client.query(after);
     validated.resolve(true);
 
-    expect(await adding).toMatch(kind === 'asynchronous' && count === 0 ? 'await that call' : 'added');
+    const inTransaction = kind === 'asynchronous' && count === 0 ? 'await that call' : 'added';
+    expect(await adding).toMatch(before === 'BEGIN' ? inTransaction : 'needs an open transaction');
     await client.query('COMMIT');
     client.release();
     expect((await pool.query(`SELECT FROM ${schema}.outbox`)).rowCount).toBe(count);

@@ -554,10 +554,14 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     const { runtime } = await start(context, [], { outbox });
     await Workflows.start({ runtime, definitions: [order], store: memoryWorkflowStore() });
 
+    database.exec('BEGIN');
     outbox.add(database, orders.message('first', { key: 'a' }));
+    database.exec('COMMIT');
     await context.expect.poll(() => started).toEqual(['first']);
     await scalable.split();
+    database.exec('BEGIN');
     outbox.add(database, orders.message('second', { key: 'a' }));
+    database.exec('COMMIT');
 
     await context.expect.poll(() => started).toEqual(['first', 'second']);
   });

@@ -52,7 +52,7 @@ it('a rejected message holds back only its key, also after a deploy, until it is
   expect(relayed(fleet)).toEqual(['other key', 'same key']);
 });
 
-it("after a SQLite restore with the guide's statement, no new message is mistaken for a duplicate", async () => {
+it('after a SQLite restore, no new message is mistaken for a duplicate', async () => {
   const read: string[] = [];
   const dir = mkdtempSync(join(tmpdir(), 'pulsework-story-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
@@ -93,9 +93,6 @@ it("after a SQLite restore with the guide's statement, no new message is mistake
   await serve('shop.db', ORDERS.slice(0, 3));
   cpSync(join(dir, 'shop.db'), join(dir, 'backup.db'));
   await serve('shop.db', ORDERS.slice(3, 6));
-  const restored = new Database(join(dir, 'backup.db'));
-  restored.exec('UPDATE pulsework_outbox_relay SET outbox_id = lower(hex(randomblob(16)))');
-  restored.close();
   await serve('backup.db', ORDERS.slice(6));
   expect(read.toSorted()).toEqual(ORDERS);
 });

@@ -37,7 +37,9 @@ it.for([...new Set([...Object.keys(sqliteDrivers), 'better-sqlite3'])])(
     const effects = sqliteEffects({ database: connect(), clock });
     await outbox.open();
     await effects.open();
+    exec('BEGIN');
     outbox.add(database, topic('mails').message(1));
+    exec('COMMIT');
     const [lead] = await Promise.all([outbox.store.lead(), clock.advanceBy(1)]);
 
     const first = await effects.begin('first', TIMES);

@@ -28,6 +28,7 @@ import { systemClock } from '../../../src/system/system-clock.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
 import { eventually } from '../../support/workflow/every-store.js';
 import { LeapingClock } from '../../support/workflow/leaping-clock.js';
+import { inTransaction } from '../../support/servers/postgres/in-transaction.js';
 
 const DEPLOY_INTERVAL_MS = days(14);
 const DEPLOYS = 26;
@@ -179,7 +180,7 @@ test('after a year on SQLite, only the records of live schedules and limits rema
     outbox,
     keys: new SqliteIdempotencyStoreImpl(settings, '(SELECT ms FROM clock)'),
     newStore: () => sqliteWorkflowStore({ database }),
-    add: (message) => outbox.add(database, message),
+    add: (message) => database.transaction(() => outbox.add(database, message))(),
     setTime: (nowMs) => database.exec(`UPDATE clock SET ms = ${nowMs}`),
     countRows: (table) => database.prepare(`SELECT 1 FROM pulsework_${table}`).all().length,
   });
@@ -198,10 +199,7 @@ test(
       outbox,
       keys: new PostgresIdempotencyStore(database, schema, `(SELECT at FROM ${schema}.clock)`),
       newStore: () => postgresWorkflowStore({ pool, schema }),
-      add: async (message) => {
-        const client = await pool.connect();
-        await outbox.add(client, message).finally(() => client.release());
-      },
+      add: (message) => inTransaction(pool, (client) => outbox.add(client, message)),
       setTime: (nowMs) => pool.query(`UPDATE ${schema}.clock SET at = to_timestamp(${nowMs} / 1000.0)`),
       countRows: async (table) => (await pool.query(`SELECT FROM ${schema}.${table}`)).rows.length,
     });

@@ -8,6 +8,7 @@ import { expect, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { poolWithServerClock } from '../../support/servers/postgres/server-clock.js';
 import { test, type PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
+import { inTransaction } from '../../support/servers/postgres/in-transaction.js';
 
 const HOUR = minutes(60);
 
@@ -84,9 +85,7 @@ test("the age of the oldest outbox message does not depend on the worker's clock
   const clock = { ...systemClock, now: () => systemClock.now() + HOUR };
   const outbox = postgresOutbox({ pool, schema, clock });
   const lead = await outbox.store.lead();
-  const client = await pool.connect();
-  await outbox.add(client, topic('mails').message(1));
-  client.release();
+  await inTransaction(pool, (client) => outbox.add(client, topic('mails').message(1)));
 
   expect(clock.now() - (await lead!.summary()).oldestMs!).toBeLessThan(minutes(5));
   await lead?.end();

@@ -2,8 +2,10 @@
 import { createHash } from 'node:crypto';
 import { PENDING_ROW_COUNT_LIMIT, type OutboxRecord } from '../../../core/records/outbox-record.js';
 import { toStorableText } from '../../../core/records/stored-text.js';
+import { noOpenTransactionError } from '../../../ports/outbox-errors.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import { lateChannelsOf } from '../database/late-notifications.js';
+import { queryIfInTransaction, transactionalSql, type TransactionalSql } from './open-transaction.js';
 import { mustNotifySql, outboxLockKeySql, type OutboxSleepSession } from './outbox-sleep.js';
 import type { PostgresQuerier, PostgresResult, PostgresRow } from '../database/postgres-client.js';
 import type { RunStatement } from '../idempotency/idempotency-statements.js';
@@ -15,7 +17,12 @@ const IS_UNCLAIMED_SQL = 'o.number IS NULL AND o.refused IS NULL';
 /** In microseconds, like `nextOutboxSequenceId`. */
 const NOW_MICROS_SQL = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint';
 
-type AppendSql = Readonly<Record<'always' | 'unlessRolledBack', string>>;
+const READ_TRANSACTION_ID_SQL = transactionalSql((condition) => `SELECT txid_current()::text AS id WHERE ${condition}`);
+
+interface AppendSql {
+  readonly inTransaction: TransactionalSql;
+  readonly unlessRolledBack: string;
+}
 
 export class OutboxStatements {
   /** The leader's LISTEN channel. Hashed, because the schema name alone may reach the 63-byte limit. */
@@ -76,7 +83,7 @@ export class OutboxStatements {
     const appendWith = (news: string): AppendSql => {
       const unlessPolled = usesSleepLocks ? `CASE WHEN ${mustNotifySql(schema)} THEN ${news} END` : news;
       return {
-        always: withNews(append(''), unlessPolled),
+        inTransaction: transactionalSql((condition) => withNews(append(`WHERE ${condition}`), unlessPolled)),
         unlessRolledBack: withNews(append(`WHERE txid_status($2::text::bigint) <> 'aborted'`), unlessPolled),
       };
     };
@@ -128,25 +135,28 @@ export class OutboxStatements {
     return String(rows[0]?.['outbox_id']);
   }
 
-  /** Runs in the user's transaction and passes driver errors through unchanged. */
+  /** Runs in the user's transaction and passes driver errors through unchanged. @throws as `OutboxStore.append` */
   async append(tx: PostgresQuerier, records: readonly OutboxRecord[]): Promise<void> {
-    await this.#insert(tx, 'always', [serializeRecords(records)]);
+    const values = [serializeRecords(records)];
+    const count = await this.#insert(tx, (sql) => queryIfInTransaction(tx, sql.inTransaction, values));
+    if (count === 0 && records.length > 0) throw noOpenTransactionError();
   }
 
   /** Notes the transaction before the caller can end it. @returns false if it was rolled back in the meantime */
   async appendWhenReady(tx: PostgresQuerier, ready: Promise<readonly OutboxRecord[]>): Promise<boolean> {
-    const [{ rows }, records] = await Promise.all([tx.query('SELECT txid_current()::text AS id', []), ready]);
+    const [{ rows }, records] = await Promise.all([queryIfInTransaction(tx, READ_TRANSACTION_ID_SQL, []), ready]);
+    if (rows.length === 0) throw noOpenTransactionError();
     const values = [serializeRecords(records), rows[0]?.['id']];
-    const result = await this.#insert(tx, 'unlessRolledBack', values);
-    return Number(result.rows[0]?.['changed']) > 0;
+    const count = await this.#insert(tx, (sql) => tx.query(sql.unlessRolledBack, values));
+    return count > 0;
   }
 
-  async #insert(tx: PostgresQuerier, when: keyof AppendSql, values: unknown[]): Promise<PostgresResult> {
+  /** @returns the number of inserted rows */
+  async #insert(tx: PostgresQuerier, send: (sql: AppendSql) => Promise<PostgresResult>): Promise<number> {
     const lateChannels = lateChannelsOf(tx);
-    if (lateChannels === undefined) return tx.query(this.#notifyingAppend[when], values);
-    const result = await tx.query(this.#silentAppend[when], values);
-    if (result.rows[0]?.['news'] === 'due') lateChannels.add(this.notifyChannel);
-    return result;
+    const { rows } = await send(lateChannels === undefined ? this.#notifyingAppend : this.#silentAppend);
+    if (rows[0]?.['news'] === 'due') lateChannels?.add(this.notifyChannel);
+    return Number(rows[0]?.['changed']);
   }
 
   async listClaimed(run: RunStatement): Promise<readonly ClaimedRow[]> {

@@ -3,9 +3,10 @@
 import { PulseworkError } from '../../../core/base/errors.js';
 import type { OutboxRecord } from '../../../core/records/outbox-record.js';
 import { toStorableText } from '../../../core/records/stored-text.js';
+import { noOpenTransactionError } from '../../../ports/outbox-errors.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import type { ProcessTable } from '../../../ports/process-table.js';
-import { toSqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
+import { isInTransaction, toSqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { SqliteOutboxStatements, type RelayLeaderLease } from './sqlite-outbox-statements.js';
 
@@ -42,6 +43,7 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
   }
 
   append(tx: SqliteDatabase, records: readonly OutboxRecord[]): void {
+    if (!isInTransaction(tx)) throw noOpenTransactionError();
     let statements = this.#statementsByDatabase.get(tx);
     if (statements === undefined) {
       statements = new SqliteOutboxStatements(toSqliteConnection(tx));

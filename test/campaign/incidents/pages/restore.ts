@@ -5,7 +5,7 @@ import type { Drill, PageDrills } from '../drill.js';
 import { commandsOf } from '../page.js';
 import { audit, checkCancelledOrders, loseWrites, repeatCalls } from './restore/lost-writes.js';
 import { expectInvoices, openShop, orderAndPay, service, SHIPPED, untilCaughtUp } from './restore/shop.js';
-import { giveOutboxNewId, replay } from './restore/steps.js';
+import { replay } from './restore/steps.js';
 
 const RESET = 'Reset the cursors for a large window';
 
@@ -15,7 +15,6 @@ const byReplay: Drill = {
     'Restore the database',
     'Choose the time',
     'Restore and replay',
-    'Give the outbox a new id',
     'Replay the messages',
     'Check the cancelled orders',
   ],
@@ -24,7 +23,6 @@ const byReplay: Drill = {
   async run(site) {
     const incident = await loseWrites(site);
 
-    await giveOutboxNewId(site);
     await replay(site, incident.since);
     await replay(site, incident.since);
     await repeatCalls(site);
@@ -45,9 +43,8 @@ const byReset: Drill = {
     const resetCursors = () => site.paste(section.block(0), { variables: { AGE: '1h' } });
     const incident = await loseWrites(site);
 
-    await giveOutboxNewId(site);
     await resetCursors();
-    if (section.says('start the workers before steps 4 and 5')) {
+    if (section.says('start the workers before steps 3 and 4')) {
       await site.pasteTwice(section.block(1));
       await site.startWorker();
       await untilCaughtUp(site);

@@ -13,7 +13,7 @@ import {
   SHIPPED,
   untilCaughtUp,
 } from '../restore/shop.js';
-import { giveOutboxNewId, replay, takeBackup } from '../restore/steps.js';
+import { replay, takeBackup } from '../restore/steps.js';
 
 const DOWN = 'The database is down';
 const LOST_MAILS = numbered('lost-mail', 3);
@@ -30,7 +30,6 @@ async function crashWithLag(site: Site): Promise<void> {
 /** @returns the runs that the replay names as ended */
 async function followRestore(site: Site, since: Date): Promise<string[]> {
   await site.stopWorkers();
-  await giveOutboxNewId(site);
   const endedRuns = await replay(site, since);
   await site.startWorker();
   return endedRuns;
@@ -68,7 +67,7 @@ export const promotion: Drill = {
 };
 
 export const automaticFailover: Drill = {
-  title: 'an automatic failover expires a shipped order and drops new outbox messages, which are published again',
+  title: 'an automatic failover expires a shipped order, but drops no new outbox message',
   sections: [DOWN],
   service,
   owns: ['database'],
@@ -87,10 +86,9 @@ export const automaticFailover: Drill = {
     await site.untilStatus('checkout', 'hasty', 'completed');
     assert.deepEqual(await followRestore(site, opening), ['hasty']);
     await site.untilStatus('checkout', 'lost', 'completed');
-    await site.expectEffects({ hasty: [...SHIPPED, 'expire'], ...each(NEW_MAILS, []) });
+    await site.expectEffects({ hasty: [...SHIPPED, 'expire'], ...each(NEW_MAILS, ['mail']) });
     section.requireWarning('Runs that have timed out since the failover may have been paid and shipped');
 
-    if (section.says('publish them again after the outbox has its new id')) await sendMails(site, NEW_MAILS);
     await healthy.audit();
     await site.expectEffects({ lost: SHIPPED, ...each([...LOST_MAILS, ...NEW_MAILS], ['mail']) });
     await expectInvoices(site, ['hasty', 'lost', ...healthy.ids]);

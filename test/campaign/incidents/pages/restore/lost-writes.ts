@@ -69,7 +69,7 @@ export async function loseWrites(site: Site): Promise<LostWrites> {
   return { healthy, since: goesBack ? opening : backupTime };
 }
 
-/** Steps 4 and 5. A customer also withdraws an order meanwhile. */
+/** Steps 3 and 4. A customer also withdraws an order meanwhile. */
 export async function repeatCalls(site: Site): Promise<void> {
   const steps = site.section('Restore and replay');
   const client = await connectClient(site);
@@ -86,7 +86,7 @@ export async function repeatCalls(site: Site): Promise<void> {
   await client.cancel('checkout', 'withdrawn');
 }
 
-/** Step 8. */
+/** Step 7. */
 export async function checkCancelledOrders(site: Site): Promise<void> {
   await site.untilStatus('checkout', 'withdrawn', 'cancelled');
   if (!site.section('Restore and replay').says('[Check the cancelled orders]')) return;

@@ -20,11 +20,6 @@ export async function takeBackup(site: Site): Promise<() => Promise<void>> {
   return () => replica.takeOver(primary);
 }
 
-export async function giveOutboxNewId(site: Site): Promise<void> {
-  if (!site.section('Restore and replay', 'restore').says('[Give the outbox a new id]')) return;
-  await site.pasteTwice(site.section('Give the outbox a new id', 'restore').block(0));
-}
-
 /**
  * @returns the ids of the ended runs whose signals became dead letters
  * @throws if a command fails another message, or leaves one out for a reason that the guide does not call harmless
