@@ -31,7 +31,9 @@ import type { WorkflowStore } from './ports/workflow-store.js';
 import { SyncOutbox } from './runtime/effects/outbox.js';
 import { systemProcessTable } from './system/process-table.js';
 import { withVolatilityCheck } from './stores/sqlite/database/volatility-check.js';
+import { consoleLogger } from './system/console-logger.js';
 import { systemClock } from './system/system-clock.js';
+import { txOfRunningCaller } from './system/transaction-run.js';
 
 export { NO_ENTRY } from './core/records/metadata-rules.js';
 export type { SqliteStoreOptions } from './stores/sqlite/broker/sqlite-broker-options.js';
@@ -121,15 +123,23 @@ export function sqliteOutbox(options: SqliteUserDatabaseOptions): SyncOutbox<Sql
 }
 
 /**
- * Creates the store for `effects({ store })`. `effects.transaction(delivery)` returns the database with an open
- * transaction. Handlers run one at a time, and commits are synced to disk.
+ * Creates the store for `effects({ store })`. `effects.transaction(delivery)` returns `tx`, a view of the database
+ * with an open transaction. After a rollback, nothing that the attempt writes through `tx` is stored. Handlers run one at
+ * a time, and commits are synced to disk.
  *
- * Use a dedicated connection: any other write on it joins the open transaction. Writes on other connections wait.
+ * Write through `tx`, and use a dedicated connection: any other write on it joins the open transaction. Writes on other connections wait.
  * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function sqliteEffects(options: SqliteUserDatabaseOptions): EffectStore<SqliteDatabase> {
   const settings = resolveSqliteUserDatabaseOptions('sqliteEffects', options, systemClock);
-  return withVolatilityCheck(new SqliteEffectStore({ ...settings, pathOrDatabase: options.database }), options);
+  const store = new SqliteEffectStore({
+    ...settings,
+    pathOrDatabase: options.database,
+    logger: consoleLogger(),
+    txOfRunningCaller,
+    isLeftBehindBy: () => txOfRunningCaller() === undefined,
+  });
+  return withVolatilityCheck(store, options);
 }
 
 /**

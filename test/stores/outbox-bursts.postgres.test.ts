@@ -7,6 +7,7 @@ import { z } from 'zod';
 import { OutboxStatements } from '../../src/stores/postgres/outbox/outbox-statements.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
+import { inTransaction } from '../support/servers/postgres/in-transaction.js';
 
 const SUCCESS = { version: 1, kind: 'success', messages: [] } as const;
 const MAIL = topic('mails').message('a');
@@ -91,9 +92,7 @@ test.for(['commit', 'rollback'] as const)(
   async (end, { postgres }) => {
     const { pool, outbox, transaction, observe } = await begin(postgres);
     await transaction[end](SUCCESS);
-    const client = await pool.connect();
-    await outbox.add(client, MAIL);
-    client.release();
+    await inTransaction(pool, (client) => outbox.add(client, MAIL));
 
     expect(await observe()).toMatchObject({ rows: 1, notifications: 1 });
   },

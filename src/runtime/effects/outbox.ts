@@ -121,7 +121,7 @@ export abstract class Outbox<Tx = never> {
   protected recordsOf(tx: Tx, messages: readonly OutgoingMessage[]): (OutboxRecord | Promise<OutboxRecord>)[] {
     this.#checkTransaction(tx);
     const context = outboxObserverOf(this.store)?.currentTraceContext();
-    const origin = transactionContextOf(tx);
+    const origin = transactionContextOf(this.store.effectTxOf?.(tx) ?? tx);
     return messages.map((message) => {
       checkTopicName(message);
       const { topic, replyTo } = message;

@@ -5,30 +5,25 @@ import type { Clock } from '../../ports/clock.js';
 import { rolledBackByHandlerError } from '../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes } from '../../ports/effect-store.js';
 import { createRecordMatcher, type OutcomeRewrite, type RecordMatch } from '../../ports/idempotency-store.js';
+import type { MemoryOutboxTransaction } from './memory-outbox-store.js';
+import { MemoryTransactionView, type MemoryViewDependencies } from './memory-transaction-view.js';
 
-interface MemoryTransaction {
-  onCommit(effect: () => void): void;
-  onLateUse?(listener: () => void): void;
-  commit(): void;
-  rollback(): void;
-}
-
-export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectStore<Tx> {
+export class MemoryEffectStore implements EffectStore<MemoryOutboxTransaction> {
   readonly name = 'memory';
-  readonly #createTransaction: () => Tx;
+  readonly #deps: MemoryViewDependencies;
   readonly #recordedOutcomes = new Map<string, RecordedOutcome>();
   readonly #clock: Clock;
   /** For each key with an open transaction, a promise that resolves when it ends. */
   readonly #transactionEndByKey = new Map<string, Promise<void>>();
 
-  constructor(createTransaction: () => Tx, clock: Clock) {
-    this.#createTransaction = createTransaction;
+  constructor(deps: MemoryViewDependencies, clock: Clock) {
+    this.#deps = deps;
     this.#clock = clock;
   }
 
   async open(): Promise<void> {}
 
-  async begin(key: string, { waitMs }: EffectTimes): Promise<EffectAnswer<Tx>> {
+  async begin(key: string, { waitMs }: EffectTimes): Promise<EffectAnswer<MemoryOutboxTransaction>> {
     const untilMs = this.#clock.now() + waitMs;
     for (let open = this.#transactionEndByKey.get(key); open !== undefined; open = this.#transactionEndByKey.get(key)) {
       if (!(await endsWithin(this.#clock, open, untilMs - this.#clock.now()))) {
@@ -50,19 +45,11 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
     }
   }
 
-  #startTransaction(key: string): EffectAnswer<Tx> {
+  #startTransaction(key: string): EffectAnswer<MemoryOutboxTransaction> {
     const { promise, resolve: ended } = deferred();
     this.#transactionEndByKey.set(key, promise);
-    const tx = this.#createTransaction();
+    const tx = new MemoryTransactionView(this.#deps);
     let isOpen = true;
-    let isCommitted = false;
-    let isAborted = false;
-    let lateUseListener: (() => void) | undefined;
-    tx.onCommit(() => (isCommitted = true));
-    // As on PostgreSQL, the statements of a handler that has timed out do not count as late.
-    tx.onLateUse?.(() => {
-      if (!isOpen && !isAborted) lateUseListener?.();
-    });
     const end = (): void => {
       // Another transaction may hold the key by now.
       if (isOpen) this.#transactionEndByKey.delete(key);
@@ -70,27 +57,22 @@ export class MemoryEffectStore<Tx extends MemoryTransaction> implements EffectSt
       ended();
     };
     const rollBack = (): void => {
-      tx.rollback();
+      tx.rollBackAttempt();
       end();
     };
     return {
       kind: 'begun',
       transaction: {
         tx,
-        onLateUse: (listener) => {
-          lateUseListener = listener;
-        },
+        isTxUnique: true,
         commit: async (recorded) => {
-          tx.commit();
+          const isCommitted = tx.commitAttempt();
           if (!isCommitted) throw rolledBackByHandlerError(this.name);
           this.#recordedOutcomes.set(key, recorded);
           end();
         },
         rollback: async () => rollBack(),
-        abort: () => {
-          isAborted = true;
-          rollBack();
-        },
+        abort: rollBack,
       },
     };
   }

@@ -8,7 +8,7 @@ import type { Clock } from '../../ports/clock.js';
 /** Counter for unique store ids. */
 let storeIdCounter = 0;
 
-interface StoredOutboxRow extends OutboxRecord {
+export interface StoredOutboxRow extends OutboxRecord {
   readonly id: number;
   readonly appendedMs: number;
   number?: number | undefined;
@@ -21,7 +21,6 @@ export class MemoryOutboxTransaction {
   readonly #commitCallbacks: (() => void)[] = [];
   readonly #commitRows: (rows: readonly StoredOutboxRow[]) => void;
   #hasEnded = false;
-  #lateUseListener: (() => void) | undefined;
 
   constructor(commit: (rows: readonly StoredOutboxRow[]) => void) {
     this.#commitRows = commit;
@@ -30,7 +29,6 @@ export class MemoryOutboxTransaction {
   /** @throws PulseworkError ILLEGAL_STATE once it was committed or rolled back. */
   append(row: StoredOutboxRow): void {
     if (this.#hasEnded) {
-      this.#lateUseListener?.();
       throw new PulseworkError('ILLEGAL_STATE', 'the transaction has ended; call begin() to start a new one');
     }
     this.#rows.push(row);
@@ -38,13 +36,12 @@ export class MemoryOutboxTransaction {
 
   /** Calls `effect` on commit. Use it to simulate database writes in a test. */
   onCommit(effect: () => void): void {
-    if (this.#hasEnded) this.#lateUseListener?.();
     this.#commitCallbacks.push(effect);
   }
 
-  /** Reports each write that arrives after the commit or the rollback. @internal */
-  onLateUse(listener: () => void): void {
-    this.#lateUseListener = listener;
+  /** The transaction that a write belongs to. @internal */
+  get owner(): MemoryOutboxTransaction {
+    return this;
   }
 
   commit(): void {
@@ -89,6 +86,10 @@ export class MemoryOutboxStore implements OutboxStore<MemoryOutboxTransaction> {
       this.#lastRowId += 1;
       tx.append({ ...record, id: this.#lastRowId, appendedMs: this.#clock.now() });
     }
+  }
+
+  effectTxOf(tx: MemoryOutboxTransaction): MemoryOutboxTransaction {
+    return tx.owner;
   }
 
   async lead(): Promise<OutboxLead | undefined> {

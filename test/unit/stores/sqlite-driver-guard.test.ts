@@ -31,7 +31,7 @@ describe.each(DRIVERS)('beside an application on %s', (_, driver) => {
 
     await expect(workflows.open()).rejects.toMatchObject(refusal('your table "orders"'));
     await expect(workflows.openReadOnly?.()).rejects.toMatchObject(refusal('your table "orders"'));
-    await expect(sqliteAttemptStore({ path }).open?.()).rejects.toMatchObject(refusal('your table "orders"'));
+    await expect(sqliteAttemptStore({ path }).open()).rejects.toMatchObject(refusal('your table "orders"'));
     const claiming = sqliteIdempotencyStore({ path }).claim('key', 'me', { leaseMs: 1, nowMs: 0 });
     await expect(claiming).rejects.toMatchObject(refusal('your table "orders"'));
 

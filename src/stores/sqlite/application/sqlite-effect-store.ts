@@ -1,6 +1,7 @@
 // A SQLite EffectStore. Writes an idempotency record in the handler's transaction. Handlers run one at a time, because
 // SQLite allows one writer and one transaction per connection.
-import { PulseworkError, toError } from '../../../core/base/errors.js';
+import { PulseworkError } from '../../../core/base/errors.js';
+import { endsWithin } from '../../../core/base/waits.js';
 import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
 import { rolledBackByHandlerError } from '../../../ports/effect-errors.js';
 import type { EffectAnswer, EffectStore, EffectTimes, EffectTransaction } from '../../../ports/effect-store.js';
@@ -13,6 +14,8 @@ import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { findRecordedKeys } from './recorded-keys.js';
 import { SqliteIdempotencyStatements } from './sqlite-idempotency-statements.js';
 import { Mutex } from './mutex.js';
+import { SharedTransaction } from './shared-transaction.js';
+import { TransactionView, type TransactionViewDependencies } from './transaction-view.js';
 
 /** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
 const EFFECT_CLAIM_OWNER = 'effects';
@@ -21,8 +24,14 @@ const BLOCKING_BUSY_TIMEOUT_MS = 20;
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
 const COMMITS_BETWEEN_PURGES = 100;
 
-export interface SqliteEffectSettings extends SqliteFileOptions {
+export interface SqliteEffectSettings extends SqliteFileOptions, TransactionViewDependencies {
   readonly pathOrDatabase: SqliteDatabase;
+}
+
+interface BegunTransaction {
+  readonly view: TransactionView;
+  /** Restores the connection's settings. */
+  readonly restore: () => void;
 }
 
 export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
@@ -57,21 +66,29 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     const busy = { kind: 'busy', remainingMs: waitMs } as const;
     const ended = await this.#mutex.acquire(waitMs);
     if (ended === undefined) return busy;
-    let restore: () => void;
+    let followsUserCommit = false;
+    // Code can commit through the database itself. The claim then outlasts the transaction, unless it is an older one.
+    const wasCommitted = (): boolean => !followsUserCommit && this.#isClaimed(key);
+    let begun: BegunTransaction;
     try {
-      restore = await this.#retryWhileBusy(untilMs - clock.now(), () => this.#beginImmediateTransaction());
+      begun = await this.#retryWhileBusy(untilMs - clock.now(), () => this.#beginImmediateTransaction(wasCommitted));
     } catch (error) {
       ended();
       if (isBusy(error)) return busy;
       throw translateSqliteError(this.name, 'beginning a transaction', error);
     }
-    const transaction = this.#createEffectTransaction(key, ttlMs, () => {
+    const { view, restore } = begun;
+    const transaction = this.#createEffectTransaction(view, key, ttlMs, () => {
       ignoreErrors(restore);
       this.#file.onLockReleased();
       ended();
     });
     try {
-      let followsUserCommit = false;
+      // A late statement may have run since the BEGIN, and made SQLite roll back.
+      if (view.transaction.state !== 'open') {
+        await transaction.rollback();
+        return busy;
+      }
       // The lease matters only if the handler commits by itself and then fails. The retry waits for it.
       const answer = this.#statements.claim(key, EFFECT_CLAIM_OWNER, waitMs, () => (followsUserCommit = true));
       if (answer.kind === 'claimed') return { kind: 'begun', transaction: { ...transaction, followsUserCommit } };
@@ -96,47 +113,68 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     return this.#file.write(() => this.#statements.purgeExpired());
   }
 
-  #createEffectTransaction(key: string, ttlMs: number, ended: () => void): EffectTransaction<SqliteDatabase> {
-    const { busyTimeoutMs, pathOrDatabase } = this.#settings;
-    let isOpen = true;
-    let isCommittedByUser = false;
+  #createEffectTransaction(
+    { tx, transaction }: TransactionView,
+    key: string,
+    ttlMs: number,
+    ended: () => void,
+  ): EffectTransaction<SqliteDatabase> {
+    let hasEnded = false;
     const end = (): void => {
-      if (isOpen) ended();
-      isOpen = false;
+      if (!hasEnded) ended();
+      hasEnded = true;
     };
     return {
-      tx: pathOrDatabase,
-      wasCommittedByUser: async () => isCommittedByUser,
+      tx,
+      isTxUnique: true,
       commit: async (outcome) => {
         try {
-          this.#recordOutcome(key, outcome, ttlMs);
-          // Without WAL, readers can block the commit. The transaction stays open, so retry.
-          await this.#retryWhileBusy(busyTimeoutMs, () => {
-            // If the caller rolled back during the wait, any open transaction belongs to another handler.
-            if (!isOpen) {
-              throw this.#rolledBackError('the transaction was rolled back while its commit was waiting for a lock');
-            }
-            this.#file.checkFileNotMoved();
-            this.#connection.exec('COMMIT');
-          });
+          await this.#commit(transaction, () => this.#recordOutcome(key, outcome, ttlMs));
         } catch (error) {
-          isCommittedByUser =
-            toError(error).message.includes('no transaction is active') && this.#statements.isRecorded(key);
-          if (!isCommittedByUser) throw this.#toCommitError(error);
+          throw this.#toCommitError(error);
         }
         end();
       },
       rollback: async () => {
-        // SQLite or the handler may have rolled back already.
-        if (isOpen) ignoreErrors(() => this.#connection.exec('ROLLBACK'));
-        if (isOpen) {
-          ignoreErrors(() => {
-            isCommittedByUser = this.#statements.isClaimed(key);
-          });
-        }
+        transaction.rollback();
         end();
       },
     };
+  }
+
+  async #commit(transaction: SharedTransaction, recordOutcome: () => void): Promise<void> {
+    const { clock, busyTimeoutMs } = this.#settings;
+    // Half of a query library's transaction must not commit.
+    if (transaction.hasOpenJoined) await endsWithin(clock, transaction.whenAllJoinedEnded(), busyTimeoutMs);
+    this.#checkMayCommit(transaction);
+    recordOutcome();
+    // Without WAL, readers can block the commit. The transaction stays open, so retry.
+    await this.#retryWhileBusy(busyTimeoutMs, () => {
+      this.#checkMayCommit(transaction);
+      this.#file.checkFileNotMoved();
+      if (transaction.state === 'open') transaction.commit();
+    });
+  }
+
+  #checkMayCommit(transaction: SharedTransaction): void {
+    if (transaction.state === 'rolled back') {
+      throw this.#notCommittedError(
+        'the transaction was rolled back before its commit, so nothing of this attempt is stored; SQLite does that for RAISE(ROLLBACK), ON CONFLICT ROLLBACK and a full disk',
+      );
+    }
+    if (!transaction.mayCommit) throw rolledBackByHandlerError(this.name);
+    if (transaction.hasOpenJoined) {
+      throw this.#notCommittedError('a BEGIN on tx has no COMMIT, so nothing of this attempt is stored; await transaction()');
+    }
+  }
+
+  /** False if the database cannot be read. */
+  #isClaimed(key: string): boolean {
+    try {
+      return this.#statements.isClaimed(key);
+    } catch {
+      return false;
+    }
   }
 
   /** After a disk error, only a later read can tell whether the commit succeeded. */
@@ -153,18 +191,19 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     if (this.#commitCount % COMMITS_BETWEEN_PURGES === 0) this.#statements.purgeExpired();
   }
 
-  #rolledBackError(rule: string): PulseworkError {
+  #notCommittedError(rule: string): PulseworkError {
     return new PulseworkError('STORE_FAILED', `store "${this.name}": ${rule}`);
   }
 
-  /** @returns a function that restores the connection's settings */
-  #beginImmediateTransaction(): () => void {
+  #beginImmediateTransaction(wasCommitted: () => boolean): BegunTransaction {
     this.#file.checkFileNotMoved();
+    // The next BEGIN would hide that SQLite has rolled back the transaction of another store.
+    SharedTransaction.openOn(this.#settings.pathOrDatabase);
     const connection = this.#connection;
     const restore = enableDurableCommits(connection);
     try {
       connection.exec('BEGIN IMMEDIATE');
-      return restore;
+      return { view: new TransactionView(this.#settings.pathOrDatabase, wasCommitted, this.#settings), restore };
     } catch (error) {
       restore();
       throw error;

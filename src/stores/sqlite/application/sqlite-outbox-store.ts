@@ -9,6 +9,7 @@ import type { ProcessTable } from '../../../ports/process-table.js';
 import { isInTransaction, toSqliteConnection, type SqliteDatabase } from '../database/sqlite-driver.js';
 import { SqliteFile, type SqliteFileOptions } from '../database/sqlite-file.js';
 import { SqliteOutboxStatements, type RelayLeaderLease } from './sqlite-outbox-statements.js';
+import { TransactionView } from './transaction-view.js';
 
 /** Ten times the relay's polling interval, to tolerate short pauses. */
 const LEADER_LEASE_MS = 10_000;
@@ -43,7 +44,8 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
   }
 
   append(tx: SqliteDatabase, records: readonly OutboxRecord[]): void {
-    if (!isInTransaction(tx)) throw noOpenTransactionError();
+    // The view of an effect store discards a late message, or stores it if its attempt has committed.
+    if (!TransactionView.isView(tx) && !isInTransaction(tx)) throw noOpenTransactionError();
     let statements = this.#statementsByDatabase.get(tx);
     if (statements === undefined) {
       statements = new SqliteOutboxStatements(toSqliteConnection(tx));
@@ -52,6 +54,10 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
     this.#file.checkFileNotMoved();
     statements.append(records);
     this.#scheduleLeaderWakeUp();
+  }
+
+  effectTxOf(tx: SqliteDatabase): SqliteDatabase | undefined {
+    return TransactionView.ownerOf(tx);
   }
 
   async lead(): Promise<OutboxLead | undefined> {

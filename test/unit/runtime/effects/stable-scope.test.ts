@@ -3,8 +3,7 @@ import { expect, it } from 'vitest';
 import { toRecordedOutcome } from '../../../../src/core/records/recorded-outcome.js';
 import { memoryIdempotencyStore, success } from '../../../../src/index.js';
 import { rescopeIdempotencyStore } from '../../../../src/runtime/effects/stable-scope.js';
-import { MemoryEffectStore } from '../../../../src/stores/memory/memory-effect-store.js';
-import { FakeClock } from '../../../../src/testing.js';
+import { memoryOutbox } from 'pulsework/testing';
 
 const DONE = toRecordedOutcome(success(), []);
 const TIMES = { nowMs: 0, leaseMs: 1_000, ttlMs: 1_000, waitMs: 0 };
@@ -33,14 +32,13 @@ it('offers no optional method that the store lacks', () => {
 });
 
 it('the memory effect store rewrites only the outcomes that match', async () => {
-  const createTransaction = () => ({ onCommit: (effect: () => void) => effect(), commit() {}, rollback() {} });
-  const store = new MemoryEffectStore(createTransaction, new FakeClock());
+  const store = memoryOutbox().effects();
   for (const key of ['a\t1', 'a\t2', 'b\t1']) {
     const answer = await store.begin(key, TIMES);
     if (answer.kind === 'begun') await answer.transaction.commit(DONE);
   }
   const seen: string[] = [];
-  await store.rewriteOutcomes({ keys: ['a\t1'], prefixes: ['b\t'] }, (_, key) => void seen.push(key));
+  await store.rewriteOutcomes!({ keys: ['a\t1'], prefixes: ['b\t'] }, (_, key) => void seen.push(key));
 
   expect(seen).toEqual(['a\t1', 'b\t1']);
 });
