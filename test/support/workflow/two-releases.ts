@@ -6,14 +6,21 @@ import * as workflow from 'pulsework/workflow';
 import { onTestFinished } from 'vitest';
 import type { Release as Commit } from '../../compat/stored-data.js';
 import { releasedPackage } from './released-package.js';
+import { storeWith } from './store-with.js';
 
 export const current = { ...core, ...workflow };
 export type Release = typeof current;
 
-/** @param commit the earlier release, by default 1.1.0 */
+/** The store object of an earlier release over the same data. Its engine reads `capabilities`, which differ by release. */
+export function storeOfRelease(release: Release, store: workflow.WorkflowStore): workflow.WorkflowStore {
+  const capabilities: unknown = Reflect.get(release.memoryWorkflowStore(), 'capabilities');
+  return storeWith(store, { capabilities } as Partial<workflow.WorkflowStore>);
+}
+
+/** @param commit the earlier release */
 export async function twoReleases(
   definitionsOf: (release: Release) => workflow.WorkflowsOptions['definitions'],
-  commit: Commit = 'e8249abd',
+  commit: Commit,
 ) {
   const old: Release = await releasedPackage(commit);
   const clock = new FakeClock();
@@ -38,13 +45,15 @@ export async function twoReleases(
     clock,
     store,
     minute: () => Math.floor((clock.now() - zeroMs) / 60_000),
+    /** @param release `current`, `old`, or any other result of `releasedPackage` */
     addWorker: async (release: Release, options: Partial<workflow.WorkflowsOptions> = {}) => {
       const runtime = await startRuntime(release);
+      const shared = options.store ?? store;
       const workflows = await release.Workflows.start({
         runtime,
-        store,
         definitions: definitionsOf(release),
         ...options,
+        store: release === current ? shared : storeOfRelease(release, shared),
       });
       return { workflows, stop: () => stop(runtime) };
     },
