@@ -124,10 +124,11 @@ export function sqliteOutbox(options: SqliteUserDatabaseOptions): SyncOutbox<Sql
 
 /**
  * Creates the store for `effects({ store })`. `effects.transaction(delivery)` returns `tx`, a view of the database
- * with an open transaction. After a rollback, nothing that the attempt writes through `tx` is stored. Handlers run one at
- * a time, and commits are synced to disk.
+ * with an open transaction. After a rollback, nothing that the attempt writes through `tx` is stored. Handlers run one
+ * at a time, and commits are synced to disk.
  *
- * Write through `tx`, and use a dedicated connection: any other write on it joins the open transaction. Writes on other connections wait.
+ * Write through `tx`, and use a dedicated connection: any other write on it joins the open transaction. Writes on
+ * other connections wait.
  * @throws ConfigurationError if an option is invalid or unknown.
  */
 export function sqliteEffects(options: SqliteUserDatabaseOptions): EffectStore<SqliteDatabase> {

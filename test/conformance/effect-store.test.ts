@@ -32,7 +32,10 @@ async function sqlitePlace(driver: SqliteDatabaseClass): Promise<EffectPlace> {
   await store.open();
   return {
     store,
-    write: async (tx, line) => void toSqliteConnection(tx as SqliteDatabase).prepare('INSERT INTO line VALUES (?)').run(line),
+    write: async (tx, line) =>
+      void toSqliteConnection(tx as SqliteDatabase)
+        .prepare('INSERT INTO line VALUES (?)')
+        .run(line),
     read: async () =>
       connection
         .prepare('SELECT line FROM line')

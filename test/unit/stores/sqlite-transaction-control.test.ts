@@ -25,22 +25,25 @@ const PARTS = [
   '',
 ];
 
-it.for(Object.entries(sqliteDrivers))('a text is taken to end the transaction exactly if it does (%s)', ([, Database]) => {
-  const database = closedAfterTest(new Database(':memory:'));
-  database.exec('CREATE TABLE t (x)');
-  const texts = PARTS.flatMap((first) => PARTS.map((second) => `${first};${second}`));
+it.for(Object.entries(sqliteDrivers))(
+  'a text is taken to end the transaction exactly if it does (%s)',
+  ([, Database]) => {
+    const database = closedAfterTest(new Database(':memory:'));
+    database.exec('CREATE TABLE t (x)');
+    const texts = PARTS.flatMap((first) => PARTS.map((second) => `${first};${second}`));
 
-  const misjudged = texts.filter((text) => {
-    database.exec('BEGIN; SAVEPOINT s');
-    try {
-      database.exec(text);
-    } catch {
-      // The second part may fail because the first has ended the transaction.
-    }
-    const hasEnded = !isInTransaction(database);
-    if (!hasEnded) database.exec('ROLLBACK');
-    return hasEnded !== ['commit', 'rollback', 'mixed'].includes(transactionControlOf(text) ?? '');
-  });
+    const misjudged = texts.filter((text) => {
+      database.exec('BEGIN; SAVEPOINT s');
+      try {
+        database.exec(text);
+      } catch {
+        // The second part may fail because the first has ended the transaction.
+      }
+      const hasEnded = !isInTransaction(database);
+      if (!hasEnded) database.exec('ROLLBACK');
+      return hasEnded !== ['commit', 'rollback', 'mixed'].includes(transactionControlOf(text) ?? '');
+    });
 
-  expect(misjudged).toEqual([]);
-});
+    expect(misjudged).toEqual([]);
+  },
+);

@@ -70,7 +70,11 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
         },
       };
     };
-    const lines = () => database.prepare('SELECT name FROM lines ORDER BY name').all().map(({ name }) => name);
+    const lines = () =>
+      database
+        .prepare('SELECT name FROM lines ORDER BY name')
+        .all()
+        .map(({ name }) => name);
     return { database, clock, begin, lines };
   }
 
@@ -248,16 +252,19 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
     expect(lines()).toEqual([]);
   });
 
-  it.runIf(driverName === 'better-sqlite3')('a caught failure of transaction() undoes only its own writes', async () => {
-    const { begin, lines } = await openShop();
-    const { tx, commit } = await begin();
-    add(tx, 'a');
+  it.runIf(driverName === 'better-sqlite3')(
+    'a caught failure of transaction() undoes only its own writes',
+    async () => {
+      const { begin, lines } = await openShop();
+      const { tx, commit } = await begin();
+      add(tx, 'a');
 
-    expect(tx.transaction(() => [add(tx, 'b'), add(tx, 'a')])).toThrow('UNIQUE');
+      expect(tx.transaction(() => [add(tx, 'b'), add(tx, 'a')])).toThrow('UNIQUE');
 
-    await commit();
-    expect(lines()).toEqual(['a']);
-  });
+      await commit();
+      expect(lines()).toEqual(['a']);
+    },
+  );
 
   it('a late outbox.add shares the fate of its attempt', async () => {
     const { database, clock, begin } = await openShop();

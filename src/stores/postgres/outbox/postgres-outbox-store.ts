@@ -92,7 +92,7 @@ export class PostgresOutboxStore implements OutboxStore<PostgresQuerier> {
 
   async appendWhenReady(tx: PostgresQuerier, records: Promise<readonly OutboxRecord[]>): Promise<void> {
     const isAppended = await this.#statements.appendWhenReady(requireQuerier(tx), records);
-    // On the `tx` of an effect store, the message is dropped with a warning, like any other late write after a rollback.
+    // On the `tx` of an effect store, the message is dropped, like any other late write after a rollback.
     if (!isAppended && !isClientView(tx)) {
       throw new PulseworkError('ILLEGAL_STATE', 'the transaction was rolled back during outbox.add; await that call');
     }

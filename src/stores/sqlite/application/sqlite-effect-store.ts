@@ -164,7 +164,9 @@ export class SqliteEffectStore implements EffectStore<SqliteDatabase> {
     }
     if (!transaction.mayCommit) throw rolledBackByHandlerError(this.name);
     if (transaction.hasOpenJoined) {
-      throw this.#notCommittedError('a BEGIN on tx has no COMMIT, so nothing of this attempt is stored; await transaction()');
+      throw this.#notCommittedError(
+        'a BEGIN on tx has no COMMIT, so nothing of this attempt is stored; await transaction()',
+      );
     }
   }
 
