@@ -105,16 +105,19 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
     expect(failed.tx.prepare('SELECT name FROM lines').all()).toMatchObject([{ name: 'a' }]);
   });
 
-  it('an unfinished iterator neither blocks the rollback nor writes after it', async () => {
-    const { begin, lines } = await openShop();
-    const failed = await begin();
-    const rows = failed.tx.prepare(`${INSERT} RETURNING name`).iterate('late');
-    await failed.rollback();
+  it.for([`${INSERT} RETURNING name`, 'SELECT ?'])(
+    'an unfinished iterator of "%s" ends with the rollback',
+    async (sql) => {
+      const { begin, lines } = await openShop();
+      const failed = await begin();
+      const rows = failed.tx.prepare(sql).iterate('late');
+      await failed.rollback();
 
-    expect([...rows]).toEqual([]);
-    await (await begin()).commit();
-    expect(lines()).toEqual([]);
-  });
+      expect([...rows]).toEqual([]);
+      await (await begin()).commit();
+      expect(lines()).toEqual([]);
+    },
+  );
 
   it.for([
     { cause: 'a trigger', fail: ({ tx }: Attempt) => add(tx, 'fatal') },

@@ -21,6 +21,11 @@ export interface ViewOwner {
   send(call: SqlCall): unknown;
 }
 
+interface TextFacts {
+  readonly control: TransactionControl | undefined;
+  readonly hasReturning: boolean;
+}
+
 type Method = (...args: unknown[]) => unknown;
 type Intercept = (name: PropertyKey, method: Method) => Method | undefined;
 type Execution = Pick<SqlCall, 'returns' | 'skip'>;
@@ -33,18 +38,23 @@ const EXECUTIONS: ReadonlyMap<PropertyKey, Execution> = new Map<PropertyKey, Exe
   ['iterate', { returns: 'rows', skip: () => [].values() }],
 ]);
 
+const RETURNING_PATTERN = /\bRETURNING\b/i;
+
 export function createDatabaseView(database: SqliteDatabase, owner: ViewOwner): SqliteDatabase {
   const send = (facts: Omit<SqlCall, 'run' | 'runToEnd'>, run: () => unknown): unknown =>
     owner.send({ ...facts, run, runToEnd: () => readToEnd(run()) });
 
-  const viewOfStatement = (statement: object, controlOf: (args: unknown[]) => SqlCall['control']): object =>
+  const viewOfStatement = (statement: object, factsOf: (args: unknown[]) => TextFacts): object =>
     createView(statement, database, view, (name, method) => {
       const execution = EXECUTIONS.get(name);
       if (execution === undefined) return undefined;
       return (...args) => {
         const isReadOnly = Reflect.get(statement, 'readonly') === true;
         const parameters = args.map(copyOf);
-        return send({ ...execution, control: controlOf(args), isReadOnly }, () => method.apply(statement, parameters));
+        const { control, hasReturning } = factsOf(args);
+        const run = (): unknown => method.apply(statement, parameters);
+        // libsql cannot close an iterator, and the unfinished one of a write would block every later commit.
+        return send({ ...execution, control, isReadOnly }, hasReturning ? () => readToEnd(run()) : run);
       };
     });
 
@@ -52,13 +62,13 @@ export function createDatabaseView(database: SqliteDatabase, owner: ViewOwner): 
     switch (name) {
       case 'prepare':
         return (...args) => {
-          const control = transactionControlOf(String(args[0]));
-          return viewOfStatement(method.apply(database, args) as object, () => control);
+          const facts = factsOfText(String(args[0]));
+          return viewOfStatement(method.apply(database, args) as object, () => facts);
         };
       case 'createTagStore':
         return (...args) =>
           viewOfStatement(method.apply(database, args) as object, ([strings]) =>
-            transactionControlOf((strings as readonly string[]).join('?')),
+            factsOfText((strings as readonly string[]).join('?')),
           );
       case 'exec':
         return (...args) => {
@@ -82,6 +92,10 @@ export function createDatabaseView(database: SqliteDatabase, owner: ViewOwner): 
 
   const view: SqliteDatabase = createView(database, database, undefined, intercept) as SqliteDatabase;
   return view;
+}
+
+function factsOfText(sql: string): TextFacts {
+  return { control: transactionControlOf(sql), hasReturning: RETURNING_PATTERN.test(sql) };
 }
 
 /** Behaves like `target`, but never reveals it or its database. @param databaseView undefined for that view itself */

@@ -1,6 +1,7 @@
 // Keeps two SQLite drivers in one process from sharing a file. Each driver has its own copy of SQLite, and POSIX locks
 // belong to the process. The copies would therefore write at once, and the first to close would delete the other's WAL.
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { PulseworkError } from '../../../core/base/errors.js';
 import {
   isClosed,
@@ -16,6 +17,7 @@ const APPLICATION_TABLE_SQL = `SELECT name FROM sqlite_schema
   WHERE type = 'table' AND name NOT GLOB 'pulsework_*' AND name NOT GLOB 'sqlite_*' LIMIT 1`;
 
 interface FileUser {
+  readonly path: string;
   readonly fileId: string;
   readonly library: string;
   readonly database: WeakRef<SqliteDatabase>;
@@ -37,7 +39,7 @@ export function openWithOneDriver(storeName: string, path: string, Database: Sql
   const fileId = fileIdOf(path);
   checkSameLibrary(storeName, fileId, library);
   const database = new Database(path);
-  fileUsers.add({ fileId, library, database: new WeakRef(database) });
+  fileUsers.add({ path: resolve(path), fileId, library, database: new WeakRef(database) });
   return database;
 }
 
@@ -47,14 +49,14 @@ export function useWithOneDriver(storeName: string, path: string, database: Sqli
   const fileId = fileIdOf(path);
   checkSameLibrary(storeName, fileId, library);
   const isKnown = [...fileUsers].some((user) => user.database.deref() === database);
-  if (!isKnown) fileUsers.add({ fileId, library, database: new WeakRef(database) });
+  if (!isKnown) fileUsers.add({ path: resolve(path), fileId, library, database: new WeakRef(database) });
 }
 
 function checkSameLibrary(storeName: string, fileId: string, library: string): void {
   for (const user of fileUsers) {
     const database = user.database.deref();
     if (database === undefined || isClosed(database) || keptDatabases.has(database)) fileUsers.delete(user);
-    else if (user.fileId === fileId && user.library !== library) {
+    else if (user.fileId === fileId && user.library !== library && hasSameFile(user)) {
       throw secondDriverError(storeName, 'another store has opened the file with another driver');
     }
   }
@@ -105,6 +107,11 @@ export class UnsharedFile {
   #refusal(table: string): PulseworkError {
     return secondDriverError(this.#storeName, `the file also holds your table ${JSON.stringify(table)}`);
   }
+}
+
+/** A new file can get the id of a deleted one, and a wrapper of a database does not say that it is closed. */
+function hasSameFile({ path, fileId }: FileUser): boolean {
+  return existsSync(path) && fileIdOf(path) === fileId;
 }
 
 function fileIdOf(path: string): string {
