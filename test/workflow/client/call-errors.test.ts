@@ -98,7 +98,7 @@ describe('a callback token', () => {
     let token = '';
     const worker = await oneWorker([
       main(async (flow) => {
-        const callback = await (flow as ExtendedFlow).callback('reply');
+        const callback = await flow.callback('reply');
         token = callback.token;
         return callback.result;
       }),
@@ -169,15 +169,12 @@ it('a replacement is rejected if the definition never reuses an id', async () =>
   );
 });
 
-it.each([
-  ['without a warning for a valid event id', 'once', []],
-  ['and warns of an empty event id', '', ['cancel() ignores an "eventId" that is not a non-empty string']],
-])('a cancellation ends the workflow, %s', async (_, eventId, warnings) => {
+it('a cancellation with an event id ends the workflow without a warning', async () => {
   const { fleet, start, outcomeOf } = await oneWorker([waiter]);
   const handle = await start('main', 'a');
-  await outcomeOf(handle.cancel({ eventId }));
+  await outcomeOf(handle.cancel({ eventId: 'once' }));
 
-  expect([(await handle.describe())?.status, fleet.logs]).toEqual(['cancelled', warnings]);
+  expect([(await handle.describe())?.status, fleet.logs]).toEqual(['cancelled', []]);
 });
 
 it('a deletion succeeds if another caller purges the workflow while it waits for the termination', async () => {

@@ -66,14 +66,16 @@ it('a cancellation is not taken for the start that has the same event id', async
   expect(await status()).toBe('cancelled');
 });
 
-it.each([
-  ['missing', undefined],
-  ['a number', 7],
-  ['empty', ''],
-])('every call cancels if its event id is %s', async (_, eventId) => {
-  const { fleet, handle, statusOfNewRun } = await deploy();
-  const cancel = () => handle.cancel({ eventId } as never);
+it('every call without an event id cancels', async () => {
+  const { handle, statusOfNewRun } = await deploy();
+  const cancel = () => handle.cancel({ eventId: undefined });
 
   expect([await statusOfNewRun(cancel), await statusOfNewRun(cancel)]).toEqual(['cancelled', 'cancelled']);
-  expect(fleet.logs.some(({ message }) => message.includes('ignores an "eventId"'))).toBe(eventId !== undefined);
+});
+
+it.each([7, ''])('a cancellation is refused if its event id is %j', async (eventId) => {
+  const { handle, statusOfNewRun } = await deploy();
+  const cancel = () => expect(handle.cancel({ eventId } as never)).rejects.toThrow(/"eventId" must be/);
+
+  expect(await statusOfNewRun(cancel)).toBe('running');
 });
