@@ -1,12 +1,9 @@
 // Entry point `pulsework/testing`: utilities for testing services and transports.
-export { FakeClock, settlePromises } from './testing/faults/fake-clock.js';
+export { FakeClock } from './testing/faults/fake-clock.js';
 export type { AdvanceUntilOptions } from './testing/faults/fake-clock.js';
-export { FAULTS, FaultyTransport } from './testing/faults/faulty-transport.js';
-export { CrashWorld } from './testing/faults/crash-world.js';
-export type { Cut, StartService } from './testing/faults/crash-world.js';
-export type { CountedCall, Fault, FaultPlan } from './testing/faults/faulty-transport.js';
+export type { Cut } from './testing/faults/crash-world.js';
+export type { CountedCall, Fault } from './testing/faults/faulty-transport.js';
 export { conformanceCases, runConformanceCase } from './testing/conformance/transport/transport-conformance.js';
-export { missingFor } from './testing/conformance/transport/conformance-case.js';
 export type {
   ConformanceCase,
   ConformanceRule,
@@ -31,8 +28,6 @@ export type { FleetWorker } from './testing/fleet/fleet-worker.js';
 export type { FleetLogLine } from './testing/fleet/fleet-world.js';
 export type { InjectedFaults } from './broker/clients/broker-faults.js';
 export type { FaultName, FaultOptions, FaultRule, FaultTime } from './broker/clients/fault-options.js';
-export { RecordingTelemetry } from './testing/runtime/recording-telemetry.js';
-export type { RecordedPublish, RecordedRun, RecordingTelemetryOptions } from './testing/runtime/recording-telemetry.js';
 export { AttemptMemory, memoryAttemptStore } from './stores/memory/memory-attempt-store.js';
 export type { MemoryAttemptStoreOptions } from './stores/memory/memory-attempt-store.js';
 export { WorkflowTest, testWorkflow } from './testing/workflow/test-workflow.js';
@@ -46,4 +41,3 @@ export { workflowStoreCases } from './testing/conformance/workflow-store/workflo
 export type { WorkflowStoreCase } from './testing/conformance/workflow-store/workflow-store-case.js';
 export { MemoryOutbox, memoryOutbox } from './testing/runtime/memory-outbox.js';
 export type { MemoryOutboxTransaction } from './stores/memory/memory-outbox-store.js';
-export { memoryMetadataStore } from './stores/memory/memory-metadata-store.js';

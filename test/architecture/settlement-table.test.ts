@@ -18,7 +18,8 @@ import {
   type SubscriptionHealth,
 } from '../../src/index.js';
 import { embedded } from '../../src/embedded.js';
-import { FaultyTransport, type CountedCall } from '../../src/testing.js';
+import { type CountedCall } from '../../src/testing.js';
+import { FaultyTransport } from '../../src/testing/faults/faulty-transport.js';
 import { World } from '../support/fixtures/runtime-world.js';
 import { sectionOf, tableRows } from './markdown.js';
 

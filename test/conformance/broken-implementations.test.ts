@@ -4,11 +4,11 @@ import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import {
   FakeClock,
   conformanceCases,
-  missingFor,
   runConformanceCase,
   workflowStoreCases,
   type ConformanceHarness,
 } from 'pulsework/testing';
+import { missingFor } from '../../src/testing/conformance/transport/conformance-case.js';
 import { memoryWorkflowStore, type WorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { overrideSubscription } from '../../src/testing/faults/override-subscription.js';

@@ -1,11 +1,6 @@
 // Checks the coverage of the conformance suite, and the required fields of each case.
-import {
-  ConformanceFailure,
-  conformanceCases,
-  missingFor,
-  workflowStoreCases,
-  type ConformanceCase,
-} from 'pulsework/testing';
+import { ConformanceFailure, conformanceCases, workflowStoreCases, type ConformanceCase } from 'pulsework/testing';
+import { missingFor } from '../../src/testing/conformance/transport/conformance-case.js';
 import { expect, it } from 'vitest';
 import { sectionOf, tableRows } from '../architecture/markdown.js';
 import { textOf } from '../architecture/source-files.js';

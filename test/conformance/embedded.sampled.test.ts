@@ -1,11 +1,6 @@
 // The conformance suite on the embedded broker, in virtual time.
-import {
-  FakeClock,
-  conformanceCases,
-  missingFor,
-  runConformanceCase,
-  type ConformanceHarness,
-} from 'pulsework/testing';
+import { FakeClock, conformanceCases, runConformanceCase, type ConformanceHarness } from 'pulsework/testing';
+import { missingFor } from '../../src/testing/conformance/transport/conformance-case.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore, type EmbeddedTransport } from 'pulsework/embedded';
 import { deadLetterTopicName } from 'pulsework';
 import { describe, test } from 'vitest';

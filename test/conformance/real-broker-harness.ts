@@ -10,7 +10,8 @@ import {
   type ReceivedMessage,
   type Transport,
 } from '../../src/index.js';
-import { missingFor, runConformanceCase, type ConformanceCase, type ConformanceHarness } from '../../src/testing.js';
+import { runConformanceCase, type ConformanceCase, type ConformanceHarness } from '../../src/testing.js';
+import { missingFor } from '../../src/testing/conformance/transport/conformance-case.js';
 import { WireClient, wire, type WireOptions, type WireTransport } from '../../src/wire.js';
 import { brokerBehaviour } from '../support/servers/real-pulsar/broker-behaviour.js';
 import type { SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';

@@ -1,5 +1,6 @@
 // Lets `npm test` run a sample of a long test. The integration tests run each `NAME.sampled.test.ts` again, in full.
-import { FAULTS, type Fault } from '../../src/testing.js';
+import { type Fault } from '../../src/testing.js';
+import { FAULTS } from '../../src/testing/faults/faulty-transport.js';
 
 export const IS_FULL = process.env['PULSEWORK_FULL_SAMPLES'] === '1';
 

@@ -21,7 +21,7 @@ import {
   type Telemetry,
 } from '../../src/index.js';
 import { embedded } from '../../src/embedded.js';
-import { RecordingTelemetry } from '../../src/testing.js';
+import { RecordingTelemetry } from '../support/fixtures/recording-telemetry.js';
 import { CutTransport } from '../support/fakes/cut-transport.js';
 import { World } from '../support/fixtures/runtime-world.js';
 

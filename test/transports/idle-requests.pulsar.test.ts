@@ -12,7 +12,6 @@ import {
   table,
   topic,
   type HandlerOptions,
-  type HandlerType,
   type Transport,
 } from 'pulsework';
 import { pulsar as official } from 'pulsework/pulsar';
@@ -31,7 +30,7 @@ const STEP_MS = 1_500;
 const BARRIER = 'barrier';
 
 interface Kind {
-  readonly options?: HandlerOptions<HandlerType>;
+  readonly options?: HandlerOptions;
   readonly isPattern?: boolean;
   /** The partitions that the handler reads. @default PARTITIONS */
   readonly partitions?: number;

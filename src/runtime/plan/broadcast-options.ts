@@ -1,7 +1,8 @@
 // A broadcast handler runs like an Exclusive one whose subscription is private to its process. This file rejects the
 // options that need a shared or durable subscription.
 import type { OptionChecker } from '../../core/base/options.js';
-import type { HandlerDefinition, HandlerOptions, HandlerType } from '../../core/handler/handler-definition.js';
+import type { HandlerDefinition, HandlerOptions } from '../../core/handler/handler-definition.js';
+import type { SubscriptionType } from '../../core/message/subscription-spec.js';
 import { checkTransportHasReaders, type ReaderSupport } from './table-plans.js';
 
 const SHARED_STORE_REASON = 'only the first worker would run the handler';
@@ -28,8 +29,7 @@ const REJECTED_VALUES = [
 
 const REJECTED_CONSUMER_OPTIONS = ['priorityLevel', 'subscriptionProperties', 'replicateSubscriptionState'] as const;
 
-/** Whether a handler is a broadcast. Pass the `options` of its definition, whose `type` omits that value. @advanced */
-export function isBroadcast({ type }: HandlerOptions<HandlerType>): boolean {
+export function isBroadcast({ type }: HandlerOptions): boolean {
   return type === 'broadcast';
 }
 
@@ -54,9 +54,13 @@ export function checkBroadcast(
   }
 }
 
+export interface SubscribedOptions extends HandlerOptions {
+  readonly type?: SubscriptionType | undefined;
+}
+
 /** The options that the pipeline runs with. For a broadcast, they omit those that `checkBroadcast` rejects. */
-export function subscribedOptionsOf(options: HandlerOptions): HandlerOptions {
-  if (!isBroadcast(options)) return options;
+export function subscribedOptionsOf(options: HandlerOptions): SubscribedOptions {
+  if (!isBroadcast(options)) return options as SubscribedOptions;
   const kept = Object.entries(options).filter(([name]) => !Object.hasOwn(REASON_BY_REJECTED_OPTION, name));
   const { initialPosition = 'latest' } = options;
   return {

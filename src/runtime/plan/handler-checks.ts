@@ -11,7 +11,7 @@ import type { Transport } from '../../ports/transport.js';
 import { Effects } from '../effects/effects.js';
 import { Idempotency } from '../effects/idempotent.js';
 import { isNonPersistent } from '../state/non-persistent-messages.js';
-import { checkBroadcast, subscribedOptionsOf } from './broadcast-options.js';
+import { checkBroadcast, subscribedOptionsOf, type SubscribedOptions } from './broadcast-options.js';
 import { checkClientOptions } from './client-option-checks.js';
 import { HANDLER_OPTIONS } from './handler-options.js';
 import { checkOrdering } from './ordering-checks.js';
@@ -192,7 +192,7 @@ function checkOptions(options: HandlerOptions, style: HandlerDeclarationStyle, c
 }
 
 /** Rejects incompatible options instead of silently weakening them. */
-function checkOptionCombinations(options: HandlerOptions, check: OptionChecker): void {
+function checkOptionCombinations(options: SubscribedOptions, check: OptionChecker): void {
   const { type = 'shared', ordering = 'none', timeoutMs, abandonAfterMs, retryTopic = false } = options;
   if (retryTopic !== false && (!supportsIndividualRedelivery(type) || ordering !== 'none')) {
     check.problem(
@@ -206,7 +206,7 @@ function checkOptionCombinations(options: HandlerOptions, check: OptionChecker):
 }
 
 /** An ack timeout needs individual redelivery and must exceed the handler timeout. */
-function checkAckTimeout(options: HandlerOptions, check: OptionChecker): void {
+function checkAckTimeout(options: SubscribedOptions, check: OptionChecker): void {
   const { type = 'shared', ordering = 'none', timeoutMs = 0, ackTimeoutMs, ackTimeoutBackoff } = options;
   if (ackTimeoutMs === undefined) {
     if (ackTimeoutBackoff !== undefined) check.problem('"ackTimeoutBackoff" requires "ackTimeoutMs"');

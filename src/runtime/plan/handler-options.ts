@@ -3,7 +3,7 @@ import { describeValue, isErrorClass } from '../../core/base/errors.js';
 import { option, type OptionDefinition, type OptionTable, type WithDefaults } from '../../core/base/option-table.js';
 import { deliveryPauseOption } from '../../core/handler/delivery-pause.js';
 import { fairnessOption } from '../../core/handler/fairness.js';
-import type { HandlerOptions, HandlerType, OutageRule } from '../../core/handler/handler-definition.js';
+import type { HandlerOptions, OutageRule } from '../../core/handler/handler-definition.js';
 import { tablesOption } from '../../core/handler/table.js';
 import { transactionalOption } from '../../core/handler/transactional-options.js';
 import { ORDERED_NEGATIVE_ACK_MODES, SUBSCRIPTION_TYPES } from '../../core/message/subscription-spec.js';
@@ -91,7 +91,7 @@ export const HANDLER_OPTIONS = {
   deliveryPause: deliveryPauseOption,
   redact: option.custom((check, _, value) => checkRedact(value, check)),
   plugins: option.checkedSeparately(),
-} satisfies OptionTable<HandlerOptions<HandlerType>>;
+} satisfies OptionTable<HandlerOptions>;
 
 export type ResolvedHandlerOptions = WithDefaults<HandlerOptions, typeof HANDLER_OPTIONS>;
 

@@ -3,9 +3,10 @@ import type { HandlerOptions } from '../../core/handler/handler-definition.js';
 import type { OptionChecker } from '../../core/base/options.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { Transport } from '../../ports/transport.js';
+import type { SubscribedOptions } from './broadcast-options.js';
 
 export function checkOrdering(
-  options: HandlerOptions,
+  options: SubscribedOptions,
   transport: Pick<Transport, 'name' | 'capabilities'>,
   check: OptionChecker,
 ): void {

@@ -2,11 +2,11 @@
 // because the cases leave tens of thousands of messages behind.
 import {
   conformanceCases,
-  missingFor,
   runConformanceCase,
   type ConformanceCase,
   type ConformanceHarness,
 } from '../../../src/testing.js';
+import { missingFor } from '../../../src/testing/conformance/transport/conformance-case.js';
 import { wireHarness } from '../../conformance/real-broker-harness.js';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { startJavaPeer } from '../../support/servers/real-pulsar/client-peers.js';

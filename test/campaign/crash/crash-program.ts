@@ -22,7 +22,9 @@ import {
   type Outcome,
   type Runtime,
 } from '../../../src/index.js';
-import { AttemptMemory, CrashWorld, FAULTS, memoryAttemptStore, type Cut } from '../../../src/testing.js';
+import { AttemptMemory, memoryAttemptStore, type Cut } from '../../../src/testing.js';
+import { CrashWorld } from '../../../src/testing/faults/crash-world.js';
+import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { settlementWindowOf } from '../settlement-window.js';
 
 export const JOBS = 'jobs';

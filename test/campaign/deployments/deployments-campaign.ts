@@ -1,6 +1,7 @@
 // `deployments`: the conformance suite and the worker faults, through Pulsar Proxy with TLS and tokens, and on Pulsar 3.3.
 import { seconds } from '../../../src/index.js';
-import { conformanceCases, missingFor, runConformanceCase, type ConformanceHarness } from '../../../src/testing.js';
+import { conformanceCases, runConformanceCase, type ConformanceHarness } from '../../../src/testing.js';
+import { missingFor } from '../../../src/testing/conformance/transport/conformance-case.js';
 import { wireHarness } from '../../conformance/real-broker-harness.js';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { startJavaPeer } from '../../support/servers/real-pulsar/client-peers.js';

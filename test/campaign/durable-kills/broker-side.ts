@@ -7,7 +7,7 @@ import type { ConsumerHandle } from '../../../src/broker/clients/consumer-handle
 import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
 import type { DurableBrokerStore } from '../../../src/ports/broker-store.js';
 import { settlePromises, type FakeClock } from '../../../src/testing/faults/fake-clock.js';
-import { memoryMetadataStore } from '../../../src/testing.js';
+import { memoryMetadataStore } from '../../../src/embedded.js';
 
 export const PRODUCER = 'shop';
 const fullName = (topic: string): string => `persistent://public/default/${topic}`;

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { defineHandler, minutes, success, table, topic, type HandlerOptions, type HandlerType } from 'pulsework';
+import { defineHandler, minutes, success, table, topic, type HandlerOptions } from 'pulsework';
 import { provision, startApplication, type PulseworkConfig } from 'pulsework/operations';
 import { tokenAuthentication, wire } from 'pulsework/wire';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
@@ -44,7 +44,7 @@ export const idleRefusalsCampaign: Campaign = {
 };
 
 function application(): PulseworkConfig {
-  const kinds: Record<string, HandlerOptions<HandlerType>> = {
+  const kinds: Record<string, HandlerOptions> = {
     shared: {},
     'key-shared': { type: 'key-shared', ordering: 'key' },
     failover: { type: 'failover' },

@@ -13,7 +13,8 @@ import {
   type DeadLetter,
   type PulseworkConfig,
 } from 'pulsework/operations';
-import { FakeClock, memoryMetadataStore, memoryOutbox, testRuntime } from 'pulsework/testing';
+import { FakeClock, memoryOutbox, testRuntime } from 'pulsework/testing';
+import { memoryMetadataStore } from 'pulsework/embedded';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { seeded } from '../../support/seeded.js';
 import { buildConfig, deployedName, has, topicsOf, type Application, type Surroundings } from './application.js';

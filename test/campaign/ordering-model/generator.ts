@@ -1,5 +1,5 @@
 // Generates a program for the ordering model from a seed.
-import { FAULTS } from '../../../src/testing.js';
+import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { scattered } from '../../support/seeded.js';
 import type { Ending, Job, Mode, Program, Setting, Step } from './program.js';
 import { settlementWindowOf } from '../settlement-window.js';

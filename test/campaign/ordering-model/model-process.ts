@@ -20,7 +20,8 @@ import {
 } from '../../../src/index.js';
 import type { BlockedKey } from '../../../src/ports/runtime-view.js';
 import { embedded, type EmbeddedBroker, type EmbeddedTransport } from '../../../src/embedded.js';
-import { FaultyTransport, type Fault, type FaultPlan } from '../../../src/testing.js';
+import { type Fault } from '../../../src/testing.js';
+import { FaultyTransport, type FaultPlan } from '../../../src/testing/faults/faulty-transport.js';
 import { CrashableClock } from '../../../src/testing/faults/crashable-clock.js';
 import { overrideSubscription } from '../../../src/testing/faults/override-subscription.js';
 import { transportWith } from '../../support/fakes/transport-with.js';

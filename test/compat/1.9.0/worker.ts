@@ -3,7 +3,7 @@
 // `write` leaves work unfinished and kills the process. `resume` finishes that work two hours later.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Runtime, hours, minutes, systemClock, type Clock } from 'pulsework';
+import { Runtime, minutes, systemClock, type Clock } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { sqliteStore } from 'pulsework/sqlite';
 import { Workflows } from 'pulsework/workflow';

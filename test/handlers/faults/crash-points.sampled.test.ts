@@ -16,7 +16,8 @@ import {
   type Runtime,
 } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { FAULTS, FaultyTransport, type Fault } from '../../../src/testing.js';
+import { type Fault } from '../../../src/testing.js';
+import { FAULTS, FaultyTransport } from '../../../src/testing/faults/faulty-transport.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 import { callsToFail } from '../../support/sample.js';
 

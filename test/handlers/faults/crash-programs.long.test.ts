@@ -1,7 +1,8 @@
 // A sample of the `crash` campaign, which fails a random broker or store call. No message may be lost, acknowledged
 // without being handled, or left in the backlog.
 import { describe, expect, it } from 'vitest';
-import { FAULTS, type Cut } from '../../../src/testing.js';
+import { type Cut } from '../../../src/testing.js';
+import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import {
   KINDS,
   crashProgram,

@@ -14,14 +14,9 @@ import {
   type Delivery,
   type Outcome,
 } from 'pulsework';
-import {
-  CrashWorld,
-  FAULTS,
-  memoryOutbox,
-  type Fault,
-  type MemoryOutbox,
-  type MemoryOutboxTransaction,
-} from 'pulsework/testing';
+import { memoryOutbox, type Fault, type MemoryOutbox, type MemoryOutboxTransaction } from 'pulsework/testing';
+import { CrashWorld } from '../../../src/testing/faults/crash-world.js';
+import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import type { EffectStore } from '../../../src/index.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 

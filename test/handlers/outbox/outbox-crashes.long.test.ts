@@ -3,7 +3,9 @@
 import { describe, expect, it } from 'vitest';
 import { Runtime, topic } from 'pulsework';
 import { EmbeddedBroker } from 'pulsework/embedded';
-import { CrashWorld, FAULTS, type Fault } from 'pulsework/testing';
+import { type Fault } from 'pulsework/testing';
+import { CrashWorld } from '../../../src/testing/faults/crash-world.js';
+import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { MemoryOutboxStore } from '../../../src/stores/memory/memory-outbox-store.js';
 import { SyncOutbox } from '../../../src/runtime/effects/outbox.js';
 import { outboxWithFaults } from '../../support/fakes/outbox-faults.js';

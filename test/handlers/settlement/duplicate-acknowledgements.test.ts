@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { defineHandler, minutes, seconds, success, topic } from '../../../src/index.js';
 import { embedded } from '../../../src/embedded.js';
-import { FaultyTransport, type FaultPlan } from '../../../src/testing.js';
+import { FaultyTransport, type FaultPlan } from '../../../src/testing/faults/faulty-transport.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
 let world: World;

@@ -9,7 +9,7 @@ import { planApplication } from '../../../src/operations/application-plan.js';
 import { buildSubscribeCommand } from '../../../src/transports/wire/consumer/subscribe-command.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
-const handler = (source: string, options: HandlerOptions<'shared' | 'broadcast'> = {}) =>
+const handler = (source: string, options: HandlerOptions = {}) =>
   defineHandler({ name: source, source, subscription: 'billing', handle: () => success(), ...options });
 
 const ship = defineWorkflow({

@@ -1,15 +1,5 @@
 // The start checks of tables and broadcasts, and how the tools show them.
-import {
-  Runtime,
-  defineHandler,
-  explain,
-  seconds,
-  success,
-  table,
-  topic,
-  type HandlerOptions,
-  type HandlerType,
-} from 'pulsework';
+import { Runtime, defineHandler, explain, seconds, success, table, topic, type HandlerOptions } from 'pulsework';
 import { dashboard } from 'pulsework/dashboard';
 import { embedded } from 'pulsework/embedded';
 import { asyncApiDocument, provisionCommands } from 'pulsework/operations';
@@ -23,7 +13,7 @@ import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 
 const PRICES = 'persistent://public/default/prices';
 const priceChanges = topic('prices', { payload: z.number(), tombstones: true });
-const evict = (options: HandlerOptions<HandlerType> = {}) =>
+const evict = (options: HandlerOptions = {}) =>
   defineHandler({
     ...{ name: 'evict', source: 'changes', subscription: 'cache', handle: () => success() },
     type: 'broadcast',
@@ -36,7 +26,7 @@ async function start(config: Parameters<typeof testRuntime>[0]) {
   return kit;
 }
 
-it.each<HandlerOptions<HandlerType>>([
+it.each<HandlerOptions>([
   { retryTopic: true },
   { transactional: true },
   { ackTimeoutMs: seconds(60) },

@@ -14,7 +14,9 @@ import {
   type HandlerOptions,
   type Outcome,
 } from '../../../src/index.js';
-import { CrashWorld, FAULTS, type Cut, type Fault } from '../../../src/testing.js';
+import { type Cut, type Fault } from '../../../src/testing.js';
+import { CrashWorld } from '../../../src/testing/faults/crash-world.js';
+import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
 import { callsToFail } from '../../support/sample.js';
 

@@ -21,7 +21,7 @@ import {
 } from '../../../src/index.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import { sqliteStore } from '../../../src/sqlite.js';
-import { FaultyTransport } from '../../../src/testing.js';
+import { FaultyTransport } from '../../../src/testing/faults/faulty-transport.js';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { CutTransport } from '../../support/fakes/cut-transport.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';

@@ -10,7 +10,6 @@ import {
   success,
   topic,
   type HandlerOptions,
-  type HandlerType,
   type Outcome,
 } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
@@ -18,7 +17,7 @@ import { Handlers } from 'pulsework/operations';
 import { expect, it } from 'vitest';
 import { startFleet } from '../../stories/support/story.js';
 
-function handlerOf(name: string, options: HandlerOptions<HandlerType> = {}) {
+function handlerOf(name: string, options: HandlerOptions = {}) {
   return defineHandler({
     name,
     source: 'orders',
@@ -33,7 +32,7 @@ function handlerOf(name: string, options: HandlerOptions<HandlerType> = {}) {
   });
 }
 
-async function start(options?: HandlerOptions<HandlerType>) {
+async function start(options?: HandlerOptions) {
   const fleet = await startFleet({ status: true, handlers: [handlerOf('charge', options)] }, { workers: 2 });
   const call = <T>(command: (handlers: Handlers) => Promise<T>) =>
     fleet.operate((config, transport) => command(new Handlers({ ...config, transport })));

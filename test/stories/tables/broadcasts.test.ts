@@ -1,14 +1,5 @@
 // The broadcasts of docs/guides/tables.md on three workers.
-import {
-  defineHandler,
-  minutes,
-  retry,
-  seconds,
-  success,
-  type Delivery,
-  type HandlerOptions,
-  type HandlerType,
-} from 'pulsework';
+import { defineHandler, minutes, retry, seconds, success, type Delivery, type HandlerOptions } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { Messages, rehearse } from 'pulsework/operations';
 import { memoryAttemptStore, type FleetProcess, type FleetRelease, type TestFleet } from 'pulsework/testing';
@@ -21,7 +12,7 @@ type Received = Record<string, string[]>;
 
 /** A release that records which worker received which order. */
 const evicting =
-  (received: Received, options: HandlerOptions<HandlerType> = { type: 'broadcast' }, status = false) =>
+  (received: Received, options: HandlerOptions = { type: 'broadcast' }, status = false) =>
   ({ name }: FleetProcess) => {
     @Handler({ subscription: 'cache' })
     class Cache {

@@ -190,7 +190,7 @@ describe('a release adds a query and an update', () => {
           const items = ['book'];
           if (options === after) {
             flow.query('size', () => items.length);
-            (flow as ExtendedFlow).onUpdate('clear', () => items.splice(0).length);
+            flow.onUpdate('clear', () => items.splice(0).length);
           }
           await flow.signal('paid');
           await flow.sleep('packing', seconds(10));

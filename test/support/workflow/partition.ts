@@ -2,7 +2,8 @@
 // reconnects. Its late writes have an old epoch, so the store must reject them.
 import { Runtime, consoleLogger, seconds, type Clock } from 'pulsework';
 import { EmbeddedBroker, embedded, type EmbeddedTransport } from 'pulsework/embedded';
-import { FakeClock, settlePromises } from 'pulsework/testing';
+import { FakeClock } from 'pulsework/testing';
+import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import {
   Workflows,
   defineWorkflow,

@@ -1,7 +1,8 @@
 // Simulates a failure at each broker and store call of an order workflow. The workflow must end correctly, and no
 // recorded step may run again.
 import { fixedBackoff, minutes, seconds } from 'pulsework';
-import { FAULTS, workflowCrashes, type CrashScenario, type CrashedRun } from 'pulsework/testing';
+import { workflowCrashes, type CrashScenario, type CrashedRun } from 'pulsework/testing';
+import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';

@@ -1,7 +1,8 @@
 // Simulates a failure at each broker and store call of a workflow with remote steps. Each step must complete once, and
 // a failed workflow must be compensated.
 import { defineHandler, fixedBackoff, seconds, topic } from 'pulsework';
-import { FAULTS, workflowCrashes, type CrashScenario, type CrashedRun } from 'pulsework/testing';
+import { workflowCrashes, type CrashScenario, type CrashedRun } from 'pulsework/testing';
+import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { defineWorkflow, remoteStep, stepFailure, stepResult } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';

@@ -84,12 +84,11 @@ for (const [from, expected] of [
 
 inVirtualTime('a retry does not warn about reusing the compensation of a scope', async (fleet) => {
   const { handle } = await charged(fleet, async (flow) => {
-    const context = flow as ExtendedFlow;
     const hold = async (): Promise<void> => {
       await flow.step('hold', () => 'seat', { compensate: () => undefined });
       await flow.sleep('confirmation', 1_000);
     };
-    await context.scope('seat', hold, { timeoutMs: 10 }).catch(() => undefined);
+    await flow.scope('seat', hold, { timeoutMs: 10 }).catch(() => undefined);
     return flow.step('ship', () => (flow.run === 1 ? poison('closed') : 'shipped'));
   });
   fleet.logs.length = 0;

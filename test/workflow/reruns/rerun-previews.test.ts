@@ -12,11 +12,11 @@ it('a fork lists the updates and answers that it must wait for again, but no cal
     main(async (flow) => {
       await flow.step('begin', () => 1);
       flow.onUpdate('add', () => 1);
-      const approval = await (flow as ExtendedFlow).callback('approval');
+      const approval = await flow.callback('approval');
       token = approval.token;
       await approval.result;
       await (
-        await (flow as ExtendedFlow).callback('survey', { timeoutMs: seconds(1) })
+        await flow.callback('survey', { timeoutMs: seconds(1) })
       ).result;
     }),
   ]);

@@ -48,7 +48,7 @@ const ORDERED_ROWS: Readonly<Record<string, OrderedRows>> = {
   'a batch of a stream': {
     table: 'workflow_stream',
     begin: writing((n) => ({ streamBatches: [{ id: String(n), start: 'seed', run: 1, items: n }] })),
-    read: async (store) => (await store.readStream(KEY, { fromSeq: 0, limit: 10 }))?.map(({ items }) => items),
+    read: async (store) => (await store.readStream(KEY, { fromSeq: 0, limit: 10 })).map(({ items }) => items),
   },
   'an outgoing message': {
     table: 'workflow_outgoing',

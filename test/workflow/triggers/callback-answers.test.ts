@@ -28,7 +28,7 @@ interface Version {
 }
 
 const answered = ({ version = 1, schema = Paid, payload = z.any(), keys = [byKey] }: Version = {}) =>
-  main(async (flow) => (await (flow as ExtendedFlow).callback('paid', { key: 'order', payload })).result, {
+  main(async (flow) => (await flow.callback('paid', { key: 'order', payload })).result, {
     version,
     triggers: keys.map((key) =>
       resolveOn(topic('events', { payload: schema, tombstones: true }), { callback: 'paid', key }),

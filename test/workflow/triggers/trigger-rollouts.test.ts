@@ -44,17 +44,13 @@ const all = (value: unknown) => KEYS.map(() => value);
 
 describe('the answer to a callback', () => {
   const answeredBy = (version: number, payload: z.ZodType, key: (message: never) => string | undefined) =>
-    main(
-      async (flow) =>
-        (await (flow as ExtendedFlow).callback('paid', { key: flow.id })).result.then(() => `version ${version}`),
-      {
-        version,
-        triggers: [
-          resolveOn(topic('others'), { callback: 'refunded', key: ({ key: own }) => own }),
-          resolveOn(topic('events', { payload }), { callback: 'paid', key: key as never }),
-        ],
-      },
-    );
+    main(async (flow) => (await flow.callback('paid', { key: flow.id })).result.then(() => `version ${version}`), {
+      version,
+      triggers: [
+        resolveOn(topic('others'), { callback: 'refunded', key: ({ key: own }) => own }),
+        resolveOn(topic('events', { payload }), { callback: 'paid', key: key as never }),
+      ],
+    });
   type Message = { payload: Record<string, string> };
   const byOrder = ({ payload }: Message) => payload['order'];
   const byReference = ({ payload }: Message) => payload['reference']!.toLowerCase();

@@ -1,6 +1,6 @@
 // idempotent() where things go wrong: a lease that ends too early, and a store that fails at each call.
 import { idempotent, memoryIdempotencyStore, retry, skip, success, type Outcome } from 'pulsework';
-import { settlePromises } from 'pulsework/testing';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { TimedCalls } from '../../../../src/runtime/base/timed-calls.js';
 import { IdempotencyWorld, LEASE_MS, TTL_MS, brokenStore, slowRun } from './idempotent-kit.js';

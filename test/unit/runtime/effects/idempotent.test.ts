@@ -15,7 +15,7 @@ import {
   topic,
   type Outcome,
 } from 'pulsework';
-import { settlePromises } from 'pulsework/testing';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { IdempotencyWorld, LEASE_MS, TTL_MS, messagesOf, slowRun, type Order } from './idempotent-kit.js';
 

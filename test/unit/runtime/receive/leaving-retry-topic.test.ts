@@ -2,7 +2,8 @@
 import { expect, it } from 'vitest';
 import type { ReceivedMessage, Subscription, SubscriptionState } from '../../../../src/index.js';
 import { JoinedSubscription } from '../../../../src/runtime/receive/joined-subscription.js';
-import { FakeClock, settlePromises } from '../../../../src/testing.js';
+import { FakeClock } from '../../../../src/testing.js';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { problemLog } from '../../../support/problem-log.js';
 
 function createSide(topic: string) {

@@ -1,7 +1,7 @@
 // When the pulsar-client transport probes its broker, and when silence counts as a stall.
 import { expect, it } from 'vitest';
 import type { SubscriptionSpec } from '../../../../src/core/message/subscription-spec.js';
-import { settlePromises } from '../../../../src/testing.js';
+import { settlePromises } from '../../../../src/testing/faults/fake-clock.js';
 import { BrokerLivenessCheck } from '../../../../src/transports/pulsar/broker-liveness-check.js';
 import type { OfficialConnection } from '../../../../src/transports/pulsar/official-connection.js';
 

@@ -4,7 +4,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { days } from '../../../../../src/core/base/options.js';
-import { FakeClock, settlePromises } from '../../../../../src/testing.js';
+import { FakeClock } from '../../../../../src/testing.js';
+import { settlePromises } from '../../../../../src/testing/faults/fake-clock.js';
 import type { WireContext } from '../../../../../src/transports/wire/cluster/wire-context.js';
 import {
   UnackedLimitMonitor,
