@@ -63,13 +63,13 @@ test('a handler that does not await outbox.add still notifies', async ({ postgre
   expect(await observe()).toMatchObject({ rows: 1, notifications: 1 });
 });
 
-test('a handler that fails after its own COMMIT still notifies', async ({ postgres }) => {
+test('a handler that fails after its own COMMIT stores no message, and does not notify', async ({ postgres }) => {
   const { outbox, transaction, observe } = await begin(postgres);
   await outbox.add(transaction.tx, MAIL);
   await transaction.tx.query('COMMIT');
   await transaction.rollback();
 
-  expect(await observe()).toMatchObject({ rows: 1, notifications: 1 });
+  expect(await observe()).toMatchObject({ rows: 0, notifications: 0 });
 });
 
 test.for([
