@@ -84,7 +84,7 @@ function onRealStores(title: string, body: (shop: Awaited<ReturnType<typeof open
       onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
       const path = join(dir, 'workflows.db');
       return run(
-        () => sqliteWorkflowStore({ path }),
+        () => sqliteWorkflowStore({ path, driver: Database }),
         (sql) => {
           const database = new Database(path, { timeout: 10_000 });
           database.exec(sql.replaceAll('@', 'pulsework_'));

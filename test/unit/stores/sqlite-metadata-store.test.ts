@@ -167,7 +167,7 @@ describe('a SQLite metadata file', () => {
   const file = (migrations: readonly string[]): SqliteFile => {
     const opening = new SqliteFile({
       storeName: `sqlite ${path}`,
-      pathOrDatabase: { path, driver: sqliteDrivers['libsql'] },
+      pathOrDatabase: { path, driver: undefined },
       exclusive: false,
       busyTimeoutMs: 50,
       clock: systemClock,

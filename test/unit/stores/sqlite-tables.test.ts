@@ -14,6 +14,7 @@ import { resolveSqliteAttemptOptions } from '../../../src/stores/sqlite/applicat
 import { TABLE_MIGRATIONS, createSharedTablesFormat } from '../../../src/stores/sqlite/application/sqlite-tables.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { everyKey, raceForClaims } from '../../support/process/claim-race.js';
+import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 import { StoreProcesses } from '../../support/process/store-processes.js';
 
@@ -230,8 +231,8 @@ describe('the SQLite store for delivery attempt counts', () => {
     await dead.open();
     await dead.begin('k', { attempt: 1, alone: true });
     // As if the table had been written by an earlier process of this number.
-    const [driver] = Object.values(sqliteDrivers);
-    const database = new (driver as NonNullable<typeof driver>)(path);
+    const Database = await findSqliteDriver();
+    const database = new Database(path);
     database.exec(`UPDATE pulsework_attempt_holder SET token = 'earlier'`);
     database.close();
 

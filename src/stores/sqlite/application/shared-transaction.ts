@@ -15,7 +15,7 @@ export interface Guest {
   sendAgain(): void;
 }
 
-export interface TransactionOptions {
+export interface SharedTransactionOptions {
   /** The `tx` of the handler or step. Undefined for a transaction that a late BEGIN has started. */
   readonly tx?: SqliteDatabase | undefined;
   /** Asked if the transaction has ended by itself, or through the database instead of a view. */
@@ -33,11 +33,11 @@ export class SharedTransaction {
   #guests: Guest[] = [];
   /** One entry for each joined transaction that has not ended. */
   readonly #joinedSenders: object[] = [];
-  #allJoinedEnded: Deferred<void> | undefined;
+  #allJoinedEnded: Deferred | undefined;
   readonly #iterators: Set<Iterator<unknown>> = new Set();
 
   /** Call directly after BEGIN. */
-  constructor(database: SqliteDatabase, { tx, wasCommitted }: TransactionOptions) {
+  constructor(database: SqliteDatabase, { tx, wasCommitted }: SharedTransactionOptions) {
     this.tx = tx;
     this.#database = database;
     this.#wasCommitted = wasCommitted;

@@ -27,7 +27,7 @@ export class TransactionView implements ViewOwner {
   readonly #database: SqliteDatabase;
   readonly #deps: TransactionViewDependencies;
 
-  /** Call directly after BEGIN. @param wasCommitted as in `TransactionOptions` */
+  /** Call directly after BEGIN. @param wasCommitted as in `SharedTransactionOptions` */
   constructor(database: SqliteDatabase, wasCommitted: () => boolean, deps: TransactionViewDependencies) {
     this.#database = database;
     this.#deps = deps;
