@@ -18,7 +18,7 @@ const PHRASES_BY_OWNER: Readonly<Record<string, readonly string[]>> = {
     ' [cut]',
     ', per event type',
   ],
-  'src/core/base/broker-texts.ts': ['maxMessageSize policy', 'allowed delivery delay', 'existing exclusive producer'],
+  'src/core/base/broker-texts.ts': ['allowed delivery delay', 'existing exclusive producer'],
   'src/runtime/base/lifecycle-logs.ts': ['runtime started', 'handler started', 'runtime draining'],
   'src/workflow/define/workflow-errors.ts': [
     'the workflow code threw',

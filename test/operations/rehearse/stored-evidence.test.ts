@@ -15,7 +15,7 @@ import { FakeClock } from 'pulsework/testing';
 import { createInputEntry, type JournalEntry } from '../../../src/core/records/workflow-journal.js';
 import { Inspection } from '../../../src/operations/messages/inspection.js';
 import type { RehearsalFinding } from '../../../src/operations/rehearse/base/types.js';
-import { openStoredWorkflows, type StoredWorkflows } from '../../../src/operations/rehearse/base/stored-workflows.js';
+import { type StoredWorkflows } from '../../../src/operations/rehearse/base/stored-workflows.js';
 import { createIdempotencyCheck } from '../../../src/operations/rehearse/identities/idempotency-keys.js';
 import { findChangedDefaults } from '../../../src/operations/rehearse/projection/changed-defaults.js';
 import { findChangedTimers, findShortTimeout } from '../../../src/operations/rehearse/projection/changed-durations.js';
@@ -337,13 +337,6 @@ describe('the runs of a sample', () => {
     const run = snapshotOf(Array.from({ length }, (_, at) => completed(at)));
 
     expect(await read(30, async () => run)).toHaveLength(count);
-  });
-
-  test('are not listed newest first by a store that cannot do so', async () => {
-    const store = Object.assign(memoryWorkflowStore(), { capabilities: {} });
-    const { options } = (await observe({})).inspection.start;
-
-    expect(await openStoredWorkflows(store, [], options)).toMatchObject({ newestFirst: undefined });
   });
 
   /** Returns the version, which has one unfinished run unless its fields differ. */

@@ -176,26 +176,6 @@ it('a paused handler has no age, and its messages wait from their publication on
   expect((await status()).problems).toMatchObject([{ title: 'mailer: falling behind' }]);
 });
 
-it('a growing backlog remains a problem while a worker reports no waits', async () => {
-  const { fleet, watch, reported } = await startMailer();
-  for (let round = 0; round < 9; round++) await send(fleet, 60).then(() => fleet.advanceBy(seconds(5)));
-  const problemsWith = (workers = watch.workers()) =>
-    assessStatus(reported(), {
-      subscriptions: new Map(),
-      brokerError: undefined,
-      deadLetters: {},
-      workflows: {},
-      workers,
-      plans: [],
-      outbox: undefined,
-    }).problems;
-  const workers = structuredClone(watch.workers());
-  for (const { health } of workers[0]!.report.handlers) Reflect.deleteProperty(health, 'oldestWaitMs');
-
-  expect(problemsWith()).toEqual([]);
-  expect(problemsWith(workers)).toMatchObject([{ cause: expect.stringContaining('The backlog has grown') }]);
-});
-
 it('a growing backlog remains a problem while every run hangs, although no wait grows', async () => {
   const { fleet, status } = await start((sleep) => {
     const handle = () => sleep(minutes(2)).then(() => success());

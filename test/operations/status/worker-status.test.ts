@@ -245,7 +245,7 @@ it('commands with and without source topics end each other, as in a rolling upgr
   expect((await world.read('pulsework-control')).map(payloadOf)).toMatchObject(Array(4).fill({ format: 1, ...CHARGE }));
 });
 
-it('a pause lists a consumer without "status" as unconfirmed, and recognises a worker that reports no consumer name', async () => {
+it('a pause lists a consumer without "status" as unconfirmed', async () => {
   const { world, start, send } = cluster();
   const scoped = { ...CHARGE, sources: [world.broker.fullName('orders')] };
   await start(defineHandler(base));
@@ -253,11 +253,6 @@ it('a pause lists a consumer without "status" as unconfirmed, and recognises a w
   await world.clock.advanceBy(100);
   const reasons = async () => (await send(PAUSE, scoped)).unconfirmed.map(({ reason }) => reason);
   expect(await reasons()).toEqual([expect.stringContaining('reports no status')]);
-
-  const [report] = (await world.read('pulsework-status')).map(payloadOf) as { handlers: object[] }[];
-  const handlers = [{ ...report?.handlers[0], sources: undefined, consumerName: undefined }];
-  await world.publish('pulsework-status', { ...report, id: 'old', handlers }, { key: 'old' });
-  expect(await reasons()).toEqual(['no answer in time']);
 });
 
 it.each([

@@ -33,7 +33,7 @@ import { ids, running, startFleet } from '../support/story.js';
 
 type Run = (flow: ExtendedFlow) => Promise<unknown>;
 const define = (name: string, run: Run, options: Partial<WorkflowOptions> = {}) =>
-  defineWorkflow({ name, version: 1, input: z.unknown(), ...options, run: (flow) => runflow });
+  defineWorkflow({ name, version: 1, input: z.unknown(), ...options, run: (flow) => run(flow) });
 const order = (run: Run, options?: Partial<WorkflowOptions>) => define('order', run, options);
 const start = (fleet: TestFleet, id = 'A-1') => fleet.workflows.start('order', { id, input: null });
 const publishEvent = (fleet: TestFleet, event: object) =>

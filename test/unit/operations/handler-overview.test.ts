@@ -1,4 +1,4 @@
-// How `Handlers.status()` counts the waiting messages of a worker that does not report its running entries.
+// How `Handlers.status()` counts the waiting messages from a worker's backlog and its running entries.
 import { expect, it } from 'vitest';
 import { buildHandlerOverview } from '../../../src/operations/workers/handler-overview.js';
 import type { HandlerRow } from '../../../src/operations/workers/status-summary.js';
@@ -6,21 +6,22 @@ import type { WorkerReport } from '../../../src/runtime/status/report-types.js';
 import { NO_FAILURE_LISTS, handlerReport, workerFigures } from '../../support/fixtures/status-figures.js';
 
 it.each([
-  { entries: 10, running: 16, waiting: 10 },
-  { entries: 20, running: 16, waiting: 4 },
-  { entries: 0, running: 16, waiting: 0 },
-])('counts $waiting waiting if $running messages of $entries entries run', ({ entries, running, waiting }) => {
+  { entries: 10, runningEntries: 2, running: 16, waiting: 8 },
+  { entries: 20, runningEntries: 16, running: 16, waiting: 4 },
+  { entries: 0, runningEntries: 16, running: 16, waiting: 0 },
+])('counts $waiting waiting if $runningEntries of $entries entries run', (each) => {
+  const { entries, runningEntries, running, waiting } = each;
   const figures = workerFigures({ running });
   const report: WorkerReport = {
     id: 'worker-1',
     host: 'host',
     processId: 1,
     version: undefined,
-    pulseworkVersion: '1.7.0',
+    pulseworkVersion: '1.9.0',
     startedMs: 0,
     state: 'running',
     controlError: undefined,
-    handlers: [handlerReport({ health: figures.health, backlogs: [{ ageMs: 0, entries }] })],
+    handlers: [handlerReport({ health: figures.health, runningEntries, backlogs: [{ ageMs: 0, entries }] })],
     stalls: [],
     outbox: undefined,
     confirmations: [],

@@ -219,6 +219,7 @@ describe('health gauges', () => {
     expect(values).toEqual({
       'pulsework.deliveries.running': 3,
       'pulsework.deliveries.held': 4,
+      'pulsework.stalls': 0,
       'pulsework.deliveries.kept': 5,
       'pulsework.deliveries.blocked': 6,
       'pulsework.keys.waiting': 7,

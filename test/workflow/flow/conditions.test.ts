@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { startInKit } from '../../support/workflow/started-in-kit.js';
 
 const main = (run: (flow: ExtendedFlow) => Promise<unknown>) =>
-  defineWorkflow({ name: 'main', version: 1, input: z.null(), run: (flow) => runflow });
+  defineWorkflow({ name: 'main', version: 1, input: z.null(), run: (flow) => run(flow) });
 
 type Operation = (flow: ExtendedFlow, name: string) => Promise<unknown>;
 

@@ -177,7 +177,7 @@ describe('a completed workflow step does not run again', () => {
     await clock.advanceBy(seconds(1));
 
     const { journal } = await workflows.history(job, '1');
-    expect(journal[0]).toMatchObject({ format: 4 });
+    expect(journal[0]).toMatchObject({ format: 7 });
     expect(journal.slice(1).map(({ kind }) => kind)).toEqual(['command', 'attempt', 'completed', 'ended']);
     await Promise.all([runtime.close(), clock.advanceBy(seconds(1))]);
   });

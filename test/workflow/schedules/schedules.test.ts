@@ -202,8 +202,9 @@ it("a client's change to a schedule takes effect within scanIntervalMs", async (
   const scanIntervalMs = seconds(3);
   const world = new World();
   onTestFinished(() => world.end());
-  // Without change notifications, the worker has to poll the store.
-  const store = Object.defineProperty(memoryWorkflowStore(), 'changes', { value: undefined });
+  // Every notification is lost, so the worker has to poll the store.
+  const store = memoryWorkflowStore();
+  store.changes.watch = () => () => undefined;
   const startRuntime = () => world.start({ handlers: [], telemetry: undefined });
   await Workflows.start({ runtime: await startRuntime(), store, definitions: [report], scanIntervalMs });
   const client = await WorkflowClient.connect({ runtime: await startRuntime(), store, contracts: [report] });

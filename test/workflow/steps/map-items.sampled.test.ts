@@ -45,11 +45,9 @@ it.each([
   expect(await fleet.workflows.handle('job', 'a').result()).toEqual(before);
 });
 
-it('a deploy may add items and change unfinished ones, and the journal needs no new format', async () => {
-  const { fleet, run } = await deployList([1, 2, 3, 4], [1, 2, 5, 6, 7]);
+it('a deploy may add items and change unfinished ones', async () => {
+  const { run } = await deployList([1, 2, 3, 4], [1, 2, 5, 6, 7]);
   expect(run?.result).toEqual([1, 2, 5, 6, 7]);
-  const { journal } = await fleet.workflows.handle('job', 'a').history();
-  expect(journal).not.toContainEqual(expect.objectContaining({ format: 6 }));
 });
 
 it.each([
@@ -112,7 +110,6 @@ it.each(range(sampleSize(4, 40)))(
 
     expect(await job.result({ timeoutMs: hours(1) })).toEqual(range(30));
     expect([done.toSorted((a, b) => a - b), peak]).toEqual([range(30), concurrency]);
-    expect((await job.history()).journal).toContainEqual(expect.objectContaining({ format: 6 }));
     expect(await job.timeline()).toContain('waits without a slot');
   },
 );

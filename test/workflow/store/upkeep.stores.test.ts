@@ -107,7 +107,7 @@ inVirtualTime('a schedule that is set while a worker deletes its record survives
   ]);
 });
 
-inVirtualTime('an unused controller of 1.0.0 is not deleted while the upgrade may be in progress', async (fleet) => {
+inVirtualTime('an unused controller of 1.0.0 is deleted', async (fleet) => {
   const store = await openStore(fleet);
   const deleted = {
     version: 1,
@@ -116,11 +116,10 @@ inVirtualTime('an unused controller of 1.0.0 is not deleted while the upgrade ma
     attributes: {},
   };
   await store.start({ name: 'pulsework/schedule/payment', id: 'old' }, deleted, fleet.clock.now() - days(9));
-  await fleet.worker([payment], RARE_SCANS);
-  await fleet.advanceBy(hours(23));
   expect(await namesIn(store)).toHaveLength(1);
 
-  await fleet.advanceBy(hours(2));
+  await fleet.worker([payment], RARE_SCANS);
+  await fleet.advanceBy(hours(23));
   expect(await namesIn(store)).toEqual([]);
 });
 

@@ -8,10 +8,10 @@ import { intakeParts } from '../../../support/workflow/worker-parts.js';
 
 const waiter = (id: string) => ({ id, ticket: 't' });
 
-it('waiters leave the head, the pages and the tail in order, until there are enough or none is left', async () => {
+it('waiters leave the pages and the tail in order, until there are enough or none is left', async () => {
   const pages = new LimiterPages('job', intakeParts((await memoryRecords()).records));
-  const page = await pages.create([waiter('b'), waiter('c')]);
-  const queue = { ...queueOf(newLimiterState(0), ''), head: [waiter('a')], pages: [page], tail: [waiter('d')] };
+  const page = await pages.create([waiter('a'), waiter('b'), waiter('c')]);
+  const queue = { ...queueOf(newLimiterState(0), ''), pages: [page], tail: [waiter('d')] };
   const usedPages: string[] = [];
 
   expect(await takeWaiters(queue, 2, usedPages, pages)).toEqual([waiter('a'), waiter('b')]);

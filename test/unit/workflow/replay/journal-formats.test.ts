@@ -111,33 +111,32 @@ it.each([
   expect(annotate(await replayed(work, inFormat(format, [])), CANCELLED)).toEqual({ ...CANCELLED, ...fields });
 });
 
-it.each<[string, Code, JournalEntry[], number[]]>([
-  ['a step', work, [], []],
-  ['a signal wait', (flow) => flow.signal('go'), [], []],
-  ['a scope', (flow) => flow.scope('term', () => work(flow)), [], []],
-  ['a cancellation', work, [CANCELLED], []],
-  ['a condition', (flow) => flow.condition('paid', () => false), [], []],
-  ['a callback', (flow) => flow.callback('paid'), [], [5]],
-  ['a cleanup step', (flow) => flow.step('unlock', () => 1, { onCancel: 'finish' }), [], [5]],
-  ['the cancellation of a blocked run', work, [...RUNNING, { ...CANCELLED, wasBlocked: true }], [5]],
+it.each<[string, Code, JournalEntry[]]>([
+  ['a step', work, []],
+  ['a signal wait', (flow) => flow.signal('go'), []],
+  ['a scope', (flow) => flow.scope('term', () => work(flow)), []],
+  ['a cancellation', work, [CANCELLED]],
+  ['a condition', (flow) => flow.condition('paid', () => false), []],
+  ['a callback', (flow) => flow.callback('paid'), []],
+  ['a cleanup step', (flow) => flow.step('unlock', () => 1, { onCancel: 'finish' }), []],
+  ['the cancellation of a blocked run', work, [...RUNNING, { ...CANCELLED, wasBlocked: true }]],
   [
     'a second cancellation',
     (flow) => flow.signal('go').catch(() => flow.signal('paid')),
     [...WAITING, { ...CANCELLED, isRepeatable: true }, issued(1, 'signal', 'paid'), CANCELLED],
-    [5],
   ],
-  ['a cleanup scope', (flow) => flow.scope('unlock', () => work(flow), { onCancel: 'finish' }), [], [6]],
-])('%s keeps away only the workers that would misread it', async (_, code, entries, formats) => {
+  ['a cleanup scope', (flow) => flow.scope('unlock', () => work(flow), { onCancel: 'finish' }), []],
+])('%s leaves a run of format 4 in that format', async (_, code, entries) => {
   const markers = (await replayed(code, inFormat(4, entries))).newMarkers(0);
 
-  expect(markers.flatMap(({ format = 0 }) => (format > 4 ? format : []))).toEqual(formats);
+  expect(markers.flatMap(({ format = 0 }) => (format > 4 ? format : []))).toEqual([]);
 });
 
 it.each([
   { name: 'a patch', create: () => createPatchEntry('tax', 0, 0), format: 4 },
   { name: 'a patch in `patches.current`', create: () => createPatchEntry('tax', 0, 0, 'current'), format: 5 },
   { name: 'new attributes', create: () => createNoteEntry({ kind: 'attributes', attributes: {} }, 0), format: 2 },
-  { name: 'the origin of a retry', create: () => createNoteEntry(ORIGIN, 0), format: 4 },
+  { name: 'the origin of a retry', create: () => createNoteEntry(ORIGIN, 0), format: 7 },
 ])('the marker of $name has format $format', ({ create, format }) => {
   expect(formatOfEntry(create())).toBe(format);
 });

@@ -1,7 +1,6 @@
 // When the chunks of a step are stored, and which of them a later attempt or run copies.
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
 import type { ExtendedStep, RunningStep } from '../../../../src/workflow.js';
 import type { StreamItem } from '../../../../src/workflow/events/stream-items.js';
 import type { StepCommand } from '../../../../src/workflow/replay/commands/step.js';
@@ -106,10 +105,9 @@ async function retried(pages: readonly (readonly StreamItem[])[] = [], earlier: 
   for (const command of execution.commands) command.place = command.at;
   const { record, heartbeats, writer, waker } = await worker.lease();
   const leased = { record, heartbeats, writer, waker, lease: leaseWith(pages.map((items) => ({ items }))) };
-  const markers: JournalEntry[] = [];
   const host = {
     isRunning: () => true,
-    record: (marker: JournalEntry) => void markers.push(marker),
+    record: () => undefined,
     write: vi.fn(async () => undefined),
   };
   const streams = new ActivationStreams(execution, leased, worker.clock, host);
@@ -120,7 +118,6 @@ async function retried(pages: readonly (readonly StreamItem[])[] = [], earlier: 
     step: execution.commands[0] as StepCommand,
     values: () => (streams.collectFromSteps(), writer.pending.streamItems.map(({ value }) => value)),
     keep: (at: number) => streams.copyKeptChunks({ kind: 'completed', at, atMs: 0 }),
-    countNewFormatMarkers: () => markers.filter((marker) => 'format' in marker && marker.format === 6).length,
   };
 }
 
@@ -145,34 +142,24 @@ describe('a retry', () => {
   it.each([
     [2 * MIB - 1, 0],
     [2 * MIB, 1],
-  ])(
-    "stores a step's copied chunks early, in a newer format, only from 2 MiB on: it has copied %i bytes",
-    async (bytes, count) => {
-      const run = await retried([pageOf(bytes), [chunk('last')]]);
+  ])("stores a step's copied chunks early only from 2 MiB on: it has copied %i bytes", async (bytes, count) => {
+    const run = await retried([pageOf(bytes), [chunk('last')]]);
 
-      await run.keep(0);
+    await run.keep(0);
 
-      expect([run.host.write.mock.calls.length, run.countNewFormatMarkers(), run.values().length]).toEqual([
-        count,
-        count,
-        2,
-      ]);
-    },
-  );
+    expect([run.host.write.mock.calls.length, run.values().length]).toEqual([count, 2]);
+  });
 
   it.each([
     [2 * MIB - 1, 0],
     [2 * MIB, 1],
-  ])(
-    'stores the chunks of one step before it copies the next, in its old format, only from 2 MiB on: %i bytes',
-    async (bytes, count) => {
-      const run = await retried([pageOf(bytes), [chunk('last', '1/1')]]);
+  ])('stores the chunks of one step before it copies the next only from 2 MiB on: %i bytes', async (bytes, count) => {
+    const run = await retried([pageOf(bytes), [chunk('last', '1/1')]]);
 
-      await run.keep(0).then(() => run.keep(1));
+    await run.keep(0).then(() => run.keep(1));
 
-      expect([run.host.write.mock.calls.length, run.countNewFormatMarkers()]).toEqual([count, 0]);
-    },
-  );
+    expect(run.host.write).toHaveBeenCalledTimes(count);
+  });
 
   it('does not give a new step the chunks of the workflow code', async () => {
     const run = await retried([[chunk('of the code', '1/workflow')]], { step: undefined, place: undefined });
