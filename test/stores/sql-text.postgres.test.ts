@@ -66,7 +66,7 @@ async function endsTransaction(client: pg.PoolClient, text: string): Promise<boo
   await client.query(`BEGIN; SET LOCAL shop.mark = 'open'; SAVEPOINT start`);
   const error = await client.query(text).then(
     () => undefined,
-    (thrown: pg.DatabaseError) => thrown,
+    (thrown: unknown) => thrown as pg.DatabaseError,
   );
   // The server ends the transaction although it cannot prepare it, and a savepoint is gone after an ending.
   if (error !== undefined && /^(?:55000|0A000|25P01|3B001)$/.test(error.code ?? '')) {

@@ -262,12 +262,15 @@ describe('when an effects handler times out', () => {
       'write outside the transaction',
       ['ROLLBACK', "INSERT INTO idempotency (key, owner, until) VALUES ('', '', now())"],
     ],
-  ] as const)('its own %s is not cancelled', async ([, statements], { postgres, skip }) => {
+  ] as const)('its %s on the client is not cancelled', async ([, statements], { postgres, skip }) => {
     const settings = { options: `-c search_path=${postgres.schema}` };
     const { options, commits, rowsIn } = await connectWorker(postgres, skip, undefined, settings);
+    const clients: pg.PoolClient[] = [];
+    options.pool.on('acquire', (client) => clients.push(client));
     const transaction = await begin(postgresEffects(options));
+    // Unlike `tx`, a method that was added to the pool's clients can end the transaction.
     const send = async (): Promise<void> => {
-      for (const statement of statements) await transaction.tx.query(statement);
+      for (const statement of statements) await clients.at(-1)!.query(statement);
     };
     const outcome = outcomeOf(send());
     await expect.poll(commits).toBe(1);

@@ -160,7 +160,7 @@ describe('the commit', () => {
   test.for([false, true])(
     'includes a chain of statements that nobody awaits (pipeline mode: %s)',
     async (pipeline, { postgres }) => {
-      const shop = await openShop(postgres, { pipeline } as pg.PoolConfig, new FakeClock());
+      const shop = await openShop(postgres, { pipeline }, new FakeClock());
       const { transaction, tx } = await shop.begin();
       const transfer = async (): Promise<void> => {
         await Promise.resolve();

@@ -5,7 +5,7 @@ import type { TransactionControl } from './transaction-control.js';
 export class JoinedTransactions {
   #openCount = 0;
   #isRolledBack = false;
-  #allEnded: Deferred<void> | undefined;
+  #allEnded: Deferred | undefined;
 
   get isAnyOpen(): boolean {
     return this.#openCount > 0;

@@ -37,7 +37,7 @@ const REFUSED: TransactionControl = {
 export function transactionControlOf(sql: string, hasStandardStrings: boolean): TransactionControl | undefined {
   if (!KEYWORD_PATTERN.test(sql)) return undefined;
   const statements = outlineStatements(sql, hasStandardStrings);
-  const only = statements.length === 1 ? statements[0]! : '';
+  const only = statements.length === 1 ? (statements[0] ?? '') : '';
   if (BEGIN_PATTERN.test(only)) return joiningBegin(only);
   if (COMMIT_PATTERN.test(only)) return COMMIT;
   if (ROLLBACK_PATTERN.test(only)) return ROLLBACK;
