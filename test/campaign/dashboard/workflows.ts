@@ -13,7 +13,7 @@ const STEPS = 5_000;
 
 export function workflowsIn(folder: string): NonNullable<PulseworkConfig['workflows']> {
   return {
-    store: sqliteWorkflowStore({ path: join(folder, 'workflows.db') }),
+    store: sqliteWorkflowStore({ path: join(folder, 'workflows.db'), driver: Database }),
     definitions: ['order', 'import'].map((name) =>
       defineWorkflow({ name, version: 1, input: z.unknown(), run: async () => undefined }),
     ),

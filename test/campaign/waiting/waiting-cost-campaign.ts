@@ -129,7 +129,7 @@ async function fillPostgres({ postgresUrl, schema }: Place): Promise<string> {
 }
 
 async function fillSqlite(path: string): Promise<string> {
-  await storeQueuedWorkflow(sqliteWorkflowStore({ path }));
+  await storeQueuedWorkflow(sqliteWorkflowStore({ path, driver: Database }));
   const database = new Database(path);
   const same = 'name, status, epoch, until_ms, write_version, last_epoch, was_released';
   database.exec(`WITH RECURSIVE copies (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM copies WHERE n < ${WORKFLOWS - 1})
