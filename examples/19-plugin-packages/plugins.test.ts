@@ -90,7 +90,12 @@ it('each message of a batch keeps its own tenant and payload', async () => {
     batch: { maxMessages: 3 },
     handle: (deliveries) => {
       batches.push([currentTenant(), deliveries.length]);
-      return deliveries.map(({ payload }) => (payload === 'torn' ? poison('torn') : success(copies.message(payload))));
+      return new Map(
+        deliveries.map((each) => [
+          each,
+          each.payload === 'torn' ? poison('torn') : success(copies.message(each.payload)),
+        ]),
+      );
     },
   });
   const { kit, publish } = await start({ handlers: [scan] });

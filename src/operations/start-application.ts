@@ -1,4 +1,5 @@
 // Assembles an application from its config. The worker command, the test kit and the NestJS module all start it here.
+import { ConfigurationError } from '../core/base/errors.js';
 import { warnIfObservable } from '../core/handler/discarded-observable.js';
 import { DEFAULT_NAMESPACE } from '../core/message/topic-name.js';
 import type { Transport } from '../ports/transport.js';
@@ -26,6 +27,7 @@ export interface RunningApplication {
  * Starts a config inside your own program. Unlike `pulsework run`, it adds no health endpoint or signal handling. The
  * handlers receive no message until the workflows have started. The namespace is the config's; a different
  * `PULSEWORK_NAMESPACE` is logged as a warning.
+ * @throws ConfigurationError if that variable names another namespace than the default, and the config has none.
  * @throws the errors of `Runtime.start` and `Workflows.start`.
  * @example
  * const { runtime } = await startApplication(config, wireFromEnv(config.connection));
@@ -45,6 +47,12 @@ export async function startApplication(
   const { namespace = DEFAULT_NAMESPACE, logger } = defineConfig(config);
   const variable = systemEnvironment.getVariable('PULSEWORK_NAMESPACE');
   if (variable !== undefined && variable !== namespace) {
+    // Every environment would share the topics and workflows of the default namespace.
+    if (config.namespace === undefined) {
+      throw new ConfigurationError([
+        `PULSEWORK_NAMESPACE is "${variable}", but this application would run in "${namespace}"; set "namespace" in the config to the one that you mean`,
+      ]);
+    }
     safeLogger(logger ?? consoleLogger()).warn(
       'this application ignores PULSEWORK_NAMESPACE, which the pulsework command obeys; set "namespace" in the config from that variable',
       { namespace, ignoredNamespace: variable },

@@ -48,7 +48,8 @@ const HEALTH_ENDPOINT_OPTIONS = {
  * - `/runningz` returns 200 once the handlers and workflows have started, and 503 from the start of a shutdown. An
  *   outage does not affect it, so use it as the readiness probe on Kubernetes.
  * - `/readyz` returns 200, or 503 with reasons while the runtime is starting, shutting down or stalled, or has a
- *   degraded subscription. An operator pause or a stall with the `subkind` `workflow` does not fail readiness.
+ *   degraded subscription. An operator pause or a stall with the `subkind` `workflow` or `stranded-retries` does not
+ *   fail readiness.
  *
  * The server listens only once the subscriptions are open. Startup fails with START_FAILED if it cannot bind. Any client can
  * exhaust its connections, so expose it only to the probe network.
@@ -207,8 +208,10 @@ class HttpHealthEndpoint implements HealthEndpoint {
       warning: each.warning && truncateErrorText(each.warning),
       fullKey: each.fullKey && (this.#runtime?.redact?.(each.fullKey, each.handler) ?? each.fullKey),
     }));
-    // The trouble of single workflows must not take a worker out of service.
-    const stalls = (this.#runtime?.stalls?.() ?? []).filter(({ subkind }) => subkind !== 'workflow');
+    // The trouble of single workflows or old retries must not take a worker out of service.
+    const stalls = (this.#runtime?.stalls?.() ?? []).filter(
+      ({ subkind }) => subkind !== 'workflow' && subkind !== 'stranded-retries',
+    );
     const otherCauses = new Set(stalls.map(({ reason }) => reason));
     for (const { state, reason = '' } of health) if (state === 'degraded') otherCauses.delete(reason);
     const phase = this.#phase();

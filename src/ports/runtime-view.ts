@@ -151,8 +151,9 @@ export interface StallHealth extends Omit<Stall, 'kind' | 'error'> {
    * - `missing-release`: a workflow has waited a minute for a worker with its version, patch or journal format.
    * - `workflow`: a step hangs or keeps failing, a schedule has missed ticks, or the queue of a limit is long.
    * - `table`: a table lags, is reloading or has reached its memory limit.
+   * - `stranded-retries`: retries wait in an old retry topic that this worker cannot read.
    */
-  readonly subkind?: 'missing-release' | 'workflow' | 'table' | undefined;
+  readonly subkind?: 'missing-release' | 'workflow' | 'table' | 'stranded-retries' | undefined;
   /** Name of the affected handler, if known. */
   readonly handler?: string | undefined;
   /** The most recent cause, redacted. */

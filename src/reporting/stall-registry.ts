@@ -168,7 +168,7 @@ function causeKeyOf({ kind, dependency, error }: RuntimeStall): string {
 
 /** Programs switch over `StallHealth.kind`, so its values are fixed. */
 function publicKindOf(kind: ExactStallKind): Pick<StallHealth, 'kind' | 'subkind'> {
-  return kind === 'missing-release' || kind === 'workflow' || kind === 'table'
+  return kind === 'missing-release' || kind === 'workflow' || kind === 'table' || kind === 'stranded-retries'
     ? { kind: 'paused', subkind: kind }
     : { kind };
 }

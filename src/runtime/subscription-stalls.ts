@@ -141,7 +141,7 @@ export class SubscriptionStalls {
 
   #isAffectedBy({ kind, subkind, handler, subscription, topic }: StallHealth, stalls: readonly StallHealth[]): boolean {
     const { name, spec, retry } = this.#plan;
-    if (subkind === 'missing-release' || subkind === 'workflow') return false;
+    if (subkind === 'missing-release' || subkind === 'workflow' || subkind === 'stranded-retries') return false;
     if (subkind === 'table') return this.#plan.tables.some((table) => table.topic === topic);
     if (handler !== undefined) return handler === name;
     if (subscription === undefined) {

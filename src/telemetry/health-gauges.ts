@@ -37,6 +37,7 @@ const ZERO_STALL_COUNTS: Readonly<Record<ExactStallKind, number>> = {
   'missing-release': 0,
   workflow: 0,
   table: 0,
+  'stranded-retries': 0,
 };
 
 type ObserveGauge = (gauge: GaugeName, value: number, more?: Attributes) => void;

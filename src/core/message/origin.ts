@@ -32,6 +32,8 @@ export const PUBLISH_TIME_PROPERTY = 'pulsework-publish-time';
 export const FIRST_FAILURE_TIME_PROPERTY = 'pulsework-first-failure-time';
 /** Outlasts a redrive, because the id of a workflow event contains the publish time of its message. */
 export const FIRST_PUBLISH_TIME_PROPERTY = 'pulsework-first-publish-time';
+/** Marks a copy whose recorded publish time is that of another client's retry letter or dead letter. */
+export const ESTIMATED_TIME_PROPERTY = 'pulsework-publish-time-estimated';
 /** The original topic and id, separated by a space. */
 export const REDRIVEN_FROM_PROPERTY = 'pulsework-redriven-from';
 /** The original message's `traceparent`, on dead letters and retry letters. */
@@ -51,6 +53,14 @@ export function originOf(message: MessageWithOrigin): MessageOrigin & { readonly
 /** False for a retry letter, and for a message that is redriven or replayed. */
 export function isOriginalMessage({ letter, redrivenFromId }: MessageWithOrigin): boolean {
   return letter === undefined && redrivenFromId === undefined;
+}
+
+/** When the producer published the original. Undefined if another client copied it, because none records that time. */
+export function firstPublishTimeOf(message: MessageWithOrigin): number | undefined {
+  const { properties, letter, publishTimeMs } = message;
+  if (isOriginalMessage(message)) return publishTimeMs;
+  if (properties[ESTIMATED_TIME_PROPERTY] !== undefined) return undefined;
+  return parseNaturalNumber(properties[FIRST_PUBLISH_TIME_PROPERTY]) ?? letter?.publishTimeMs;
 }
 
 export function originIdOf({ id, letter, redrivenFromId }: MessageWithOrigin): string {

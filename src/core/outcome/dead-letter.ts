@@ -17,10 +17,13 @@ import { copyForRepublish, type EncodedMessage, type ReceivedMessage } from '../
 import { copyProperties } from '../message/properties.js';
 import type { Redact } from './redaction.js';
 import {
+  ESTIMATED_TIME_PROPERTY,
   FIRST_FAILURE_TIME_PROPERTY,
   FIRST_PUBLISH_TIME_PROPERTY,
   ORIGIN_SEGMENT_PROPERTY,
+  firstPublishTimeOf,
   type MessageOrigin,
+  type MessageWithOrigin,
 } from '../message/origin.js';
 import { truncateToBytes } from '../base/text.js';
 import { VERSION } from '../base/version.js';
@@ -115,12 +118,13 @@ const UNREADABLE_ENTRY_PROPERTIES = [ENTRY_METADATA_PROPERTY, CHUNK_SIZES_PROPER
 const ENCRYPTED_MESSAGE_FAILURE: Failure = { reason: ENCRYPTED_REASON_PLACEHOLDER, error: undefined };
 
 /** The message to publish: original payload, key, ordering key, event time and properties, and the reasons. */
-export function buildDeadLetterMessage(message: ReceivedMessage, facts: DeadLetterDetails): EncodedMessage {
+export function buildDeadLetterMessage(message: MessageWithOrigin, facts: DeadLetterDetails): EncodedMessage {
   const properties = copyProperties(message.properties);
   // Set by the first dead letter or retry letter of a message and kept by later ones, as Java does (D-11).
   properties['REAL_TOPIC'] ??= facts.originTopic;
   properties['ORIGIN_MESSAGE_ID'] ??= facts.originId;
   if (facts.publishTimeMs !== undefined) properties[FIRST_PUBLISH_TIME_PROPERTY] ??= String(facts.publishTimeMs);
+  if (firstPublishTimeOf(message) === undefined) properties[ESTIMATED_TIME_PROPERTY] = 'true';
   // Internal properties of an earlier dead letter, or from a producer, would be taken for facts about this letter.
   const stale = [
     ...PROPERTY_DROP_ORDER,

@@ -22,6 +22,32 @@ export function redactText(text: string, redact: Redact | undefined): string {
   return redact.reduce((result, pattern) => result.replace(withGlobalFlag(pattern), REDACTED_TEXT), text);
 }
 
+/** Returns a rule that hides what any of `rules` hides. Functions run first, in the given order. */
+export function combineRedact(rules: readonly Redact[]): Redact {
+  const functions = [...new Set(rules.filter((rule) => typeof rule === 'function'))];
+  const patterns = rules.filter((rule) => typeof rule !== 'function').flat();
+  const isComplete = (rule: Redact): boolean =>
+    typeof rule === 'function'
+      ? functions.length === 1 && patterns.length === 0
+      : functions.length === 0 && patterns.every((pattern) => rule.some((own) => String(own) === String(pattern)));
+  const complete = rules.find(isComplete);
+  if (complete !== undefined) return complete;
+  return (text) => redactAllMatches(functions.reduce(redactText, text), patterns);
+}
+
+/** Searches the unchanged text, because replacing one match can make another pattern miss the rest of its secret. */
+function redactAllMatches(text: string, patterns: readonly RegExp[]): string {
+  const matches = patterns.flatMap((pattern) => [...text.matchAll(withGlobalFlag(pattern))]);
+  let result = '';
+  let end = 0;
+  for (const match of matches.sort((a, b) => a.index - b.index)) {
+    if (match[0] === '') continue;
+    if (match.index >= end) result += text.slice(end, match.index) + REDACTED_TEXT;
+    end = Math.max(end, match.index + match[0].length);
+  }
+  return result + text.slice(end);
+}
+
 /** Matches the multi-byte characters of UTF-8 in text that was decoded as Latin-1. */
 const UTF8_SEQUENCES = /(?:[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}){1,1000}/g;
 
@@ -41,9 +67,12 @@ export function redactBytes(bytes: Buffer, redact: Redact | undefined): Buffer {
   return intact.equals(bytes) ? bytes : intact;
 }
 
+export function isRedact(value: unknown): value is Redact {
+  return typeof value === 'function' || (Array.isArray(value) && value.every((pattern) => pattern instanceof RegExp));
+}
+
 export function checkRedact(value: unknown, check: OptionChecker): void {
-  if (value === undefined || typeof value === 'function') return;
-  if (Array.isArray(value) && value.every((pattern) => pattern instanceof RegExp)) return;
+  if (value === undefined || isRedact(value)) return;
   check.problem(`"redact" must be an array of regular expressions or a function, got ${describeValue(value)}`);
 }
 

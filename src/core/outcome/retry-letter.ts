@@ -3,9 +3,11 @@
 import { DELIVER_AT_PROPERTY } from '../message/deliver-at.js';
 import { copyForRepublish, type EncodedMessage, type ReceivedMessage } from '../message/message.js';
 import {
+  ESTIMATED_TIME_PROPERTY,
   FIRST_FAILURE_TIME_PROPERTY,
   ORIGIN_SEGMENT_PROPERTY,
   PUBLISH_TIME_PROPERTY,
+  firstPublishTimeOf,
   originOf,
   originProperties,
   parseNaturalNumber,
@@ -81,6 +83,7 @@ export function buildRetryLetterMessage(
   const dueMs = facts.now + delayMs;
   const origin = { ...originOf({ ...message, letter }), firstFailureMs: facts.firstFailureMs };
   Object.assign(properties, originProperties(origin));
+  if (firstPublishTimeOf({ ...message, letter }) === undefined) properties[ESTIMATED_TIME_PROPERTY] = 'true';
   if (facts.subscription !== undefined) properties['REAL_SUBSCRIPTION'] = facts.subscription;
   const republished = String((letter?.republished ?? 0) + 1);
   properties['RECONSUMETIMES'] = republished;

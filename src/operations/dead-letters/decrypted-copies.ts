@@ -2,7 +2,7 @@
 import { copyMessageWithContent } from '../../core/client/message-copies.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import type { EncodedMessage, ReceivedMessage } from '../../core/message/message.js';
-import { FIRST_PUBLISH_TIME_PROPERTY, type MessageOrigin } from '../../core/message/origin.js';
+import { ESTIMATED_TIME_PROPERTY, FIRST_PUBLISH_TIME_PROPERTY, type MessageOrigin } from '../../core/message/origin.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import { ENTRY_METADATA_PROPERTY } from '../../core/message/unreadable-properties.js';
 import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
@@ -16,7 +16,11 @@ export interface RedriveCopy {
   readonly origin: MessageOrigin;
 }
 
-const PROPERTIES_OF_WHOLE_BATCH: readonly string[] = [REDRIVE_COUNT_PROPERTY, FIRST_PUBLISH_TIME_PROPERTY];
+const PROPERTIES_OF_WHOLE_BATCH: readonly string[] = [
+  REDRIVE_COUNT_PROPERTY,
+  FIRST_PUBLISH_TIME_PROPERTY,
+  ESTIMATED_TIME_PROPERTY,
+];
 
 /** Returns the copies or the reason to skip the letter. Undefined unless the letter holds a whole encrypted entry. */
 export async function loadDecryptedCopies(

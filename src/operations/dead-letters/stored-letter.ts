@@ -15,6 +15,7 @@ import { formatMessageId } from '../../core/message/message-id.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import {
+  ESTIMATED_TIME_PROPERTY,
   FIRST_PUBLISH_TIME_PROPERTY,
   REDRIVEN_FROM_PROPERTY,
   findByOrigin,
@@ -225,7 +226,10 @@ export class StoredLetter {
       if (!PROPERTIES_DROPPED_ON_REDRIVE.has(name)) properties[name] = value;
     }
     properties[REDRIVE_COUNT_PROPERTY] = String(readRedriveCount(properties) + 1);
-    properties[FIRST_PUBLISH_TIME_PROPERTY] ??= String(this.message.publishTimeMs);
+    if (properties[FIRST_PUBLISH_TIME_PROPERTY] === undefined) {
+      properties[FIRST_PUBLISH_TIME_PROPERTY] = String(this.message.publishTimeMs);
+      properties[ESTIMATED_TIME_PROPERTY] = 'true';
+    }
     return properties;
   }
 

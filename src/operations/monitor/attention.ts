@@ -54,6 +54,7 @@ const STALL_TITLES: Readonly<Record<ExactStallKind, string>> = {
   workflow: 'Workflows are not making progress',
   'missing-release': 'Workflows wait for another release',
   table: 'A table is out of date',
+  'stranded-retries': 'Retries are stranded in an old retry topic',
 };
 
 export function buildAttentionItems(inputs: AttentionInputs): AttentionItem[] {

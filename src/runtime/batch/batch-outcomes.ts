@@ -1,40 +1,33 @@
 // Matches the return value of a batch handler to its deliveries.
 import { PulseworkError, catchIfPromise, describeValue } from '../../core/base/errors.js';
 import { isPromise } from '../../core/base/is-promise.js';
+import type { Delivery } from '../../core/handler/delivery.js';
 import { retry, type Outcome, isOutcome } from '../../core/outcome/outcome.js';
-import type { Logger } from '../../ports/logger.js';
 
-const TOO_FEW_OUTCOMES_REMEDY =
-  'outcomes are matched by position, so a filtered list loses failures; return skip() for the deliveries that you do not need';
+const REMEDY =
+  'return a Map from each delivery to its outcome, with skip() or defer() for those that you did not process';
 
-/**
- * Deliveries without an outcome are retried. The others keep theirs, because their work may be done. If there are too
- * many outcomes, none can be matched, so all deliveries are retried.
- */
-export function outcomesOfBatch(result: unknown, deliveries: number, handler: string, logger: Logger): Outcome[] {
+/** A delivery without a valid outcome is retried. An array must have one element for each delivery. */
+export function outcomesOfBatch(result: unknown, deliveries: readonly Delivery[], handler: string): Outcome[] {
   const invalid = (problem: string): Outcome => retry(invalidBatchResultError(handler, problem));
-  if (!Array.isArray(result)) {
-    const problem = validateWholeBatchOutcome(result);
-    return new Array<Outcome>(deliveries).fill(problem === undefined ? (result as Outcome) : invalid(problem));
+  const checked = (value: unknown): Outcome => (isOutcome(value) ? value : invalid(describeNonOutcome(value)));
+  if (result instanceof Map) {
+    for (const outcome of result.values()) catchIfPromise(outcome);
+    return deliveries.map((delivery) =>
+      result.has(delivery) ? checked(result.get(delivery)) : invalid(`its Map lacks this delivery as a key; ${REMEDY}`),
+    );
   }
-  const outcomes: readonly unknown[] = result;
-  if (outcomes.length !== deliveries) {
-    logger.error('a batch handler returned a wrong number of outcomes', {
-      handler,
-      deliveries,
-      outcomes: outcomes.length,
-      ...(outcomes.length < deliveries && { remedy: TOO_FEW_OUTCOMES_REMEDY }),
-    });
+  if (Array.isArray(result)) {
+    for (const outcome of result) catchIfPromise(outcome);
+    return Array.from(result, checked);
   }
-  for (const outcome of outcomes) catchIfPromise(outcome);
-  const returned = `it returned ${outcomes.length} outcomes for ${deliveries} deliveries`;
-  const rule = 'return a single outcome or one per delivery';
-  return Array.from({ length: deliveries }, (_, i) => {
-    if (outcomes.length > deliveries) return invalid(`${returned}, so they cannot be matched to messages; ${rule}`);
-    if (i >= outcomes.length) return invalid(`${returned} and none for this one; ${rule}`);
-    const outcome = outcomes[i];
-    return isOutcome(outcome) ? outcome : invalid(describeNonOutcome(outcome));
-  });
+  const problem = validateWholeBatchOutcome(result);
+  return new Array<Outcome>(deliveries.length).fill(problem === undefined ? (result as Outcome) : invalid(problem));
+}
+
+export function wrongCountError(handler: string, outcomes: number, deliveries: number): Error {
+  const problem = `it returned an array of length ${outcomes} for a batch of ${deliveries}, so no outcome counts`;
+  return invalidBatchResultError(handler, `${problem}; ${REMEDY}`);
 }
 
 export function invalidBatchResultError(handler: string, problem: string): Error {
@@ -43,13 +36,13 @@ export function invalidBatchResultError(handler: string, problem: string): Error
 
 function validateWholeBatchOutcome(result: unknown): string | undefined {
   if (!isOutcome(result)) {
-    return `a batch handler must return a single outcome or an array with one per delivery, got ${describeValue(result)}`;
+    return `a batch handler must return a single outcome or a Map from each delivery to its outcome, got ${describeValue(result)}`;
   }
   if (result.kind !== 'success' || !Array.isArray(result.messages) || result.messages.length === 0) return undefined;
-  return 'a single success(message) would publish the message once per delivery; return one outcome per delivery and add the message to one of them';
+  return 'a single success(message) would publish the message once per delivery; return a Map with an outcome for each delivery, and add the message to one of them';
 }
 
 function describeNonOutcome(value: unknown): string {
-  const hint = isPromise(value) ? ' (await the list: Promise.all(...))' : '';
+  const hint = isPromise(value) ? ' (await it first)' : '';
   return `each element that a batch handler returns must be an outcome such as success(), got ${describeValue(value)}${hint}`;
 }

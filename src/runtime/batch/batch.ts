@@ -50,9 +50,12 @@ export class Batch {
 
   /** Resolves when every call has ended and its output is stored. Never rejects. */
   async run(): Promise<void> {
+    const { loop } = this.#services;
     for (let part = this.#parts.shift(); part !== undefined; part = this.#parts.shift()) {
       this.#current = part;
-      for (const member of part) if (member.state === 'idle') member.running = this.#runMember(member);
+      for (const member of part) {
+        if (member.state === 'idle') member.running = loop.inFreshContext(() => this.#runMember(member));
+      }
       if (this.#preparingCount > 0) await this.#awaitMembers(part);
       const group = new Set(this.#callablePrefixOf(part));
       const rest = part.filter((member) => !group.has(member) && member.state !== 'settling');

@@ -1,7 +1,9 @@
-// Detects duplicate handler names, accidentally shared subscriptions, and retry or dead letter loops.
+// Detects duplicate handler names, accidentally shared subscriptions, and unusable retry or dead letter topics.
 import type { OptionChecker } from '../../core/base/options.js';
 import { describeTopics } from '../../core/message/subscription-spec.js';
+import { isNonPersistentTopic } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
+import { deadLetterTopics } from './dead-letter-topics.js';
 import type { HandlerPlan } from './handler-plan.js';
 
 /** A name tells handlers apart in logs, on dead letters and in the ids of what they publish. */
@@ -72,5 +74,20 @@ export function checkTopicLoops({ spec, retry, deadLetterTopic }: HandlerPlan, c
     if (spec.topics.includes(topic)) {
       check.problem(`its retry letter topic ${topic} is also a source topic; change "retryTopic"`);
     }
+  }
+}
+
+/** The worker acknowledges a message once its letter is published, and a non-persistent topic then drops the only copy. */
+export function checkLetterTopicsArePersistent(plan: HandlerPlan, check: OptionChecker): void {
+  const { spec, retry } = plan;
+  // The messages of such sources were never stored.
+  if (spec.topics.length > 0 && spec.topics.every(isNonPersistentTopic)) return;
+  for (const topic of [...deadLetterTopics(plan, spec.topics)].filter(isNonPersistentTopic)) {
+    check.problem(
+      `its dead letter topic ${topic} stores no messages; use a persistent topic, or set deadLetter: 'skip' to discard them`,
+    );
+  }
+  for (const topic of (retry?.spec.topics ?? []).filter(isNonPersistentTopic)) {
+    check.problem(`its retry letter topic ${topic} stores no messages; use a persistent topic`);
   }
 }

@@ -4,15 +4,18 @@ import type { HandlerDefinition } from '../../core/handler/handler-definition.js
 import { OptionChecker } from '../../core/base/options.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { Transport } from '../../ports/transport.js';
+import { droppedProtectionProblems } from './dropped-protections.js';
 import { findHandlerProblems } from './handler-checks.js';
 import { readHandlerClass, type ClassHandlers } from './handler-classes.js';
 import { planHandler, createTopicNameResolver, type HandlerPlan, type PlanContext } from './handler-plan.js';
 import {
+  checkLetterTopicsArePersistent,
   checkSubscriptionConflicts,
   checkTopicLoops,
   checkUniqueHandlerNames,
   checkPatternConflicts,
 } from './plan-conflicts.js';
+import { withMergedRedact } from './merged-redact.js';
 import { orderPlugins } from './plugin-order.js';
 import {
   resolveRuntimeOptions,
@@ -83,6 +86,7 @@ export function planStart(
   problems.push(...tableCheck.problems);
   const { ordered, problems: pluginProblems } = orderPlugins(options.plugins);
   problems.push(...pluginProblems);
+  problems.push(...plansOfClasses(planned).flatMap((plan) => droppedProtectionProblems(plan, ordered)));
   const attached = attachPlugins(plans, ordered, problems);
   const others = { otherPlans: attachPlugins(otherPlans, ordered, problems).plans, otherHandlers };
   if (problems.length > 0) throw new ConfigurationError(problems);
@@ -120,6 +124,12 @@ export function allPlansOf({ plans, otherPlans }: StartPlan): readonly HandlerPl
   return otherPlans.length === 0 ? plans : [...plans, ...otherPlans];
 }
 
+/** Leaves out the copies that a redrive makes of a class's handlers, which lack options on purpose. */
+function plansOfClasses({ plans, classes }: Pick<StartPlan, 'plans' | 'classes'>): readonly HandlerPlan[] {
+  const names = new Set(classes.flatMap(({ definitions }) => definitions.map(({ name }) => name)));
+  return plans.filter(({ name }) => names.has(name));
+}
+
 function splitPlans(plans: readonly HandlerPlan[], others: ReadonlySet<string>): [HandlerPlan[], HandlerPlan[]] {
   return [plans.filter(({ name }) => !others.has(name)), plans.filter(({ name }) => others.has(name))];
 }
@@ -141,7 +151,7 @@ export function planHandlers(
   const plans: HandlerPlan[] = [];
   for (const group of groupRoutes(definitions)) {
     const style = methods.has(group[0]) ? 'method' : 'function';
-    const definition = mergeRoutes(group);
+    const definition = withMergedRedact(mergeRoutes(group));
     const own = [...findHandlerProblems(definition, { style, ...context, transport }), ...findRouteProblems(group)];
     problems.push(...own);
     // Valid handlers are still checked for conflicts when another is invalid.
@@ -180,6 +190,7 @@ function conflictsBetween(plans: readonly HandlerPlan[]): readonly string[] {
   for (const plan of plans) {
     const own = new OptionChecker(`handler ${JSON.stringify(plan.name)}`);
     checkTopicLoops(plan, own);
+    checkLetterTopicsArePersistent(plan, own);
     check.problems.push(...own.problems);
   }
   return check.problems;

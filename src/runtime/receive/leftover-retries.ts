@@ -3,6 +3,8 @@
 import { TransportError, toError } from '../../core/base/errors.js';
 import { hours, seconds } from '../../core/base/options.js';
 import { CheckScheduler, type CheckResult, type ScheduledCheck } from '../../core/client/check-scheduler.js';
+import type { RuntimeStall, StallReporter } from '../../ports/operation-stall-tracker.js';
+import { OperationStalls } from '../../ports/operation-stalls.js';
 import type { Subscription } from '../../ports/transport.js';
 import { formerRetryTopics, type FormerRetryTopic } from '../plan/former-retry-topics.js';
 import { retrySubscriptionSpec, type HandlerPlan } from '../plan/handler-plan.js';
@@ -13,8 +15,7 @@ const MIN_CHECK_INTERVAL_MS = seconds(30);
 const MAX_CHECK_INTERVAL_MS = hours(1);
 /** A client that reports no backlog cannot see the retries that are not due yet, so it waits this long for one. */
 const UNKNOWN_BACKLOG_WAIT_MS = hours(1);
-const UNREAD_RETRIES_WARNING =
-  'retries are waiting in a retry topic that no handler reads; set "retryTopic" again, or add a handler with this topic as its source';
+const STRANDED_REMEDY = 'set "retryTopic" again, or add a handler with this topic as its source';
 const REFUSED_NOTICE =
   'the role may not look for the retries of another release in this topic; if a release used it, grant "consume" on it and restart the worker';
 
@@ -42,7 +43,9 @@ export class LeftoverRetries {
   readonly #index: RetryIndex;
   readonly #checks: ScheduledCheck;
   readonly #joined: Map<string, JoinedTopic> = new Map();
-  readonly #reported: Set<string> = new Set();
+  /** The topics whose retries this worker cannot finish. */
+  readonly #stranded: OperationStalls<string>;
+  readonly #warnedTopics: Set<string> = new Set();
   /** The broker logs every refusal, so these topics are left alone until the handler reconnects. */
   readonly #refused: Set<string> = new Set();
   readonly #loggedRefusals: Set<string> = new Set();
@@ -51,11 +54,18 @@ export class LeftoverRetries {
   #recordedCheck: Promise<unknown> = Promise.resolve();
   #stopListening: (() => void) | undefined;
 
-  /** @param host without it, the worker only warns. */
-  constructor(plan: HandlerPlan, options: RetryIndexOptions, host: RetryTopicHost | undefined) {
+  /** @param host without it, the worker only reports a stall. */
+  constructor(
+    plan: HandlerPlan,
+    options: RetryIndexOptions,
+    stalls: StallReporter<RuntimeStall>,
+    host: RetryTopicHost | undefined,
+  ) {
     this.#plan = plan;
     this.#options = options;
     this.#host = host;
+    const scope = { kind: 'stranded-retries', handler: plan.name, subscription: plan.spec.subscription } as const;
+    this.#stranded = new OperationStalls({ clock: options.clock, stalls, scope });
     this.#index = new RetryIndex(plan, options, (topic) => this.#backlogOf(topic), this.#closing.signal);
     this.#checks = CheckScheduler.of(options.clock).add({
       // The handlers of a subscription share its retry index.
@@ -82,6 +92,7 @@ export class LeftoverRetries {
   close(): void {
     this.#closing.abort();
     this.#checks.close();
+    this.#stranded.close();
     this.#stopListening?.();
   }
 
@@ -99,11 +110,11 @@ export class LeftoverRetries {
     });
     await Promise.all([this.#defaultsCheck, this.#recordedCheck]);
     // The other release may still be running, and add to a topic that was empty just now.
-    return hadJoined || this.#joined.size > 0 ? 'active' : 'unchanged';
+    return hadJoined || this.#joined.size > 0 || this.#stranded.hasWaiters ? 'active' : 'unchanged';
   }
 
   async #check(former: FormerRetryTopic): Promise<void> {
-    if (this.#isClosed() || this.#reported.has(former.topic)) return;
+    if (this.#isClosed()) return;
     const joined = this.#joined.get(former.topic);
     const checking = joined === undefined ? this.#joinIfBacklogged(former) : this.#leaveIfEmpty(former.topic, joined);
     // The next check repeats the question, and the handler's own consumer reports an outage.
@@ -113,11 +124,12 @@ export class LeftoverRetries {
   async #joinIfBacklogged({ topic, isOwn }: FormerRetryTopic): Promise<void> {
     const { transport, clock, logger } = this.#options;
     const backlog = (await this.#backlogOf(topic)) ?? 0;
-    if (backlog === 0 || this.#isClosed()) return;
-    const fields = { handler: this.#plan.name, topic, backlog };
+    if (backlog === 0 || this.#isClosed()) {
+      this.#stranded.removeWaiter(topic);
+      return;
+    }
     if (this.#host === undefined || !isOwn) {
-      this.#reported.add(topic);
-      logger.warn(UNREAD_RETRIES_WARNING, fields);
+      this.#reportStranded(topic, backlog);
       return;
     }
     try {
@@ -128,10 +140,25 @@ export class LeftoverRetries {
       }
       this.#joined.set(topic, { retries, receivedCount: 0, lastActiveMs: clock.elapsedMs() });
       this.#host.join(retries, topic);
+      this.#stranded.removeWaiter(topic);
+      const fields = { handler: this.#plan.name, topic, backlog };
       logger.info('finishing the retries that another release left in its retry topic', fields);
     } catch (error) {
-      if (!this.#isClosed()) logger.warn(UNREAD_RETRIES_WARNING, { ...fields, error: toError(error) });
+      this.#reportStranded(topic, backlog, toError(error));
     }
+  }
+
+  /** @param cause why the worker could not subscribe. */
+  #reportStranded(topic: string, backlog: number, cause?: Error): void {
+    const remedy = cause === undefined ? STRANDED_REMEDY : `subscribing to it failed: ${cause.message}`;
+    const error = new Error(`retries are waiting in ${topic}, a retry topic that no handler reads; ${remedy}`);
+    // A short-lived worker ends before the stall is logged.
+    if (!this.#warnedTopics.has(topic) && !this.#isClosed())
+      this.#options.logger.warn(error.message, { handler: this.#plan.name, topic, backlog });
+    this.#warnedTopics.add(topic);
+    this.#stranded.addWaiter(topic, { name: topic, topic, error });
+    // Only another check can end the stall, and an in-process broker is not polled otherwise.
+    this.#checks.wake();
   }
 
   /** An administrator cannot delete a topic that has a consumer, and the consumer would create it again. */

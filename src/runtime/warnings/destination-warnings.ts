@@ -1,4 +1,4 @@
-// Warns at start about topics that will not store a handler's outgoing messages, dead letters or retry letters, and
+// Warns at start about missing topics for a handler's outgoing messages or dead letters, and
 // keeps the broker from deleting dead letter topics.
 import { isNonPersistentTopic } from '../../core/message/topic-name.js';
 import { catchIfPromise } from '../../core/base/errors.js';
@@ -13,13 +13,6 @@ export function warnAboutDestinations(
 ): void {
   const handler = plan.name;
   const letterTopics = deadLetterTopics(plan, plan.spec.topics);
-  for (const topic of [...letterTopics, ...(plan.retry?.spec.topics ?? [])].filter(isNonPersistentTopic)) {
-    logger.warn('dead letter or retry topic is non-persistent and loses messages; use a persistent topic', {
-      handler,
-      topic,
-    });
-  }
-
   const check = async (topic: string, role: string): Promise<void> => {
     if (isNonPersistentTopic(topic) || (await transport.isTopicMissing?.(topic)) !== true) return;
     logger.warn(`${role} topic does not exist and automatic topic creation is off; create the topic`, {

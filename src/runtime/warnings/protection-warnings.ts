@@ -1,7 +1,7 @@
-// Warns at start about each protection that is declared for a handler, but can never apply to it.
+// Warns at start about each error rule or timeout that is declared for a handler, but can never apply to it.
 import { isEquivalentClass } from '../../core/outcome/class-coverage.js';
 import type { Logger } from '../../ports/logger.js';
-import { findDroppedProtections } from './dropped-protections.js';
+import { findDroppedRules } from '../plan/dropped-protections.js';
 import { findHidingRule, rulesInOrder, type OrderedRule } from '../plan/rule-order.js';
 import type { StartPlan } from '../plan/start-checks.js';
 
@@ -16,7 +16,7 @@ export function warnAboutLostProtections({ plans, options }: StartPlan, logger: 
   const ofConfig = describeHiddenRules(rulesInOrder({ onError: [], outage: [], sharedErrorRules: options.onError }));
   if (ofConfig.length > 0) logger.warn(HIDDEN_WARNING, { hidden: ofConfig });
   for (const plan of plans) {
-    const dropped = findDroppedProtections(plan, options.plugins);
+    const dropped = findDroppedRules(plan);
     if (dropped.length > 0) logger.warn(DROPPED_WARNING, { handler: plan.name, dropped });
     const hidden = describeHiddenRules(rulesInOrder(plan)).filter((text) => !ofConfig.includes(text));
     if (hidden.length > 0) logger.warn(HIDDEN_WARNING, { handler: plan.name, hidden });

@@ -1,4 +1,4 @@
-// Warns at start about handlers that would take each other's work for their own duplicates.
+// Warns at start about handlers whose idempotency keys can conflict. A conflict makes a dead letter.
 import type { Logger } from '../../ports/logger.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 
@@ -13,7 +13,7 @@ export function warnAboutSharedScopes(plans: readonly HandlerPlan[], logger: Log
     if (other === undefined) firstHandlerByScope.set(key, name);
     else {
       logger.warn(
-        'two subscriptions share an idempotency scope, so each skips the keys that the other has handled; unless that is intended, give the newer handler its own "scope"',
+        'two subscriptions share an idempotency scope, so a message becomes a dead letter if the other has used its key; unless their keys always differ, give the newer handler its own "scope"',
         { handlers: [other, name], scope: guard.scope },
       );
     }

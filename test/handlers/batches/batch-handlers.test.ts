@@ -1,6 +1,7 @@
 // Batch handlers in a whole runtime: one call for many deliveries, and each of them settled by itself.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
+  defer,
   defineHandler,
   dependencyDown,
   on,
@@ -149,22 +150,69 @@ describe("each message in a batch handler's batch", () => {
     expect(await world.deadLetterPayloads()).toEqual(['a', 'b', 'c']);
   });
 
-  it('is retried with an error log, whatever `onError` says, if the handler returns too few outcomes', async () => {
-    await world.startBatches(({ length }) => (length === 3 ? [success()] : success()), {
-      onError: [on(Error, poison)],
+  it('acknowledges no failed message if it returns outcomes for a filtered list', async () => {
+    const stored = new Set<string>();
+    const store = ({ payload, attempt }: Delivery<string>): Outcome => {
+      if (payload === 'b' && attempt === 1) return retry('locked');
+      stored.add(payload);
+      return success();
+    };
+    await world.startBatches((all) => all.filter(({ payload }) => payload !== 'test').map(store), {
+      onError: [on(Error, skip)],
+    });
+    await world.publishAll('test b c');
+    await world.clock.advanceBy(seconds(5));
+
+    expect([...stored].sort()).toEqual(['b', 'c']);
+    expect(await world.deadLetterPayloads()).toEqual(['test']);
+    expect(world.log.find(({ level }) => level === 'error')).toMatchObject({
+      message: 'a batch handler returned a wrong number of outcomes',
+      fields: { error: { code: 'HANDLER_RETURNED_NO_OUTCOME' } },
+    });
+  });
+
+  it.each([1, 4])('is split without using an attempt if it returns %i outcomes for 3 deliveries', async (count) => {
+    await world.startBatches(({ length }) => Array.from({ length: length === 3 ? count : length }, () => success()));
+    await world.publishAll('a b c');
+    await world.clock.advanceBy(0);
+
+    expect(world.batches).toEqual(['a#1 b#1 c#1', 'a#1 b#1', 'c#1']);
+    expect(world.settled).toEqual(['success#1', 'success#1', 'success#1']);
+  });
+
+  it('is not split if it fills the rest of its array with defer()', async () => {
+    await world.startBatches((all) => all.map((_, at) => (at === 0 ? success() : defer(100))));
+    await world.publishAll('a b c');
+    await world.clock.advanceBy(seconds(1));
+
+    expect(world.batches).toEqual(['a#1 b#1 c#1', 'b#1 c#1', 'c#1']);
+  });
+
+  it('settles each delivery by its entry in a Map, even after sorting its array', async () => {
+    const outcomeOf = ({ payload }: Delivery<string>): Outcome =>
+      payload === 'a' ? poison('bad') : success(receipts.message(payload));
+    await world.startBatches((all) => {
+      const reversed = (all as Delivery<string>[]).reverse();
+      return new Map(reversed.map((delivery) => [delivery, outcomeOf(delivery)]));
     });
     await world.publishAll('a b c');
     await world.clock.advanceBy(seconds(5));
 
-    expect(world.batches).toEqual(['a#1 b#1 c#1', 'b#2 c#2']);
-    expect(await world.deadLetterPayloads()).toEqual([]);
-    const errors = world.log.filter(({ level }) => level === 'error');
-    expect(errors.map(({ message }) => message)).toEqual([
-      'a batch handler returned a wrong number of outcomes',
-      'delivery will run again',
-      'delivery will run again',
-    ]);
-    expect(errors[1]?.fields['error']).toMatchObject({ code: 'HANDLER_RETURNED_NO_OUTCOME' });
+    expect(world.batches).toEqual(['a#1 b#1 c#1']);
+    expect(await world.deadLetterPayloads()).toEqual(['a']);
+    expect((await world.read('receipts')).map(payloadOf)).toEqual(['b', 'c']);
+  });
+
+  it('retries only the deliveries that its Map lacks', async () => {
+    await world.startBatches((all) => {
+      const done = all.filter(({ payload }) => payload !== 'b');
+      return new Map(done.map((delivery) => [delivery, success()]));
+    });
+    await world.publishAll('a b c');
+    await world.clock.advanceBy(seconds(5));
+
+    expect(world.batches).toEqual(['a#1 b#1 c#1', 'b#2']);
+    expect(await world.deadLetterPayloads()).toEqual(['b']);
   });
 
   it('publishes its own outgoing messages with distinct ids', async () => {

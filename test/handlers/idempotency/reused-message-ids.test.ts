@@ -73,6 +73,12 @@ async function startCluster({ handlers }: ReturnType<typeof billing>, ageMs = 0)
   };
 }
 
+/** The properties that the Java client gives a letter of the first message. */
+function foreignLetterProperties(world: World): Record<string, string> {
+  const { ledgerId, entryId } = world.reports[0]!.id;
+  return { REAL_TOPIC: SOURCE, ORIGIN_MESSAGE_ID: `${ledgerId}:${entryId}:-1`, RECONSUMETIMES: '1' };
+}
+
 describe('a new cluster', () => {
   it('gets each of its messages handled once, although an old message had the same id', async () => {
     const app = billing();
@@ -92,6 +98,26 @@ describe('a new cluster', () => {
     expect(ids.size).toBe(1);
     expect(app.charged).toEqual(['first', 'second', 'third']);
   });
+
+  const PATHS = ['first attempt', 'retry letter', 'handler', 'retry-topic', 'source'] as const;
+  it.each(PATHS.flatMap((oldPath) => PATHS.map((newPath) => ({ oldPath, newPath }))))(
+    'handles a message once via $newPath, although an old one with its id succeeded via $oldPath',
+    async ({ oldPath, newPath }) => {
+      let failures: Outcome[] = [];
+      const app = billing({ outcomeOf: () => failures.shift() ?? success() });
+      for (const [day, path] of [oldPath, newPath].entries()) {
+        const isRedriven = path !== 'first attempt' && path !== 'retry letter';
+        failures = path === 'first attempt' ? [] : [isRedriven ? poison('broken') : retryAfter(minutes(2))];
+        const cluster = await startCluster(app, days(day));
+        await cluster.order(`day ${day}`);
+        if (isRedriven) await cluster.operate(new DeadLetters(cluster.config()).redrive({ via: path }));
+        expect(app.charged.at(-1)).toBe(`day ${day}`);
+        await cluster.resetCursor();
+      }
+
+      expect(app.charged).toEqual(['day 0', 'day 1']);
+    },
+  );
 
   it('does not repeat an order whose key is its business id', async () => {
     const app = billing({ key: ({ payload }) => payload });
@@ -140,9 +166,7 @@ describe('a message that was handled stays suppressed', () => {
     const { world, ...cluster } = await startCluster(app);
     await cluster.order('a');
     isBroken = false;
-    const { ledgerId, entryId } = world.reports[0]!.id;
-    const properties = { REAL_TOPIC: SOURCE, ORIGIN_MESSAGE_ID: `${ledgerId}:${entryId}:-1`, RECONSUMETIMES: '1' };
-    await world.publish('orders-billing-RETRY', 'a', { properties });
+    await world.publish('orders-billing-RETRY', 'a', { properties: foreignLetterProperties(world) });
     await world.clock.advanceBy(minutes(1));
     await cluster.resetCursor();
 
@@ -159,6 +183,42 @@ describe('a message that was handled stays suppressed', () => {
     const result = await cluster.operate(new DeadLetters(cluster.config()).redrive({ via }));
 
     expect([app.charged, result.completed]).toEqual([['a'], 1]);
+  });
+
+  it.each(['retried', 'redriven'])("when another client's retry letter for it is %s later", async (path) => {
+    const failures = [poison('broken'), path === 'retried' ? retryAfter(minutes(30)) : poison('broken')];
+    const app = billing({ outcomeOf: () => failures.shift() ?? success() });
+    const { world, ...cluster } = await startCluster(app);
+    await cluster.order('a');
+    await world.publish('orders-billing-RETRY', 'a', { properties: foreignLetterProperties(world) });
+    await world.clock.advanceBy(minutes(1));
+    await cluster.resetCursor();
+    await cluster.operate(new DeadLetters(cluster.config()).redrive({ via: 'retry-topic' }));
+    await world.clock.advanceBy(minutes(60));
+
+    expect([app.charged, failures]).toEqual([['a'], []]);
+  });
+
+  it("when another client's dead letter for it is redriven", async () => {
+    const app = billing();
+    const { world, ...cluster } = await startCluster(app);
+    await cluster.order('a');
+    await world.publish('orders-billing-DLQ', 'a', { properties: foreignLetterProperties(world) });
+    const result = await cluster.operate(new DeadLetters(cluster.config()).redrive({}));
+
+    expect([app.charged, result.completed]).toEqual([['a'], 1]);
+  });
+
+  it('when it has the forwarded publish time of another message, and its retry letter comes last', async () => {
+    const failures = [retryAfter(minutes(30))];
+    const app = billing({ outcomeOf: () => failures.shift() ?? success() });
+    const { world, ...cluster } = await startCluster(app, days(1));
+    await world.publish('orders', 'a', { properties: { 'pulsework-first-publish-time': '1' } });
+    await world.clock.advanceBy(minutes(1));
+    await cluster.resetCursor();
+    await world.clock.advanceBy(minutes(60));
+
+    expect([app.charged, world.reports.length]).toEqual([['a'], 3]);
   });
 
   it('when it is replayed', async () => {

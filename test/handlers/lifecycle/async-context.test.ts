@@ -261,5 +261,5 @@ it("the worker's context is no open handle for a detector such as Jest's", async
   await world.drain(await world.start({ handlers: [handler] }));
 
   // A detector reports every resource that is still reachable, unless its `hasRef` returns false.
-  expect(contexts.map((context) => context.hasRef?.())).toEqual([false]);
+  expect(contexts.map((context) => context.hasRef?.())).toEqual([false, false]);
 });

@@ -1,10 +1,12 @@
-// The warnings at start about options that are replaced and rules that are hidden, and how `explain` shows them.
+// Options that a method or a subclass would lose: `redact` merges, a guard or plugin stops the start, and the others warn.
 import { compileFunction } from 'node:vm';
 import { transformSync } from 'esbuild';
 import {
   ConnectionFailure,
   causedBy,
   days,
+  defineHandler,
+  effects,
   explain,
   idempotent,
   memoryIdempotencyStore,
@@ -18,7 +20,8 @@ import {
   type RuntimeOptions,
 } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
-import { testRuntime } from 'pulsework/testing';
+import { DeadLetters } from 'pulsework/operations';
+import { memoryOutbox, testFleet, testRuntime } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';
 import { billing, orders, receipts } from '../../stories/support/shop.js';
 import { runCli } from '../../support/fixtures/run-cli.js';
@@ -42,6 +45,17 @@ async function warningsOf(config: Pick<RuntimeOptions, 'handlers' | 'onError' | 
   const kit = await testRuntime({ ...config, logger: { debug: ignore, info: ignore, warn, error: warn } });
   await kit.close();
   return items.flat();
+}
+
+/** The reason of the dead letter that a plugin causes with `text`. */
+async function redacted(handler: HandlerClass, text: string): Promise<string | undefined> {
+  await using kit = await testRuntime({
+    handlers: [handler],
+    plugins: [{ name: 'fail', aroundHandler: () => poison(text) }],
+  });
+  await kit.publish(orders, 'A', { properties: { type: 'paid' } });
+  await kit.settled();
+  return kit.deadLetters(orders)[0]?.reason;
 }
 
 function classAndMethod(outer: HandlerOptions, inner: HandlerOptions): HandlerClass {
@@ -116,12 +130,30 @@ const REPLACING_LEVELS = [
 describe.each([{ declare: classAndMethod, place: '@Handler of Billing' }, ...REPLACING_LEVELS])(
   'options from $place in $declare.name',
   ({ declare, place }) => {
-    it('are named if another list replaces them, without showing a pattern', async () => {
+    const hideName = (text: string): string => text.replace('Ann', '*');
+    it.each<{ name: string; outer: HandlerOptions['redact']; inner: HandlerOptions['redact']; shown: string }>([
+      { name: 'two lists', outer: [/Ann/], inner: [/\d+/], shown: '[redacted] key-[redacted]ab' },
+      { name: 'no inner rule', outer: [/Ann/], inner: undefined, shown: '[redacted] key-12ab' },
+      { name: 'an outer match inside an inner one', outer: [/\d+/], inner: [/key-\w+/], shown: 'Ann [redacted]' },
+      { name: 'an inner match inside an outer one', outer: [/key-\w+/], inner: [/\d+/], shown: 'Ann [redacted]' },
+      {
+        name: 'matches that begin together',
+        outer: [/[a-z]{3}/],
+        inner: [/Ann/, /[a-z]{3}-/],
+        shown: '[redacted] [redacted]12ab',
+      },
+      { name: 'an outer function', outer: hideName, inner: [/key-\w+/], shown: '* [redacted]' },
+      { name: 'an inner function', outer: [/key-\w+/], inner: hideName, shown: '* [redacted]' },
+      { name: 'an empty inner list', outer: [/Ann/], inner: [], shown: 'Ann key-12ab' },
+    ])('merge their redact with $name', async ({ outer, inner, shown }) => {
+      expect(await redacted(declare({ redact: outer }, { redact: inner }), 'Ann key-12ab')).toBe(shown);
+    });
+
+    it('are named if another list replaces them', async () => {
       const outer = { redact: [/kept/, /secret/], outage, onError: [on(Declined, poison)] };
       const inner = { redact: [/kept/g], outage: outageOf(ConnectionFailure), onError: [on(RangeError, poison)] };
 
       expect(await warningsOf({ handlers: [declare(outer, inner)] })).toEqual([
-        `redact (pattern 2) from ${place}`,
         `outage (Down) from ${place}`,
         `onError (Declined) from ${place}`,
       ]);
@@ -140,24 +172,31 @@ describe.each([{ declare: classAndMethod, place: '@Handler of Billing' }, ...REP
 );
 
 it.each(REPLACING_LEVELS)('names the options from $place that $declare.name leaves out', async ({ declare, place }) => {
-  const outer = { redact: () => '', plugins: [audit], idempotent: guard, timeoutMs: 1_000, concurrency: 2 };
+  const outer = { redact: () => '', timeoutMs: 1_000, concurrency: 2 };
 
-  expect(await warningsOf({ handlers: [declare(outer, {})] })).toEqual([
-    `redact (a function) from ${place}`,
-    `plugins (audit) from ${place}`,
-    `idempotent from ${place}`,
-    `timeoutMs from ${place}`,
-  ]);
+  expect(await warningsOf({ handlers: [declare(outer, {})] })).toEqual([`timeoutMs from ${place}`]);
+});
+
+describe.each(REPLACING_LEVELS)('a handler of $declare.name', ({ declare, place }) => {
+  const inbox = effects({ store: memoryOutbox().effects(), ttlMs: days(1) });
+
+  it.each<{ outer: HandlerOptions; lost: string; remedy: string }>([
+    { outer: { idempotent: guard }, lost: 'idempotent', remedy: 'idempotent: undefined' },
+    { outer: { effects: inbox }, lost: 'effects', remedy: 'effects: undefined' },
+    { outer: { plugins: [audit] }, lost: 'plugins (audit)', remedy: 'plugins: []' },
+  ])('does not start if it would lose $lost', async ({ outer, lost, remedy }) => {
+    const starting = testRuntime([declare(outer, {})]);
+
+    await expect(starting).rejects.toThrow(`it would lose ${lost} from ${place}`);
+    await expect(starting).rejects.toThrow(`set "${remedy}"`);
+  });
+
+  it('starts if it replaces one guard with the other', async () => {
+    expect(await warningsOf({ handlers: [declare({ idempotent: guard }, { effects: inbox })] })).toEqual([]);
+  });
 });
 
 it.each<{ name: string; outer: HandlerOptions; inner: HandlerOptions; dropped: string[] }>([
-  { name: 'a function replaces patterns', outer: { redact: [/a/] }, inner: { redact: () => '' }, dropped: [] },
-  {
-    name: 'a pattern loses a flag',
-    outer: { redact: [/a/i] },
-    inner: { redact: [/a/] },
-    dropped: ['redact (pattern 1)'],
-  },
   { name: 'a base class replaces a class', outer: { outage }, inner: { outage: outageOf(ApiError) }, dropped: [] },
   {
     name: 'causedBy is called twice',
@@ -187,6 +226,29 @@ it.each<{ name: string; outer: HandlerOptions; inner: HandlerOptions; dropped: s
   const config = { handlers: [classAndMethod(outer, inner)], onError: [on(Error, retry)] };
 
   expect(await warningsOf(config)).toEqual(dropped.map((item) => `${item} from @Handler of Billing`));
+});
+
+it('a redrive starts beside a protected class that has no dead letters', async () => {
+  const outcomes = [poison('broken')];
+  const mail = defineHandler({
+    name: 'mail',
+    source: receipts,
+    subscription: 'mail',
+    handle: () => outcomes.shift() ?? success(),
+  });
+  const handlers = [classAndMethod({ idempotent: guard, plugins: [audit] }, {}), mail];
+  await using fleet = await testFleet(
+    { handlers, plugins: [{ name: 'pass', aroundHandler: (_, next) => next() }] },
+    { workers: 1 },
+  );
+  await fleet.publish(receipts, 'A');
+  await fleet.advanceBy(1_000);
+
+  const result = await fleet.operate((config, transport) =>
+    new DeadLetters({ ...config, transport }).redrive({ handler: 'mail' }),
+  );
+
+  expect(result.completed).toBe(1);
 });
 
 it('does not name what has moved to the config', async () => {
@@ -246,9 +308,9 @@ it('names the lost option of an override that subscribes to another topic', asyn
   expect(await warningsOf({ handlers: [Billing] })).toEqual(['outage (Down) from @Subscribe of Base.charge']);
 });
 
-it('names a lost option once for the routes of a handler', async () => {
-  const options = { redact: [/b/] };
-  @Handler({ subscription, redact: [/a/] })
+it('merges redact and names a lost option once for the routes of a handler', async () => {
+  const options = { redact: [/y/], outage: outageOf(Declined) };
+  @Handler({ subscription, redact: (text) => text.replace('x', '*'), outage })
   class Billing {
     @Subscribe(orders, { ...options, whenProperty: { type: 'paid' } })
     paid() {
@@ -261,18 +323,25 @@ it('names a lost option once for the routes of a handler', async () => {
     }
   }
 
-  expect(await warningsOf({ handlers: [Billing] })).toEqual(['redact (pattern 1) from @Handler of Billing']);
+  expect(await warningsOf({ handlers: [Billing] })).toEqual(['outage (Down) from @Handler of Billing']);
+  expect(await redacted(Billing, 'x y')).toBe('* [redacted]');
 });
 
 it('starts although the replaced options are invalid', async () => {
   const invalid: object = {
     outage: [null, { errors: 5 }, { errors: ['E1'] }],
     onError: 'none',
-    redact: ['a'],
+    redact: ['a', /b/],
     plugins: 1,
   };
 
-  expect(await warningsOf({ handlers: [subclass(invalid, {})] })).toContain('redact (pattern 1) from @Handler of Base');
+  expect(await redacted(subclass(invalid, {}), 'a b')).toBe('a [redacted]');
+});
+
+it('rejects an invalid redact that applies, although it could be merged with a valid one', async () => {
+  const invalid: object = { redact: ['a'] };
+
+  await expect(testRuntime([subclass({ redact: [/b/] }, invalid)])).rejects.toThrow('"redact" must be an array');
 });
 
 it.each<{ name: string; options: HandlerOptions; config?: HandlerOptions['onError']; hidden: string[] }>([

@@ -1,10 +1,7 @@
 // Routes with `when` and `whenProperty`: their checks at start, unmatched messages, and how tools show them.
-import Database from 'libsql';
 import {
   days,
-  consoleLogger,
   defineHandler,
-  effects,
   explain,
   idempotent,
   memoryIdempotencyStore,
@@ -19,7 +16,6 @@ import { Handler, Subscribe } from 'pulsework/decorators';
 import { asyncApiDocument } from 'pulsework/operations';
 import { openTelemetry } from 'pulsework/otel';
 import { jsonSchemaCodec } from 'pulsework/schemas';
-import { sqliteEffects } from 'pulsework/sqlite';
 import { testRuntime } from 'pulsework/testing';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import * as v from 'valibot';
@@ -195,60 +191,6 @@ describe('unmatched messages', () => {
       'skip no route matches property "kind" with "user"',
       'poison no event type in property "kind"',
     ]);
-  });
-});
-
-describe.each([
-  [
-    'idempotent',
-    (options: object) => idempotent({ key: () => 'k', store: memoryIdempotencyStore(), ttlMs: days(1), ...options }),
-  ],
-  [
-    'effects',
-    (options: object) =>
-      effects({
-        key: () => 'k',
-        store: sqliteEffects({ database: new Database(':memory:') }),
-        ttlMs: days(1),
-        ...options,
-      }),
-  ],
-])('one key for several event types, with %s', (option, create) => {
-  const created = { type: 'created', sku: 'a' };
-  const paid = { type: 'paid', cents: 1 };
-
-  async function run(scope: string | undefined, payloads: { type: string }[]) {
-    const ran: string[] = [];
-    const warnings: unknown[] = [];
-    const guard = { [option]: create({ scope }) };
-    const handlers = ['created', 'paid'].map((type) =>
-      route({ ...guard, when: { type }, handle: () => (ran.push(type), success()) }),
-    );
-    const logger = consoleLogger({ level: 'warn', write: (line) => void warnings.push(JSON.parse(line)) });
-    const kit = await start(handlers, { logger });
-    for (const payload of payloads) {
-      await kit.publish('events', payload);
-      await kit.settled();
-    }
-    return { ran, warnings };
-  }
-
-  it('warns when the record of one type suppresses another', async () => {
-    expect(await run('charges', [created, paid])).toMatchObject({
-      ran: ['created'],
-      warnings: [
-        {
-          message: expect.stringContaining('add the type to "key"') as string,
-          eventType: 'paid',
-          recordedEventType: 'created',
-        },
-      ],
-    });
-  });
-
-  it('does not warn of a duplicate of the same type, or with the default scope', async () => {
-    expect(await run('charges', [paid, paid])).toEqual({ ran: ['paid'], warnings: [] });
-    expect(await run(undefined, [created, paid, paid])).toEqual({ ran: ['created', 'paid'], warnings: [] });
   });
 });
 

@@ -296,14 +296,16 @@ describe('a publish failure that is specific to one message', () => {
   });
 });
 
-it('the runtime warns at start about non-persistent dead letter and retry topics', async () => {
+it('the runtime rejects non-persistent dead letter and retry topics for a persistent source', async () => {
   const service = new Service();
   const deadLetterTopic = 'non-persistent://public/default/dead';
   const retryTopic = 'non-persistent://public/default/retry';
-  await service.start(forward, { deadLetterTopic, retryTopic });
 
-  const warnings = service.world.log.filter(({ level }) => level === 'warn');
-  expect(warnings.map(({ fields }) => fields['topic'])).toEqual([deadLetterTopic, retryTopic]);
+  await expect(service.start(forward, { deadLetterTopic, retryTopic })).rejects.toMatchObject({
+    problems: [deadLetterTopic, retryTopic].map((name): unknown =>
+      expect.stringContaining(`${name} stores no messages`),
+    ),
+  });
 });
 
 it('the runtime warns once if a transactional handler receives producer batches', async () => {

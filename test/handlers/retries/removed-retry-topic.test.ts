@@ -135,26 +135,35 @@ const aroundRetries =
 
 const connectionLost = () => Promise.reject(new TransportError('CONNECTION_LOST', 'down', { retriable: true }));
 
-it('a Failover worker warns once about the retries that it cannot finish', async () => {
-  const { clock, start, leaveRetry, problems, consumerCount } = shop();
+it('a Failover worker reports a stall until another handler has finished the old retries', async () => {
+  const { clock, start, leaveRetry, charged, consumerCount } = shop();
   await leaveRetry('A');
-  await start(false, undefined, { type: 'failover' });
+  const runtime = await start(false, undefined, { type: 'failover' });
   await clock.advanceBy(minutes(10));
+  const reason = expect.stringContaining('that no handler reads; set "retryTopic" again') as string;
+  expect(runtime.stalls()).toMatchObject([{ subkind: 'stranded-retries', handler: 'charge', topic: RETRIES, reason }]);
+  expect([runtime.health()[0]?.state, consumerCount()]).toEqual(['running', 0]);
 
-  expect([problems, consumerCount()]).toEqual([[expect.stringContaining('that no handler reads')], 0]);
+  await start(false, undefined, { source: topic(RETRIES) });
+  await clock.advanceBy(minutes(1));
+  expect([charged, runtime.stalls()]).toEqual([['A'], []]);
 });
 
-it('a worker warns if it cannot subscribe to an old retry topic, and tries again', async () => {
-  const { clock, start, leaveRetry, charged, problems } = shop();
+it('a worker reports a stall if it cannot subscribe to an old retry topic, and tries again', async () => {
+  const { clock, start, leaveRetry, charged } = shop();
   await leaveRetry('A');
   let tries = 0;
-  await start(
+  const runtime = await start(
     false,
     aroundRetries((subscribe) => (++tries === 1 ? connectionLost() : subscribe())),
   );
+  await clock.advanceBy(seconds(10));
+  expect(runtime.stalls()).toMatchObject([
+    { reason: expect.stringContaining('subscribing to it failed: down') as string },
+  ]);
   await clock.advanceBy(minutes(6));
 
-  expect([charged, problems]).toEqual([['A'], [expect.stringContaining('that no handler reads')]]);
+  expect([charged, runtime.stalls()]).toEqual([['A'], []]);
 });
 
 it.each(['succeeds', 'fails'])('a worker that stops before its subscription %s leaves no consumer', async (end) => {

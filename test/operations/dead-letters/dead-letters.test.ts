@@ -94,6 +94,7 @@ it('a redrive restarts a dead letter at attempt 1 and preserves its trace id', a
   expect(world.runs[0]?.properties).toEqual({
     ...trace,
     'pulsework-first-publish-time': expect.stringMatching(/^\d{13}$/),
+    'pulsework-publish-time-estimated': 'true',
     'pulsework-redrives': '1',
   });
   expect(await listAll(letters)).toMatchObject([{ traceId, cause: 'redeliveries-exhausted' }]);

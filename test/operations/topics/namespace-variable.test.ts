@@ -11,7 +11,7 @@ import { problemLog } from '../../support/problem-log.js';
 afterEach(() => void vi.unstubAllEnvs());
 
 it.each([
-  { variable: 'acme/prod', namespace: undefined, warns: true },
+  { variable: 'acme/prod', namespace: 'public/default', warns: true },
   { variable: 'acme/prod', namespace: 'acme/test', warns: true },
   { variable: 'acme/prod', namespace: 'acme/prod', warns: false },
   { variable: 'public/default', namespace: undefined, warns: false },
@@ -26,6 +26,12 @@ it.each([
 
   expect(id.topic).toBe(`persistent://${namespace ?? 'public/default'}/orders`);
   expect(problems()).toMatch(warns ? /ignores PULSEWORK_NAMESPACE.*ignoredNamespace: 'acme\/prod'/ : /^$/);
+});
+
+it('an application without a namespace does not start in the default one if the variable names another', async () => {
+  vi.stubEnv('PULSEWORK_NAMESPACE', 'acme/prod');
+
+  await expect(startApplication({}, embedded())).rejects.toThrow(/"acme\/prod".*"public\/default"; set "namespace"/);
 });
 
 it('the test kit does not warn about the variable', async () => {

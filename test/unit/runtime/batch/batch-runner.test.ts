@@ -221,23 +221,20 @@ describe('each message passed to a batch handler gets', () => {
     expect(outcomes).toEqual(['error: boom', 'error: boom', 'error: boom']);
   });
 
-  it('a failure if the returned array is too short to include it', async () => {
-    const [outcomes, bench] = await outcomesOf(() => [success()]);
-    const missing =
-      'retry: handler "h": it returned 1 outcomes for 3 deliveries and none for this one; return a single outcome or one per delivery';
-    expect(outcomes).toEqual(['success', missing, missing]);
-    const remedy = expect.stringMatching(/a filtered list loses failures.*skip\(\)/) as unknown;
-    expect(bench.errors).toEqual([
-      ['a batch handler returned a wrong number of outcomes', { handler: 'h', deliveries: 3, outcomes: 1, remedy }],
-    ]);
+  it.each([0, 4])('a failure once it is alone, if the returned array always has %i elements', async (length) => {
+    const [outcomes, bench] = await outcomesOf(() => Array.from({ length }, () => success()));
+    const failure = expect.stringContaining(
+      `retry: handler "h": it returned an array of length ${length} for a batch of 1, so no outcome counts; return a Map`,
+    ) as string;
+    expect(outcomes).toEqual([failure, failure, failure]);
+    expect(bench.errors[0]).toMatchObject(['a batch handler returned a wrong number of outcomes', { handler: 'h' }]);
   });
 
-  it('a failure if the returned array is too long', async () => {
-    const [outcomes, bench] = await outcomesOf(() => [success(), skip('b'), success(), retry()]);
-    const unknown =
-      'retry: handler "h": it returned 4 outcomes for 3 deliveries, so they cannot be matched to messages; return a single outcome or one per delivery';
-    expect(outcomes).toEqual([unknown, unknown, unknown]);
-    expect(bench.errors).toEqual([[expect.any(String), { handler: 'h', deliveries: 3, outcomes: 4 }]]);
+  it('a failure if the returned Map has other keys, without an unhandled rejection', async () => {
+    const [outcomes] = await outcomesOf(
+      (names) => new Map(names.map((name) => [name, Promise.reject(new Error(name))])),
+    );
+    expect(outcomes).toEqual(Array(3).fill(expect.stringMatching(/^retry: .*its Map lacks this delivery as a key/)));
   });
 
   it('a failure if its element is not an outcome, without an unhandled rejection', async () => {
@@ -245,7 +242,7 @@ describe('each message passed to a batch handler gets', () => {
     expect(outcomes).toEqual([
       'success',
       'retry: handler "h": each element that a batch handler returns must be an outcome such as success(), got undefined',
-      'retry: handler "h": each element that a batch handler returns must be an outcome such as success(), got an instance of Promise (await the list: Promise.all(...))',
+      'retry: handler "h": each element that a batch handler returns must be an outcome such as success(), got an instance of Promise (await it first)',
     ]);
   });
 
@@ -255,7 +252,7 @@ describe('each message passed to a batch handler gets', () => {
   ])('a failure if the handler returned %s', async (_, result, said) => {
     const [outcomes] = await outcomesOf(() => result);
     expect(new Set(outcomes).size).toBe(1);
-    expect(outcomes[0]).toContain('must return a single outcome or an array with one per delivery, ' + said);
+    expect(outcomes[0]).toContain('must return a single outcome or a Map from each delivery to its outcome, ' + said);
   });
 
   it("a failure if the batch's single outcome has outgoing messages", async () => {

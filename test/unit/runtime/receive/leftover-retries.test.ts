@@ -40,15 +40,26 @@ function start(settings: Partial<World>) {
       close: async () => undefined,
     }),
   };
-  const logger = { info: () => undefined, warn: () => events.push(`warned at ${second()}`) };
+  const logger = { info: () => undefined, warn: () => undefined };
+  const stalls = {
+    stalled() {
+      events.push(`stalled at ${second()}`);
+      return () => undefined;
+    },
+  };
   const handler = defineHandler({ name: 'h', source: SOURCE, subscription: 's', handle: () => success() });
   const plan = planApplication({ handlers: [handler] }).plans[0]!;
-  const leftovers = new LeftoverRetries(plan, { transport, clock, logger, namespace: 'public/default' } as never, {
-    join: () => void events.push(`joined at ${second()}`),
-    leave: async () => void events.push(`left at ${second()}`),
-    receivedCount: () => world.receivedCount,
-    holdsMessagesOf: () => world.holdsMessages,
-  });
+  const leftovers = new LeftoverRetries(
+    plan,
+    { transport, clock, logger, namespace: 'public/default' } as never,
+    stalls,
+    {
+      join: () => void events.push(`joined at ${second()}`),
+      leave: async () => void events.push(`left at ${second()}`),
+      receivedCount: () => world.receivedCount,
+      holdsMessagesOf: () => world.holdsMessages,
+    },
+  );
   onTestFinished(() => leftovers.close());
   leftovers.start();
   return { world, clock, events, askedAt, leftovers };
@@ -89,7 +100,7 @@ describe('the checks for leftover retries', () => {
 
   it.each([
     ['join a custom topic that served only this handler', [SOURCE], 'joined at 0'],
-    ['warn once about a custom topic that also served another source', [SOURCE, `${SOURCE}2`], 'warned at 0'],
+    ['report one stall for a custom topic that also served another source', [SOURCE, `${SOURCE}2`], 'stalled at 0'],
   ])('%s', async (_, recordedSources, event) => {
     const { clock, events } = start({ recordedSources, backlog: (__, topic) => (topic === CUSTOM ? 1 : 0) });
     await clock.advanceBy(seconds(100));
