@@ -36,8 +36,7 @@ export type PulseworkModuleAsyncOptions = Pick<ModuleMetadata, 'imports'> &
   Pick<FactoryProvider<PulseworkModuleOptions>, 'inject' | 'useFactory'>;
 
 const MODULE_OPTIONS_TOKEN = Symbol('PulseworkModuleOptions');
-/** A bootstrap hook may itself wait for a handler. */
-const MAX_BOOTSTRAP_WAIT_MS = 10_000;
+const SLOW_BOOTSTRAP_WARNING_MS = 10_000;
 
 /* oxlint-disable typescript/no-extraneous-class -- Nest identifies modules by their class */
 
@@ -46,9 +45,9 @@ const MAX_BOOTSTRAP_WAIT_MS = 10_000;
  * `RuntimeRef` and `WorkflowsRef`.
  *
  * The runtime and the workflows start after the `onModuleInit` hooks, and the handlers after the
- * `onApplicationBootstrap` hooks, for which they wait at most 10 s. At shutdown, the handlers and workflows drain
- * first. Then the plugins' `onClose` and the config's `onStop` run, then the shutdown hooks of the other modules, and
- * last the publishers close.
+ * `onApplicationBootstrap` hooks, so such a hook must not wait for a handler. At shutdown, the handlers and workflows
+ * drain first. Then the plugins' `onClose` and the config's `onStop` run, then the shutdown hooks of the other modules,
+ * and last the publishers close.
  * @example
  * const imports = [PulseworkModule.forRoot({ transport: embedded() })];
  */
@@ -172,17 +171,17 @@ class Worker {
     this.#releaseHandlers?.();
   }
 
+  /** The wait has no timeout. Nest registers event listeners in these hooks, and drops an event that has none. */
   #waitForBootstrap(clock: Clock, logger: Logger): Promise<void> {
     return new Promise((resolve) => {
-      const limit = clock.setTimer(MAX_BOOTSTRAP_WAIT_MS, () => {
+      const warning = clock.setTimer(SLOW_BOOTSTRAP_WARNING_MS, () => {
         logger.warn(
-          'starting the handlers although an onApplicationBootstrap hook is still running, so event listeners may be missing; move slow work to onModuleInit, and do not wait for a handler in a hook',
-          { waitedMs: MAX_BOOTSTRAP_WAIT_MS },
+          'the handlers have not started, because an onApplicationBootstrap hook is still running; if that hook waits for a handler or never ends, run its work after app.init() or app.listen()',
+          { waitedMs: SLOW_BOOTSTRAP_WARNING_MS },
         );
-        resolve();
       });
       this.#releaseHandlers = () => {
-        limit.cancel();
+        warning.cancel();
         resolve();
       };
     });

@@ -1,6 +1,6 @@
 // Assembles an application from its config. The worker command, the test kit and the NestJS module all start it here.
 import { ConfigurationError } from '../core/base/errors.js';
-import { warnIfObservable } from '../core/handler/discarded-observable.js';
+import { throwIfObservable, warnIfObservable } from '../core/handler/discarded-observable.js';
 import { DEFAULT_NAMESPACE } from '../core/message/topic-name.js';
 import type { Transport } from '../ports/transport.js';
 import { startFailedError } from '../runtime/base/lifecycle.js';
@@ -113,7 +113,7 @@ export async function assembleApplication(
 export async function runStartHook(config: PulseworkConfig): Promise<() => Promise<void>> {
   const logger = safeLogger(config.logger ?? consoleLogger());
   try {
-    warnIfObservable(await config.onStart?.(), logger, 'onStart of the config');
+    throwIfObservable(await config.onStart?.());
   } catch (error) {
     throw startFailedError('the "onStart" hook', error);
   }

@@ -1,6 +1,6 @@
 // Passes one audit record per settlement to a user-supplied writer. A slow or failing writer never delays messages;
 // records are dropped instead, and the loss is logged.
-import { warnIfObservable } from '../core/handler/discarded-observable.js';
+import { throwIfObservable } from '../core/handler/discarded-observable.js';
 import type { DeadLetterCause } from '../core/outcome/failure-report.js';
 import { toError } from '../core/base/errors.js';
 import { formatMessageId } from '../core/message/message-id.js';
@@ -55,7 +55,7 @@ export interface AuditLogOptions {
 
 export interface AuditCounts {
   readonly written: number;
-  /** `write` threw or rejected. */
+  /** `write` threw, rejected or returned an Observable. */
   readonly failed: number;
   /** Records dropped by a full queue or the flush timeout. Includes an unfinished write, whose result is unknown. */
   readonly lost: number;
@@ -175,7 +175,7 @@ class QueuedAuditLog implements AuditLog {
         // An untyped writer may return anything. Only objects need awaiting.
         const writing: unknown = this.#write(record);
         if (typeof writing === 'object' && writing !== null) {
-          warnIfObservable(await Promise.resolve(writing), runtime.logger, 'write of auditLog');
+          throwIfObservable(await Promise.resolve(writing));
         }
         if (this.#clearIfStillInFlight(record)) this.#writtenCount += 1;
       } catch (error) {

@@ -1,4 +1,4 @@
-// Warns if a user's function returns an Observable where its result is discarded. Subscribing would change programs
+// Reports a user's function that returns an Observable where its result is discarded. Subscribing would change programs
 // that work, because an Observable may have done its work already, or may never complete.
 import { MISTAKE_WARNINGS } from './mistake-warnings.js';
 
@@ -20,6 +20,11 @@ export function isObservable(value: unknown): boolean {
   } catch {
     return false;
   }
+}
+
+/** For a result whose failure can stop something or be counted. @param result the awaited result */
+export function throwIfObservable(result: unknown): void {
+  if (isObservable(result)) throw new TypeError(MISTAKE_WARNINGS.discardedObservable);
 }
 
 /** Warns once for each logger and function. @param result the awaited result */

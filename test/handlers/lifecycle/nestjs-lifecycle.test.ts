@@ -43,7 +43,12 @@ function startApp({ imports = [], providers = [] }: ModuleMetadata, options: Par
   return whileTimePasses(NestFactory.createApplicationContext(App, { logger: false, abortOnError: false }));
 }
 
-it('events that handlers emit for a backlog reach their @OnEvent and @EventsHandler listeners', async () => {
+const SLOW_BOOTSTRAP: unknown = expect.stringContaining('onApplicationBootstrap hook is still running');
+
+it.each([
+  { hookMs: seconds(3), logged: [] },
+  { hookMs: seconds(15), logged: [SLOW_BOOTSTRAP] },
+])('events for a backlog reach their Nest listeners after a hook of $hookMs ms', async ({ hookMs, logged }) => {
   const heard = { emitter: 0, bus: 0 };
   class Charged {}
   @EventsHandler(Charged)
@@ -72,7 +77,7 @@ it('events that handlers emit for a backlog reach their @OnEvent and @EventsHand
     }
   }
   class Cache {}
-  const warmUp = hooks(() => ({ onApplicationBootstrap: () => sleep(world.clock, seconds(3)) }));
+  const warmUp = hooks(() => ({ onApplicationBootstrap: () => sleep(world.clock, hookMs) }));
   for (let n = 0; n < 200; n++) await world.publish('orders', n);
   const app = await startApp({
     imports: [{ module: Cache, global: true, providers: [warmUp] }, EventEmitterModule.forRoot(), CqrsModule.forRoot()],
@@ -81,19 +86,26 @@ it('events that handlers emit for a backlog reach their @OnEvent and @EventsHand
   await world.clock.advanceBy(seconds(20));
   await whileTimePasses(app.close());
 
-  expect([heard, warnings()]).toEqual([{ emitter: 200, bus: 200 }, []]);
+  expect([heard, warnings()]).toEqual([{ emitter: 200, bus: 200 }, logged]);
 });
 
-it('a bootstrap hook that waits for a handler finishes after a warning', async () => {
+it('a bootstrap hook that waits for a handler holds the handlers, with a warning', async () => {
   const handled = deferred();
+  let runs = 0;
   await world.publish('orders', 1);
+  const whileHeld: unknown[] = [];
+  const giveUp = async () => {
+    await sleep(world.clock, seconds(60));
+    whileHeld.push(runs, ...warnings());
+  };
   const app = await startApp(
-    { providers: [hooks(() => ({ onApplicationBootstrap: () => handled.promise }))] },
-    { handlers: [onOrder(handled.resolve)] },
+    { providers: [hooks(() => ({ onApplicationBootstrap: () => Promise.race([handled.promise, giveUp()]) }))] },
+    { handlers: [onOrder(() => (runs++, handled.resolve()))] },
   );
+  await whileTimePasses(handled.promise);
   await whileTimePasses(app.close());
 
-  expect(warnings()).toEqual([expect.stringContaining('onApplicationBootstrap hook is still running')]);
+  expect(whileHeld).toEqual([0, SLOW_BOOTSTRAP]);
 });
 
 const failure = new Error('the migration failed');
