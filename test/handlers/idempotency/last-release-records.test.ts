@@ -1,0 +1,88 @@
+// Workers of this release and of the last one share their idempotency records, through a deploy and a rollback.
+import Database from 'libsql';
+import * as core from 'pulsework';
+import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import * as sqlite from 'pulsework/sqlite';
+import { FakeClock } from 'pulsework/testing';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { LAST_RELEASE } from '../../compat/stored-data.js';
+import { skipWithoutCommit } from '../../support/git-history.js';
+import { releasedPackage } from '../../support/workflow/released-package.js';
+
+const current = { ...core, ...sqlite };
+type Release = typeof current;
+
+interface Order {
+  readonly type: string;
+  readonly id: string;
+}
+
+const SOURCE = 'persistent://public/default/orders';
+const ttlMs = core.days(1);
+const key = ({ payload }: core.Delivery<Order>): string => payload.id;
+const GUARDS = [undefined, 'billing'].flatMap((scope) => [
+  {
+    name: `idempotent in the scope ${scope ?? 'of the handler'}`,
+    guardOf: (release: Release, database: Database.Database): core.HandlerOptions => ({
+      idempotent: release.idempotent({ store: release.sqliteIdempotencyStore({ database }), key, scope, ttlMs }),
+    }),
+  },
+  {
+    name: `effects by message id in the scope ${scope ?? 'of the handler'}`,
+    guardOf: (release: Release, database: Database.Database): core.HandlerOptions => ({
+      effects: release.effects({ store: release.sqliteEffects({ database }), scope, ttlMs }),
+    }),
+  },
+]);
+
+beforeEach((context) => skipWithoutCommit(context, LAST_RELEASE));
+
+describe.each(['the last release', 'this release'])('a record that %s wrote', (writer) => {
+  it.each(GUARDS)('suppresses the duplicates of the other release, with $name', async ({ guardOf }) => {
+    const last: Release = await releasedPackage(LAST_RELEASE);
+    const releases = writer === 'this release' ? [current, last, current] : [last, current, last];
+    const clock = new FakeClock();
+    const broker = new EmbeddedBroker({ clock });
+    const database = new Database(':memory:');
+    const charged: string[] = [];
+    const settlements: string[] = [];
+    let isBusy = true;
+    broker.createSubscription(SOURCE, 'retention');
+
+    for (const [index, release] of releases.entries()) {
+      const orders = release.topic<Order>('orders');
+      const handler = release.defineHandler({
+        name: 'charge',
+        source: orders,
+        subscription: 'billing',
+        when: { type: 'paid' },
+        retryTopic: true,
+        ...guardOf(release, database),
+        handle({ payload }: core.Delivery<Order>) {
+          if (payload.id === 'retried' && isBusy) {
+            isBusy = false;
+            return release.retryAfter(core.minutes(2));
+          }
+          charged.push(payload.id);
+          return release.success();
+        },
+      });
+      const runtime = await release.Runtime.start({
+        transport: embedded({ broker }),
+        clock,
+        handlers: [handler],
+        plugins: [{ name: 'observer', onSettled: ({ settlement }) => void settlements.push(settlement) }],
+        logger: core.consoleLogger({ level: 'silent' }),
+      });
+      const ids = index === 0 ? ['first', 'retried'] : [];
+      const publishes = ids.map((id) => runtime.publisher(orders).publish({ type: 'paid', id }));
+      await Promise.all([...publishes, clock.advanceBy(core.minutes(5))]);
+      await Promise.all([runtime.drain(), clock.advanceBy(core.minutes(1))]);
+      // The next release reads both originals again.
+      broker.deleteSubscription(SOURCE, 'billing');
+    }
+
+    expect(charged).toEqual(['first', 'retried']);
+    expect(settlements.filter((each) => each === 'acknowledge')).toHaveLength(2 * releases.length);
+  });
+});
