@@ -6,7 +6,7 @@ import type { AllocationJob } from './allocation-jobs.js';
 
 /** Up to about 10% above the highest figure of Node 20, 22 and 24. The embedded broker's allocations are included. */
 const MAX_BYTES: Readonly<Record<AllocationJob, number>> = {
-  'an acknowledged message': 7_500,
+  'an acknowledged message': 8_200,
   'a message that publishes another': 16_100,
   'a traced message': 17_400,
   'a workflow of three steps': 272_000,

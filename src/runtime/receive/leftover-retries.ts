@@ -153,8 +153,9 @@ export class LeftoverRetries {
     const remedy = cause === undefined ? STRANDED_REMEDY : `subscribing to it failed: ${cause.message}`;
     const error = new Error(`retries are waiting in ${topic}, a retry topic that no handler reads; ${remedy}`);
     // A short-lived worker ends before the stall is logged.
-    if (!this.#warnedTopics.has(topic) && !this.#isClosed())
+    if (!this.#warnedTopics.has(topic) && !this.#isClosed()) {
       this.#options.logger.warn(error.message, { handler: this.#plan.name, topic, backlog });
+    }
     this.#warnedTopics.add(topic);
     this.#stranded.addWaiter(topic, { name: topic, topic, error });
     // Only another check can end the stall, and an in-process broker is not polled otherwise.

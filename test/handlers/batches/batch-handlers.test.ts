@@ -158,7 +158,7 @@ describe("each message in a batch handler's batch", () => {
       return success();
     };
     await world.startBatches((all) => all.filter(({ payload }) => payload !== 'test').map(store), {
-      onError: [on(Error, skip)],
+      onError: [on(Error, ({ message }) => skip(message))],
     });
     await world.publishAll('test b c');
     await world.clock.advanceBy(seconds(5));

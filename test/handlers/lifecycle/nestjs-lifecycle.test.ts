@@ -92,6 +92,10 @@ it.each([
 it('a bootstrap hook that waits for a handler holds the handlers, with a warning', async () => {
   const handled = deferred();
   let runs = 0;
+  const handle = () => {
+    runs++;
+    handled.resolve();
+  };
   await world.publish('orders', 1);
   const whileHeld: unknown[] = [];
   const giveUp = async () => {
@@ -100,7 +104,7 @@ it('a bootstrap hook that waits for a handler holds the handlers, with a warning
   };
   const app = await startApp(
     { providers: [hooks(() => ({ onApplicationBootstrap: () => Promise.race([handled.promise, giveUp()]) }))] },
-    { handlers: [onOrder(() => (runs++, handled.resolve()))] },
+    { handlers: [onOrder(handle)] },
   );
   await whileTimePasses(handled.promise);
   await whileTimePasses(app.close());

@@ -7,22 +7,23 @@ import { auditLog } from '../../../src/plugins.js';
 import { testRuntime } from '../../../src/testing.js';
 import { problemLog } from '../../support/problem-log.js';
 
-type Hook = () => Promise<unknown>;
+/** Untyped, because JavaScript lets a hook return anything. */
+type Hooks = object;
 
 const orders = topic<string>('orders');
 const handlers = [defineHandler({ name: 'billing', source: orders, subscription: 'billing', handle: () => success() })];
 const START_HOOKS = [
-  { owner: 'the config', configOf: (onStart: Hook): PulseworkConfig => ({ handlers, onStart }) },
+  { owner: 'the config', configOf: (hooks: Hooks): PulseworkConfig => ({ handlers, ...hooks }) },
   {
     owner: 'a plugin',
-    configOf: (onStart: Hook): PulseworkConfig => ({ handlers, plugins: [{ name: 'p', onStart }] }),
+    configOf: (hooks: Hooks): PulseworkConfig => ({ handlers, plugins: [{ name: 'p', ...hooks }] }),
   },
 ];
 
 it.each(START_HOOKS)('a worker does not start if onStart of $owner returns an Observable', async ({ configOf }) => {
   const migrate = vi.fn<() => Promise<void>>();
 
-  await expect(testRuntime(configOf(async () => defer(migrate)))).rejects.toMatchObject({
+  await expect(testRuntime(configOf({ onStart: async () => defer(migrate) }))).rejects.toMatchObject({
     code: 'START_FAILED',
     message: expect.stringContaining('lastValueFrom') as unknown,
   });
@@ -31,7 +32,7 @@ it.each(START_HOOKS)('a worker does not start if onStart of $owner returns an Ob
 
 it.each(START_HOOKS)('a worker starts if onStart of $owner awaits its Observable', async ({ configOf }) => {
   const migrate = vi.fn<() => Promise<void>>().mockResolvedValue();
-  const kit = await testRuntime(configOf(() => lastValueFrom(defer(migrate))));
+  const kit = await testRuntime(configOf({ onStart: () => lastValueFrom(defer(migrate)) }));
   onTestFinished(() => kit.close());
 
   expect(migrate).toHaveBeenCalledOnce();
