@@ -54,14 +54,12 @@ it('warns and keeps the exit code if onStop throws', async () => {
   expect(stderr).toContain('warning: the "onStop" hook failed: the pool is closed');
 });
 
-it('warns if onStart has returned an Observable', async () => {
-  const warn = vi.fn<() => void>();
+it('fails by itself if onStart has returned an Observable', async () => {
+  const env = { PULSAR_URL: closedAfterTest(await startDevBroker()).serviceUrl };
+  const config = { handlers, logger, onStart: () => of(1) };
 
-  await interrupt((hang) => ({
-    logger: { ...logger, warn },
-    onStart: () => of(1),
-    plugins: [{ name: 'slow', onStart: hang }],
-  }));
+  const { code, stderr } = await startCli(['run', '--no-health'], { env, config }).done;
 
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining('lastValueFrom'), { function: 'onStart of the config' });
+  expect(code).not.toBe(0);
+  expect(stderr).toContain('lastValueFrom');
 });
