@@ -7,8 +7,6 @@ export interface NondeterministicCall {
   readonly deterministicAlternative: string;
   /** File and line of the caller, where it is known: `order.ts:12`. */
   readonly sourceLocation: string | undefined;
-  /** The name of the innermost class whose constructor or field initialiser led to the call. */
-  readonly constructedClass?: string | undefined;
 }
 
 /** Follows the promises of one workflow execution. Their rejections never reach the process as unhandled. */
@@ -57,6 +55,11 @@ export interface NondeterminismDetector {
   /**
    * Returns `run()`. While the guard is installed, each use of a global in that async context is reported and then
    * performed. Uses inside Node and installed packages are ignored, except for cryptographic random values.
+   * @param constructedClasses limits the guard to the constructors and field initialisers of classes with these names
    */
-  runWithDetection<T>(report: (use: NondeterministicCall) => void, run: () => T): T;
+  runWithDetection<T>(
+    report: (use: NondeterministicCall) => void,
+    run: () => T,
+    constructedClasses?: ReadonlySet<string>,
+  ): T;
 }

@@ -6,10 +6,14 @@ import { syncBuiltinESMExports } from 'node:module';
 import { performance } from 'node:perf_hooks';
 import type { NondeterminismDetector, NondeterministicCall } from '../ports/nondeterminism-detector.js';
 import { captureStack, framesOf } from './call-stack.js';
+import { DateGuard, type StackBoundary } from './date-guard.js';
 import { findPromiseTrackingProblem } from './promise-tracking-check.js';
 import { SystemPromiseScope } from './promise-scope.js';
 
-type NondeterminismReporter = (use: NondeterministicCall) => void;
+interface Detection {
+  readonly report: (use: NondeterministicCall) => void;
+  readonly constructedClasses: ReadonlySet<string> | undefined;
+}
 
 interface GuardedGlobal {
   readonly owner: object;
@@ -62,9 +66,10 @@ const GUARDED_GLOBALS: readonly GuardedGlobal[] = [
 ];
 
 /** The wrapped functions do not call each other, so each use is reported once. */
-const reporterStorage = new AsyncLocalStorage<NondeterminismReporter | undefined>();
+const detectionStorage = new AsyncLocalStorage<Detection | undefined>();
 let installCount = 0;
 let restoreCallbacks: readonly (() => void)[] = [];
+let dateGuard: DateGuard | undefined;
 
 export const systemGlobalGuard: NondeterminismDetector = {
   createPromiseScope: () => new SystemPromiseScope(),
@@ -72,7 +77,8 @@ export const systemGlobalGuard: NondeterminismDetector = {
   install: () => {
     installCount += 1;
     if (installCount === 1) {
-      restoreCallbacks = [...GUARDED_GLOBALS.map(wrapGlobal), wrapDateConstructor()];
+      restoreCallbacks = GUARDED_GLOBALS.map(wrapGlobal);
+      dateGuard = createDateGuard();
       syncBuiltinESMExports();
     }
     let isInstalled = true;
@@ -82,10 +88,13 @@ export const systemGlobalGuard: NondeterminismDetector = {
       installCount -= 1;
       if (installCount > 0) return;
       for (const undo of restoreCallbacks) undo();
+      dateGuard?.close();
+      dateGuard = undefined;
       syncBuiltinESMExports();
     };
   },
-  runWithDetection: (report, run) => reporterStorage.run(report, run),
+  runWithDetection: (report, run, constructedClasses) =>
+    detectionStorage.run({ report, constructedClasses }, () => (dateGuard === undefined ? run() : dateGuard.run(run))),
 };
 
 /** Returns a function that restores the original, unless other code has replaced the wrapper. */
@@ -108,24 +117,22 @@ function wrapGlobal(watched: GuardedGlobal): () => void {
   };
 }
 
-function wrapDateConstructor(): () => void {
-  const Original = Date;
-  const now = { expression: 'new Date()', deterministicAlternative: 'new Date(flow.now())' };
-  const construct: ProxyHandler<DateConstructor>['construct'] = (target, args: unknown[], newTarget) => {
-    if (args.length === 0) reportGlobalUse(now, construct);
-    return Reflect.construct(target, args, newTarget) as object;
-  };
-  const apply = (target: DateConstructor): string => {
-    reportGlobalUse({ expression: 'Date()', deterministicAlternative: now.deterministicAlternative }, apply);
-    return target();
-  };
-  const watched = new Proxy(Original, { construct, apply });
-  globalThis.Date = watched;
-  Original.prototype.constructor = watched;
-  return () => {
-    Original.prototype.constructor = Original;
-    if (globalThis.Date === watched) globalThis.Date = Original;
-  };
+function createDateGuard(): DateGuard {
+  return new DateGuard({
+    isInWorkflowContext: () => detectionStorage.getStore() !== undefined,
+    isWorkflowCode: (boundary) => detectionOfCaller(boundary) !== undefined,
+    report: (expression, boundary) =>
+      reportGlobalUse({ expression, deterministicAlternative: 'new Date(flow.now())' }, boundary),
+  });
+}
+
+/** Undefined unless workflow code has called `boundary`. */
+function detectionOfCaller(boundary: StackBoundary): Detection | undefined {
+  const detection = detectionStorage.getStore();
+  if (detection?.constructedClasses === undefined) return detection;
+  const frames = framesOf(captureStack(MAX_FRAMES_TO_CONSTRUCTOR, boundary));
+  const className = frames.find((frame) => frame.isConstructor())?.getFunctionName();
+  return typeof className === 'string' && detection.constructedClasses.has(className) ? detection : undefined;
 }
 
 function reportGlobalUse(
@@ -134,20 +141,14 @@ function reportGlobalUse(
     deterministicAlternative,
     always,
   }: Pick<GuardedGlobal, 'expression' | 'deterministicAlternative' | 'always'>,
-  replacement: ((...args: never[]) => unknown) | undefined,
+  replacement: StackBoundary,
 ): void {
-  const report = reporterStorage.getStore();
-  if (report === undefined) return;
+  const detection = detectionOfCaller(replacement);
+  if (detection === undefined) return;
   if (always !== true && isLibraryCode(framesOf(captureStack(1, replacement))[0])) return;
   const sourceLocation = sourceLocationOf(captureStack(1, replacement).stack);
-  const construction = framesOf(captureStack(MAX_FRAMES_TO_CONSTRUCTOR, replacement)).find((frame) =>
-    frame.isConstructor(),
-  );
-  const constructedClass = construction?.getFunctionName() ?? undefined;
   // Do not report globals used by the reporter itself.
-  reporterStorage.run(undefined, () =>
-    report({ expression, deterministicAlternative, sourceLocation, constructedClass }),
-  );
+  detectionStorage.run(undefined, () => detection.report({ expression, deterministicAlternative, sourceLocation }));
 }
 
 function isLibraryCode(caller: NodeJS.CallSite | undefined): boolean {

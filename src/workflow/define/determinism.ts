@@ -56,14 +56,12 @@ export function guardConstruction<T>(
   instantiate: () => Promise<T>,
   ...[kind, guard, logger]: Parameters<typeof createDeterminismGuardFactory>
 ): () => Promise<T> {
-  const ownClasses = new Set<string | undefined>();
+  const ownClasses = new Set<string>();
   for (let type: unknown = workflowClass; typeof type === 'function'; type = Object.getPrototypeOf(type)) {
     ownClasses.add(type.name);
   }
   const runWithDetection: NondeterminismDetector['runWithDetection'] = (report, run) =>
-    guard.runWithDetection((use) => {
-      if (ownClasses.has(use.constructedClass)) report(use);
-    }, run);
+    guard.runWithDetection(report, run, ownClasses);
   const watch = createDeterminismGuardFactory(kind, { ...guard, runWithDetection }, logger)?.(name);
   if (watch === undefined || workflowClass === undefined) return instantiate;
   return () =>

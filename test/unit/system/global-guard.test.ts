@@ -1,8 +1,11 @@
 // The global guard reports nondeterministic calls in workflow code, and leaves other code alone.
 import nodeCrypto, { randomUUID } from 'node:crypto';
+import { mock } from 'node:test';
 import { promisify } from 'node:util';
-import { afterEach, expect, it } from 'vitest';
+import { runInThisContext } from 'node:vm';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import type { NondeterministicCall } from '../../../src/ports/nondeterminism-detector.js';
+import { captureAsyncContext } from '../../../src/system/async-context.js';
 import { systemGlobalGuard } from '../../../src/system/global-guard.js';
 
 let release: () => void = () => undefined;
@@ -78,7 +81,7 @@ it("Node's internal use of timers is not reported as nondeterministic", async ()
 /** What is there now. */
 function now(): unknown[] {
   const ofCrypto = (Object(crypto) as { readonly randomUUID: unknown }).randomUUID;
-  return [Date, Date.now, Math.random, setTimeout, ofCrypto, nodeCrypto.randomBytes, fetch];
+  return [Date.now, Math.random, setTimeout, ofCrypto, nodeCrypto.randomBytes, fetch];
 }
 
 it('the nondeterminism guard restores the patched globals only when its last user releases it', () => {
@@ -93,4 +96,84 @@ it('the nondeterminism guard restores the patched globals only when its last use
   expect(now()).toEqual(originals);
   expect(Object.hasOwn(crypto, 'randomUUID')).toBe(false);
   expect(new Date(0).constructor).toBe(Date);
+});
+
+const OriginalDate = Date;
+const seesOriginalDate = (): boolean => Date === OriginalDate && new Date(0).constructor === OriginalDate;
+
+it('code that runs between the turns of workflow code sees the original Date', async () => {
+  release = systemGlobalGuard.install();
+  const seen: boolean[] = [];
+  const look = async (): Promise<void> => {
+    for (let turn = 0; turn < 3; turn++) {
+      seen.push(seesOriginalDate());
+      await Promise.resolve();
+    }
+  };
+  const outside = captureAsyncContext();
+  const workflowCode = async (): Promise<void> => {
+    await Promise.resolve();
+    outside(() => seen.push(seesOriginalDate()));
+    void new Date();
+  };
+
+  const [uses] = await Promise.all([usesOf(workflowCode), look()]);
+
+  expect(seen).toEqual([true, true, true, true]);
+  expect(uses).toMatchObject([{ expression: 'new Date()' }]);
+});
+
+it('workflow code can pass Date to a library that compares it with Date', async () => {
+  release = systemGlobalGuard.install();
+  const isDateType = runInThisContext('(type) => type === Date', { filename: '/node_modules/types/index.js' }) as (
+    type: unknown,
+  ) => boolean;
+  const results: boolean[] = [];
+
+  await usesOf(() => results.push(isDateType(Date), isDateType(new Date(0).constructor)));
+
+  expect(results).toEqual([true, true]);
+});
+
+it('a service that is constructed for a workflow class sees the original Date, also after an await', async () => {
+  release = systemGlobalGuard.install();
+  class Database {
+    readonly seesOriginal = seesOriginalDate();
+    readonly connected = Promise.resolve().then(seesOriginalDate);
+  }
+  class Checkout {
+    readonly database = new Database();
+    readonly startedAt = new Date();
+  }
+  const uses: NondeterministicCall[] = [];
+
+  const { database } = systemGlobalGuard.runWithDetection(
+    (use) => uses.push(use),
+    () => new Checkout(),
+    new Set(['Checkout']),
+  );
+
+  expect([database.seesOriginal, await database.connected]).toEqual([true, true]);
+  expect(uses).toMatchObject([{ expression: 'new Date()' }]);
+});
+
+it.each([
+  {
+    runner: 'node:test',
+    fake: () => mock.timers.enable({ apis: ['Date'], now: 5 }),
+    restore: () => mock.timers.reset(),
+  },
+  { runner: 'Vitest', fake: () => vi.useFakeTimers({ toFake: ['Date'], now: 5 }), restore: () => vi.useRealTimers() },
+])('the fake Date of $runner works while the guard is installed', async ({ fake, restore }) => {
+  release = systemGlobalGuard.install();
+  onTestFinished(() => void restore());
+  await usesOf(() => new Date(0));
+
+  fake();
+  await usesOf(() => new Date(0));
+  expect(new Date().getTime()).toBe(5);
+  restore();
+
+  expect(seesOriginalDate()).toBe(true);
+  expect(await usesOf(() => new Date())).toMatchObject([{ expression: 'new Date()' }]);
 });
