@@ -2,15 +2,11 @@
 // Loggers get a copy of such an error, whose object fields can be read but are not listed.
 import { isError } from '../core/base/errors.js';
 import { tryRead } from '../core/base/try-read.js';
+import { isNamedLikeHeaders, mayHoldHeaders } from '../core/outcome/http-headers.js';
 import type { LogFields } from '../ports/logger.js';
 
 /** An error can refer to most of the heap. The nearest objects are searched first. */
 const MAX_SEARCHED_OBJECTS = 10_000;
-/** Node's `ClientRequest` keeps its headers in `_header`. */
-const HEADERS_FIELD = /headers$|^_header$/i;
-/** Any other list, such as `missingHeaders`, is about the columns of a file, unless it has a credential. */
-const HEADER_LIST_FIELD = /^_?(?:raw|req|http|header|auth|sent)/i;
-const CREDENTIAL = /^bearer \S{7}|^[\w-]*(?:authorization|cookie|key|token|secret): ?\S/i;
 /** The text fields of a request that hold its body or credentials. */
 const REQUEST_FIELDS: readonly PropertyKey[] = ['body', 'data', 'auth'];
 /** Loggers print these fields of an error even if they are not enumerable. */
@@ -91,30 +87,9 @@ function partsOf(value: object): readonly unknown[] {
 }
 
 function hasHeaders(value: object): boolean {
-  const isHeaders = (name: string): boolean => HEADERS_FIELD.test(name) && mayHoldHeaders(name, read(value, name));
+  const isHeaders = (name: string): boolean => isNamedLikeHeaders(name) && mayHoldHeaders(name, read(value, name));
   const search = (): boolean => !Array.isArray(value) && ('headers' in value || Object.keys(value).some(isHeaders));
   return !ArrayBuffer.isView(value) && tryRead(search) === true;
-}
-
-/** Text lists only names, unless it has a separator for their values. */
-function mayHoldHeaders(name: string, field: unknown): boolean {
-  if (typeof field === 'boolean' || typeof field === 'number') return false;
-  if (HEADER_LIST_FIELD.test(name)) return true;
-  if (!isObject(field)) return isCredential(field) || (typeof field === 'string' && /[:=]/.test(field));
-  if (!Array.isArray(field) && !isSet(field)) return true;
-  return partsOf(field).some((item) => isCredential(isObject(item) ? toHeaderLine(item) : item));
-}
-
-function toHeaderLine(header: object): string {
-  const parts = Array.isArray(header) ? header : [read(header, 'name') ?? read(header, 'key'), read(header, 'value')];
-  return parts
-    .flat()
-    .filter((part) => typeof part === 'string')
-    .join(': ');
-}
-
-function isCredential(value: unknown): boolean {
-  return typeof value === 'string' && CREDENTIAL.test(value);
 }
 
 /** @param isHolder whether to hide the object fields. Any of them can be the request's body. */
@@ -137,7 +112,7 @@ function copyFields(original: object, copy: object, isHolder: boolean, show: (pa
   const isListed = (name: PropertyKey, value: unknown): boolean => {
     if (!isHolder) return true;
     if (isObject(value)) return isError(value) || LINKED_FIELDS.includes(name);
-    if (HEADERS_FIELD.test(String(name))) return !mayHoldHeaders(String(name), value);
+    if (isNamedLikeHeaders(String(name))) return !mayHoldHeaders(String(name), value);
     // A thrown value that is no error may be the request itself.
     return isError(original) || !REQUEST_FIELDS.includes(name);
   };

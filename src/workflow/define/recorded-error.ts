@@ -7,6 +7,7 @@ import { redactBytes, redactText, type Redact } from '../../core/outcome/redacti
 import { toRedactedJournalError, type JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { toStoredValue, fromStoredValue, mapStoredBytes } from './plain-value.js';
+import { isBasicAuth, withoutRequestHeaders } from './stored-headers.js';
 import { WorkflowError, describeKey } from './workflow-errors.js';
 
 const MAX_CUSTOM_FIELDS_BYTES = 8 * 1024;
@@ -16,7 +17,7 @@ const LATIN1_TEXT = /^[\t\n\r -~\xc0-\xff]*$/;
 const MAX_CAUSE_DEPTH = 3;
 const STANDARD_FIELDS: readonly string[] = ['name', 'message', 'stack'];
 
-/** Redacts and truncates every string. Omits fields that cannot be stored or do not fit. */
+/** Redacts and truncates every string. Omits request headers, and fields that cannot be stored or do not fit. */
 export function toJournalError(error: Error, redact?: Redact, causes = MAX_CAUSE_DEPTH): JournalError {
   const recorded = toRedactedJournalError(error, redact);
   const fields = error instanceof WorkflowError ? [] : storableCustomFieldsOf(error, redact);
@@ -71,8 +72,8 @@ function storableCustomFieldsOf(error: Error, redact: Redact | undefined): (read
       : mapStoredBytes(part, (bytes) => (isBinaryId(bytes) ? bytes : redactBytes(bytes, redact)));
   let bytesLeft = MAX_CUSTOM_FIELDS_BYTES;
   return (tryRead(() => Object.keys(error)) ?? []).flatMap((name) => {
-    if (STANDARD_FIELDS.includes(name)) return [];
-    const json = tryRead(() => JSON.stringify(toStoredValue(Reflect.get(error, name), name), shown));
+    if (STANDARD_FIELDS.includes(name) || isBasicAuth(error, name)) return [];
+    const json = tryRead(() => JSON.stringify(storedFieldOf(error, name), shown));
     if (json === undefined) return [];
     // A pattern may need the name of a field to match, as /"pin":\d+/ does.
     const labelled = `${JSON.stringify(name)}:${json}`;
@@ -82,6 +83,11 @@ function storableCustomFieldsOf(error: Error, redact: Redact | undefined): (read
     bytesLeft -= bytes;
     return [[name, JSON.parse(json)] as const];
   });
+}
+
+function storedFieldOf(error: Error, name: string): unknown {
+  const copy = fromStoredValue(toStoredValue(Reflect.get(error, name), name));
+  return toStoredValue(withoutRequestHeaders(name, copy), name);
 }
 
 /** Workflow code reads such an id, and a broad pattern would match some of them by chance. */

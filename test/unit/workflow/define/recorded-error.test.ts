@@ -1,10 +1,60 @@
-// Recognizes the recorded error of a child that never started because another workflow had its id.
+// The errors that a history stores.
 import { expect, it } from 'vitest';
-import { describeTakenChildId, isChildIdTaken } from '../../../../src/workflow/define/recorded-error.js';
+import {
+  describeTakenChildId,
+  fromJournalError,
+  isChildIdTaken,
+  toJournalError,
+} from '../../../../src/workflow/define/recorded-error.js';
 
 it("an error reports a taken child id only if it has the engine's code as well as its text", () => {
   const error = { name: 'Error', message: describeTakenChildId({ name: 'part', id: 'p' }) };
 
   expect(isChildIdTaken({ ...error, code: 'WORKFLOW_FAILED' })).toBe(true);
   expect(isChildIdTaken({ ...error, code: 'ILLEGAL_STATE' })).toBe(false);
+});
+
+const SECRET = 'hunter2';
+const headers = { Authorization: `Bearer ${SECRET}`, 'x-shop': SECRET };
+const errorWith = (fields: object): Error => Object.assign(new Error('bad gateway'), fields);
+const storedFieldsOf = (fields: object): object => ({ ...fromJournalError(toJournalError(errorWith(fields))) });
+
+it.each(
+  Object.entries<object>({
+    'the error': { headers },
+    'a request': { request: { headers } },
+    'the request of a response': { response: { config: { headers } } },
+    'a list of requests': { calls: [{ requestHeaders: headers }] },
+    'a Map of requests': { calls: new Map([['bank', { headers }]]) },
+    'a Set of requests': { calls: new Set([{ headers }]) },
+    'a Map': { request: new Map([['headers', new Map(Object.entries(headers))]]) },
+    'raw text': { req: { _header: `Authorization: ${SECRET}` } },
+    'raw bytes': { req: { rawHeaders: Buffer.from(SECRET) } },
+    pairs: { proxyHeaders: Object.entries(headers) },
+    'the option auth': { options: { headers: {}, auth: `user:${SECRET}` } },
+    'the option auth of the error': { headers: {}, auth: `user:${SECRET}` },
+    "a response's cookie": { response: { headers: { 'Set-Cookie': [SECRET] } } },
+    'a cause': { cause: errorWith({ request: { headers } }) },
+    'a cause that is no error': { cause: { headers } },
+  }),
+)('a history omits the credentials in %s', (_, fields) => {
+  const stored = JSON.stringify(toJournalError(errorWith(fields)));
+
+  expect(stored).not.toContain(SECRET);
+  expect(stored).not.toContain(btoa(SECRET));
+});
+
+it.each([
+  { status: 429, response: { status: 429, data: { code: 'slow' }, headers: { 'retry-after': '3', location: '/a' } } },
+  { responseHeaders: { etag: '7' } },
+  { missingHeaders: new Set(['sku']), expectedHeaders: 3 },
+  { auth: { reason: 'expired' }, at: new Date(5), id: Buffer.from('A-1'), amount: 5n, items: [undefined] },
+])('workflow code can read the other fields of a recorded error (%#)', (fields) => {
+  expect(storedFieldsOf(fields)).toEqual(fields);
+});
+
+it("a history keeps a request's address, and the delay among an error's own headers", () => {
+  const fields = { request: { url: '/charge', headers }, headers: { ...headers, 'Retry-After': '3' } };
+
+  expect(storedFieldsOf(fields)).toEqual({ request: { url: '/charge', headers: {} }, headers: { 'Retry-After': '3' } });
 });
