@@ -10,6 +10,7 @@ import { TOKEN_VARIABLE, checkDashboardOptions, randomToken, type DashboardOptio
 import { AccessControl } from './http/access.js';
 import { Api } from './http/api.js';
 import { DashboardServer } from './http/dashboard-server.js';
+import { maskingOf } from './masking.js';
 import { deadLetterRoutes } from './routes/dead-letters.js';
 import { overviewRoutes } from './routes/overview.js';
 import { sessionRoutes } from './routes/session.js';
@@ -92,7 +93,7 @@ export class DashboardPlugin implements Dashboard {
         of(context),
       );
       this.#server = new DashboardServer(
-        new Api(routes, context),
+        new Api(routes, context, maskingOf(context)),
         new AccessControl(this.#token, this.options),
         context.logger,
       );

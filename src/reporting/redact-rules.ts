@@ -51,8 +51,9 @@ export class RedactRules {
   ruleFor({ handler, workflow, kind }: Subject): RedactRule {
     if (this.#redactByHandler.has(handler)) return { redact: this.#redactByHandler.get(handler), isOwn: true };
     const isAboutWorkflow = workflow !== undefined || WORKFLOW_STALL_KINDS.includes(kind);
-    if (isAboutWorkflow && this.#ofWorkflows.size > 0) return { redact: combine(this.#ofWorkflows), isOwn: true };
-    return { redact: combine(this.#all), isOwn: false };
+    if (isAboutWorkflow && this.#ofWorkflows.size > 0)
+      return { redact: combineRedactRules(this.#ofWorkflows), isOwn: true };
+    return { redact: combineRedactRules(this.#all), isOwn: false };
   }
 
   redact(text: string, subject?: Subject): string;
@@ -69,11 +70,12 @@ export class RedactRules {
 
   /** The message of an error that belongs to no handler or workflow. */
   messageOf(error: Error): string {
-    return redactorFor(error, combine(this.#all))(error.message);
+    return redactorFor(error, combineRedactRules(this.#all))(error.message);
   }
 }
 
-function combine(options: Iterable<Redact | undefined>): Redact | undefined {
-  const given = [...options].filter((redact) => redact !== undefined);
+/** Undefined if no option is set. */
+export function combineRedactRules(options: Iterable<Redact | undefined>): Redact | undefined {
+  const given = [...new Set(options)].filter((redact) => redact !== undefined);
   return given.length > 1 ? (text) => given.reduce(redactText, text) : given[0];
 }

@@ -1,9 +1,11 @@
 // Runs the views' routes. Read-only mode, the change log and downloads are implemented here for all of them.
 import type { IncomingMessage } from 'node:http';
 import { ConfigurationError, toError } from '../../core/base/errors.js';
+import type { Redact } from '../../core/outcome/redaction.js';
 import { renderCompact, type RenderedValue } from '../../operations/render-value.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { DashboardContext } from '../context.js';
+import type { Masking } from '../masking.js';
 import { previewText, previewValue } from '../value-preview.js';
 import { HttpError, type Route } from '../route.js';
 import { hideTokens } from './hidden-tokens.js';
@@ -23,17 +25,22 @@ type ApiContext = Pick<DashboardContext, 'logger' | 'readOnly'>;
 export class Api {
   readonly #routes: ReadonlyMap<string, Route>;
   readonly #context: ApiContext;
+  readonly #masking: Masking | undefined;
   readonly #previewCache = new ValuePreviewCache();
 
-  constructor(routes: readonly Route[], context: ApiContext) {
+  constructor(routes: readonly Route[], context: ApiContext, masking?: Masking) {
     this.#routes = new Map(
       routes.map((each) => [`${each.loggedActionName === undefined ? 'GET' : 'POST'} ${each.path}`, each]),
     );
     this.#context = context;
+    this.#masking = masking;
   }
 
   async reply(request: IncomingMessage, path: string, query: URLSearchParams, signal: AbortSignal): Promise<Reply> {
-    const reply = await this.#route(request, path, query, signal).catch(errorReply);
+    const reply = await this.#route(request, path, query, signal).catch((error: unknown) =>
+      // A route masks the text of its own HttpError.
+      errorReply(error, error instanceof HttpError ? undefined : this.#masking?.rule),
+    );
     return this.#context.readOnly ? { ...reply, body: hideTokens(reply.body) } : reply;
   }
 
@@ -106,8 +113,8 @@ export function clientLogFields({ socket, headers }: IncomingMessage): LogFields
   };
 }
 
-export function errorReply(error: unknown): Reply {
-  return jsonReply(statusOf(error), { error: previewText(toError(error).message) });
+export function errorReply(error: unknown, redact?: Redact): Reply {
+  return jsonReply(statusOf(error), { error: previewText(toError(error).message, redact) });
 }
 
 function statusOf(error: unknown): number {

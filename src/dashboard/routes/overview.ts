@@ -5,6 +5,7 @@ import { buildWorkflowWaits } from '../../operations/monitor/waiting.js';
 import { WorkerReportCollector } from '../../operations/monitor/worker-snapshots.js';
 import type { DashboardContext } from '../context.js';
 import { deadLetterServiceOf } from '../dead-letter-service.js';
+import { maskingOf } from '../masking.js';
 import { HttpError, getRoute, type Route } from '../route.js';
 import { handlerControlRoutes } from './handler-controls.js';
 import { brokerProbeFor } from './session.js';
@@ -32,15 +33,16 @@ export function overviewRoutes(context: DashboardContext): Route[] {
   });
   context.onClose(() => monitor.close());
   context.onClose(() => allWorkers?.close());
+  const masking = maskingOf(context);
   return [
-    getRoute('overview', () => monitor.overview()),
+    getRoute('overview', async () => masking.maskFigures(await monitor.overview())),
     getRoute('handler', async (request) => {
       const name = request.text('handler');
       const detail = await monitor.handlerDetail(name);
       if (detail === undefined) throw new HttpError(404, `There is no handler "${name}".`);
-      return detail;
+      return { ...masking.maskFigures(detail), policy: detail.policy };
     }),
-    getRoute('workers', () => monitor.workers()),
+    getRoute('workers', async () => masking.maskFigures(await monitor.workers())),
     ...handlerControlRoutes(context, allWorkers),
   ];
 }

@@ -3,12 +3,19 @@ import { describeValue } from '../../core/base/errors.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { parseMessageId } from '../../core/message/message-id.js';
-import type { StoredLetter } from './stored-letter.js';
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import { truncateLetterText, type StoredLetter } from './stored-letter.js';
 import type { DeadLetter, DeadLetterQuery, RedriveOptions, RedriveRoute } from './types.js';
 import { escapeText } from '../escape-text.js';
 import { loggedIdsOf } from '../trace-id.js';
 
 export const REDRIVE_ROUTES: readonly RedriveRoute[] = ['handler', 'retry-topic', 'source'];
+
+/**
+ * Makes `search` read the texts as the dashboard masks them, so that it selects the letters that the page lists. Any
+ * other search must find a letter whatever the other handlers hide.
+ */
+export const SEARCHES_MASKED_TEXT: unique symbol = Symbol('searches masked text');
 
 const EXACT_MATCH_FILTER_NAMES = ['handler', 'cause', 'key'] as const;
 const FILTER_NAMES = [...EXACT_MATCH_FILTER_NAMES, 'keys', 'fingerprint', 'search', 'ids', 'since', 'until'] as const;
@@ -97,11 +104,13 @@ export function createLetterMatcher(query: DeadLetterQuery): (letter: StoredLett
   const { since, until, fingerprint, search } = query;
   const fields = EXACT_MATCH_FILTER_NAMES.filter((field) => query[field] !== undefined);
   const keys = query.keys && new Set<string | undefined>(query.keys);
+  const ruleOf = (letter: StoredLetter): Redact | undefined =>
+    SEARCHES_MASKED_TEXT in query ? letter.redactRule : letter.ownRedactRule;
   return (letter) =>
     fields.every((field) => (letter[field] ?? null) === query[field]) &&
     (keys === undefined || keys.has(letter.key)) &&
     (fingerprint === undefined || hasFingerprint(letter, fingerprint)) &&
-    (search === undefined || matchesSearch(searchedFields(letter), search)) &&
+    (search === undefined || matchesSearch(searchedFields(letter, ruleOf(letter)), search)) &&
     (since === undefined || letter.failedAtMs >= since.getTime()) &&
     (until === undefined || letter.failedAtMs < until.getTime());
 }
@@ -116,17 +125,14 @@ export interface SearchedFields extends Pick<DeadLetter, 'id' | 'key' | 'reason'
   readonly loggedIds: readonly string[];
 }
 
-/** The texts as the dashboard lists them, so that a search selects the letters that it shows. */
-export function searchedFields(letter: StoredLetter): SearchedFields {
+export function searchedFields(letter: StoredLetter, rule: Redact | undefined): SearchedFields {
   const { id, key, reason } = letter;
-  const loggedIds = [letter.originId, ...loggedIdsOf(letter.message.properties)].map((each) =>
-    letter.redactAndTruncate(each),
-  );
+  const shown = (text: string): string => truncateLetterText(redactText(text, rule));
   return {
     id,
-    loggedIds,
-    key: key && letter.redactAndTruncate(key),
-    reason: reason && letter.redactAndTruncate(reason),
+    loggedIds: [letter.originId, ...loggedIdsOf(letter.message.properties)].map(shown),
+    key: key && shown(key),
+    reason: reason && shown(reason),
   };
 }
 

@@ -2,6 +2,8 @@
 import { ConfigurationError, PulseworkError } from '../../core/base/errors.js';
 import { deadLetterTopicName, fullTopicName, withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo, topicPattern } from '../../core/message/topic-pattern.js';
+import type { Redact } from '../../core/outcome/redaction.js';
+import { combineRedactRules } from '../../reporting/redact-rules.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import type { TopicDirectory } from './topic-directory.js';
@@ -15,6 +17,8 @@ export interface DeadLetterQueue {
   readonly isKnownDeadLetterTopic: boolean;
   /** The handlers that publish dead letters to the topic. */
   readonly plans: readonly HandlerPlan[];
+  /** The `redact` of every handler of the application, because they may all have read the same payload. */
+  readonly redactRule: Redact | undefined;
   /** Whether this queue accounts for a handler's letters. Each subscription of a shared topic receives them all. */
   readonly ownsLettersOf: (plan: HandlerPlan | undefined) => boolean;
 }
@@ -98,6 +102,7 @@ function queuesOfTopic(
 ): DeadLetterQueue[] {
   const isRecognized = writers !== undefined || topic.endsWith('-DLQ');
   if (!isRecognized) assertTopicNotConsumed(topic, all, named);
+  const redactRule = combineRedactRules(all.map(({ redact }) => redact));
   if (named !== undefined) {
     return [
       {
@@ -105,6 +110,7 @@ function queuesOfTopic(
         subscription: named,
         isKnownDeadLetterTopic: isRecognized,
         plans: writers ?? all,
+        redactRule,
         ownsLettersOf: () => true,
       },
     ];
@@ -119,6 +125,7 @@ function queuesOfTopic(
     subscription,
     isKnownDeadLetterTopic: isRecognized,
     plans: writers,
+    redactRule,
     ownsLettersOf: (plan) => (plan === undefined ? index === 0 : deadLetterSubscriptionOf(plan) === subscription),
   }));
 }

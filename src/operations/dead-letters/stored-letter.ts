@@ -32,6 +32,7 @@ import {
   SOURCE_TOPIC_PROPERTY,
 } from '../../core/outcome/dead-letter.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import { combineRedactRules } from '../../reporting/redact-rules.js';
 import { REDRIVE_COUNT_PROPERTY, readRedriveCount } from '../../core/outcome/redrive-count.js';
 import { readRetryLetter } from '../../core/outcome/retry-letter.js';
 import type { PayloadReader } from '../../runtime/base/payload.js';
@@ -171,17 +172,19 @@ export class StoredLetter {
     return 'the letter holds a raw entry that the worker could not read; export it to recover the message';
   }
 
-  /** The handler's `redact`. If the handler is unknown, that of every handler of the topic. */
   get redactRule(): Redact | undefined {
-    if (this.handlerPlan !== undefined) return this.handlerPlan.redact;
-    const rules = this.queue.plans.map(({ redact }) => redact).filter((rule) => rule !== undefined);
-    return rules.length > 1 ? (text) => rules.reduce(redactText, text) : rules[0];
+    return this.queue.redactRule;
+  }
+
+  /** The handler's `redact`. If the handler is unknown, that of every handler of the topic. */
+  get ownRedactRule(): Redact | undefined {
+    const plans = this.handlerPlan === undefined ? this.queue.plans : [this.handlerPlan];
+    return combineRedactRules(plans.map(({ redact }) => redact));
   }
 
   /** A text from the letter, for display. Redacts first, because a pattern might not match a secret that was cut. */
   redactAndTruncate(text: string, maxLength: number = MAX_SUMMARY_LENGTH): string {
-    const redacted = redactText(text, this.redactRule);
-    return redacted.length > maxLength ? `${redacted.slice(0, maxLength)}…` : redacted;
+    return truncateLetterText(redactText(text, this.redactRule), maxLength);
   }
 
   /** The fingerprint for display. A letter may be older than the handler's `redact`. */
@@ -274,4 +277,8 @@ export function consumesTopic({ spec }: HandlerPlan, topic: string): boolean {
 /** Whether a letter is listed, given the best copy that any subscription still holds. */
 export function isListed({ standing }: StoredLetter): boolean {
   return standing === 'own' || standing === 'spare';
+}
+
+export function truncateLetterText(text: string, maxLength: number = MAX_SUMMARY_LENGTH): string {
+  return text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
 }

@@ -3,7 +3,7 @@ import { WriterSchemas } from '../../core/client/writer-schemas.js';
 import { jsonCodec } from '../../core/message/codec.js';
 import { keyAsString } from '../../core/message/message-key.js';
 import { findByOrigin } from '../../core/message/origin.js';
-import { redactText } from '../../core/outcome/redaction.js';
+import { combineRedactRules } from '../../reporting/redact-rules.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import { consumesTopic } from '../dead-letters/stored-letter.js';
@@ -73,8 +73,7 @@ async function renderPayload(
   const declared = (plan && findByOrigin(plan.readers, found))?.codec ?? jsonCodec;
   const codec = declared === jsonCodec ? await loadAutoCodec() : declared;
   const { payload } = await decodeForDisplay(found.message, codec, new WriterSchemas(transport));
-  const rules = [...new Set(start.plans.map(({ redact }) => redact))];
-  const redact = rules.some(Boolean) ? (text: string): string => rules.reduce(redactText, text) : undefined;
+  const redact = combineRedactRules(start.plans.map((each) => each.redact));
   return (await renderStart(payload, redact, MAX_PAYLOAD_LENGTH)).text;
 }
 

@@ -1,5 +1,6 @@
 // Turns the selection on a dashboard page into the query and the topics of a redrive or purge.
 import { ConfigurationError, PulseworkError } from '../../../core/base/errors.js';
+import { SEARCHES_MASKED_TEXT } from '../query.js';
 import type { RedriveOptions } from '../types.js';
 import type { LetterBrowser } from './letter-browser.js';
 import type { RedriveOrPurgeRequest, RedriveOrPurgeJob } from './types.js';
@@ -26,7 +27,7 @@ export async function resolveJobTarget(request: RedriveOrPurgeRequest, browser: 
   const [topic] = topics;
   if (topic === undefined || (group !== undefined && found === undefined)) throw letterNotListedError();
   const { reason, cause, fingerprint } = found?.group ?? {};
-  const options = { ids, handler, search, ...found?.query };
+  const options = { ids, handler, search, ...found?.query, [SEARCHES_MASKED_TEXT]: true };
   return { topic, topics, handler: found?.group.handler ?? handler, reason, cause, fingerprint, options };
 }
 

@@ -43,7 +43,7 @@ export class LetterIndex {
     if (group === undefined) this.ungroupedCount += 1;
     const { handler, failedAtMs, message } = letter;
     this.rows.add({
-      ...searchedFields(letter),
+      ...searchedFields(letter, letter.redactRule),
       group: group && this.#labelOf(group, letter).id,
       handler: handler?.slice(0, MAX_HANDLER_NAME_LENGTH),
       failedAtMs,

@@ -1,0 +1,100 @@
+// Every page of the dashboard masks with the `redact` of every handler.
+import { defineHandler, poison, success, topic } from 'pulsework';
+import { embedded } from 'pulsework/embedded';
+import { DeadLetters } from 'pulsework/operations';
+import { defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
+import type { ReplayJob } from '../../src/dashboard/routes/messages.js';
+import type { RedriveOrPurgeJob } from '../../src/operations/dead-letters/browsing/types.js';
+import { callApi } from '../support/dashboard-api.js';
+import { listAll } from '../support/fixtures/dead-letter-world.js';
+import { startWithDashboard } from './charging-service.js';
+import { recordedLog } from './server-kit.js';
+
+/** A command quotes the apostrophe, after which the pattern no longer matches. */
+const TOKEN = "tok_it's_hunter2";
+const WAIT = { timeout: 10_000 };
+const orders = topic('orders', { payload: z.string() });
+
+const handlers = [
+  defineHandler({
+    name: 'charge',
+    source: orders,
+    subscription: 'charge',
+    redact: [/tok_it's_\w+/],
+    handle: () => success(),
+  }),
+  defineHandler({
+    name: 'audit',
+    source: orders,
+    subscription: 'audit',
+    handle: ({ payload }) => poison(`unknown card ${payload}`),
+  }),
+];
+
+const refund = defineWorkflow({
+  name: 'refund',
+  version: 1,
+  input: z.string(),
+  triggers: [startOn(orders, { id: () => 'A' })],
+  run: (_, card) => Promise.reject(new Error(`unknown card ${card}`)),
+});
+
+async function failedOrder() {
+  const transport = embedded();
+  const workflows = { store: memoryWorkflowStore(), definitions: [refund] };
+  const { board } = await startWithDashboard({ handlers, workflows, logger: recordedLog().logger }, transport);
+  const call = async <T>(path: string, body?: object): Promise<T> => (await callApi<T>(board, path, body)).body;
+  await call('overview');
+  await call('messages/publish', {
+    topic: 'persistent://public/default/orders',
+    payload: JSON.stringify(TOKEN),
+    key: TOKEN,
+  });
+  await expect.poll(() => call('dead-letters/letters'), WAIT).toMatchObject({ total: 1 });
+  await expect.poll(() => call('workflows/show?name=refund&id=A'), WAIT).toMatchObject({ status: 'failed' });
+  return { call, transport };
+}
+
+it("the pages of another handler and of a workflow mask what one handler's rule hides", async () => {
+  const { call } = await failedOrder();
+  const [letter] = (await call<LettersResponse>('dead-letters/letters')).items;
+  const paths = [
+    'dead-letters/groups',
+    'dead-letters/letters',
+    `dead-letters/letter?id=${letter!.id}`,
+    `dead-letters/letter?id=${letter!.id}&download=payload`,
+    'handler?handler=audit',
+    'messages',
+    'workflows',
+    'workflows/show?name=refund&id=A',
+  ];
+
+  for (const path of paths) {
+    const page = JSON.stringify(await call(path));
+    expect(page, path).toContain('[redacted]');
+    expect(page, path).not.toContain('hunter2');
+  }
+  expect(JSON.stringify(await call('overview'))).not.toContain('hunter2');
+});
+
+it('the next command of a replay has its key masked', async () => {
+  const { call } = await failedOrder();
+
+  await call('replay', { handler: 'charge', sinceMs: 0, key: TOKEN, dryRun: true });
+  await expect.poll(() => call('replay'), WAIT).toMatchObject({ isRunning: false });
+
+  expect((await call<ReplayJob>('replay')).nextCommands).toEqual([expect.stringMatching(/ --key '\[redacted\]'$/)]);
+});
+
+it("the dashboard selects letters by the text that it shows, and a script by the text of the letter's handler", async () => {
+  const { call, transport } = await failedOrder();
+
+  expect(await call('dead-letters/letters?search=hunter2')).toMatchObject({ total: 0 });
+  const { id } = await call<RedriveOrPurgeJob>('dead-letters/prepare', { action: 'purge', search: 'card [redacted]' });
+  await expect.poll(() => call(`dead-letters/change?change=${id}`), WAIT).toMatchObject({ counted: { selected: 1 } });
+
+  expect(await listAll(new DeadLetters({ transport, handlers }), { search: 'hunter2' })).toHaveLength(1);
+});
