@@ -232,7 +232,9 @@ function RecordActions({ workflow: { name, id, status, createdMs, endedMs } }: P
           run={remove}
           done="Workflow deleted"
         >
-          <p>The workflow and its history are deleted permanently. Its id can then be used again.</p>
+          <p>
+            The workflow and its history are deleted permanently. Its id can then be used again. Its children are kept.
+          </p>
         </Action>
       )}
     </>

@@ -1,4 +1,5 @@
-// What `pulsework workflows delete-all` selects, prints and exits with.
+// What `pulsework workflows delete-all` and `delete` select, print and exit with.
+import { memoryEffects } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -78,3 +79,71 @@ it.each([false, true])(
     });
   },
 );
+
+const effects = memoryEffects();
+const plan = defineWorkflow({
+  name: 'plan',
+  version: 1,
+  input: z.object({ month: z.number(), books: z.boolean() }),
+  async run(flow, { month, books }) {
+    await flow.child(mail, null, { id: `mail-${flow.id}-${month}` });
+    if (month === 1) await flow.child(mail, null, { id: `friend-${flow.id}`, attributes: { customer: 'friend' } });
+    if (books) await flow.step('book', () => 'ann@example.com', { effects });
+    if (month < 2) await flow.continueAsNew({ month: month + 1, books });
+  },
+});
+
+/** Two plans have completed after two runs. */
+async function plans({ books }: { readonly books: boolean }) {
+  const workflowStore = memoryWorkflowStore();
+  const fleet = await startFleet(running(plan, mail), { workers: 1, workflowStore });
+  for (const id of ['a', 'b']) {
+    await (
+      await fleet.workflows.start(plan, { id, input: { month: 1, books }, attributes: { customer: id } })
+    ).result();
+  }
+  const store = storeWith(workflowStore, { name: 'shared', close: async () => undefined });
+  return async (command: string) => {
+    const result = await runCli(['workflows', ...command.split(' ')], {
+      env: { PULSAR_URL: dev.serviceUrl },
+      config: { workflows: { store, definitions: [plan, mail] } },
+    });
+    return { ...result, left: (await fleet.workflows.list({})).map(({ id }) => id).toSorted() };
+  };
+}
+
+const OF_OTHER_CUSTOMERS = ['b', 'friend-a', 'friend-b', 'mail-b-1', 'mail-b-2'];
+
+it("`delete-all` deletes the children of earlier runs, but not another customer's", async () => {
+  const run = await plans({ books: false });
+
+  expect(await run('delete-all --attribute customer=a --yes')).toMatchObject({ code: 0, left: OF_OTHER_CUSTOMERS });
+});
+
+it.each([
+  { filter: '--attribute customer=a', code: 1, left: OF_OTHER_CUSTOMERS },
+  { filter: 'plan --until 2999-01-01T00:00:00Z', code: 0, left: [] },
+])(
+  '`delete-all $filter` names the results of transactional steps, and exits with $code',
+  async ({ filter, code, left }) => {
+    const run = await plans({ books: true });
+
+    expect(await run(`delete-all ${filter} --yes`)).toMatchObject({
+      code,
+      stderr: expect.stringContaining('The results of the transactional steps of "plan" stay in the idempotency table'),
+      left,
+    });
+  },
+);
+
+it.each(['--yes', '--dry-run'])('`delete %s` names the children of every run, and keeps them', async (flag) => {
+  const run = await plans({ books: false });
+  const children = ['friend-a', 'mail-a-1', 'mail-a-2'];
+
+  const { code, stderr, left } = await run(`delete plan a ${flag}`);
+
+  expect(code).toBe(0);
+  expect(stderr.match(/(?<=The child "mail" ")[^"]+/g)?.toSorted()).toEqual(children);
+  expect(left).toEqual(expect.arrayContaining(children));
+  expect(left.includes('a')).toBe(flag === '--dry-run');
+});
