@@ -13,7 +13,7 @@ import type { BuiltInPluginControl, RuntimeControl, SubscriptionHealth } from '.
 export interface HealthEndpointOptions {
   /** The port to listen on. 0 picks a free port; see `address`. */
   readonly port: number;
-  /** The address to listen on; `0.0.0.0` or `::` for probes from outside, such as Kubernetes'. @default '127.0.0.1' */
+  /** The address to listen on; `::` answers probes from outside, on IPv4 and IPv6. @default '127.0.0.1' */
   readonly host?: string | undefined;
   /** Returns the body of `/metrics` in Prometheus format. @default none: `/metrics` is not found */
   readonly metrics?: (() => string | Promise<string>) | undefined;
@@ -54,7 +54,7 @@ const HEALTH_ENDPOINT_OPTIONS = {
  * exhaust its connections, so expose it only to the probe network.
  * @throws ConfigurationError if an option is invalid or unknown.
  * @example
- * const plugins = [healthEndpoint({ port: 8080, host: '0.0.0.0' })];
+ * const plugins = [healthEndpoint({ port: 8080, host: '::' })];
  */
 export function healthEndpoint(options: HealthEndpointOptions): HealthEndpoint {
   assertValidOptions('healthEndpoint', HEALTH_ENDPOINT_OPTIONS, options, '{ port: 8080 }');
@@ -149,7 +149,8 @@ class HttpHealthEndpoint implements HealthEndpoint {
         reject(new PulseworkError('START_FAILED', message, { cause: error }));
       };
       server.once('error', failed);
-      server.listen({ host, port }, () => {
+      // Without a host, Node listens on `::`, or on `0.0.0.0` if the kernel has no IPv6.
+      server.listen({ host: host === '::' ? undefined : host, port }, () => {
         server.off('error', failed);
         resolve();
       });

@@ -58,6 +58,24 @@ test('doctor finds the policies that delete retries and dead letters, also for a
   ]);
 });
 
+test('doctor reports a namespace that forbids readers, also without the admin API', async ({ pulsar }) => {
+  const { namespace, env, problems } = await namespaceWith(pulsar, { subscriptionTypesEnabled: ['Shared'] });
+  const handler = defineHandler(base);
+  const forbidden = `the broker forbids Exclusive subscriptions in ${namespace}, and therefore readers`;
+  const warning = `warning ${forbidden}; commands such as "find" and "replay" fail`;
+  const withStatus = { env, config: { namespace, connection, status: true, handlers: [handler] } };
+
+  expect(await problems(handler)).toEqual([warning]);
+  expect(await problems(handler, { PULSAR_ADMIN_URL: '' })).toContain(warning);
+  expect(await runCli(['doctor'], withStatus)).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining(`${forbidden}; workers cannot read the status topic`) as string,
+  });
+
+  await pulsar.admin.createTopic(`persistent://${namespace}/pulsework-status`);
+  expect((await runCli(['status'], withStatus)).stderr).toContain('readers need Exclusive subscriptions');
+});
+
 test('doctor prints the commands that create missing topics and subscriptions', async ({ pulsar }) => {
   const { run, namespace } = await namespaceWith(pulsar, {
     autoTopicCreation: { allowAutoTopicCreation: false },

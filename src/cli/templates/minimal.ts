@@ -11,7 +11,7 @@ export default defineConfig({
   status: true,
 });
 `,
-  'src/billing.ts': `import { defineHandler, poison, success, topic } from 'pulsework';
+  'src/billing.ts': `import { ServiceOutage, defineHandler, poison, success, topic } from 'pulsework';
 import { z } from 'zod';
 
 export const orders = topic('orders', {
@@ -26,6 +26,8 @@ export const charge = defineHandler({
   source: orders,
   subscription: 'billing',
   publishes: [receipts],
+  // While the bank is unreachable, orders wait instead of becoming dead letters.
+  outage: [{ dependency: 'bank', errors: [ServiceOutage] }],
   handle: ({ payload: order }) => {
     if (!CURRENCIES.includes(order.currency)) return poison(\`unsupported currency \${order.currency}\`);
     console.log(\`charged \${order.id}\`);

@@ -31,3 +31,8 @@ export function exclusiveProducerText(topic: string): string {
 export function isProducerConflictText(text: string): boolean {
   return /already connected|exclusive producer/i.test(text);
 }
+
+/** Whether the policy `subscriptionTypesEnabled` has rejected a reader, whose subscription is Exclusive. */
+export function isForbiddenReaderText(text: string): boolean {
+  return text.includes("doesn't support Exclusive sub type");
+}

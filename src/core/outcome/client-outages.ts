@@ -46,6 +46,14 @@ const PATTERNS_BY_CLIENT: Readonly<Record<string, readonly Pattern[]>> = {
   mysql2: [{ code: /^(PROTOCOL_CONNECTION_LOST|ER_CON_COUNT_ERROR)$/ }],
   Redis: [{ message: /^(LOADING \w+ is loading|MASTERDOWN|CLUSTERDOWN) / }],
   ioredis: [{ message: /^(Reached the max retries per request limit|Stream isn't writeable and)/ }],
+  'ioredis Cluster': [
+    { message: /^(Cluster isn't ready and|None of startup nodes is available)/ },
+    // The client reports an outage as a redirection once it has used up its attempts.
+    { message: /^Too many Cluster redirections\. Last error: \w*Error: (CLUSTERDOWN |Connection is closed)/ },
+  ],
+  'ioredis Sentinel': [{ message: /^All sentinels are unreachable/ }],
+  'node-redis Cluster': [{ message: /^All the root nodes are unavailable$/ }],
+  'node-redis Sentinel': [{ message: /^None of the sentinels are available$/ }],
   'node-redis': [{ message: /^(The client is offline|Socket closed unexpectedly|Command timed out .* to be sent)$/ }],
   MongoDB: [{ name: /^(Mongo(ose)?ServerSelectionError|MongoNetworkError|PoolClearedOnNetworkError)$/ }],
   // The operation waited for a connection, and was never sent.

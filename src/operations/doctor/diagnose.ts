@@ -1,4 +1,5 @@
 // Checks an application against a cluster without changing the cluster.
+import { isForbiddenReaderText } from '../../core/base/broker-texts.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { planStart } from '../../runtime/plan/start-checks.js';
@@ -17,6 +18,7 @@ import {
   withPassedChecks,
   type Finding,
 } from './finding.js';
+import { forbiddenReadersFinding } from './forbidden-readers.js';
 import { exceedsBlockingQuota, fullTopicError, fullTopicWarning, hasBlockingQuota } from './full-topics.js';
 import { missingRetentionFindings } from './missing-retention.js';
 import { producerLimitFindings } from './producer-limit-findings.js';
@@ -185,8 +187,13 @@ class Doctor {
       if (exists !== true && !(await this.#checkNamespace(topic))) return;
       const policies = await this.#checkTopicOfEitherKind(use, exists);
       if (this.#inspector.hasCredentials) await this.#checkAccess(use, exists === true);
+      const readers = await forbiddenReadersFinding(use, exists === true, policies, this.#transport);
       const schema = codec && schemaFinding(use, codec, await this.#transport.schemaOf(topic), policies ?? {});
-      for (const found of [schema, ...(policies ? await this.#retentionFindings(use, exists, policies) : [])]) {
+      for (const found of [
+        readers,
+        schema,
+        ...(policies ? await this.#retentionFindings(use, exists, policies) : []),
+      ]) {
         if (found !== undefined) this.#add(found);
       }
     } catch (error) {
@@ -384,6 +391,7 @@ class Doctor {
         await (await opened).close();
       } catch (error) {
         const { message } = toError(error);
+        if (isForbiddenReaderText(message)) continue;
         if (/not authorized/i.test(message)) {
           this.#reportPermissionDenied(use, action === 'produce' ? 'produce to' : 'consume from');
         } else if (isQuotaExceeded(toError(error))) {

@@ -30,6 +30,8 @@ export interface TopicPolicies {
   readonly createsTopics?: boolean | undefined;
   readonly createsSubscriptions?: boolean | undefined;
   readonly subscriptions?: readonly string[] | undefined;
+  /** The types that the namespace or the broker allows, such as `Exclusive`. */
+  readonly subscriptionTypes?: readonly string[] | undefined;
   readonly compatibility?: string | undefined;
   readonly requiresSchema?: boolean | undefined;
   readonly updatesSchemas?: boolean | undefined;
@@ -57,6 +59,8 @@ interface NamespacePolicies {
   readonly subscription_expiration_time_minutes?: number;
   readonly autoTopicCreationOverride?: { readonly allowAutoTopicCreation: boolean };
   readonly autoSubscriptionCreationOverride?: { readonly allowAutoSubscriptionCreation: boolean };
+  /** Empty if the broker's setting applies. */
+  readonly subscription_types_enabled?: readonly string[];
   readonly is_allow_auto_update_schema?: boolean;
 }
 
@@ -96,6 +100,9 @@ export class PolicyReader {
       subscriptionExpiryMinutes: namespace.subscription_expiration_time_minutes,
       createsTopics: namespace.autoTopicCreationOverride?.allowAutoTopicCreation,
       createsSubscriptions: namespace.autoSubscriptionCreationOverride?.allowAutoSubscriptionCreation,
+      subscriptionTypes: namespace.subscription_types_enabled?.length
+        ? namespace.subscription_types_enabled
+        : undefined,
       updatesSchemas: namespace.is_allow_auto_update_schema,
     });
     let isPartlyDenied = false;
@@ -179,6 +186,7 @@ export class PolicyReader {
         message_age: { policy, limitSize: -1, limitTime: number('backlogQuotaDefaultLimitSecond') },
       },
       subscriptionExpiryMinutes: number('subscriptionExpirationTimeMinutes'),
+      subscriptionTypes: settings['subscriptionTypesEnabled']?.match(/\w+/g) ?? undefined,
       createsTopics: settings['allowAutoTopicCreation'] !== 'false',
       createsSubscriptions: settings['allowAutoSubscriptionCreation'] !== 'false',
     };

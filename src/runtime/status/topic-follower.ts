@@ -1,4 +1,5 @@
 // Reads a topic of the status channel until it is closed, and reopens its reader after a failure.
+import { isForbiddenReaderText } from '../../core/base/broker-texts.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { deferred, endsWithin, sleep, type Deferred } from '../../core/base/waits.js';
@@ -109,6 +110,8 @@ export function withProvisioningHint(error: Error): Error {
   if (!(error instanceof PulseworkError) || (error.code !== 'TOPIC_NOT_FOUND' && error.code !== 'NOT_ALLOWED')) {
     return error;
   }
-  const remedy = 'run "pulsework provision" to create the topics of "status" and grant access to them';
+  const remedy = isForbiddenReaderText(error.message)
+    ? 'readers need Exclusive subscriptions, so add that type to the policy subscriptionTypesEnabled; "pulsework doctor" prints the command'
+    : 'run "pulsework provision" to create the topics of "status" and grant access to them';
   return new PulseworkError(error.code, `${error.message}; ${remedy}`, { cause: error });
 }

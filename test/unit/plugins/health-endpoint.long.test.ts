@@ -1,4 +1,5 @@
 // The health endpoint, tested with real sockets on loopback.
+import { networkInterfaces } from 'node:os';
 import { request as httpRequest } from 'node:http';
 import { createServer, connect, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -227,6 +228,16 @@ describe('the health server', () => {
   it('listens on the configured host', async () => {
     await start({ host: '0.0.0.0' });
     expect(endpoint?.address?.host).toBe('0.0.0.0');
+  });
+
+  it('answers on IPv4 and IPv6 if the host is "::"', async () => {
+    await start({ host: '::' });
+    const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
+    const hasIpv6 = addresses.some(({ address }) => address === '::1');
+
+    for (const host of hasIpv6 ? ['127.0.0.1', '[::1]'] : ['127.0.0.1']) {
+      expect((await fetch(`http://${host}:${endpoint?.address?.port}/livez`)).status).toBe(200);
+    }
   });
 
   it('fails the start with the address when the port is in use', async () => {

@@ -1,8 +1,8 @@
 // ioredis and node-redis, with real servers.
 import { randomBytes } from 'node:crypto';
 import { describe } from 'node:test';
-import { Redis } from 'ioredis';
-import { createClient } from 'redis';
+import { Cluster, Redis } from 'ioredis';
+import { createClient, createCluster, createSentinel } from 'redis';
 import { LOST_SERVERS, refusingPort } from './ports.js';
 import { ServerProcess } from './server-process.js';
 import { HOST, doesNotMatch, ignore, matches } from './trials.js';
@@ -63,5 +63,45 @@ describe('the options of the Redis clients', () => {
   );
   doesNotMatch('a slow command of ioredis', /Command timed out/, () =>
     ioredisAt(healthy.port, { commandTimeout: 1_000 }).blpop('empty', 0),
+  );
+});
+
+describe('Redis Cluster and Sentinel', () => {
+  const stoppedNodes = async () => [{ host: HOST, port: await refusingPort() }];
+
+  matches('ioredis Cluster without a queue', async () =>
+    new Cluster(await stoppedNodes(), { enableOfflineQueue: false }).on('error', ignore).get('a'),
+  );
+  matches('ioredis Cluster that stops reconnecting', async () =>
+    new Cluster(await stoppedNodes(), { clusterRetryStrategy: () => null }).on('error', ignore).get('a'),
+  );
+  matches('ioredis Cluster that is down after it was ready', async () => {
+    const { port } = await ServerProcess.redis('--cluster-enabled', 'yes', '--cluster-announce-ip', HOST);
+    const node = ioredisAt(port);
+    await node.cluster('ADDSLOTSRANGE', 0, 16_383);
+    const cluster = new Cluster([{ host: HOST, port }]).on('error', ignore);
+    await cluster.get('a');
+    await node.cluster('DELSLOTS', 0);
+    return cluster.get('a');
+  });
+  matches('ioredis Sentinel without a queue', async () =>
+    new Redis({ name: 'main', sentinels: await stoppedNodes(), enableOfflineQueue: false })
+      .on('error', ignore)
+      .get('a'),
+  );
+  matches('ioredis Sentinel that stops reconnecting', async () =>
+    new Redis({ name: 'main', sentinels: await stoppedNodes(), sentinelRetryStrategy: () => null })
+      .on('error', ignore)
+      .get('a'),
+  );
+  matches('node-redis Cluster', async () =>
+    createCluster({ rootNodes: [{ socket: { host: HOST, port: await refusingPort(), reconnectStrategy: false } }] })
+      .on('error', ignore)
+      .connect(),
+  );
+  matches('node-redis Sentinel', async () =>
+    createSentinel({ name: 'main', sentinelRootNodes: await stoppedNodes(), maxCommandRediscovers: 0 })
+      .on('error', ignore)
+      .connect(),
   );
 });
