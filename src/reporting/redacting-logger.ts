@@ -2,7 +2,12 @@
 import { isError } from '../core/base/errors.js';
 import { tryRead } from '../core/base/try-read.js';
 import { errorLogFields, redactorFor, truncateErrorText } from '../core/outcome/failure-report.js';
-import { copyWithRedaction, hasCustomFields, mayHoldRedactedText } from '../core/outcome/redacted-error.js';
+import {
+  copyWithRedaction,
+  hasCustomFields,
+  keepSubcode,
+  mayHoldRedactedText,
+} from '../core/outcome/redacted-error.js';
 import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields, LogLineLevel, Logger } from '../ports/logger.js';
 import { copyFieldsSafely } from './log-fields.js';
@@ -18,7 +23,9 @@ export function withOwnRedaction(logger: Logger, redact: Redact | undefined): Lo
     if (!hasErrorText(fields)) return fields;
     const shown = withRedactedTexts(fields, redact);
     const { error } = fields;
-    if (redact !== undefined && isError(error)) shown['error'] = keepOutageCode(errorLogFields(error, redact), error);
+    if (redact !== undefined && isError(error)) {
+      shown['error'] = keepOutageCode(keepSubcode(errorLogFields(error, redact), error), error);
+    }
     return shown;
   });
 }

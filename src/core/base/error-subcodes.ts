@@ -17,7 +17,9 @@ export type ErrorSubcode =
   /** Workflow code has thrown a programming error. */
   | 'WORKFLOW_CODE_THREW'
   /** The determinism guard has blocked a call. */
-  | 'NOT_DETERMINISTIC';
+  | 'NOT_DETERMINISTIC'
+  /** Workflow code awaits something outside a step. */
+  | 'NON_FLOW_AWAIT';
 
 /** Registered, so that it works between bundles. Logs and histories leave a symbol out. */
 const SUBCODE: unique symbol = Symbol.for('pulsework.error-subcode');
@@ -29,7 +31,7 @@ interface WithSubcode {
   readonly cause?: unknown;
 }
 
-export function withSubcode<E extends Error>(error: E, subcode: ErrorSubcode | undefined): E {
+export function withSubcode<E extends Pick<Error, 'message'>>(error: E, subcode: ErrorSubcode | undefined): E {
   return subcode === undefined ? error : Object.defineProperty(error, SUBCODE, { value: subcode });
 }
 

@@ -1,6 +1,7 @@
 // Redacts errors and failures that leave their handler, for receivers that do not know its `redact` option.
 import { PulseworkError, isError } from '../base/errors.js';
 import { hasErrorClass } from '../base/error-class.js';
+import { subcodeOf, withSubcode } from '../base/error-subcodes.js';
 import { tryRead } from '../base/try-read.js';
 import {
   formatCauseChain,
@@ -94,7 +95,15 @@ export function copyWithRedaction(error: Error, redact: Redact): Error {
   const copy = hasErrorClass(error, PulseworkError)
     ? new PulseworkError(error.code, message, cause)
     : new Error(message, cause);
-  return Object.assign(copy, rest);
+  return keepSubcode(Object.assign(copy, rest), error);
+}
+
+/** The test kits recognise an error by its subcode, and receive the same copy as a logger or a plugin. */
+export function keepSubcode<E extends Pick<Error, 'message'>>(copy: E, original: Error): E {
+  return withSubcode(
+    copy,
+    tryRead(() => subcodeOf(original)),
+  );
 }
 
 export function redactedReason({ reason, error }: Failure, redact: Redact | undefined): string {

@@ -1,7 +1,6 @@
 // Shows a test the non-deterministic calls of its workflows: as a process warning, or in a strict test as a failure.
 // It also fails a test for a changed step result.
 import { subcodeOf } from '../../core/base/error-subcodes.js';
-import { toError } from '../../core/base/errors.js';
 import type { PulseworkConfig } from '../../operations/config.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
@@ -13,7 +12,7 @@ import {
   type WrapFlow,
 } from '../../workflow/base/workflows-options.js';
 import { NONDETERMINISM_WARNING } from '../../workflow/define/determinism.js';
-import { NonFlowAwaitError, WorkflowError } from '../../workflow/define/workflow-errors.js';
+import { WorkflowError } from '../../workflow/define/workflow-errors.js';
 import { StepResults, type StepResultsFile } from '../step-results/step-results.js';
 
 /** Only the guard of a test kit blocks the calls in a constructor or a field initialiser. */
@@ -69,15 +68,16 @@ export class DeterminismCheck {
     return {
       ...boundMethodsOf(logger),
       error: (message, fields) => {
-        const error = fields?.['error'];
-        if (subcodeOf(error) === 'NOT_DETERMINISTIC' || error instanceof NonFlowAwaitError) this.#recordFailure(fields);
+        const subcode = subcodeOf(fields?.['error']);
+        if (subcode === 'NOT_DETERMINISTIC' || subcode === 'NON_FLOW_AWAIT') this.#recordFailure(fields);
         logger.error(message, fields);
       },
     };
   }
 
+  /** With `redact`, the error is a plain object. */
   #recordFailure({ workflow, id, error }: LogFields = {}): void {
-    const message = `${this.#kitName}: workflow ${String(workflow)} "${String(id)}": ${toError(error).message}`;
+    const message = `${this.#kitName}: workflow ${String(workflow)} "${String(id)}": ${(error as Pick<Error, 'message'>).message}`;
     this.#failure ??= new WorkflowError('WORKFLOW_DIVERGED', message);
   }
 

@@ -2,6 +2,8 @@
 import { format, inspect } from 'node:util';
 import { defineHandler, topic, type LogFields } from 'pulsework';
 import { expect, it, onTestFinished } from 'vitest';
+import { subcodeOf, withSubcode } from '../../../src/core/base/error-subcodes.js';
+import { copyWithRedaction } from '../../../src/core/outcome/redacted-error.js';
 import { safeLogger } from '../../../src/reporting/safe-logger.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
@@ -101,6 +103,15 @@ it('a logger can read everything from the copy of an error', () => {
   expect(copy).toBeInstanceOf(HttpError);
   for (const name of ['stack', 'cause', 'body', 'config'] as const) expect(copy[name]).toBe(error[name]);
   expect(copy.toJSON()).toEqual({ status: 502 });
+});
+
+it('each copy of an error keeps the subcode of the error or of its cause', () => {
+  const error = withSubcode(new HttpError(), 'TOPIC_SIZE_LIMIT');
+
+  for (const thrown of [error, new Error('no', { cause: error })]) {
+    expect(subcodeOf(logged({ error: thrown })['error'])).toBe('TOPIC_SIZE_LIMIT');
+    expect(subcodeOf(copyWithRedaction(thrown, [/no/]))).toBe('TOPIC_SIZE_LIMIT');
+  }
 });
 
 it('an error that is logged again has the same copy, with its current message', () => {

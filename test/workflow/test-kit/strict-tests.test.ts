@@ -211,3 +211,21 @@ it.each(Object.entries(BESIDE_THE_STEP))(
     expect(await fleet.workflows.describe('order', 'new')).toMatchObject({ result: { 0: true } });
   },
 );
+
+it.each([
+  { mistake: 'a non-deterministic call', definition: randomPayment, text: /"A-1": the workflow code called/ },
+  {
+    mistake: 'an await outside a step',
+    definition: order(() => new Promise(() => undefined)),
+    text: /"A-1": the workflow method is awaiting a non-flow promise/,
+  },
+])('a strict test fails on $mistake although `redact` gives the logger a copy', async ({ definition, text }) => {
+  const run = async (): Promise<void> => {
+    const workflows = { ...configOf(definition).workflows, redact: [/tok_\w+/] };
+    await using kit = await testRuntime({ workflows, strict: true });
+    await kit.workflows.start('order', START);
+    await kit.advanceBy(seconds(1));
+  };
+
+  await expect(run()).rejects.toThrow(text);
+});
