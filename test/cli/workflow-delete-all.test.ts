@@ -1,5 +1,6 @@
 // What `pulsework workflows delete-all` and `delete` select, print and exit with.
-import { memoryEffects } from 'pulsework';
+import Database from 'libsql';
+import { sqliteEffects } from 'pulsework/sqlite';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -80,7 +81,9 @@ it.each([false, true])(
   },
 );
 
-const effects = memoryEffects();
+const database = new Database(':memory:');
+afterAll(() => void database.close());
+const effects = sqliteEffects({ database });
 const plan = defineWorkflow({
   name: 'plan',
   version: 1,
