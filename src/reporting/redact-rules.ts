@@ -51,8 +51,9 @@ export class RedactRules {
   ruleFor({ handler, workflow, kind }: Subject): RedactRule {
     if (this.#redactByHandler.has(handler)) return { redact: this.#redactByHandler.get(handler), isOwn: true };
     const isAboutWorkflow = workflow !== undefined || WORKFLOW_STALL_KINDS.includes(kind);
-    if (isAboutWorkflow && this.#ofWorkflows.size > 0)
+    if (isAboutWorkflow && this.#ofWorkflows.size > 0) {
       return { redact: combineRedactRules(this.#ofWorkflows), isOwn: true };
+    }
     return { redact: combineRedactRules(this.#all), isOwn: false };
   }
 

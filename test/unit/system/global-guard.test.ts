@@ -166,7 +166,9 @@ it.each([
   { runner: 'Vitest', fake: () => vi.useFakeTimers({ toFake: ['Date'], now: 5 }), restore: () => vi.useRealTimers() },
 ])('the fake Date of $runner works while the guard is installed', async ({ fake, restore }) => {
   release = systemGlobalGuard.install();
-  onTestFinished(() => void restore());
+  onTestFinished(() => {
+    restore();
+  });
   await usesOf(() => new Date(0));
 
   fake();

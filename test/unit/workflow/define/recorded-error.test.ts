@@ -17,7 +17,8 @@ it("an error reports a taken child id only if it has the engine's code as well a
 const SECRET = 'hunter2';
 const headers = { Authorization: `Bearer ${SECRET}`, 'x-shop': SECRET };
 const errorWith = (fields: object): Error => Object.assign(new Error('bad gateway'), fields);
-const storedFieldsOf = (fields: object): object => ({ ...fromJournalError(toJournalError(errorWith(fields))) });
+const storedFieldsOf = (fields: object): object =>
+  Object.fromEntries(Object.entries(fromJournalError(toJournalError(errorWith(fields)))));
 
 it.each(
   Object.entries<object>({
