@@ -1,4 +1,4 @@
-// Warns of Avro unions in which a value that was read from one branch may be written as another.
+// Finds the Avro unions in which a value that was read from one branch may be written as another.
 import {
   unionBranchesOf,
   writerFieldIndex,
@@ -18,7 +18,17 @@ const FIT = { better: -1, equal: 0, worse: 1, never: Infinity } as const;
 /** Includes a date and a timestamp that a Date cannot hold, and the strings that other types accept. */
 const SCALAR_SAMPLES: readonly unknown[] = [true, 0, 2 ** 27, 2n ** 53n, '0', '1000', 'NaN', '1970-01-01'];
 
-export function warnOfAmbiguousUnions(root: AvroType, hasNamedUnions: boolean): void {
+/** Whether a record of the union could be written as another of its branches. */
+export function hasAmbiguousRecords(union: AvroType): boolean {
+  const comparison = new TypeComparison();
+  const branches = unionBranchesOf(union);
+  return branches.some(
+    (own) => own.type === 'record' && branches.some((other) => other !== own && comparison.mayBeWrittenAs(own, other)),
+  );
+}
+
+/** Warns of the branches that a name cannot tell apart. */
+export function warnOfAmbiguousUnions(root: AvroType): void {
   const comparison = new TypeComparison();
   const found = [...locateTypes(root)].flatMap(([union, place]) => {
     const branches = unionBranchesOf(union);
@@ -30,9 +40,7 @@ export function warnOfAmbiguousUnions(root: AvroType, hasNamedUnions: boolean): 
     return [];
   });
   if (found.length === 0) return;
-  const naming =
-    'For records, use avroCodec(definition, { namedUnions: true }), which keeps their names in "$type". Set that option to false if the branch does not matter. ';
-  const message = `The Avro codec cannot tell these union branches apart, so it may read one and write the other: ${found.join('; ')}. ${hasNamedUnions ? '' : naming}To keep a branch that is not a record, wrap it in a record in the schema.`;
+  const message = `The Avro codec cannot tell these union branches apart, so it may read one and write the other: ${found.join('; ')}. To keep a branch that is not a record, wrap it in a record in the schema. If the branch does not matter, pass { namedUnions: false } to avroCodec.`;
   emitWarningOnce('PULSEWORK_AMBIGUOUS_UNION', message, message);
 }
 

@@ -4,7 +4,7 @@ import { checkKnownOptionValues, option, type OptionTable } from '../core/base/o
 import { OptionChecker } from '../core/base/options.js';
 import type { AvroField } from '../core/message/avro-schema.js';
 import type { SchemaInfo } from '../core/message/schema-info.js';
-import { warnOfAmbiguousUnions } from './ambiguous-unions.js';
+import { hasAmbiguousRecords, warnOfAmbiguousUnions } from './ambiguous-unions.js';
 import { AvroBinarySerializer } from './avro-binary.js';
 import { editAvro } from './avro-edit.js';
 import { createAvroReader } from './avro-reader.js';
@@ -27,8 +27,8 @@ import {
 export interface AvroOptions {
   /**
    * Whether each record in a union of several records has its full name in `$type`. Writing a value without `$type` then
-   * fails if several records accept it. The codec warns of branches that it cannot tell apart, unless you pass `false`.
-   * @default no names, with the warning
+   * fails if several records accept it. Pass `false` if no branch matters: a value may then be written as another record.
+   * @default names in the unions whose records the codec cannot tell apart by their fields
    */
   readonly namedUnions?: boolean | undefined;
 }
@@ -84,8 +84,8 @@ function copyVariantTags(from: RecordSchema, to: RecordSchema): void {
 function createAvroCodec({ schema, rootType }: RecordSchema, unionSettings: UnionSettings): SchemaCodec {
   const { namedUnions } = unionSettings;
   const binary = new AvroBinarySerializer({ schema, rootType });
-  if (namedUnions === true) markNamedUnions(rootType);
-  if (namedUnions !== false) warnOfAmbiguousUnions(rootType, namedUnions === true);
+  markNamedUnions(rootType, (union) => namedUnions ?? hasAmbiguousRecords(union));
+  if (namedUnions !== false) warnOfAmbiguousUnions(rootType);
   const codec = createSchemaCodec(schema, {
     encode: (value) => binary.encode(value),
     decode: createAvroReader(binary, rootType),

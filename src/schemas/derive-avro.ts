@@ -1,6 +1,6 @@
 // Derives an Avro definition from the input type of a validator that implements Standard JSON Schema.
 import { isAvroName } from '../core/message/avro-schema.js';
-import { ValidatorDefault, warnOfUnwrittenDefault, type DefaultFactory } from './validator-defaults.js';
+import { ValidatorDefault, type DefaultFactory } from './validator-defaults.js';
 import { jsonSchemaOf, type DerivedAvroType, type JsonSchemaNode } from './validator-json-schema.js';
 
 interface FieldLocation {
@@ -108,7 +108,7 @@ class AvroSchemaDeriver {
       return {
         type,
         items: toUnionOrSingleType(this.deriveUnionBranches(items ?? {}, location)),
-        ...this.#deriveItemDefault(items, location),
+        createItem: this.#findDefault(items)?.create,
       };
     }
     const simple = AVRO_TYPE_BY_JSON_TYPE[String(type)];
@@ -134,7 +134,7 @@ class AvroSchemaDeriver {
       return {
         type: 'map',
         values: toUnionOrSingleType(this.deriveUnionBranches(typeof rest === 'object' ? rest : {}, location)),
-        ...this.#deriveItemDefault(rest, location),
+        createItem: this.#findDefault(rest)?.create,
       };
     }
     if (rest !== false) throw unsupportedTypeError(location, 'allows undeclared properties');
@@ -188,11 +188,6 @@ class AvroSchemaDeriver {
     return factory === undefined
       ? registered
       : new ValidatorDefault(factory, registered, `${path} in ${this.#rootName}`);
-  }
-
-  #deriveItemDefault(shape: JsonSchemaNode | boolean | undefined, { path }: FieldLocation): object {
-    const subject = `${path}[] in ${this.#rootName}`;
-    return { createItem: this.#findDefault(shape)?.create, onUnwrittenItem: () => warnOfUnwrittenDefault(subject) };
   }
 
   /** Call after deriving the shape, which rejects the references that would make this loop. */

@@ -1,5 +1,6 @@
 // In an Avro union of records, the name of a record may be all that tells it from another. `$type` holds that name.
 import { unionBranchesOf, type AvroRecord, type AvroType } from '../core/message/avro-schema.js';
+import { markRefusedValue } from '../core/base/refused-value.js';
 
 /** Every type of a definition, with the record field that first uses it. */
 export function locateTypes(root: AvroType): Map<AvroType, string> {
@@ -12,9 +13,9 @@ export function locateTypes(root: AvroType): Map<AvroType, string> {
   return located;
 }
 
-export function markNamedUnions(root: AvroType): void {
+export function markNamedUnions(root: AvroType, needsNames: (union: AvroType) => boolean): void {
   for (const type of locateTypes(root).keys()) {
-    if (type.type !== 'union' || recordsOf(type).length < 2) continue;
+    if (type.type !== 'union' || recordsOf(type).length < 2 || !needsNames(type)) continue;
     type.isNamed = true;
     for (const record of recordsOf(type)) record.isInNamedUnion = true;
   }
@@ -46,7 +47,8 @@ export function findNamedBranch(value: unknown, union: AvroType): AvroType | und
 }
 
 export function missingNameError(records: readonly AvroType[]): TypeError {
-  return new TypeError(`must have a "$type" that is one of ${records.map(({ name }) => name).join(', ')}`);
+  const names = records.map(({ name }) => name).join(', ');
+  return markRefusedValue(new TypeError(`must have a "$type" that is one of ${names}`));
 }
 
 function recordsOf(union: AvroType): AvroRecord[] {

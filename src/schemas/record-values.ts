@@ -1,6 +1,7 @@
 // Checks values against an Avro type and converts them. The Avro and JSON codecs differ only in the result that they build.
 import { toError } from '../core/base/errors.js';
 import { unionBranchesOf, type AvroField, type AvroRecord, type AvroType } from '../core/message/avro-schema.js';
+import { findRefusedValue, markRefusedValue } from '../core/base/refused-value.js';
 import { findNamedBranch, missingNameError, withRecordName } from './named-unions.js';
 import { scalarConverterFor } from './scalar-values.js';
 import { conversionCost, declaresPath, rankUnionBranches, undeclaredKeys, type PathTree } from './union-branches.js';
@@ -26,6 +27,7 @@ export interface ValueBuilder {
 export class FieldError extends TypeError {
   constructor(field: string | number, cause: unknown) {
     super(`${field}${cause instanceof FieldError ? '.' : ' '}${toError(cause).message}`);
+    if (findRefusedValue(cause) !== undefined) markRefusedValue(this);
   }
 }
 
@@ -129,26 +131,26 @@ function convertMissingField(
   if (!(field.default instanceof ValidatorDefault)) return convert(field.name, part, field.type);
   const converted = tryConvertDefault(part, field.type, convert);
   if (converted !== undefined || keepsMissingFields) return converted;
+  const approximation = tryConvertDefault(field.default.createApproximation(), field.type, convert);
+  if (approximation === undefined) throw unwritableDefaultError(field.name);
   warnOfUnwrittenDefault(field.default.subject);
-  return (
-    tryConvertDefault(field.default.createApproximation(), field.type, convert) ??
-    convert(field.name, field.default.toJSON(), field.type)
-  );
+  return approximation;
 }
 
-/** Without a default that can be written, an array gets null. A map gets undefined, and leaves the entry out. */
+/** Without a default, an array gets null. A map gets undefined, and leaves the entry out. */
 function convertMissingItem(
   name: string | number,
-  { type, items, createItem, onUnwrittenItem }: Exclude<AvroContainer, AvroRecord>,
+  { type, items, createItem }: Exclude<AvroContainer, AvroRecord>,
   convert: ConvertPart,
 ): unknown {
   if (createItem === undefined) return type === 'map' ? undefined : convert(name, null, items);
   const converted = tryConvertDefault(createItem(), items, convert);
-  if (converted !== undefined) return converted;
-  const substitute = type === 'map' ? undefined : tryConvertDefault(null, items, convert);
-  if (type === 'array' && substitute === undefined) throw new FieldError(name, new TypeError(UNWRITABLE_DEFAULT_TEXT));
-  onUnwrittenItem?.();
-  return substitute;
+  if (converted === undefined) throw unwritableDefaultError(name);
+  return converted;
+}
+
+function unwritableDefaultError(name: string | number): FieldError {
+  return new FieldError(name, markRefusedValue(new TypeError(UNWRITABLE_DEFAULT_TEXT)));
 }
 
 /** Returns undefined if there is no input or the type cannot hold it, as with a bigint above 64 bits. */

@@ -37,7 +37,7 @@ export class ValidatorDefault {
 export function warnOfUnwrittenDefault(subject: string): void {
   emitWarningOnce(
     'PULSEWORK_DEFAULT_NOT_WRITTEN',
-    `The codec cannot write the default of ${subject}, so consumers may receive null or another value. Set the value when you publish, or give the default as a valid input with prefault().`,
+    `The codec cannot write the default of ${subject}, so consumers receive it as the validator normalizes it. Set the value when you publish, or give the default as a valid input with prefault().`,
     subject,
   );
 }

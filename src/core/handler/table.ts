@@ -24,8 +24,8 @@ export function isNearlyFull(bytes: number, maxBytes: number): boolean {
 }
 
 /**
- * The latest value of each key of a topic. Iterating yields `[key, value]` for the valid values. Reads throw a
- * PulseworkError ILLEGAL_STATE unless a running runtime has loaded the table.
+ * The latest value of each key of a topic. Iterating yields `[key, value]`, and throws like `get` when it reaches an
+ * invalid value. Reads throw a PulseworkError ILLEGAL_STATE unless a running runtime has loaded the table.
  */
 export interface Table<Value = unknown> extends Iterable<[string, Value]> {
   readonly kind: 'table';

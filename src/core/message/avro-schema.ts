@@ -22,8 +22,6 @@ interface AvroAnnotations {
   readonly isOpen?: boolean | undefined;
   /** Creates the validator's default for an undefined item of an array or map. Returns undefined if it cannot. */
   readonly createItem?: (() => unknown) | undefined;
-  /** Called when that default cannot be written. */
-  readonly onUnwrittenItem?: (() => void) | undefined;
 }
 
 export interface AvroField {
@@ -91,9 +89,9 @@ export function parseAvro(definition: unknown, namespace = '', named = new Map<s
   const { type } = declared;
   const primitive = PRIMITIVES.find((name) => name === type);
   if (primitive !== undefined) return { type: primitive, name: primitive, ...parseAnnotations(declared) };
-  const { createItem, onUnwrittenItem } = declared;
-  if (type === 'array') return { type, name: type, items: parse(declared.items), createItem, onUnwrittenItem };
-  if (type === 'map') return { type, name: type, items: parse(declared.values), createItem, onUnwrittenItem };
+  const { createItem } = declared;
+  if (type === 'array') return { type, name: type, items: parse(declared.items), createItem };
+  if (type === 'map') return { type, name: type, items: parse(declared.values), createItem };
   if (type === 'record' || type === 'error' || type === 'enum' || type === 'fixed') {
     return parseNamedType(declared, namespace, named);
   }

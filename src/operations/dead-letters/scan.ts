@@ -1,5 +1,5 @@
 // One pass over the queues of a query: selection, progress and cancellation.
-import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
+import { assertTimeUnits } from '../../core/handler/mistaken-time.js';
 import { groupBy } from '../../core/base/group-by.js';
 import { Alarm } from '../../core/base/timers.js';
 import { fullTopicName } from '../../core/message/topic-name.js';
@@ -39,7 +39,7 @@ export class Scan {
   #skippedWithinLimit = 0;
 
   constructor(startPlan: StartPlan, transport: BrowsingTransport, query: DeadLetterQuery) {
-    warnOfMistakenTimes({ since: query.since, until: query.until }, { call: 'DeadLetters' }, startPlan.options);
+    assertTimeUnits('DeadLetters', { since: query.since, until: query.until }, startPlan.options.clock);
     this.#startPlan = startPlan;
     this.#query = query;
     this.#matchesQuery = createLetterMatcher(query);

@@ -1,5 +1,5 @@
 // Reports what would happen if a release took over now. It changes nothing.
-import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
+import { assertTimeUnits } from '../../core/handler/mistaken-time.js';
 import { ConfigurationError, PulseworkError, toError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { hours } from '../../core/base/options.js';
@@ -88,7 +88,7 @@ export async function rehearseSupervised(
   const application = runtimeOptionsOf(defineConfig(config), transport);
   const { declaredWorkflows: declared, allHandlers } = new WorkflowHandlers(config.workflows, config.workflowCodec);
   const start = planStart({ ...application, handlers: [...application.handlers, ...allHandlers] });
-  warnOfMistakenTimes({ since }, { call: 'rehearse' }, start.options);
+  assertTimeUnits('rehearse', { since }, start.options.clock);
   const selection = resolveSelection(config);
   if (!('listTopics' in transport)) {
     throw new ConfigurationError([

@@ -2,7 +2,7 @@
 // the ids, the `onCreate` values and the encryption.
 import { isPromise } from '../../core/base/is-promise.js';
 import { describeValue, catchIfPromise } from '../../core/base/errors.js';
-import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
+import { describeMistakenTimes } from '../../core/handler/mistaken-time.js';
 import {
   CAUSATION_ID_PROPERTY,
   CORRELATION_ID_PROPERTY,
@@ -20,6 +20,8 @@ import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import { encodePayload, publishRefusedError, type EncodingContext } from './payload-encoder.js';
 import { andThen } from './payload.js';
 import { encodeEventPayload, isWorkflowEvent, workflowOfEventTopic } from '../../core/records/workflow-codec.js';
+import { asItWasMade } from '../../core/message/message-copy.js';
+import { markRefusedValue } from '../../core/base/refused-value.js';
 
 const OPTION_NAMES = [
   'key',
@@ -73,7 +75,8 @@ export function encodeMessageSyncIfPossible(
 }
 
 /** @throws PulseworkError PUBLISH_REFUSED when the payload or an option is wrong. */
-export function snapshotMessage(outgoing: OutgoingMessage, audience: EncodingContext | undefined): MessageSnapshot {
+export function snapshotMessage(given: OutgoingMessage, audience: EncodingContext | undefined): MessageSnapshot {
+  const outgoing = asItWasMade(given);
   const { topic, payload } = outgoing;
   const options = snapshotOptions(outgoing);
   const content = encodePayload(outgoing, audience);
@@ -92,7 +95,10 @@ function producerOptionsOf(
   return tombstones === true || audience?.hasTable?.(name) === true ? withoutEncryptedBatches(producer) : producer;
 }
 
-/** Adds the parts that depend on when and where the message is sent. @throws the error of an `onCreate` hook */
+/**
+ * Adds the parts that depend on when and where the message is sent.
+ * @throws PulseworkError PUBLISH_REFUSED for a time in the wrong unit, or the error of an `onCreate` hook
+ */
 export function stampMessage(
   snapshot: MessageSnapshot,
   clock: Clock,
@@ -101,7 +107,7 @@ export function stampMessage(
 ): EncodedMessage | Promise<EncodedMessage> {
   const { topic, options, isWorkflowEvent: isEvent } = snapshot;
   const { parentProperties } = provenance;
-  warnOfMistakenOptions(snapshot, clock, audience);
+  checkTimeUnits(snapshot, clock);
   const created = isEvent
     ? undefined
     : audience?.creationHooks?.applyToMessage(topic.name, options.properties, parentProperties);
@@ -113,14 +119,13 @@ export function stampMessage(
   return toEncodedMessage(content, snapshot, properties, clock, provenance);
 }
 
-function warnOfMistakenOptions(
+function checkTimeUnits(
   { topic, options: { eventTime, deliverAt, deliverAfterMs } }: MessageSnapshot,
   clock: Clock,
-  audience: EncodingContext | undefined,
 ): void {
-  const logger = audience?.logger;
-  if ((eventTime ?? deliverAt ?? deliverAfterMs) === undefined || logger === undefined) return;
-  warnOfMistakenTimes({ eventTime, deliverAt, deliverAfterMs }, { topic: topic.name }, { logger, clock });
+  if ((eventTime ?? deliverAt ?? deliverAfterMs) === undefined) return;
+  const problem = describeMistakenTimes({ eventTime, deliverAt, deliverAfterMs }, clock.now());
+  if (problem !== undefined) throw markRefusedValue(publishRefusedError(topic.name, problem));
 }
 
 /** A workflow event has its `onCreate` values and its encryption in the payload. */

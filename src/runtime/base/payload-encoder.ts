@@ -5,6 +5,7 @@ import { bytesCodec, encodeIntoPooledBuffer, textCodec, type EncodedPayload } fr
 import { EMPTY_PROTOBUF_PROBLEM, isEmptyProtobufValue } from '../../core/message/compacted-topics.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import { encodeEventPayload, isWorkflowEvent, type WorkflowCodec } from '../../core/records/workflow-codec.js';
+import { markRefusedValue } from '../../core/base/refused-value.js';
 import type { Logger } from '../../ports/logger.js';
 import type { CreationHooks } from './creation-hooks.js';
 import { describeConversion, findLossyConversions, type LossyJsonConversion } from './lossy-json.js';
@@ -83,7 +84,7 @@ function encodeValidated(
   const changes = topic.codec.writesPlainJson === true ? findLossyConversions(value) : undefined;
   // Ignore changes to fields that the validator strips.
   const lost = changes?.find(({ dropsContent, path }) => dropsContent && valueAt(result.value, path) !== undefined);
-  if (lost !== undefined) throw publishRefusedError(topic.name, describeConversion(lost));
+  if (lost !== undefined) throw markRefusedValue(publishRefusedError(topic.name, describeConversion(lost)));
   const isTransformed = topic.encode === 'output' && topic.schema !== undefined;
   if (audience === undefined || (changes === undefined && !isTransformed)) return encoded;
   return checkHandlersCanDecode(topic, encoded, changes ?? [], audience);

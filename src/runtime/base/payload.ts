@@ -4,7 +4,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, catchIfPromise, toError } from '../../core/base/errors.js';
 import { decodeMessage, jsonCodec, textCodec, type Codec, type EncodedPayload } from '../../core/message/codec.js';
 import { copyKey, copyToOwnBuffer, copyToPooledBuffer } from '../../core/message/copy-bytes.js';
-import { PayloadWithRoundedIntegers, findRoundedIntegers } from './rounded-integers.js';
+import { findRoundedIntegerError, hideRoundedIntegers } from '../../core/message/rounded-integers.js';
 
 /** How payloads of one topic are read. */
 export interface PayloadReader {
@@ -39,7 +39,7 @@ export class SchemaMismatch extends DecodeFailure {
   }
 }
 
-/** Returns the validated payload, a PayloadWithRoundedIntegers or a DecodeFailure. Asynchronous only if the schema is. */
+/** Returns the validated payload or a DecodeFailure. Asynchronous only if the schema is. */
 export function decodePayload(message: EncodedPayload, { codec, schema, tombstones }: PayloadReader): unknown {
   const { payload: bytes } = message;
   let value: unknown;
@@ -53,16 +53,19 @@ export function decodePayload(message: EncodedPayload, { codec, schema, tombston
     return new DecodeFailure(`payload is not valid ${codec.name}: ${toError(error).message}`, error);
   }
   if (value === null && tombstones === true) return null;
-  const rounded = codec === jsonCodec && bytes !== null ? findRoundedIntegers(value, bytes) : undefined;
-  if (rounded === undefined) return validate(value, schema);
-  return andThen(validate(value, schema), (payload) =>
-    payload instanceof DecodeFailure
-      ? payload
-      : new PayloadWithRoundedIntegers(payload, {
-          ...rounded,
-          decodeWithDifferentNumbers: () => valueIfSyncAndValid(validate(rounded.decodeWithDifferentNumbers(), schema)),
-        }),
-  );
+  try {
+    if (codec.writesPlainJson === true && bytes !== null) hideRoundedIntegers(value, bytes);
+    return validate(value, schema);
+  } catch (error) {
+    return failureIfRounded(error);
+  }
+}
+
+/** A schema that reads a rounded integer rejects the payload. @throws any other error */
+function failureIfRounded(error: unknown): DecodeFailure {
+  const rounded = findRoundedIntegerError(error);
+  if (rounded === undefined) throw error;
+  return new DecodeFailure(rounded.message);
 }
 
 /** Retries, letters and the rest of a producer batch need the original, but a codec may change it or return a view of it. */
@@ -77,17 +80,12 @@ function copyForCodec(message: EncodedPayload, codec: Codec): EncodedPayload {
 function validate(value: unknown, schema: StandardSchemaV1 | undefined): unknown {
   if (schema === undefined) return value;
   const result = schema['~standard'].validate(value);
-  if (isPromiseLike(result)) return Promise.resolve(result).then((late) => valueOrMismatch(late, schema, value));
-  return valueOrMismatch(result, schema, value);
+  if (!isPromiseLike(result)) return valueOrMismatch(result, schema, value);
+  return Promise.resolve(result).then((late) => valueOrMismatch(late, schema, value), failureIfRounded);
 }
 
 function valueOrMismatch(result: StandardSchemaV1.Result<unknown>, schema: StandardSchemaV1, value: unknown): unknown {
   return result.issues === undefined ? result.value : new SchemaMismatch(schema, value, result.issues);
-}
-
-function valueIfSyncAndValid(result: unknown): unknown {
-  catchIfPromise(result);
-  return result instanceof DecodeFailure || isPromiseLike(result) ? undefined : result;
 }
 
 /** Like `then`, but synchronous for a plain value. */

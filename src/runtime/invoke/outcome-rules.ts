@@ -18,7 +18,9 @@ import { ruleListsInOrder, type RuleList } from '../plan/rule-order.js';
 import { findOutageCause } from '../base/publish-failure.js';
 import { hasErrorClass, isBuiltInErrorClass } from '../../core/base/error-class.js';
 import { tryRead } from '../../core/base/try-read.js';
-import { RoundedKeyError } from '../base/rounded-integers.js';
+import { describeMistakenDelay, withoutMistakenProbeDelay } from '../../core/handler/mistaken-time.js';
+import { findRoundedIntegerError } from '../../core/message/rounded-integers.js';
+import type { Clock } from '../../ports/clock.js';
 import { MissedRules } from './missed-rules.js';
 import { RuleMatches } from './rule-matches.js';
 
@@ -44,8 +46,10 @@ export class OutcomeRules {
   readonly #plan: RulesPlan;
   readonly #ruleLists: readonly RuleList[];
   readonly #missedRules: MissedRules;
+  readonly #clock: Clock;
 
-  constructor(plan: RulesPlan, logger: Logger) {
+  constructor(plan: RulesPlan, logger: Logger, clock: Clock) {
+    this.#clock = clock;
     this.#plan = plan;
     this.#ruleLists = ruleListsInOrder(plan);
     this.#missedRules = new MissedRules(plan, logger);
@@ -54,7 +58,7 @@ export class OutcomeRules {
   /** Validates a handler's return value. */
   fromResult(result: unknown): Outcome {
     const problem = this.#describeInvalidOutcome(result);
-    if (problem === undefined) return result as Outcome;
+    if (problem === undefined) return withoutMistakenProbeDelay(result as Outcome, this.#clock);
     return retry(
       new PulseworkError('HANDLER_RETURNED_NO_OUTCOME', `handler ${JSON.stringify(this.#plan.name)}${problem}`),
     );
@@ -63,7 +67,8 @@ export class OutcomeRules {
   /** Applies the first matching rule, or retries. */
   fromError(thrown: unknown): Outcome {
     const error = toError(thrown);
-    if (hasErrorClass(error, RoundedKeyError)) return undecodableOutcome(error);
+    const rounded = findRoundedIntegerError(error);
+    if (rounded !== undefined) return undecodableOutcome(rounded);
     const matches = new RuleMatches(error);
     const outcome = this.#match(matches, classFilterFor(error), false) ?? retry(error);
     if (outcome.kind !== 'dependency-down') this.#missedRules.check(matches, false);
@@ -134,7 +139,7 @@ export class OutcomeRules {
   #applyRule(rule: ErrorRule, error: Error): Outcome {
     const outcome: unknown = rule.outcome(error as never);
     const problem = this.#describeInvalidOutcome(outcome);
-    if (problem === undefined) return outcome as Outcome;
+    if (problem === undefined) return withoutMistakenProbeDelay(outcome as Outcome, this.#clock);
     catchIfPromise(outcome);
     const fault = isOutcome(outcome)
       ? `is invalid for handler ${JSON.stringify(this.#plan.name)}${problem}`
@@ -162,7 +167,8 @@ export class OutcomeRules {
   /** Describes an invalid outcome. The text is appended to the handler's name. */
   #describeInvalidOutcome(value: unknown): string | undefined {
     if (!isOutcome(value)) return ` must return an outcome such as success(), got ${describeValue(value)}`;
-    const problem = outcomeProblem(value) ?? this.#describeInvalidOutageScope(value);
+    const problem =
+      outcomeProblem(value) ?? describeMistakenDelay(value, this.#clock) ?? this.#describeInvalidOutageScope(value);
     return problem === undefined ? undefined : `: ${problem}`;
   }
 

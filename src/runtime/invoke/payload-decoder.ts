@@ -2,9 +2,7 @@
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
 import { findByOrigin } from '../../core/message/origin.js';
-import type { Logger } from '../../ports/logger.js';
 import { DecodeFailure, andThen, decodePayload, isPromiseLike, type PayloadReader } from '../base/payload.js';
-import { LOSSLESS_CODEC_HINT, PayloadWithRoundedIntegers, attachRoundedIntegers } from '../base/rounded-integers.js';
 import type { RestorePayload } from '../hooks/receive-hooks.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
@@ -13,16 +11,13 @@ import { Router } from './router.js';
 
 export class PayloadDecoder {
   readonly #plan: HandlerPlan;
-  readonly #logger: Logger;
   readonly #restorePayload: RestorePayload | undefined;
   readonly #router: Router | undefined;
   #restoredBytesByRun: WeakMap<HandlerRun, number> | undefined;
-  #hasWarnedOfRoundedIntegers = false;
 
-  constructor(plan: HandlerPlan, logger: Logger, restorePayload: RestorePayload | undefined) {
+  constructor(plan: HandlerPlan, restorePayload: RestorePayload | undefined) {
     this.#restorePayload = restorePayload;
     this.#plan = plan;
-    this.#logger = logger;
     this.#router = plan.routing && new Router(plan.routing, plan.unmatched === 'skip');
   }
 
@@ -54,15 +49,7 @@ export class PayloadDecoder {
   }
 
   createDelivery(record: DeliveryRecord, decoded: unknown, run: HandlerRun): Delivery {
-    if (!(decoded instanceof PayloadWithRoundedIntegers)) return new HandlerDelivery(record, this.#plan, decoded, run);
-    const delivery = new HandlerDelivery(record, this.#plan, decoded.payload, run);
-    attachRoundedIntegers(delivery, decoded.integers);
-    if (!this.#hasWarnedOfRoundedIntegers) {
-      this.#hasWarnedOfRoundedIntegers = true;
-      const fields = { ...record.lineFields(this.#plan.name), field: decoded.integers.firstFieldPath };
-      this.#logger.warn(`an integer above 2^53 lost digits; ${LOSSLESS_CODEC_HINT}`, fields);
-    }
-    return delivery;
+    return new HandlerDelivery(record, this.#plan, decoded, run);
   }
 
   #restoreAndDecode(record: DeliveryRecord, run: HandlerRun, restorePayload: RestorePayload): unknown {

@@ -5,7 +5,6 @@ import { describeValue } from '../../core/base/errors.js';
 import { isEventType, type EventType } from '../../core/handler/routing.js';
 import { skip, type Skip } from '../../core/outcome/outcome.js';
 import { DecodeFailure, SchemaMismatch } from '../base/payload.js';
-import { PayloadWithRoundedIntegers } from '../base/rounded-integers.js';
 import { describeTypeLocation, type RoutingPlan } from '../plan/routes.js';
 import { eventTypesOfSchema, type SchemaEventTypes } from '../plan/schema-event-types.js';
 import type { ArrivedMessage } from '../state/arrived-message.js';
@@ -50,8 +49,7 @@ export class Router {
     if (this.#isByProperty) return decoded;
     if (decoded instanceof DecodeFailure) return this.#unknownTypeOr(decoded);
     if (decoded === null && this.#skipsUnmatched) return new SkippedMessage('no route matches a tombstone');
-    const payload = decoded instanceof PayloadWithRoundedIntegers ? decoded.payload : decoded;
-    return this.#choose(this.#typeIn(payload), run) ?? decoded;
+    return this.#choose(this.#typeIn(decoded), run) ?? decoded;
   }
 
   #choose(type: unknown, run: HandlerRun): UnmatchedMessage | undefined {

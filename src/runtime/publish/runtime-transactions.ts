@@ -1,5 +1,5 @@
 // Implements `runtime.transaction()` and the startup check that the broker supports transactions.
-import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
+import { assertTimeUnits } from '../../core/handler/mistaken-time.js';
 import { exponentialBackoff } from '../../core/outcome/backoff.js';
 import { PulseworkError, TransportError, toError, type ErrorCode } from '../../core/base/errors.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
@@ -87,9 +87,8 @@ export class RuntimeTransactions {
     checkOptionsArgument(TRANSACTION_OPTIONS, options, check);
     check.throwIfAny();
     const { timeoutMs = DEFAULT_TRANSACTIONAL_OPTIONS.timeoutMs, scalable = false } = options;
-    const { clock, publishers } = this.#deps;
-    const logger = publishers.audience?.logger;
-    if (logger !== undefined) warnOfMistakenTimes({ timeoutMs }, { call: 'transaction' }, { logger, clock });
+    const { clock } = this.#deps;
+    assertTimeUnits('transaction', { timeoutMs }, clock);
     const deadlineMs = clock.elapsedMs() + timeoutMs;
     const scope = new TransactionScope({ ...this.#deps, runner: this.#runner, deadlineMs, timeoutMs, scalable });
     this.#scopes.add(scope);

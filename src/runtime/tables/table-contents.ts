@@ -2,6 +2,7 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import type { TableValues } from '../../core/handler/table.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
+import { markRefusedValue } from '../../core/base/refused-value.js';
 import { DecodeFailure } from '../base/payload.js';
 
 /** Approximates the map slot, the entry and the headers of the key and the value. */
@@ -34,27 +35,28 @@ export class TableContents implements TableValues {
   invalidKeyCount: number = 0;
   readonly #topic: string;
   readonly #entries: Map<string, Entry> = new Map();
-  readonly #onKeyOmitted: ((key: string) => void) | undefined;
   #isFirstPass = true;
 
-  /** @param onKeyOmitted called when an iteration passes over a key with an invalid value. */
-  constructor(topic: string, onKeyOmitted?: (key: string) => void) {
+  constructor(topic: string) {
     this.#topic = topic;
-    this.#onKeyOmitted = onKeyOmitted;
   }
 
   get(key: string): unknown {
     const value = this.#entries.get(key)?.value;
-    if (!(value instanceof DecodeFailure)) return value;
-    const message = `the latest value of a key in table ${this.#topic} is invalid: ${value.error.message}`;
-    throw new PulseworkError('PAYLOAD_UNDECODABLE', `${message}; publish a valid value or a tombstone for the key`);
+    if (value instanceof DecodeFailure) throw this.#invalidValueError(value);
+    return value;
   }
 
   *[Symbol.iterator](): Iterator<[string, unknown]> {
     for (const [key, { value }] of this.#entries) {
-      if (value instanceof DecodeFailure) this.#onKeyOmitted?.(key);
-      else if (value !== undefined) yield [key, value];
+      if (value instanceof DecodeFailure) throw markRefusedValue(this.#invalidValueError(value));
+      if (value !== undefined) yield [key, value];
     }
+  }
+
+  #invalidValueError({ error }: DecodeFailure): PulseworkError {
+    const message = `the latest value of a key in table ${this.#topic} is invalid: ${error.message}`;
+    return new PulseworkError('PAYLOAD_UNDECODABLE', `${message}; publish a valid value or a tombstone for the key`);
   }
 
   *invalidValues(): Iterable<readonly [key: string, failure: DecodeFailure]> {

@@ -3,7 +3,6 @@ import { toError } from '../../core/base/errors.js';
 import { WriterSchemas, type SchemaRegistry } from '../../core/client/writer-schemas.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { DecodeFailure, andThen, decodePayload, isPromiseLike } from '../base/payload.js';
-import { PayloadWithRoundedIntegers } from '../base/rounded-integers.js';
 import type { RestorePayload } from '../hooks/receive-hooks.js';
 import type { TablePlan } from '../plan/table-plans.js';
 
@@ -12,7 +11,6 @@ export interface TableDecoderServices {
   /** The `onReceive` hooks of the runtime's plugins. */
   readonly restorePayload: RestorePayload | undefined;
   readonly signal: AbortSignal;
-  readonly onRoundedIntegers: (field: string) => void;
   /** Called with the size of each payload that the plugins return. */
   readonly onRestored?: ((length: number) => void) | undefined;
 }
@@ -23,15 +21,11 @@ export interface TableDecoderServices {
  */
 export function createTableDecoder(
   { table: { topic: declared }, topic }: TablePlan,
-  { registry, restorePayload, signal, onRoundedIntegers, onRestored }: TableDecoderServices,
+  { registry, restorePayload, signal, onRestored }: TableDecoderServices,
 ): (message: ReceivedMessage) => unknown {
   const reader = { codec: declared.codec, schema: declared.schema, tombstones: true };
   const schemas = reader.codec.pulsar && new WriterSchemas(registry);
-  const unwrap = (decoded: unknown): unknown => {
-    if (!(decoded instanceof PayloadWithRoundedIntegers)) return decoded ?? undefined;
-    onRoundedIntegers(decoded.integers.firstFieldPath);
-    return decoded.payload ?? undefined;
-  };
+  const unwrap = (decoded: unknown): unknown => decoded ?? undefined;
   const decode = (message: ReceivedMessage): unknown => {
     try {
       const decoded = decodePayload(message, reader);

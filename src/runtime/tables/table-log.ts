@@ -1,5 +1,5 @@
 // The log lines of one table. Each kind is limited, because a topic can hold millions of bad messages.
-import { minutes, seconds } from '../../core/base/options.js';
+import { seconds } from '../../core/base/options.js';
 import { formatMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Clock } from '../../ports/clock.js';
@@ -9,7 +9,6 @@ import type { TableContents } from './table-contents.js';
 
 const MAX_INVALID_KEYS_PER_LOAD = 10;
 const INVALID_VALUE_INTERVAL_MS = seconds(1);
-const OMITTED_KEY_INTERVAL_MS = minutes(1);
 
 export class TableLog {
   readonly #topic: string;
@@ -18,7 +17,6 @@ export class TableLog {
   readonly #redact: (text: string) => string;
   readonly #loggedWarnings: Set<string> = new Set();
   #nextInvalidValueMs = 0;
-  #nextOmittedKeyMs = 0;
 
   constructor(
     topic: string,
@@ -54,15 +52,6 @@ export class TableLog {
     if (this.#clock.elapsedMs() < this.#nextInvalidValueMs) return;
     this.#nextInvalidValueMs = this.#clock.elapsedMs() + INVALID_VALUE_INTERVAL_MS;
     this.#warnAboutValue(key, failure, invalidKeys);
-  }
-
-  omittedKey(key: string): void {
-    if (this.#clock.elapsedMs() < this.#nextOmittedKeyMs) return;
-    this.#nextOmittedKeyMs = this.#clock.elapsedMs() + OMITTED_KEY_INTERVAL_MS;
-    this.#logger.warn(
-      'iterating the table omitted a key with an invalid value, as if it were deleted; publish a valid value or a tombstone',
-      { topic: this.#topic, key: this.#redact(key) },
-    );
   }
 
   skippedMessage({ id, unreadable }: ReceivedMessage): void {

@@ -1,6 +1,6 @@
 // Answers a callback by its token. The workflow's worker decides between the answers and the timeout, and the caller
 // reads that decision from the store.
-import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
+import { assertTimeUnits } from '../../core/handler/mistaken-time.js';
 import { describeValue } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
@@ -45,7 +45,7 @@ export async function resolveCallback(
   const key = workflowOfToken(token);
   if (key === undefined) return 'gone';
   if (!host.names.includes(key.name)) throw notRegisteredError(key.name, host.names);
-  warnOfMistakenTimes({ timeoutMs: options.timeoutMs }, { workflow: key.name, id: key.id, call: 'resolve' }, host);
+  assertTimeUnits('resolve', { timeoutMs: options.timeoutMs }, host.clock);
   const name = answerNameOf(token);
   const read = (): Promise<WorkflowSnapshot | undefined> => host.records.quiet.runs.readCallback(key, token);
   const call = { key, options, read, what: 'resolve() for a callback', startedMs: host.clock.elapsedMs() };

@@ -1,7 +1,7 @@
 // Checks the options of a start, and turns them into its event.
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
-import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
+import { assertTimeUnits } from '../../core/handler/mistaken-time.js';
 import { START_OPTIONS_EVENT_FORMAT } from '../../core/records/workflow-codec.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { WorkflowReference } from '../define/definition.js';
@@ -80,7 +80,7 @@ export function validateStart(
   }
   check.throwIfAny();
   const { startAt, timeoutMs } = options;
-  warnOfMistakenTimes({ startAt, timeoutMs }, { workflow: key.name, id: key.id, call: 'start' }, host);
+  assertTimeUnits('start', { startAt, timeoutMs }, host.clock);
   return key;
 }
 

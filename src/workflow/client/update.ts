@@ -1,5 +1,5 @@
 // Sends an update to a running workflow, and reads its answer from the store.
-import { warnOfMistakenTimes } from '../../core/handler/mistaken-time.js';
+import { assertTimeUnits } from '../../core/handler/mistaken-time.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { seconds } from '../../core/base/options.js';
@@ -65,7 +65,7 @@ const UPDATE_OPTIONS = {
 export async function executeUpdate(host: ClientHost, sender: RunSender, given: UpdateCall): Promise<unknown> {
   const { key, name, options } = given;
   assertValidOptions('update', UPDATE_OPTIONS, options);
-  warnOfMistakenTimes({ timeoutMs: options.timeoutMs }, { workflow: key.name, id: key.id, call: 'update' }, host);
+  assertTimeUnits('update', { timeoutMs: options.timeoutMs }, host.clock);
   const what = `update ${JSON.stringify(name)}`;
   const call = { ...given, what, startedMs: host.clock.elapsedMs() };
   const snapshot = await readTargetRun(host, call, sender.address ?? {});

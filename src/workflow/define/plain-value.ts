@@ -1,6 +1,7 @@
 // Converts values to and from the JSON that is stored. Both directions copy, so user code never shares an object with
 // the journal. A type that JSON lacks is stored as `{ "$pulsework": type, "value": ... }`.
-import { describeValue, isError, toError } from '../../core/base/errors.js';
+import { describeValue, toError } from '../../core/base/errors.js';
+import { hasNoClass, hasToJson, hidesItsContent, tagOf } from '../../core/base/hidden-content.js';
 import { WorkflowError } from './workflow-errors.js';
 import { watchCopy } from './lost-getters.js';
 
@@ -141,8 +142,7 @@ function consistsOfFields(value: object): boolean {
 }
 
 function encodeBuiltIn(value: object, path: Path, above: Set<object>): unknown {
-  // Unlike `instanceof`, this recognises values from other realms.
-  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  const type = tagOf(value);
   if (type === 'Map' || type === 'Set') return taggedValue(type, encodeItems(value as Iterable<unknown>, path, above));
   if (type === 'Date' && !Number.isNaN((value as Date).getTime())) {
     return taggedValue(type, (value as Date).toISOString());
@@ -181,17 +181,7 @@ function encodePart(part: unknown, name: number | string, path: Path, above: Set
 
 /** Detects objects that their enumerable fields do not describe. */
 function hasUnserializableState(value: object): boolean {
-  if (Symbol.iterator in value || isError(value)) return true;
-  if (typeof (value as { readonly toJSON?: unknown }).toJSON === 'function') return true;
-  if (hasNoClass(value) || Object.keys(value).length > 0) return false;
-  // An instance with methods or getters but no visible fields keeps its state in private fields.
-  return Object.getOwnPropertyNames(Object.getPrototypeOf(value)).some((name) => name !== 'constructor');
-}
-
-/** An object without a prototype, or a literal from any realm, such as the sandbox of a test runner. */
-function hasNoClass(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === null || Object.getPrototypeOf(prototype) === null;
+  return Symbol.iterator in value || hasToJson(value) || hidesItsContent(value);
 }
 
 function mapFields(value: object, map: (part: unknown) => unknown): Record<string, unknown> {

@@ -5,6 +5,7 @@ import { defineHandler, type HandlerDefinition } from '../../core/handler/handle
 import { defer, poison, success, type Outcome } from '../../core/outcome/outcome.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowCodec } from '../../core/records/workflow-codec.js';
+import { hasHiddenIntegers } from '../../core/message/rounded-integers.js';
 import { MAX_SHARED_STARTS } from '../../ports/shared-starts.js';
 import type { StoreTraits } from '../../ports/store-traits.js';
 import {
@@ -20,6 +21,8 @@ import { storePublishedEvent } from './call-receipts.js';
 import { deadLetterReason, outcomeOfStoreError, wakesWorkflow } from './event-intake.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { messageIdentityOf } from './trigger-events.js';
+import { acceptRoundedEvent } from './rounded-values.js';
+import { withPayload } from './trigger-versions.js';
 
 const NEWER_FORMAT_RETRY_MS = seconds(30);
 /** Longer than a deploy. Later events of the same workflow wait behind the deferred one. */
@@ -53,7 +56,8 @@ export function createEventHandler(
       if (isNewerFormat(payload)) return deferUntilWorkerUpgrade(name, delivery, deps());
       if (!decodedEvents.has(payload)) deps().plainDataWarning?.checkTopicEvent(name, payload, publishTimeMs);
       if (isUrgent(name, payload, deps())) barrierCount += 1;
-      return handle(name, delivery, deps(), { redact, hasCodec: codec !== undefined });
+      const handleEvent = hasHiddenIntegers(payload) ? handleWithRoundedIntegers : handle;
+      return handleEvent(name, delivery, deps(), { redact, hasCodec: codec !== undefined });
     },
   });
   // A run keeps its slot until its barrier arrives, so a worker that fell behind on barriers would run almost nothing.
@@ -88,11 +92,27 @@ function deferUntilWorkerUpgrade(
   return defer(NEWER_FORMAT_RETRY_MS, reason);
 }
 
+interface ReportingOptions {
+  readonly redact: Redact | undefined;
+  readonly hasCodec: boolean;
+}
+
+async function handleWithRoundedIntegers(
+  name: string,
+  delivery: Delivery<EventMessage>,
+  deps: IntakeDependencies,
+  options: ReportingOptions,
+): Promise<Outcome> {
+  const event = await acceptRoundedEvent(delivery.payload, deps.versions(name));
+  if (event instanceof Error) return poison(event);
+  return handle(name, withPayload(delivery, event) as Delivery<EventMessage>, deps, options);
+}
+
 async function handle(
   name: string,
   delivery: Delivery<EventMessage>,
   deps: IntakeDependencies,
-  { redact, hasCodec }: { readonly redact: Redact | undefined; readonly hasCodec: boolean },
+  { redact, hasCodec }: ReportingOptions,
 ): Promise<Outcome> {
   const { payload, properties, publishTimeMs } = delivery;
   const { id, kind, pulseworkCallId: callId } = payload;

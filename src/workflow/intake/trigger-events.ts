@@ -5,13 +5,14 @@ import { MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import { FIRST_PUBLISH_TIME_PROPERTY } from '../../core/message/origin.js';
 import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
 import { replaySuffix, reportSuppressed } from '../../runtime/base/replay-marks.js';
-import { toStoredValue } from '../define/plain-value.js';
+import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, type WorkflowTrigger } from '../define/triggers.js';
 import { isStringMap, type EventMessage } from '../events/event-message.js';
 import { storeEvent, deadLetterReason } from './event-intake.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import type { IntakeResult } from './intake-result.js';
+import { toStoredTriggerValue } from './rounded-values.js';
 
 /** Stores the events of one message. @returns why one of them was rejected. @throws store errors */
 export async function storeTriggerEvents(
@@ -84,22 +85,31 @@ function mergeIntoSignalWithStart(events: readonly EventMessage[]): EventMessage
   });
 }
 
-/** @throws the errors of the trigger's functions */
-export function eventOf(trigger: WorkflowTrigger, message: Delivery): EventMessage | undefined {
+/** @throws the errors of the trigger's functions, and that of a rounded integer which the workflow would receive */
+export async function eventOf(
+  trigger: WorkflowTrigger,
+  message: Delivery,
+  { options }: DeclaredWorkflow,
+): Promise<EventMessage | undefined> {
   const id = trigger.id(message);
   if (id === undefined) return undefined;
   requireString('id', id);
   if (trigger.kind === 'signal') {
     const eventId = (trigger.eventId ?? messageIdentityOf)(message);
     requireString('eventId', eventId);
-    const payload = toStoredValue((trigger.payload ?? payloadOf)(message), `signal ${JSON.stringify(trigger.signal)}`);
+    const given = (trigger.payload ?? payloadOf)(message);
+    const payload = await toStoredTriggerValue(
+      given,
+      options.signals?.[trigger.signal],
+      `signal ${JSON.stringify(trigger.signal)}`,
+    );
     return { v: 1, id, kind: 'signal', name: trigger.signal, eventId: eventId + replaySuffix(message), payload };
   }
   const attributes = trigger.attributes?.(message) ?? {};
   if (!isStringMap(attributes)) {
     throw new TypeError('the "attributes" function of a trigger must return an object with string values');
   }
-  const input = toStoredValue((trigger.input ?? payloadOf)(message), 'the workflow input');
+  const input = await toStoredTriggerValue((trigger.input ?? payloadOf)(message), options.input, 'the workflow input');
   return {
     v: 1,
     id,

@@ -4,10 +4,10 @@
 // `trigger-forwarding.ts` passes messages to the versions that a worker lacks.
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
+import { revealRoundedIntegers } from '../../core/message/rounded-integers.js';
 import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { decodePayload, DecodeFailure } from '../../runtime/base/payload.js';
-import { PayloadWithRoundedIntegers } from '../../runtime/base/rounded-integers.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { asCallbackTrigger, type CallbackTrigger, type WorkflowTrigger } from '../define/triggers.js';
@@ -74,11 +74,13 @@ export function handlerNameOf(
 export async function decodeForTrigger({ topic }: AnyTrigger, encoded: EncodedPayload): Promise<unknown> {
   const payload = await decodePayload(encoded, topic);
   if (payload instanceof DecodeFailure) throw payload.error;
-  return payload instanceof PayloadWithRoundedIntegers ? payload.payload : payload;
+  return payload;
 }
 
-export function decodeWithoutSchema(trigger: AnyTrigger, encoded: EncodedPayload): Promise<unknown> {
-  return decodeForTrigger({ ...trigger, topic: { ...trigger.topic, schema: undefined } }, encoded);
+/** For comparing fields. The schemas have already shown that they ignore any rounded integer. */
+export async function decodeWithoutSchema(trigger: AnyTrigger, encoded: EncodedPayload): Promise<unknown> {
+  const topic = { ...trigger.topic, schema: undefined };
+  return revealRoundedIntegers(await decodeForTrigger({ ...trigger, topic }, encoded));
 }
 
 /** Copies the getters of a delivery too. */
@@ -124,7 +126,7 @@ export async function eventsByVersion(
   const results = await readByVersion(subscription, message, encoded, async ({ workflow, triggers }, own) => {
     const events: EventMessage[] = [];
     for (const trigger of triggers) {
-      const event = eventOf(trigger, own);
+      const event = await eventOf(trigger, own, workflow);
       const payload = { output: own.payload, readUnparsed: () => decodeWithoutSchema(trigger, encoded()) };
       if (event !== undefined) events.push(await withoutRepeatedTransform(event, trigger, workflow, payload, logger));
     }

@@ -1,4 +1,5 @@
-// A timestamp in place of a delay, or a date from epoch seconds, causes a warning. The worker still uses the value.
+// A timestamp in place of a delay, or a date from epoch seconds, is rejected.
+import { inspect } from 'node:util';
 import {
   days,
   defer,
@@ -36,33 +37,33 @@ async function start(outcome: (dueMs: number) => Outcome): Promise<{ fleet: Test
   return { fleet, calls: () => calls };
 }
 
-function logged(fleet: TestFleet, text: string): readonly object[] {
-  return fleet.logs.filter(({ message }) => message.includes(text)).map(({ fields }) => fields);
-}
-
-it.each<[string, (dueMs: number) => Outcome]>([
-  ['defer()', (dueMs) => defer(dueMs)],
-  ['retryAfter()', (dueMs) => retryAfter(dueMs)],
-  ['retryAfterMs', (retryAfterMs) => dependencyDown('bank', { retryAfterMs })],
-])('a timestamp in %s causes a warning, and the message keeps waiting', async (parameter, outcome) => {
+it.each<[string, string, (dueMs: number) => Outcome]>([
+  ['defer()', TIMESTAMP, (dueMs) => defer(dueMs)],
+  ['retryAfter()', TIMESTAMP, (dueMs) => retryAfter(dueMs)],
+  ['defer()', SECONDS, (dueMs) => defer(inSeconds(dueMs))],
+])('a time in %s that %s fails the attempt', async (call, problem, outcome) => {
   const { fleet, calls } = await start(outcome);
   await fleet.publish(orders, 1);
   await fleet.advanceBy(minutes(10));
 
-  expect(logged(fleet, TIMESTAMP)).toMatchObject([{ handler: 'send', parameter }]);
-  expect(calls()).toBe(1);
-});
-
-it('a deferral until a date from epoch seconds causes a warning, and ends at once', async () => {
-  const { fleet, calls } = await start((dueMs) => defer(inSeconds(dueMs)));
-  await fleet.publish(orders, 1);
-  await fleet.advanceBy(1_000);
-
-  expect(logged(fleet, SECONDS)).toMatchObject([{ handler: 'send', parameter: 'defer()' }]);
+  expect(logText(fleet)).toContain(call);
+  expect(logText(fleet)).toContain(problem);
   expect(calls()).toBe(2);
 });
 
-it('the messages of a batch cause one warning together', async () => {
+function logText({ logs }: TestFleet): string {
+  return inspect(logs, { depth: 5, maxStringLength: null });
+}
+
+it('dependencyDown() probes after its default delay if "retryAfterMs" is a timestamp', async () => {
+  const { fleet, calls } = await start((retryAfterMs) => dependencyDown('bank', { retryAfterMs }));
+  await fleet.publish(orders, 1);
+  await fleet.advanceBy(minutes(10));
+
+  expect(calls()).toBe(2);
+});
+
+it('the messages of a batch that is deferred by a timestamp are dead-lettered', async () => {
   const handler = defineHandler({
     name: 'send',
     source: orders,
@@ -72,9 +73,10 @@ it('the messages of a batch cause one warning together', async () => {
   });
   await using fleet: TestFleet = await testFleet({ handlers: [handler] }, { workers: 1 });
   for (const order of [1, 2, 3]) await fleet.publish(orders, order);
-  await fleet.advanceBy(minutes(1));
+  await fleet.advanceBy(hours(1));
 
-  expect(logged(fleet, TIMESTAMP)).toHaveLength(1);
+  const letter = { reason: expect.stringContaining(TIMESTAMP) };
+  expect(fleet.deadLetters(orders)).toMatchObject([letter, letter, letter]);
 });
 
 it.each<[string, string, (dueMs: number) => MessageOptions]>([
@@ -82,37 +84,37 @@ it.each<[string, string, (dueMs: number) => MessageOptions]>([
   ['deliverAt', SECONDS, (dueMs) => ({ deliverAt: inSeconds(dueMs) })],
   ['deliverAt', TIMESTAMP, (dueMs) => ({ deliverAt: new Date(dueMs + dueMs) })],
   ['eventTime', SECONDS, (dueMs) => ({ eventTime: inSeconds(dueMs) })],
-])('a message whose %s %s is published with a warning', async (parameter, warning, options) => {
-  const { fleet } = await start((dueMs) => success(mails.message('hello', options(dueMs))));
+])('a message whose %s %s is rejected', async (parameter, problem, options) => {
+  const { fleet, calls } = await start((dueMs) => success(mails.message('hello', options(dueMs))));
   await fleet.publish(orders, 1);
-  const publisher = fleet.worker(1).runtime.publisher(topic<string>('notes'));
-  await fleet.run(publisher.publish('hello', options(fleet.clock.now())));
-  await fleet.advanceBy(1_000);
+  const publishing = fleet.worker(1).runtime.publisher(mails).publish('hello', options(fleet.clock.now()));
 
-  expect(logged(fleet, warning)).toHaveLength(2);
-  for (const name of ['mails', 'notes']) {
-    expect(logged(fleet, warning)).toContainEqual(expect.objectContaining({ topic: name, parameter }));
-  }
-  expect(fleet.published(mails)).toHaveLength(1);
+  await expect(publishing).rejects.toMatchObject({
+    code: 'PUBLISH_REFUSED',
+    message: expect.stringMatching(`"${parameter}" .*${problem}`),
+  });
+  await fleet.advanceBy(minutes(1));
+  expect(calls()).toBe(2);
+  expect(fleet.published(mails)).toEqual([]);
 });
 
-it('the operations warn of a range that begins at a date from epoch seconds', async () => {
+it('the operations reject a range that begins at a date from epoch seconds', async () => {
   const { fleet } = await start(() => success());
   const since = inSeconds(fleet.clock.now());
-  await fleet.operate((config, transport) => new DeadLetters({ ...config, transport }).groups({ since }));
-  await fleet.operate((config, transport) => new Messages({ ...config, transport }).replay({ handler: 'send', since }));
 
-  expect(logged(fleet, SECONDS)).toMatchObject([
-    { call: 'DeadLetters', parameter: 'since' },
-    { call: 'Messages', parameter: 'since' },
-  ]);
+  await expect(
+    fleet.operate((config, transport) => new DeadLetters({ ...config, transport }).groups({ since })),
+  ).rejects.toThrow(SECONDS);
+  await expect(
+    fleet.operate((config, transport) => new Messages({ ...config, transport }).replay({ handler: 'send', since })),
+  ).rejects.toThrow(SECONDS);
 });
 
-it('a transaction warns of a timestamp as its timeout', async () => {
+it('a transaction rejects a timestamp as its timeout', async () => {
   const { fleet } = await start(() => success());
-  await fleet.run(fleet.worker(1).runtime.transaction(() => undefined, { timeoutMs: fleet.clock.now() }));
+  const { runtime } = fleet.worker(1);
 
-  expect(logged(fleet, TIMESTAMP)).toMatchObject([{ call: 'transaction', parameter: 'timeoutMs' }]);
+  await expect(runtime.transaction(() => undefined, { timeoutMs: fleet.clock.now() })).rejects.toThrow(TIMESTAMP);
 });
 
 it.each<[string, (dueMs: number) => Outcome]>([
@@ -123,7 +125,7 @@ it.each<[string, (dueMs: number) => Outcome]>([
   ['a retry after an hour', () => retryAfter(hours(1))],
   ['a delayed message', (dueMs) => success(mails.message('hello', { deliverAt: new Date(dueMs) }))],
   ['an event of last century', () => success(mails.message('hello', { eventTime: new Date('1975-01-01') }))],
-])('%s causes no warning', async (_, outcome) => {
+])('%s is accepted', async (_, outcome) => {
   const { fleet } = await start(outcome);
   await fleet.publish(orders, 1);
   await fleet.advanceBy(minutes(2));

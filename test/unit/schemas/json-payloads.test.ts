@@ -89,7 +89,7 @@ it.each([
   ['through a hash', (id: string) => createHash('sha256').update(id).digest('hex')],
 ])('a message is dead-lettered if its idempotency key uses an id that JSON parsing rounded (%s)', async (_, keyOf) => {
   const { kit, receive } = await consuming(
-    orders,
+    topic('orders'),
     onceBy(({ id }) => keyOf(String(id))),
   );
   await receive(...ORDERS);
@@ -98,17 +98,15 @@ it.each([
   expect(kit.deadLetters(orders)).toMatchObject([letter, letter]);
 });
 
-it('an idempotent handler warns once that JSON parsing rounded a large integer, and still deduplicates on another field', async () => {
+it('an idempotent handler that ignores a rounded integer deduplicates on another field', async () => {
   const { seen, receive, problems } = await consuming(
-    orders,
+    topic('orders'),
     onceBy(({ ref }) => ref),
   );
-  await receive('{"id":1e300,"ref":"1234567890123456789"}');
-  expect(problems()).toBe('');
-  await receive(...ORDERS, ...ORDERS);
+  await receive('{"id":1e300,"ref":"1234567890123456789"}', ...ORDERS, ...ORDERS);
 
   expect(seen).toHaveLength(3);
-  expect(problems().match(/lost digits.*payload\.id/g)).toHaveLength(1);
+  expect(problems()).toBe('');
 });
 
 it('with losslessJsonCodec, messages whose 64-bit ids differ by 1 are not treated as duplicates', async () => {

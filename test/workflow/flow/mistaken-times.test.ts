@@ -1,9 +1,9 @@
-// A timestamp in place of a delay, or a date from epoch seconds, causes a warning. The workflow still uses the value.
-import { days, defer, dependencyDown, hours, minutes, retryAfter, topic } from 'pulsework';
+// A timestamp in place of a delay, or a date from epoch seconds, blocks a run or fails an attempt.
+import { days, defer, dependencyDown, hours, minutes, retryAfter, topic, type Outcome } from 'pulsework';
 import type { ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { charges, forever, play, reply, timedRun, type TimedRun } from '../../support/workflow/timed-run.js';
+import { charges, forever, deploy, play, reply, timedRun, type TimedRun } from '../../support/workflow/timed-run.js';
 
 const TIMESTAMP = 'looks like a timestamp';
 const SECONDS = 'looks like epoch seconds';
@@ -25,62 +25,67 @@ it.each<[string, string, Call]>([
   ['flow.step', 'timeoutMs', (flow, timeoutMs) => flow.step('ship', () => 1, { timeoutMs })],
   ['flow.step', 'heartbeatTimeoutMs', (flow, ms) => flow.step('ship', () => 1, { heartbeatTimeoutMs: ms })],
   ['flow.publish', 'deliverAfterMs', (flow, deliverAfterMs) => flow.publish(mails, 'hello', { deliverAfterMs })],
-  ['a step that defers', 'defer()', (flow, dueMs) => flow.step('ship', () => defer(dueMs))],
-  ['a step that retries', 'retry delay', (flow, dueMs) => flow.step('ship', () => retryAfter(dueMs))],
-  [
-    'a step in an outage',
-    'retry delay',
-    (flow, retryAfterMs) => flow.step('ship', () => dependencyDown('bank', { retryAfterMs })),
-  ],
-])('%s warns of a timestamp as its %s', async (_, parameter, call) => {
-  const { at, logged } = await play((flow) => call(flow, flow.now() + hours(1)));
-  await at(1);
+])('%s blocks the run if its %s is a timestamp', async (_, parameter, call) => {
+  const { describeAt } = await play((flow) => call(flow, flow.now() + hours(1)));
 
-  expect(logged(TIMESTAMP)).toMatchObject([{ parameter }]);
+  expect(await describeAt(1)).toMatchObject(blockedBy(`"${parameter}" .*${TIMESTAMP}`));
 });
+
+function blockedBy(pattern: string): object {
+  return { status: 'blocked', problem: { message: expect.stringMatching(pattern) } };
+}
 
 it.each<[string, string, Call]>([
   ['flow.sleep', 'until', (flow, dueMs) => flow.sleep('trial', inSeconds(dueMs))],
   ['flow.publish', 'deliverAt', (flow, dueMs) => flow.publish(mails, 'hello', { deliverAt: inSeconds(dueMs) })],
-  [
-    'a step that defers',
-    'defer()',
-    (flow, dueMs) => flow.step('ship', ({ attempt }) => (attempt < 5 ? defer(inSeconds(dueMs)) : 'shipped')),
-  ],
-])('%s warns of a date from epoch seconds as its %s, and does not wait', async (_, parameter, call) => {
-  const { endingAt, logged } = await play((flow) => call(flow, flow.now() + days(14)));
+])('%s blocks the run if its %s is a date from epoch seconds', async (_, parameter, call) => {
+  const { describeAt } = await play((flow) => call(flow, flow.now() + days(14)));
 
-  expect(await endingAt(1)).toBe('completed in minute 0');
-  expect(logged(SECONDS)).toMatchObject([{ parameter, value: expect.stringMatching(/^1970-01-/) }]);
+  expect(await describeAt(1)).toMatchObject(blockedBy(`"${parameter}" .*${SECONDS}`));
 });
 
-it('a workflow warns of a timestamp as the delay in the reply of a remote step', async () => {
+it.each<[string, string, (dueMs: number) => Outcome]>([
+  ['defer()', TIMESTAMP, (dueMs) => defer(dueMs)],
+  ['retryAfter()', TIMESTAMP, (dueMs) => retryAfter(dueMs)],
+  ['defer()', SECONDS, (dueMs) => defer(inSeconds(dueMs))],
+])('a step whose time in %s %s uses its attempts, and then holds the run', async (_, problem, outcome) => {
+  const { describeAt } = await play((flow, { clock }) => flow.step('ship', () => outcome(clock.now() + hours(1))));
+
+  expect(await describeAt(600)).toMatchObject({ ...blockedBy(problem), status: 'stuck' });
+});
+
+it('a step in an outage probes after the default delay if "retryAfterMs" is a timestamp', async () => {
+  const { describeAt } = await play((flow) => {
+    const retryAfterMs = flow.now();
+    return flow.step('ship', ({ attempt }) => (attempt === 1 ? dependencyDown('bank', { retryAfterMs }) : 'shipped'));
+  });
+
+  expect(await describeAt(10)).toMatchObject({ status: 'completed' });
+});
+
+it('a remote step uses its backoff if a reply has a timestamp as its delay', async () => {
   const run = await play((flow) => flow.step('charge', { topic: charges, input: 'A-1' }));
   await run.at(1);
   await reply({ error: { name: 'Error', message: 'busy' }, retry: run.fleet.clock.now() + minutes(1) })(run);
   await run.at(2);
 
-  expect(run.logged(TIMESTAMP)).toMatchObject([{ step: 'step "charge"', parameter: 'retry delay' }]);
+  expect(run.requests().at(-1)).toMatchObject({ attempt: 2 });
 });
 
-it('a sleep keeps its mistaken time, and its replay does not warn again', async () => {
-  const run = await play((flow) => flow.sleep('wait', flow.now() + hours(1)));
-  await run.at(1);
-  await run.fleet.restart();
-  await run.handle.signal('wake', null);
+it('a blocked run continues when a deploy corrects its sleep', async () => {
+  const run = await play((flow) => flow.sleep('wait', flow.now() + hours(1)), {
+    5: deploy((flow) => flow.sleep('wait', hours(1))),
+  });
 
-  expect(await run.endingAt(120)).toBe('running');
-  expect(run.logged(TIMESTAMP)).toMatchObject([{ workflow: 'main', id: 'a', step: 'sleep "wait"' }]);
+  expect(await run.describeAt(120)).toMatchObject({ status: 'completed' });
 });
 
-it('many runs with one mistake cause one warning an hour', async () => {
-  const { api, at, logged } = await timedRun((flow) => flow.sleep('wait', flow.now()));
-  for (const id of ['a', 'b', 'c']) await api.start('main', { id, input: null });
-  await at(61);
-  await api.start('main', { id: 'd', input: null });
-  await at(62);
+it('a recorded sleep replays and keeps its due time although the code passes a timestamp', async () => {
+  const run = await play((flow) => flow.sleep('wait', hours(1)), {
+    5: deploy((flow) => flow.sleep('wait', flow.now() + hours(1))),
+  });
 
-  expect(logged(TIMESTAMP).map(({ id }) => id)).toEqual(['a', 'd']);
+  expect(await run.endingAt(120)).toBe('completed in minute 60');
 });
 
 it.each<[string, number | Date]>([
@@ -91,7 +96,7 @@ it.each<[string, number | Date]>([
   ['50 years', days(365 * 50)],
   ['100 years', days(365 * 100)],
   ['a distant date', new Date('2099-12-31')],
-])('a sleep of %s causes no warning', async (_, until) => {
+])('a sleep of %s is accepted', async (_, until) => {
   const { at, fleet } = await play((flow) => flow.sleep('wait', until));
   await at(1);
 
@@ -103,7 +108,7 @@ it.each<[string, (run: TimedRun, dueMs: number) => Promise<unknown>]>([
   ['result', ({ handle }, timeoutMs) => handle.result({ timeoutMs })],
   ['query', ({ handle }, timeoutMs) => handle.query('total', undefined, { timeoutMs })],
   ['update', ({ handle }, timeoutMs) => handle.update('add', 1, { timeoutMs })],
-])('%s() warns of a timestamp as its timeout', async (call, act) => {
+])('%s() rejects a timestamp as its timeout', async (call, act) => {
   const run = await play({
     updates: { add: { input: z.number() } },
     run: (flow) => {
@@ -112,27 +117,25 @@ it.each<[string, (run: TimedRun, dueMs: number) => Promise<unknown>]>([
       return flow.sleep('wait', minutes(1));
     },
   });
-  await run.fleet.run(act(run, run.fleet.clock.now() + minutes(5)));
 
-  expect(run.logged(TIMESTAMP)).toMatchObject([{ workflow: 'main', call, parameter: 'timeoutMs' }]);
+  await expect(act(run, run.fleet.clock.now() + minutes(5))).rejects.toThrow(`${call}: "timeoutMs" is decades ahead`);
 });
 
-it('resolve() warns of a timestamp as its timeout', async () => {
-  const { api, at, fleet, notes, logged } = await play(async (flow, { note }) => {
+it('resolve() rejects a timestamp as its timeout', async () => {
+  const { api, at, fleet, notes } = await play(async (flow, { note }) => {
     const { token, result } = await flow.callback('approval');
     await flow.step('ask', () => note(token));
     return result;
   });
   await at(1);
-  await fleet.run(api.resolve(String(notes[0]), true, { timeoutMs: fleet.clock.now() }));
 
-  expect(logged(TIMESTAMP)).toMatchObject([{ call: 'resolve', parameter: 'timeoutMs' }]);
+  await expect(api.resolve(String(notes[0]), true, { timeoutMs: fleet.clock.now() })).rejects.toThrow(TIMESTAMP);
 });
 
-it('start() warns of a start time from epoch seconds, and starts the run at once', async () => {
-  const { api, fleet, endingAt, logged } = await timedRun(async () => 'done');
-  await api.start('main', { id: 'a', input: null, startAt: inSeconds(fleet.clock.now() + days(1)) });
+it('start() rejects a start time from epoch seconds', async () => {
+  const { api, fleet, describeAt } = await timedRun(async () => 'done');
+  const startAt = inSeconds(fleet.clock.now() + days(1));
 
-  expect(await endingAt(1)).toBe('completed in minute 0');
-  expect(logged(SECONDS)).toMatchObject([{ call: 'start', parameter: 'startAt' }]);
+  await expect(api.start('main', { id: 'a', input: null, startAt })).rejects.toThrow(SECONDS);
+  expect(await describeAt(1)).toBeUndefined();
 });

@@ -28,7 +28,7 @@ export class MessageDecoder {
 
   constructor(plan: HandlerPlan, { start, transport }: Inspection) {
     const restore = composeReceiveHooks(plan.name, start.plugins, plan.plugins ?? []);
-    this.#decoder = new PayloadDecoder(plan, start.options.logger, restore);
+    this.#decoder = new PayloadDecoder(plan, restore);
     this.#schemas = new WriterSchemas(transport);
   }
 

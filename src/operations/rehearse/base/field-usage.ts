@@ -2,6 +2,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { isDeepStrictEqual } from 'node:util';
 import type { Redact } from '../../../core/outcome/redaction.js';
+import { revealRoundedIntegers } from '../../../core/message/rounded-integers.js';
 import { andThen } from '../../../runtime/base/payload.js';
 import { fieldsOfSchema, type FieldTree } from '../../../workflow/values/schema-shape.js';
 import { isPlainData } from './stand-ins.js';
@@ -44,7 +45,7 @@ export class FieldUsage {
     const own = schema['~standard'];
     const validate = (value: unknown): unknown =>
       andThen(own.validate(value), (result) => {
-        if (result.issues === undefined) this.add(schema, value, result.value);
+        if (result.issues === undefined) this.add(schema, revealRoundedIntegers(value), revealRoundedIntegers(result.value));
         return result;
       });
     return { '~standard': { version: 1, vendor: own.vendor, validate: validate as typeof own.validate } };

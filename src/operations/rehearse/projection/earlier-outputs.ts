@@ -6,10 +6,10 @@ import { WriterSchemas } from '../../../core/client/writer-schemas.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { keyAsString } from '../../../core/message/message-key.js';
 import type { Topic } from '../../../core/message/topic.js';
+import { revealRoundedIntegers } from '../../../core/message/rounded-integers.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import { encodeMessage } from '../../../runtime/base/message-encoder.js';
 import { DecodeFailure, decodePayload } from '../../../runtime/base/payload.js';
-import { PayloadWithRoundedIntegers } from '../../../runtime/base/rounded-integers.js';
 import { composeReceiveHooks } from '../../../runtime/hooks/receive-hooks.js';
 import { fromStoredValue } from '../../../workflow/define/plain-value.js';
 import { messageIdOf } from '../../../workflow/events/workflow-ids.js';
@@ -130,6 +130,5 @@ function sentValueOf(
 ): SentValue | undefined {
   const decoded = decodePayload(message, { codec, schema: undefined });
   if (decoded instanceof DecodeFailure) return undefined;
-  const value = decoded instanceof PayloadWithRoundedIntegers ? decoded.payload : decoded;
-  return { value, key: keyAsString(message.key) };
+  return { value: revealRoundedIntegers(decoded), key: keyAsString(message.key) };
 }

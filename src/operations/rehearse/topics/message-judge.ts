@@ -43,11 +43,7 @@ export function createMessageJudge(
   const watched = (reader: PayloadReader): PayloadReader => ({ ...reader, schema: fields.watching(reader.schema) });
   const readers = new Map([...plan.readers].map(([topic, reader]) => [topic, watched(reader)]));
   const patternReader = plan.patternReader && watched(plan.patternReader);
-  const decoder = new PayloadDecoder(
-    { ...plan, readers, patternReader },
-    SILENT_LOGGER,
-    restore && markingFailures(restore),
-  );
+  const decoder = new PayloadDecoder({ ...plan, readers, patternReader }, restore && markingFailures(restore));
   const needsSchema = [...plan.readers.values(), plan.patternReader].some((each) => each?.codec.pulsar !== undefined);
   const schemas = new WriterSchemas(transport);
   return async (received, check) => {

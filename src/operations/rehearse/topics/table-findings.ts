@@ -41,10 +41,7 @@ async function checkTable(plan: TablePlan, inspection: Inspection): Promise<Rehe
   const fields = new FieldUsage();
   const watchedTopic = { ...table.topic, schema: fields.watching(table.topic.schema) };
   const watched = Object.create(table, { topic: { value: watchedTopic } }) as typeof table;
-  const decode = createTableDecoder(
-    { ...plan, table: watched },
-    { registry: transport, restorePayload, signal, onRoundedIntegers: String },
-  );
+  const decode = createTableDecoder({ ...plan, table: watched }, { registry: transport, restorePayload, signal });
   const contents = new TableContents(topic);
   const idByFailure = new WeakMap<DecodeFailure, string>();
   // The embedded broker begins to compact a topic at the first such read, and a rehearsal changes nothing.

@@ -1,12 +1,13 @@
 // Builds the outgoing messages of publishes and children.
 import { toError } from '../../../core/base/errors.js';
 import { toRedactedJournalError, type JournalEntry } from '../../../core/records/workflow-journal.js';
+import { findRefusedValue } from '../../../core/base/refused-value.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { OutgoingRow } from '../../../ports/workflow-store.js';
 import { validateStoredValue, type RunnableWorkflow } from '../../define/runnable-workflow.js';
 import { messageIdOf } from '../../events/workflow-ids.js';
 import type { ParentCommand } from '../../intake/parent-replies.js';
-import type { Command } from '../../replay/command.js';
+import { describeCommand, type Command } from '../../replay/command.js';
 import type { ChildWorkflowSpec } from '../../replay/command-specs.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
 import { PublishCommand } from '../../replay/commands/publish.js';
@@ -36,7 +37,7 @@ export async function buildNewMessages(
   rows: OutboxRowBuilder,
   deps: MessageDependencies,
   nowMs: number,
-): Promise<NewMessages> {
+): Promise<NewMessages | 'blocked'> {
   const outgoing: OutgoingRow[] = [];
   const settled: JournalEntry[] = [];
   for (const command of execution.unrecordedCommands.filter(sendsMessage)) {
@@ -52,6 +53,7 @@ export async function buildNewMessages(
       outgoing.push(await buildOutboxRow(execution, command, rows, deps));
       if (command.kind === 'publish') settled.push({ kind: 'completed', at, atMs: nowMs });
     } catch (error) {
+      if (blockOnRefusedValue(execution, command, error)) return 'blocked';
       settled.push({
         kind: 'failed',
         at,
@@ -64,6 +66,14 @@ export async function buildNewMessages(
     outgoing.push(...childCancelRows(execution, child, rows));
   }
   return { outboxRows: outgoing, immediateResultEntries: settled };
+}
+
+/** A failed command would undo the run because of a mistake that a deploy can correct. @returns whether it blocked */
+export function blockOnRefusedValue(execution: Execution, command: Command, error: unknown): boolean {
+  if (findRefusedValue(error) === undefined) return false;
+  const { message } = toRedactedJournalError(toError(error), execution.redact);
+  execution.block(`${describeCommand(command)} was not sent: ${message}`);
+  return true;
 }
 
 export async function buildChildStart(

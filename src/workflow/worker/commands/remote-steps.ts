@@ -22,6 +22,7 @@ import type { Execution } from '../../replay/execution.js';
 import { attemptFailedEntry, permanentFailureEntry, refusalEntry, type TimeAndRandom } from '../../replay/step-end.js';
 import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
 import type { PublishOutage } from '../publish/relay.js';
+import { blockOnRefusedValue } from './command-messages.js';
 
 /** The broker may drop a request or its reply. Without a timeout, the request is repeated after this time, doubling. */
 const INITIAL_REQUEST_RESEND_DELAY_MS = hours(1);
@@ -50,14 +51,17 @@ export function nextAttemptAtMs({ attempt, nextMs, startedMs = 0, context }: Ste
   return repeats ? startedMs + INITIAL_REQUEST_RESEND_DELAY_MS * 2 ** attempt.interruptions : Infinity;
 }
 
-/** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */
+/**
+ * Builds the next attempt. Fails permanently if the message cannot be built or can never be sent, and blocks the
+ * run if it would change on its way.
+ */
 export async function buildRemoteStepAttempt(
   execution: Execution,
   command: StepCommand,
   { topic, input, message }: RemoteStepSpec,
   rows: OutboxRowBuilder,
   { atMs, expiredAttempt, graceEndMs }: AttemptOptions,
-): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
+): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] } | 'blocked'> {
   const { name, id } = execution.record;
   const run = execution.has('addressesRuns') ? replyRunNumberOf(execution.record) : execution.record.run;
   const { at, name: step, requests } = command;
@@ -82,6 +86,7 @@ export async function buildRemoteStepAttempt(
     const row = await rows.buildMessageRow({ topic, payload, options }, messageIdOf(execution, `${at}/${attempt}`));
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true, ...expiry }, outgoing: [row] };
   } catch (error) {
+    if (blockOnRefusedValue(execution, command, error)) return 'blocked';
     return { entry: permanentFailureEntry(command, error, atMs), outgoing: [] };
   }
 }

@@ -1,0 +1,147 @@
+// A message is encoded after its handler has returned, but must keep the value that it had when it was made.
+//
+// Plain data is copied. An instance with methods stays shared, because its private fields cannot be copied, and a
+// validator or a codec may need them. Its visible state is recorded too, and is published if the instance has changed.
+import { isDeepStrictEqual } from '../../system/deep-equal.js';
+import { declaresMembers, hasToJson, tagOf } from '../base/hidden-content.js';
+import type { Codec } from './codec.js';
+import type { MessageOptions } from './message.js';
+import { findRoundedIntegerError } from './rounded-integers.js';
+
+const RECORDED_STATE: unique symbol = Symbol.for('pulsework.recorded-payload') as never;
+
+interface Destination {
+  readonly codec: Codec;
+}
+
+export interface CopiedMessage<T extends Destination = Destination> {
+  readonly topic: T;
+  readonly payload: unknown;
+  readonly options: MessageOptions;
+  /** Set only if the payload has shared instances. `payload` tells whether a copy of the message has replaced it. */
+  readonly [RECORDED_STATE]?: { readonly payload: unknown; readonly state: unknown };
+}
+
+/** @throws RoundedIntegerError if the payload has such an integer */
+export function createMessage<T extends Destination>(
+  topic: T,
+  given: unknown,
+  givenOptions: MessageOptions,
+): CopiedMessage<T> {
+  try {
+    const options = new Copier('fields').copy(givenOptions) as MessageOptions;
+    const copier = new Copier('shared');
+    const payload = copier.copy(given);
+    if (!copier.hasShared) return { topic, payload, options };
+    const state = recordState(topic, payload);
+    return { topic, payload, options, [RECORDED_STATE]: { payload, state } };
+  } catch (error) {
+    if (findRoundedIntegerError(error) !== undefined) throw error;
+    // A getter threw, or deep nesting overflowed the stack. The encoder reports that, if it needs that part.
+    return { topic, payload: given, options: givenOptions };
+  }
+}
+
+/** Returns the message with the payload that it had when it was made. */
+export function asItWasMade<M extends CopiedMessage>(message: M): M {
+  const { topic, payload, [RECORDED_STATE]: recorded } = message;
+  if (recorded === undefined || recorded.payload !== payload) return message;
+  return isDeepStrictEqual(recordState(topic, payload), recorded.state)
+    ? message
+    : { ...message, payload: recorded.state };
+}
+
+function recordState({ codec }: Destination, payload: unknown): unknown {
+  return new Copier(codec.writesPlainJson === true ? 'json' : 'fields').copy(payload);
+}
+
+/** What becomes of an instance with methods: itself, a copy of its visible fields, or the result of its `toJSON`. */
+type InstanceForm = 'shared' | 'fields' | 'json';
+
+type Fields = Record<string, unknown>;
+
+class Copier {
+  hasShared: boolean = false;
+  readonly #instanceForm: InstanceForm;
+  /** Ends cycles. Most payloads are flat, so the first nested object creates it. */
+  #copyByOriginal: Map<object, unknown> | undefined;
+
+  constructor(instanceForm: InstanceForm) {
+    this.#instanceForm = instanceForm;
+  }
+
+  copy(value: unknown): unknown {
+    if (typeof value !== 'object' || value === null) return value;
+    const known = this.#copyByOriginal?.get(value);
+    if (known !== undefined) return known;
+    const prototype = Object.getPrototypeOf(value) as object | null;
+    if (!hasToJson(value)) {
+      if (prototype === Object.prototype) return this.#copyFields(value, { ...value });
+      if (prototype === Array.prototype) return this.#copyItems(value as readonly unknown[]);
+    }
+    return this.#copyBuiltIn(value, prototype) ?? this.#copyInstance(value, prototype);
+  }
+
+  #copyBuiltIn(value: object, prototype: object | null): object | undefined {
+    if (prototype === Date.prototype) return new Date((value as Date).getTime());
+    if (prototype === Map.prototype) return new Map(this.#copyItems(value as Map<unknown, unknown>) as never);
+    if (prototype === Set.prototype) return new Set(this.#copyItems(value as Set<unknown>));
+    if (prototype === ArrayBuffer.prototype) return (value as ArrayBuffer).slice(0);
+    // This method copies any typed array, whereas that of a Buffer returns a view.
+    const isTypedArray = ArrayBuffer.isView(value) && tagOf(value) !== 'DataView';
+    return isTypedArray ? Uint8Array.prototype.slice.call(value) : undefined;
+  }
+
+  #copyInstance(value: object, prototype: object | null): unknown {
+    if (this.#instanceForm === 'shared' && (hasToJson(value) || hasMethods(prototype))) {
+      this.hasShared = true;
+      return value;
+    }
+    if (this.#instanceForm === 'json' && hasToJson(value)) return this.#copyJsonForm(value);
+    return this.#copyVisibleState(value, prototype);
+  }
+
+  #copyJsonForm(value: { toJSON(key?: string): unknown }): unknown {
+    const json = value.toJSON('');
+    return json === value ? this.#copyFields(value, { ...value, toJSON: undefined }) : this.copy(json);
+  }
+
+  #copyVisibleState(value: object, prototype: object | null): unknown {
+    if (Array.isArray(value)) return this.#copyItems(value);
+    // The state of a built-in object, such as an error or a promise, is not in its fields.
+    if (tagOf(value) !== 'Object') return value;
+    return this.#copyFields(value, Object.setPrototypeOf({ ...value }, prototype) as Fields);
+  }
+
+  /** @param fields a shallow copy of `original` */
+  #copyFields(original: object, fields: Fields): Fields {
+    for (const name in fields) {
+      const part = fields[name];
+      if (typeof part !== 'object' || part === null || !Object.hasOwn(fields, name)) continue;
+      this.#remember(original, fields);
+      fields[name] = this.copy(part);
+    }
+    return fields;
+  }
+
+  #copyItems(original: Iterable<unknown>): unknown[] {
+    const items = [...original];
+    for (let index = 0; index < items.length; index++) {
+      const part = items[index];
+      if (typeof part !== 'object' || part === null) continue;
+      if (Array.isArray(original)) this.#remember(original, items);
+      items[index] = this.copy(part);
+    }
+    return items;
+  }
+
+  #remember(original: object, copy: unknown): void {
+    (this.#copyByOriginal ??= new Map()).set(original, copy);
+  }
+}
+
+/** Whether a class or one of its base classes has methods or getters. Those of `Object` do not count. */
+function hasMethods(prototype: object | null): boolean {
+  const parent = prototype && (Object.getPrototypeOf(prototype) as object | null);
+  return prototype !== null && parent !== null && (declaresMembers(prototype) || hasMethods(parent));
+}

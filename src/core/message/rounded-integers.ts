@@ -1,0 +1,115 @@
+// Makes each integer that JSON.parse has rounded unreadable. Code that ignores such a field still works.
+import { PulseworkError } from '../base/errors.js';
+import { findRefusedValue, markRefusedValue } from '../base/refused-value.js';
+
+/** Matches strings too, so that digits inside them are skipped. */
+const JSON_TOKEN_PATTERN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+/** The quick search gives up below this depth, before it could overflow the stack. */
+const MAX_SEARCH_DEPTH = 200;
+/** 2^53 has this many digits. */
+const MIN_UNSAFE_INTEGER_DIGITS = 16;
+const REMEDY =
+  'give the topic losslessJsonCodec from pulsework/schemas, which reads it as a bigint, and call Number() on that to accept rounding';
+
+/** A retry cannot restore the digits, so this error dead-letters the message at once. */
+class RoundedIntegerError extends PulseworkError {
+  constructor(path: string) {
+    super('PAYLOAD_UNDECODABLE', `${path} is an integer above 2^53, which JSON parsing has rounded; ${REMEDY}`);
+    markRefusedValue(this);
+  }
+}
+
+/** Returns the error of reading a rounded integer, if that is `thrown` or one of its causes. */
+export function findRoundedIntegerError(thrown: unknown): Error | undefined {
+  const refused = findRefusedValue(thrown);
+  return refused instanceof RoundedIntegerError ? refused : undefined;
+}
+
+/** The number that each throwing getter stands for. */
+const hiddenNumberByGetter: WeakMap<object, number> = new WeakMap();
+const payloadsWithHiddenIntegers: WeakSet<object> = new WeakSet();
+
+/**
+ * Changes `value`, the result of parsing `bytes`, in place.
+ * @throws RoundedIntegerError if the value is itself a rounded integer
+ */
+export function hideRoundedIntegers(value: unknown, bytes: Uint8Array): void {
+  if (!mayContainUnsafeInteger(bytes) || !mayHaveUnsafeNumber(value, 0)) return;
+  const tokens = new TextDecoder().decode(bytes).match(JSON_TOKEN_PATTERN) ?? [];
+  const rounded = tokens.filter((token) => /^-?\d{16,}$/.test(token) && String(Number(token)) !== token);
+  if (rounded.length > 0) hideNumbers(value, new Set(rounded.map(Number)));
+}
+
+/** Makes each field with one of these numbers throw when it is read. @throws like `hideRoundedIntegers` */
+export function hideNumbers(value: unknown, numbers: ReadonlySet<unknown>): void {
+  if (numbers.has(value)) throw new RoundedIntegerError('payload');
+  if (typeof value !== 'object' || value === null) return;
+  payloadsWithHiddenIntegers.add(value);
+  const pathByHolder = new Map([[value, 'payload']]);
+  for (const [holder, path] of pathByHolder) {
+    for (const [name, part] of Object.entries(holder) as [string, unknown][]) {
+      const partPath = Array.isArray(holder) ? `${path}[]` : `${path}.${name}`;
+      if (numbers.has(part)) hideField(holder, name, part as number, partPath);
+      else if (typeof part === 'object' && part !== null) pathByHolder.set(part, partPath);
+    }
+  }
+}
+
+function hideField(holder: object, name: string, number: number, path: string): void {
+  const get = (): never => {
+    throw new RoundedIntegerError(path);
+  };
+  const set = (value: unknown): void => void Object.defineProperty(holder, name, { value, writable: true });
+  hiddenNumberByGetter.set(get, number);
+  Object.defineProperty(holder, name, { get, set });
+}
+
+/** Whether a decoded payload has a field that throws. False for a part or a copy of such a payload. */
+export function hasHiddenIntegers(payload: object): boolean {
+  return payloadsWithHiddenIntegers.has(payload);
+}
+
+/**
+ * Returns a copy of the plain data in `value`, in which the rounded integers can be read.
+ * @param found receives those integers
+ */
+export function revealRoundedIntegers<T>(value: T, found: Set<number> = new Set()): T {
+  if (typeof value !== 'object' || value === null) return value;
+  if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return value;
+  const reveal = (name: string | number): unknown => {
+    const { get: getter }: { readonly get?: object } = Object.getOwnPropertyDescriptor(value, name) ?? {};
+    const hidden = getter && hiddenNumberByGetter.get(getter);
+    if (hidden !== undefined) found.add(hidden);
+    return hidden ?? revealRoundedIntegers(Reflect.get(value, name), found);
+  };
+  if (Array.isArray(value)) return Array.from(value.keys(), reveal) as T;
+  return Object.fromEntries(Object.keys(value).map((name) => [name, reveal(name)])) as T;
+}
+
+/** Runs for every JSON message. It probes every 16th byte, because any run of 16 digits covers one of those. */
+function mayContainUnsafeInteger(bytes: Uint8Array): boolean {
+  for (let probe = MIN_UNSAFE_INTEGER_DIGITS - 1; probe < bytes.length; probe += MIN_UNSAFE_INTEGER_DIGITS) {
+    if (!isDigitAt(bytes, probe)) continue;
+    let start = probe;
+    let end = probe + 1;
+    while (start > 0 && isDigitAt(bytes, start - 1)) start--;
+    while (end < bytes.length && isDigitAt(bytes, end)) end++;
+    if (end - start >= MIN_UNSAFE_INTEGER_DIGITS) return true;
+  }
+  return false;
+}
+
+function isDigitAt(bytes: Uint8Array, index: number): boolean {
+  const byte = bytes[index] as number;
+  return byte >= 0x30 && byte <= 0x39;
+}
+
+/** Spares the payloads whose long numbers are all strings or fractions from a search of their text. */
+function mayHaveUnsafeNumber(value: unknown, depth: number): boolean {
+  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  if (typeof value !== 'object' || value === null) return false;
+  if (depth > MAX_SEARCH_DEPTH) return true;
+  if (Array.isArray(value)) return value.some((item) => mayHaveUnsafeNumber(item, depth + 1));
+  for (const name in value) if (mayHaveUnsafeNumber((value as Record<string, unknown>)[name], depth + 1)) return true;
+  return false;
+}

@@ -1,0 +1,134 @@
+// Code that reads an integer which JSON parsing has rounded gets no wrong id. Code that ignores it keeps working.
+import { defineHandler, jsonCodec, minutes, success, textCodec, topic, type Outcome, type Topic } from 'pulsework';
+import { losslessJsonCodec } from 'pulsework/schemas';
+import { testRuntime } from 'pulsework/testing';
+import { defineWorkflow, memoryWorkflowStore, signalOn, startOn, type WorkflowDefinition } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { closedAfterTest } from '../../support/closed-after-test.js';
+import { problemLog } from '../../support/problem-log.js';
+
+interface Order {
+  readonly id: number;
+  readonly sku: string;
+}
+
+const ORDER = '{"id":1234567890123456789,"sku":"tea"}';
+const LETTER = { reason: expect.stringMatching(/payload.*\.id is an integer above 2\^53.*losslessJsonCodec.*Number\(\)/) };
+const orders = topic<Order>('orders');
+const Sku = z.object({ sku: z.string() });
+const WholeOrder = Sku.extend({ id: z.number() });
+
+async function receive(options: Parameters<typeof testRuntime>[0], name: string, ...texts: string[]) {
+  const kit = closedAfterTest(await testRuntime({ ...options, logger: problemLog().logger }));
+  const source = topic(name, { codec: textCodec });
+  for (const text of texts) await kit.publish(source, text, { key: 'tea' });
+  await kit.advanceBy(minutes(1));
+  return { kit, letters: kit.deadLetters(source) };
+}
+
+function handling<T>(source: Topic<never, T>, handle: (payload: T) => Outcome) {
+  return { handlers: [defineHandler({ name: 'book', source, subscription: 's', handle: ({ payload }) => handle(payload) })] };
+}
+
+it.each<[string, Topic<never, unknown>, (order: Order) => unknown]>([
+  ['the handler', orders, ({ id }) => id],
+  ['a forwarded message', orders, (order) => topic('copies').message(order)],
+  ['the validator', topic('orders', { payload: WholeOrder }), () => 0],
+  ['a coercion', topic('orders', { payload: z.object({ id: z.coerce.string() }) }), () => 0],
+  ['the handler of a wrapped JSON codec', topic('orders', { codec: { ...jsonCodec } }), ({ id }) => id],
+])('a message is dead-lettered at once if %s reads a rounded integer', async (_, source, read) => {
+  const seen: unknown[] = [];
+  const application = handling(source, (order) => (seen.push(read(order as Order)), success()));
+  const { letters } = await receive(application, 'orders', ORDER);
+
+  expect(letters).toMatchObject([LETTER]);
+  expect(seen).toEqual([]);
+});
+
+it('a batch handler dead-letters only the message with the rounded integer', async () => {
+  const booked = new Set<number>();
+  const handler = defineHandler({
+    name: 'book',
+    source: orders,
+    subscription: 's',
+    batch: { maxMessages: 3 },
+    handle: (deliveries) => {
+      for (const { payload } of deliveries) booked.add(payload.id);
+      return success();
+    },
+  });
+  const { letters } = await receive({ handlers: [handler] }, 'orders', '{"id":1}', ORDER, '{"id":2}');
+
+  expect(letters).toMatchObject([LETTER]);
+  expect([...booked]).toEqual([1, 2]);
+});
+
+it.each<[string, Topic<never, { readonly sku: string }>]>([
+  ['no schema', orders],
+  ['a schema without the field', topic('orders', { payload: Sku })],
+  ['a stated rounding', topic('orders', { payload: Sku.extend({ id: z.coerce.number() }), codec: losslessJsonCodec })],
+])('a handler with %s reads the other fields', async (_, source) => {
+  const seen: string[] = [];
+  await receive(handling(source, ({ sku }) => (seen.push(sku), success())), 'orders', ORDER);
+
+  expect(seen).toEqual(['tea']);
+});
+
+const idOfRun = ({ payload }: { readonly payload: { readonly sku: string } }): string => payload.sku;
+
+function shipping(input: z.ZodType, source: Topic<never, { readonly sku: string }> = orders) {
+  const ship = defineWorkflow({
+    name: 'ship',
+    version: 1,
+    input,
+    triggers: [startOn(source, { id: idOfRun })],
+    run: async (_flow, order) => order,
+  });
+  return { workflows: { store: memoryWorkflowStore(), definitions: [ship as WorkflowDefinition] } };
+}
+
+const STARTS = [
+  ['a trigger', 'orders', ORDER],
+  ['an event', 'pulsework-workflow-ship', `{"v":1,"id":"tea","kind":"start","input":${ORDER}}`],
+];
+
+it.each(STARTS)('%s starts a workflow whose schema ignores the rounded integer', async (_, name, text) => {
+  const { kit } = await receive(shipping(Sku), name, text);
+
+  expect(await kit.workflows.describe('ship', 'tea')).toMatchObject({ status: 'completed', result: { sku: 'tea' } });
+});
+
+it.each(STARTS)('%s is dead-lettered if the workflow would receive the rounded integer', async (_, name, text) => {
+  for (const schema of [WholeOrder, Sku.loose(), z.any()]) {
+    const { kit, letters } = await receive(shipping(schema), name, text);
+
+    expect(letters).toMatchObject([LETTER]);
+    expect(await kit.workflows.describe('ship', 'tea')).toBeUndefined();
+  }
+});
+
+it('a trigger whose topic shares a transforming schema with the workflow ignores the rounded integer', async () => {
+  const Marked = z.object({ sku: z.string(), note: z.string().default('').transform((note) => `${note}!`) });
+  const { kit } = await receive(shipping(Marked, topic('orders', { payload: Marked })), 'orders', ORDER);
+
+  expect(await kit.workflows.describe('ship', 'tea')).toMatchObject({ result: { sku: 'tea', note: '!' } });
+});
+
+it.each([
+  { schema: Sku, letters: [], status: 'completed' },
+  { schema: WholeOrder, letters: [LETTER], status: 'running' },
+])('the schema of a signal decides whether its trigger needs the integer: $status', async ({ schema, ...expected }) => {
+  const ship = defineWorkflow({
+    name: 'ship',
+    version: 1,
+    input: z.unknown(),
+    signals: { ordered: schema },
+    triggers: [startOn(orders, { id: idOfRun, input: () => null }), signalOn(orders, 'ordered', { id: idOfRun })],
+    run: (flow) => flow.signal('ordered'),
+  });
+  const { kit, letters } = await receive({ workflows: { store: memoryWorkflowStore(), definitions: [ship] } }, 'orders', ORDER);
+
+  expect(letters).toMatchObject(expected.letters);
+  expect((await kit.workflows.describe('ship', 'tea'))?.status ?? 'running').toBe(expected.status);
+});

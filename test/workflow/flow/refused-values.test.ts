@@ -1,0 +1,106 @@
+// A value that would change on its way out stops a run without undoing it, and the run continues after a correction.
+import { bytesCodec, minutes, topic } from 'pulsework';
+import { avroCodec } from 'pulsework/avro';
+import type { ExtendedFlow } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { deploy, play, resume, type Code, type TimedRun } from '../../support/workflow/timed-run.js';
+
+const invoices = topic('invoices');
+const record = (name: string) => ({ type: 'record', name, fields: [{ name: 'cents', type: 'int' }] });
+const entries = topic('invoices', {
+  codec: avroCodec({
+    type: 'record',
+    name: 'Entry',
+    fields: [{ name: 'event', type: [record('Credited'), record('Debited')] }],
+  }),
+});
+
+type Send = (flow: ExtendedFlow) => Promise<unknown>;
+
+function afterCharge(send: Send): Code {
+  return async (flow, { note }) => {
+    await flow.step('charge', () => note('charge'), { compensate: () => note('refund') });
+    await send(flow);
+  };
+}
+
+it.each<[string, Send, Send]>([
+  ['NaN', (flow) => flow.publish(invoices, { cents: NaN }), (flow) => flow.publish(invoices, { cents: 1 })],
+  [
+    'an error in a publish that is not awaited',
+    async (flow) => void flow.publish(invoices, new Error('declined')),
+    async (flow) => void flow.publish(invoices, 'declined'),
+  ],
+  [
+    'an Avro record without its name',
+    (flow) => flow.publish(entries, { event: { cents: 1 } }),
+    (flow) => flow.publish(entries, { event: { $type: 'Debited', cents: 1 } }),
+  ],
+  [
+    'NaN in the request of a remote step',
+    (flow) => flow.step('bill', { topic: invoices, input: { cents: NaN } }),
+    (flow) => flow.step('bill', { topic: invoices, input: { cents: 1 } }),
+  ],
+])('%s blocks the run until a deploy corrects it', async (_, mistaken, corrected) => {
+  const run = await play(afterCharge(mistaken));
+  expect(await run.describeAt(60)).toMatchObject({
+    status: 'blocked',
+    problem: { message: expect.stringContaining('was not sent: message for topic "invoices"') },
+  });
+
+  await run.deploy(afterCharge(corrected));
+
+  expect((await run.describeAt(62))?.status).toMatch(/completed|running/);
+  expect(run.fleet.published(topic('invoices', { codec: bytesCodec })).length).toBeGreaterThan(0);
+  expect(run.notes).toEqual(['charge']);
+});
+
+it('a blocked turn sends none of its messages, and sends each once after the correction', async () => {
+  const sending = (cents: number): Code =>
+    afterCharge((flow) => flow.all([flow.publish(invoices, 1), flow.publish(invoices, cents)]));
+  const run = await play(sending(NaN), { 60: deploy(sending(2)) });
+
+  expect(await run.endingAt(62)).toBe('completed in minute 60');
+  expect(run.fleet.published(invoices).map(({ payload }) => payload)).toEqual([1, 2]);
+});
+
+it('a recorded publish replays although its value would now be rejected', async () => {
+  const sending = (cents: number): Code =>
+    afterCharge((flow) => flow.publish(invoices, cents).then(() => flow.sleep('wait', minutes(10))));
+  const run = await play(sending(1), { 5: deploy(sending(NaN)) });
+
+  expect(await run.endingAt(20)).toBe('completed in minute 10');
+});
+
+it('a step whose own publish is rejected holds the run after its last attempt', async () => {
+  let cents = NaN;
+  const publish = (): Promise<unknown> => run.fleet.worker(1).runtime.publisher(invoices).publish(cents);
+  const run: TimedRun = await play(
+    afterCharge((flow) => flow.sleep('wait', minutes(1)).then(() => flow.step('bill', async () => void (await publish())))),
+  );
+  expect(await run.endingAt(600)).toBe('stuck');
+
+  cents = 1;
+  await resume(run);
+
+  expect(await run.endingAt(601)).toBe('completed in minute 600');
+  expect(run.notes).toEqual(['charge']);
+});
+
+it('flow.publish keeps the value that a reused instance had at the call', async () => {
+  const run = await play((flow) => {
+    const link = new URL('https://example.com/');
+    return flow.all(
+      ['a', 'b'].map((path) => {
+        link.pathname = path;
+        return flow.publish(invoices, link);
+      }),
+    );
+  });
+  await run.at(1);
+
+  expect(run.fleet.published(invoices).map(({ payload }) => payload)).toEqual([
+    'https://example.com/a',
+    'https://example.com/b',
+  ]);
+});
