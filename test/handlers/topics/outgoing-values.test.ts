@@ -59,7 +59,13 @@ const intactLeaves = fc.oneof(
   fc.jsonValue({ maxDepth: 1 }),
   fc.date({ noInvalidDate: true }),
   fc.uint8Array({ maxLength: 3 }),
-  fc.constantFrom<unknown>(new Set(), new URL('https://example.com/a'), Buffer.from('a'), Object(1), Object.create(null)),
+  fc.constantFrom<unknown>(
+    new Set(),
+    new URL('https://example.com/a'),
+    Buffer.from('a'),
+    Object(1),
+    Object.create(null),
+  ),
 );
 const lossyLeaves = fc.constantFrom<unknown>(
   NaN,
@@ -166,7 +172,10 @@ const ROUTES: Readonly<Record<string, Route>> = {
       input: z.number(),
       run: (flow, index) => flow.publish(outputs, values[index], { key: String(index) }),
     });
-    await using kit = await testRuntime({ logger, workflows: { store: memoryWorkflowStore(), definitions: [forward] } });
+    await using kit = await testRuntime({
+      logger,
+      workflows: { store: memoryWorkflowStore(), definitions: [forward] },
+    });
     for (const input of values.keys()) await kit.workflows.start(forward, { id: String(input), input });
     const texts = await textsOn(kit);
     const errors = await errorsOf(values, async (_, id) => {

@@ -14,7 +14,9 @@ interface Order {
 }
 
 const ORDER = '{"id":1234567890123456789,"sku":"tea"}';
-const LETTER = { reason: expect.stringMatching(/payload.*\.id is an integer above 2\^53.*losslessJsonCodec.*Number\(\)/) };
+const LETTER = {
+  reason: expect.stringMatching(/payload.*\.id is an integer above 2\^53.*losslessJsonCodec.*Number\(\)/),
+};
 const orders = topic<Order>('orders');
 const Sku = z.object({ sku: z.string() });
 const WholeOrder = Sku.extend({ id: z.number() });
@@ -28,7 +30,9 @@ async function receive(options: Parameters<typeof testRuntime>[0], name: string,
 }
 
 function handling<T>(source: Topic<never, T>, handle: (payload: T) => Outcome) {
-  return { handlers: [defineHandler({ name: 'book', source, subscription: 's', handle: ({ payload }) => handle(payload) })] };
+  return {
+    handlers: [defineHandler({ name: 'book', source, subscription: 's', handle: ({ payload }) => handle(payload) })],
+  };
 }
 
 it.each<[string, Topic<never, unknown>, (order: Order) => unknown]>([
@@ -70,7 +74,11 @@ it.each<[string, Topic<never, { readonly sku: string }>]>([
   ['a stated rounding', topic('orders', { payload: Sku.extend({ id: z.coerce.number() }), codec: losslessJsonCodec })],
 ])('a handler with %s reads the other fields', async (_, source) => {
   const seen: string[] = [];
-  await receive(handling(source, ({ sku }) => (seen.push(sku), success())), 'orders', ORDER);
+  await receive(
+    handling(source, ({ sku }) => (seen.push(sku), success())),
+    'orders',
+    ORDER,
+  );
 
   expect(seen).toEqual(['tea']);
 });
@@ -109,7 +117,13 @@ it.each(STARTS)('%s is dead-lettered if the workflow would receive the rounded i
 });
 
 it('a trigger whose topic shares a transforming schema with the workflow ignores the rounded integer', async () => {
-  const Marked = z.object({ sku: z.string(), note: z.string().default('').transform((note) => `${note}!`) });
+  const Marked = z.object({
+    sku: z.string(),
+    note: z
+      .string()
+      .default('')
+      .transform((note) => `${note}!`),
+  });
   const { kit } = await receive(shipping(Marked, topic('orders', { payload: Marked })), 'orders', ORDER);
 
   expect(await kit.workflows.describe('ship', 'tea')).toMatchObject({ result: { sku: 'tea', note: '!' } });
@@ -127,7 +141,11 @@ it.each([
     triggers: [startOn(orders, { id: idOfRun, input: () => null }), signalOn(orders, 'ordered', { id: idOfRun })],
     run: (flow) => flow.signal('ordered'),
   });
-  const { kit, letters } = await receive({ workflows: { store: memoryWorkflowStore(), definitions: [ship] } }, 'orders', ORDER);
+  const { kit, letters } = await receive(
+    { workflows: { store: memoryWorkflowStore(), definitions: [ship] } },
+    'orders',
+    ORDER,
+  );
 
   expect(letters).toMatchObject(expected.letters);
   expect((await kit.workflows.describe('ship', 'tea'))?.status ?? 'running').toBe(expected.status);

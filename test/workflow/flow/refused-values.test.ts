@@ -76,7 +76,9 @@ it('a step whose own publish is rejected holds the run after its last attempt', 
   let cents = NaN;
   const publish = (): Promise<unknown> => run.fleet.worker(1).runtime.publisher(invoices).publish(cents);
   const run: TimedRun = await play(
-    afterCharge((flow) => flow.sleep('wait', minutes(1)).then(() => flow.step('bill', async () => void (await publish())))),
+    afterCharge((flow) =>
+      flow.sleep('wait', minutes(1)).then(() => flow.step('bill', async () => void (await publish()))),
+    ),
   );
   expect(await run.endingAt(600)).toBe('stuck');
 
