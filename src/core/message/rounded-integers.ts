@@ -9,7 +9,7 @@ const MAX_SEARCH_DEPTH = 200;
 /** 2^53 has this many digits. */
 const MIN_UNSAFE_INTEGER_DIGITS = 16;
 const REMEDY =
-  'give the topic losslessJsonCodec from pulsework/schemas, which reads it as a bigint, and call Number() on that to accept rounding';
+  'have its producer send a string, or give the topic losslessJsonCodec from pulsework/schemas, which reads it as a bigint, and call Number() on that to accept rounding';
 
 /** A retry cannot restore the digits, so this error dead-letters the message at once. */
 class RoundedIntegerError extends PulseworkError {

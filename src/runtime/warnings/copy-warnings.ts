@@ -1,5 +1,5 @@
-// Warns at start about topics from another installed copy of this package. The runtime recognizes the JSON codec
-// by identity, so a topic with the other copy's codec loses its checks.
+// Warns at start about topics from another installed copy of this package. That copy creates their messages, and may be
+// of a release with fewer checks.
 import { ONE_COPY_REMEDY, isMarkedByAnotherCopy } from '../../core/base/package-copies.js';
 import { isTopic } from '../../core/message/topic.js';
 import type { Logger } from '../../ports/logger.js';
@@ -14,7 +14,7 @@ export function warnAboutOtherCopies(
   const topics = [...new Set(plans.flatMap(topicsFromOtherCopies))];
   if (topics.length === 0 || running.flatMap(topicsFromOtherCopies).length > 0) return;
   logger.warn(
-    `topics come from another copy of pulsework, so JSON integers that lose digits are not detected; ${ONE_COPY_REMEDY}`,
+    `topics come from another copy of pulsework, which may not check their messages as this one does; ${ONE_COPY_REMEDY}`,
     { topics },
   );
 }

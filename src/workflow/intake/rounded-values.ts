@@ -1,7 +1,8 @@
-// A history stores a whole input or signal, including an integer that JSON parsing has rounded. The workflow's code receives
+// A history stores a whole input, signal or reply, including an integer that JSON parsing has rounded. The workflow's code receives
 // only the output of its schema, so such a value is accepted if the schema ignores the integer.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { findRoundedIntegerError, hideNumbers, revealRoundedIntegers } from '../../core/message/rounded-integers.js';
+import type { StepDonePayload } from '../../core/records/step-address.js';
 import { fromStoredValue, toStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { signalOfStartEvent, type EventMessage } from '../events/event-message.js';
@@ -36,6 +37,10 @@ export async function acceptRoundedEvent(
 ): Promise<EventMessage | Error> {
   const rounded = new Set<number>();
   const event = revealRoundedIntegers(given, rounded);
+  // Only the run knows the schema of a step's result.
+  if (event.kind === 'step-done') {
+    return { ...event, payload: { ...(event.payload as StepDonePayload), roundedIntegers: [...rounded] } };
+  }
   const signal = event.kind === 'start' ? signalOfStartEvent(event) : event;
   const reads: Promise<Error | undefined>[] = [];
   if (event.kind === 'start') {
@@ -49,6 +54,14 @@ export async function acceptRoundedEvent(
     }
   }
   return (await Promise.all(reads)).find((error) => error !== undefined) ?? event;
+}
+
+/** Returns the error of a rounded integer that the code would receive as the result of a remote step. */
+export async function findRoundedResult(
+  { value, roundedIntegers }: StepDonePayload,
+  schema: StandardSchemaV1 | undefined,
+): Promise<Error | undefined> {
+  return Array.isArray(roundedIntegers) ? findReadOfRounded(value, schema, new Set(roundedIntegers)) : undefined;
 }
 
 async function findReadOfRounded(

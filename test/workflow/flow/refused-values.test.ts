@@ -1,9 +1,10 @@
-// A value that would change on its way out stops a run without undoing it, and the run continues after a correction.
-import { bytesCodec, minutes, topic } from 'pulsework';
+// A value that would change on its way stops a run without undoing it, and the run continues after a correction.
+import { bytesCodec, minutes, textCodec, topic } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import type { ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
-import { deploy, play, resume, type Code, type TimedRun } from '../../support/workflow/timed-run.js';
+import { z } from 'zod';
+import { charges, deploy, play, resume, type Code, type TimedRun } from '../../support/workflow/timed-run.js';
 
 const invoices = topic('invoices');
 const record = (name: string) => ({ type: 'record', name, fields: [{ name: 'cents', type: 'int' }] });
@@ -105,4 +106,42 @@ it('flow.publish keeps the value that a reused instance had at the call', async 
     'https://example.com/a',
     'https://example.com/b',
   ]);
+});
+
+/** Answers the last request on `charges` with a 64-bit id, as a service in another language would. */
+async function replyWithId({ fleet, requests }: TimedRun, id: string): Promise<void> {
+  const { run, at, attempt } = requests().at(-1)!;
+  const payload = { run, at, attempt, value: { id: 'ID', isPaid: true } };
+  const event = JSON.stringify({ v: 1, id: 'a', kind: 'step-done', eventId: `reply/${String(attempt)}`, payload });
+  await fleet.publish(topic('pulsework-workflow-main', { codec: textCodec }), event.replace('"ID"', id), { key: 'a' });
+}
+
+it.each([
+  ['no schema', undefined],
+  ['a schema with that field', z.object({ id: z.number() })],
+])('a remote step with %s holds the run if its reply has a rounded integer', async (_, result) => {
+  const run = await play(
+    afterCharge((flow) => flow.step('bill', { topic: charges, input: 'A-1', result: result as never }, { maxDeliveries: 1 })),
+    { 1: (started) => replyWithId(started, '1234567890123456789') },
+  );
+  expect(await run.describeAt(2)).toMatchObject({
+    status: 'stuck',
+    problem: { message: expect.stringContaining('payload.id is an integer above 2^53') },
+  });
+
+  await resume(run);
+  await run.at(3);
+  await replyWithId(run, '7');
+
+  expect(await run.endingAt(4)).toBe('completed in minute 3');
+  expect(run.notes).toEqual(['charge']);
+});
+
+it('a remote step accepts a reply whose rounded integer its schema ignores', async () => {
+  const result = z.object({ isPaid: z.boolean() });
+  const run = await play((flow) => flow.step('bill', { topic: charges, input: 'A-1', result }), {
+    1: (started) => replyWithId(started, '1234567890123456789'),
+  });
+
+  expect(await run.describeAt(2)).toMatchObject({ status: 'completed', result: { isPaid: true } });
 });

@@ -15,6 +15,7 @@ import { fromJournalError } from '../../define/recorded-error.js';
 import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
 import { isAnswerFor, replyRunNumberOf } from '../../events/run-identity.js';
 import { idempotencyKeyOf, messageIdOf } from '../../events/workflow-ids.js';
+import { findRoundedResult } from '../../intake/rounded-values.js';
 import { describeCommand } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
@@ -145,7 +146,8 @@ async function replyEntry(
   // The code of a step that asks again receives its cancellation, whatever the reply.
   const isOverdue = command.attempt.kind === 'overdue' || command.isAskingAgain;
   const checked = done.error === undefined ? await execution.parse(command.resultSchema, value) : undefined;
-  if (checked !== undefined && !('problem' in checked)) {
+  const rounded = done.roundedIntegers && (await findRoundedResult(done, command.resultSchema));
+  if (checked !== undefined && !('problem' in checked) && rounded === undefined) {
     if (isOverdue) return { ...overdueEndEntry(command, environment), ...lateResultOf(value, checked.parsed) };
     return { kind: 'completed', at, atMs: environment.nowMs, ...(value !== undefined && { value }), ...checked };
   }
@@ -155,9 +157,10 @@ async function replyEntry(
       : undefined;
   }
   if (isOverdue) return overdueEndEntry(command, environment);
-  return checked === undefined
-    ? failureEntry(command, done, environment)
-    : invalidResultEntry(command, checked.problem, environment);
+  if (checked === undefined) return failureEntry(command, done, environment);
+  return 'problem' in checked && rounded === undefined
+    ? invalidResultEntry(command, checked.problem, environment)
+    : attemptFailedEntry(command, rounded, environment, undefined);
 }
 
 /** The compensation receives the output of the schema, if that can be stored. */
