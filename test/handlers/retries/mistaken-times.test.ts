@@ -31,7 +31,7 @@ async function start(outcome: (dueMs: number) => Outcome): Promise<{ fleet: Test
     calls += 1;
     return calls === 1 ? outcome(fleet.clock.now() + minutes(1)) : success();
   };
-  const handler = defineHandler({ name: 'send', source: orders, subscription: 'mailer', handle });
+  const handler = defineHandler({ name: 'send', source: orders, subscription: 'mailer', publishes: [mails], handle });
   const fleet = await testFleet({ handlers: [handler] }, { workers: 1 });
   onTestFinished(() => fleet.close());
   return { fleet, calls: () => calls };

@@ -160,9 +160,11 @@ const ROUTES: Readonly<Record<string, Route>> = {
   'the outbox': async (values) => {
     const outbox = memoryOutbox();
     await using kit = await testRuntime({ logger, handlers: [], outbox });
-    const errors = await errorsOf(values, (value, key) =>
-      outbox.transaction((tx) => outbox.add(tx, outputs.message(value, { key }))),
-    );
+    const errors = await errorsOf(values, (value, key) => {
+      const tx = outbox.begin();
+      outbox.add(tx, outputs.message(value, { key }));
+      tx.commit();
+    });
     return { texts: await textsOn(kit), errors };
   },
   'flow.publish': async (values) => {
@@ -179,8 +181,8 @@ const ROUTES: Readonly<Record<string, Route>> = {
     for (const input of values.keys()) await kit.workflows.start(forward, { id: String(input), input });
     const texts = await textsOn(kit);
     const errors = await errorsOf(values, async (_, id) => {
-      const { status, problem } = (await kit.workflows.describe(forward, id))!;
-      if (status === 'blocked') throw new Error(problem?.message);
+      const { status, error } = (await kit.workflows.describe(forward, id))!;
+      if (status === 'blocked') throw new Error(error?.message);
     });
     return { texts, errors };
   },

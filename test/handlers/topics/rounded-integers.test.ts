@@ -138,7 +138,10 @@ it.each([
     version: 1,
     input: z.unknown(),
     signals: { ordered: schema },
-    triggers: [startOn(orders, { id: idOfRun, input: () => null }), signalOn(orders, 'ordered', { id: idOfRun })],
+    triggers: [
+      startOn(orders, { id: idOfRun, input: () => null }),
+      signalOn(orders, { signal: 'ordered', id: idOfRun }),
+    ],
     run: (flow) => flow.signal('ordered'),
   });
   const { kit, letters } = await receive(

@@ -103,18 +103,19 @@ describe('a Protobuf value that encodes to nothing', () => {
   });
 });
 
-it('a table warns once a minute while iterations omit an invalid key', async () => {
+it('iterating a table throws at an invalid key, until the key is repaired', async () => {
   const rules = table(topic('rules', { payload: z.number() }));
   const kit = await start({ handlers: [], tables: [rules] });
   await kit.publish('rules', 1, { key: 'a' });
   await kit.publish('rules', 'many', { key: 'b' });
   await kit.settled();
-  expect(warningsOf(kit, 'omitted')).toEqual([]);
+  expect(() => [...rules]).toThrow(expect.objectContaining({ code: 'PAYLOAD_UNDECODABLE' }));
+  expect(rules.get('a')).toBe(1);
 
-  expect([...rules, ...rules].map(([key]) => key)).toEqual(['a', 'a']);
-  expect(warningsOf(kit, 'omitted')).toMatchObject([{ key: 'b' }]);
-  await kit.advanceBy(minutes(1));
-  expect([[...rules].length, warningsOf(kit, 'omitted').length]).toEqual([1, 2]);
+  await kit.publish('rules', 2, { key: 'b' });
+  await kit.settled();
+
+  expect(Object.fromEntries(rules)).toEqual({ a: 1, b: 2 });
 });
 
 it('a table warns when its decompressed values exceed maxBytes, and stays current', async () => {

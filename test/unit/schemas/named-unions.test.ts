@@ -101,33 +101,56 @@ describe('with namedUnions', () => {
   });
 });
 
-it.each([undefined, false])(
-  'with namedUnions: %s, values have no name, and $type is dropped like any unknown field',
-  (namedUnions) => {
-    const codec = avroCodec(ENTRY_DEFINITION, { namedUnions });
+it('with namedUnions: false, values have no name, and $type is dropped like any unknown field', () => {
+  const codec = avroCodec(ENTRY_DEFINITION, { namedUnions: false });
 
-    expect(codec.decode(DEBIT_BYTES)).toStrictEqual({ event: { cents: 5 } });
-    expect([...codec.encode({ event: { $type: 'Acme.Money, Acme', cents: 5 } })]).toEqual([0, 10]);
-  },
-);
+  expect(codec.decode(DEBIT_BYTES)).toStrictEqual({ event: { cents: 5 } });
+  expect([...codec.encode({ event: { $type: 'Acme.Money, Acme', cents: 5 } })]).toEqual([0, 10]);
+});
+
+describe('without the option', () => {
+  it.each([
+    { union: TWINS, event: { $type: 'Debited', cents: 5 } },
+    {
+      union: [record('Due', { on: DATE }), record('Noted', { on: 'string', by: ['null', 'int'] })],
+      event: { $type: 'Due', on: '2025-03-01' },
+    },
+    {
+      union: ['Left', 'Right'].map((name) => record(name, { next: ['null', name] })),
+      event: { $type: 'Right', next: null },
+    },
+  ])('$event.$type keeps its name, because another record could hold it', ({ union, event }) => {
+    const codec = avroCodec(record('Entry', { event: union }));
+
+    expect(codec.decode(codec.encode({ event }))).toEqual({ event });
+    expect(() => codec.encode({ event: { ...event, $type: undefined } })).toThrow('must have a "$type"');
+    expect(warned()).toEqual([]);
+  });
+
+  it('records that their fields tell apart have no name', () => {
+    const codec = avroCodec(record('Entry', { event: [TWINS[0], record('Noted', { text: 'string' })] }));
+
+    expect(codec.decode(codec.encode({ event: { text: 'a' } }))).toStrictEqual({ event: { text: 'a' } });
+  });
+
+  it('autoCodec names an ambiguous record', () => {
+    const decode = autoCodec(avroFormat).pulsar.decoderFor(named(TWINS).pulsar.schema);
+
+    expect(decode(DEBIT_BYTES)).toEqual(DEBIT);
+  });
+});
 
 describe('the warning', () => {
   it.each([
-    { pair: 'Credited and Debited', union: TWINS },
     { pair: 'Payment and Refund', union: [symbols('Payment', 'PAID', 'FAILED'), symbols('Refund', 'FAILED')] },
     { pair: 'date and string', union: ['string', DATE] },
     { pair: 'int and double', union: ['int', 'double'] },
     { pair: 'map and Credited', union: [TWINS[0], { type: 'map', values: 'int' }] },
-    {
-      pair: 'Due and Noted',
-      union: [record('Due', { on: DATE }), record('Noted', { on: 'string', by: ['null', 'int'] })],
-    },
-    { pair: 'Left and Right', union: ['Left', 'Right'].map((name) => record(name, { next: ['null', name] })) },
   ])('names $pair, their field and the remedy', ({ pair, union }) => {
     [record('Entry', { event: union })].map(avroCodec);
 
     expect(warned()).toEqual([
-      expect.stringMatching(`^PULSEWORK_AMBIGUOUS_UNION: .* ${pair} in Entry.event.*namedUnions: true`),
+      expect.stringMatching(`^PULSEWORK_AMBIGUOUS_UNION: .* ${pair} in Entry.event.*wrap it in a record`),
     ]);
   });
 
@@ -163,15 +186,18 @@ describe('the warning', () => {
 
   it('is given once for a schema that autoCodec meets', () => {
     const auto = autoCodec(avroFormat);
-    const { schema } = named(TWINS).pulsar;
+    const { schema } = avroCodec(record('Entry', { event: ['double', 'int'] }), { namedUnions: false }).pulsar;
 
     for (const copy of [schema, { ...schema }]) auto.pulsar.decoderFor(copy)(DEBIT_BYTES);
 
-    expect(warned()).toEqual([expect.stringContaining('bank.Credited and bank.Debited')]);
+    expect(warned()).toEqual([expect.stringMatching(/(int and double|double and int) in Entry.event/)]);
   });
 
   it("is not given by the tools if the application's codec has silenced it", async () => {
-    const declared = keyValueCodec(stringCodec, avroCodec(ENTRY_DEFINITION, { namedUnions: false }));
+    const declared = keyValueCodec(
+      stringCodec,
+      avroCodec(record('Entry', { event: ['double', 'int'] }), { namedUnions: false }),
+    );
 
     (await loadAutoCodec(declared)).codecFor(declared.pulsar.schema);
 

@@ -9,8 +9,7 @@ import { RandomValidators } from './random-validators.js';
 
 const VALUES_PER_VALIDATOR = 20;
 const UNSUPPORTED_VALIDATOR = /payload\.\S+ is nullable and has a default that is not a simple value/;
-/** Only an array item that is not nullable has no substitute. */
-const UNWRITABLE_DEFAULT = /^TypeError: [abc]\S*\.\d must be set/;
+const UNWRITABLE_DEFAULT = /^TypeError: [abc]\S* must be set, because its default cannot be written/;
 
 /** @param allowsNull Avro writes null for a missing `.nullish()` field. */
 function isSame(wanted: unknown, got: unknown, allowsNull: boolean): boolean {

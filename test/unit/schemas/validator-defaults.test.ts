@@ -3,7 +3,6 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { avroCodec } from '../../../src/avro.js';
 import { jsonSchemaCodec } from '../../../src/schemas.js';
-import { captureWarnings } from '../../support/process-warnings.js';
 
 const NAMED = { name: 'shop.Order' };
 
@@ -143,28 +142,30 @@ describe.each([
     ['a bigint out of range', z.bigint().positive().nullable().default(0n), 0n],
     ['an infinite number', z.number().nullable().default(Infinity), Infinity],
     ['a default that fails an asynchronous check', z.string().refine(isFilled).default('').nullable(), ''],
-  ])('applies a default that is no valid input, unless Avro must write the field: %s', async (_name, field, value) => {
-    captureWarnings('cannot write the default of payload.a');
-    const codec = codecOf(field);
-    const validator = z.object({ a: field });
+  ])(
+    'applies a default that is no valid input, but rejects it if Avro must write it: %s',
+    async (_name, field, value) => {
+      const codec = codecOf(field);
+      const validator = z.object({ a: field });
 
-    expect(await validator.parseAsync(readOlder(codec))).toEqual({ a: value });
-    if (codec.name === 'avro') expect(codec.decode(codec.encode({}))).toEqual({ a: null });
-    else expect(await validator.parseAsync(codec.decode(codec.encode({})))).toEqual({ a: value });
-  });
+      expect(await validator.parseAsync(readOlder(codec))).toEqual({ a: value });
+      if (codec.name === 'avro') expect(() => codec.encode({})).toThrow(/^a must be set/);
+      else expect(await validator.parseAsync(codec.decode(codec.encode({})))).toEqual({ a: value });
+    },
+  );
 
   it.each([
     ['is no valid input', z.email().default('')],
     ['contains a bigint above 64 bits', z.object({ n: z.bigint() }).default({ n: 2n ** 70n })],
     ['has another type before coercion', z.array(z.coerce.boolean()).prefault([1])],
-  ])('accepts a missing field or item whose default %s', (_name, part) => {
-    captureWarnings('cannot write the default of payload.a');
+  ])('rejects a missing item whose default %s', (_name, part) => {
     const roundTrip = (field: z.ZodType, a: unknown) => codecOf(field).decode(codecOf(field).encode({ a })).a;
 
-    expect(roundTrip(part.nullable(), undefined)).toBe(createCodec === avroCodec ? null : undefined);
-    expect(roundTrip(z.array(part.nullable()), [undefined])).toEqual([null]);
-    expect(roundTrip(z.record(z.string(), part.nullable()), { key: undefined })).toStrictEqual({});
-    expect(roundTrip(z.record(z.string(), part), { key: undefined })).toStrictEqual({});
+    if (createCodec === avroCodec) expect(() => roundTrip(part.nullable(), undefined)).toThrow(/^a must be set/);
+    else expect(roundTrip(part.nullable(), undefined)).toBeUndefined();
+    expect(() => roundTrip(z.array(part.nullable()), [undefined])).toThrow(/^a.0 must be set/);
+    expect(() => roundTrip(z.record(z.string(), part.nullable()), { key: undefined })).toThrow(/^a.key must be set/);
+    expect(() => roundTrip(z.record(z.string(), part), { key: undefined })).toThrow(/^a.key must be set/);
     expect(() => roundTrip(z.array(part), [undefined])).toThrow(/^a.0 must be set/);
   });
 
@@ -190,19 +191,28 @@ describe.each([
   });
 });
 
-it('a codec warns once for each default that it cannot write, with its path', () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  onTestFinished(() => warn.mockRestore());
+it('a codec rejects a default that it cannot write with its path, and accepts an explicit null', () => {
   const email = z.email().default('').nullable();
   const codec = avroCodec(z.object({ buyer: z.object({ email }), copies: z.array(email) }), { name: 'shop.Receipt' });
-  codec.encode({ buyer: { email: null }, copies: [null] });
+  const empty = { buyer: { email: null }, copies: [null] };
+
+  expect(codec.decode(codec.encode(empty))).toEqual(empty);
+  expect(() => codec.encode({ ...empty, buyer: {} })).toThrow(/^buyer.email must be set/);
+  expect(() => codec.encode({ ...empty, copies: [undefined] })).toThrow(/^copies.0 must be set/);
+});
+
+it('a codec warns once for a default that its validator normalizes, with its path', () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const language = z.string().toLowerCase().default('EN').nullable();
+  const codec = avroCodec(z.object({ buyer: z.object({ language }) }), { name: 'shop.Receipt' });
+  codec.encode({ buyer: { language: null } });
   expect(warn).not.toHaveBeenCalled();
 
-  codec.encode({ buyer: {}, copies: [undefined] });
-  codec.encode({ buyer: {}, copies: [undefined, undefined] });
+  codec.encode({ buyer: {} });
+  codec.encode({ buyer: {} });
 
   expect(warn.mock.calls).toEqual([
-    [expect.stringContaining('payload.buyer.email in shop.Receipt'), { code: 'PULSEWORK_DEFAULT_NOT_WRITTEN' }],
-    [expect.stringContaining('payload.copies[] in shop.Receipt'), { code: 'PULSEWORK_DEFAULT_NOT_WRITTEN' }],
+    [expect.stringContaining('payload.buyer.language in shop.Receipt'), { code: 'PULSEWORK_DEFAULT_NOT_WRITTEN' }],
   ]);
 });

@@ -32,7 +32,7 @@ it.each<[string, string, Call]>([
 });
 
 function blockedBy(pattern: string): object {
-  return { status: 'blocked', problem: { message: expect.stringMatching(pattern) } };
+  return { status: 'blocked', error: { message: expect.stringMatching(pattern) } };
 }
 
 it.each<[string, string, Call]>([

@@ -46,7 +46,7 @@ it.each<[string, Send, Send]>([
   const run = await play(afterCharge(mistaken));
   expect(await run.describeAt(60)).toMatchObject({
     status: 'blocked',
-    problem: { message: expect.stringContaining('was not sent: message for topic "invoices"') },
+    error: { message: expect.stringContaining('was not sent: message for topic "invoices"') },
   });
 
   await run.deploy(afterCharge(corrected));
@@ -121,12 +121,14 @@ it.each([
   ['a schema with that field', z.object({ id: z.number() })],
 ])('a remote step with %s holds the run if its reply has a rounded integer', async (_, result) => {
   const run = await play(
-    afterCharge((flow) => flow.step('bill', { topic: charges, input: 'A-1', result: result as never }, { maxDeliveries: 1 })),
+    afterCharge((flow) =>
+      flow.step('bill', { topic: charges, input: 'A-1', result: result as never }, { maxDeliveries: 1 }),
+    ),
     { 1: (started) => replyWithId(started, '1234567890123456789') },
   );
   expect(await run.describeAt(2)).toMatchObject({
     status: 'stuck',
-    problem: { message: expect.stringContaining('payload.id is an integer above 2^53') },
+    error: { message: expect.stringContaining('payload.id is an integer above 2^53') },
   });
 
   await resume(run);
