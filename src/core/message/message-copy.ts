@@ -9,6 +9,8 @@ import type { MessageOptions } from './message.js';
 import { findRoundedIntegerError } from './rounded-integers.js';
 
 const RECORDED_STATE: unique symbol = Symbol.for('pulsework.recorded-payload') as never;
+/** A small payload is copied without a record of its objects, which would cost more than the copy itself. */
+const MAX_UNRECORDED_PARTS = 64;
 
 interface Destination {
   readonly codec: Codec;
@@ -26,10 +28,10 @@ export interface CopiedMessage<T extends Destination = Destination> {
 export function createMessage<T extends Destination>(
   topic: T,
   given: unknown,
-  givenOptions: MessageOptions,
+  givenOptions: MessageOptions | undefined,
 ): CopiedMessage<T> {
   try {
-    const options = new Copier('fields').copy(givenOptions) as MessageOptions;
+    const options = givenOptions === undefined ? {} : (new Copier('fields').copy(givenOptions) as MessageOptions);
     const copier = new Copier('shared');
     const payload = copier.copy(given);
     if (!copier.hasShared) return { topic, payload, options };
@@ -38,7 +40,7 @@ export function createMessage<T extends Destination>(
   } catch (error) {
     if (findRoundedIntegerError(error) !== undefined) throw error;
     // A getter threw, or deep nesting overflowed the stack. The encoder reports that, if it needs that part.
-    return { topic, payload: given, options: givenOptions };
+    return { topic, payload: given, options: givenOptions ?? {} };
   }
 }
 
@@ -63,7 +65,8 @@ type Fields = Record<string, unknown>;
 class Copier {
   hasShared: boolean = false;
   readonly #instanceForm: InstanceForm;
-  /** Ends cycles. Most payloads are flat, so the first nested object creates it. */
+  #partCount = 0;
+  /** Ends cycles. */
   #copyByOriginal: Map<object, unknown> | undefined;
 
   constructor(instanceForm: InstanceForm) {
@@ -136,6 +139,7 @@ class Copier {
   }
 
   #remember(original: object, copy: unknown): void {
+    if (++this.#partCount <= MAX_UNRECORDED_PARTS) return;
     (this.#copyByOriginal ??= new Map()).set(original, copy);
   }
 }

@@ -39,7 +39,8 @@ function findAfterToJson(value: unknown): Conversions {
   if (typeof value !== 'object' || value === null) return undefined;
   if (Array.isArray(value)) return findInParts(value, value.keys());
   if (isPromiseLike(value)) return lost('is a promise, whose result JSON does not store; await it');
-  return hasNoClass(value) ? findInParts(value, Object.keys(value)) : findInInstance(value);
+  const isPlain = value.constructor === Object || hasNoClass(value);
+  return isPlain ? findInParts(value, Object.keys(value)) : findInInstance(value);
 }
 
 function findInParts(value: object, keys: Iterable<string | number>): Conversions {

@@ -122,7 +122,11 @@ it.each([
 ])('a remote step with %s holds the run if its reply has a rounded integer', async (_, result) => {
   const run = await play(
     afterCharge((flow) =>
-      flow.step('bill', { topic: charges, input: 'A-1', result: result as never }, { maxDeliveries: 1 }),
+      flow.step(
+        'bill',
+        { topic: charges, input: 'A-1', result: result as never },
+        { redelivery: { maxDeliveries: 1 } },
+      ),
     ),
     { 1: (started) => replyWithId(started, '1234567890123456789') },
   );
