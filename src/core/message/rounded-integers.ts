@@ -77,8 +77,8 @@ export function revealRoundedIntegers<T>(value: T, found: Set<number> = new Set(
   if (typeof value !== 'object' || value === null) return value;
   if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return value;
   const reveal = (name: string | number): unknown => {
-    const { get: getter }: { readonly get?: object } = Object.getOwnPropertyDescriptor(value, name) ?? {};
-    const hidden = getter && hiddenNumberByGetter.get(getter);
+    const field: { readonly get?: object } | undefined = Object.getOwnPropertyDescriptor(value, name);
+    const hidden = field?.get && hiddenNumberByGetter.get(field.get);
     if (hidden !== undefined) found.add(hidden);
     return hidden ?? revealRoundedIntegers(Reflect.get(value, name), found);
   };

@@ -119,7 +119,7 @@ type Kit = Awaited<ReturnType<typeof testRuntime>>;
 
 async function textsOn(kit: Kit): Promise<Map<unknown, string>> {
   await kit.advanceBy(minutes(1));
-  return new Map(kit.published(outputTexts).map(({ key, payload }) => [key, payload]));
+  return new Map(kit.published(outputTexts).map(({ key, payload }) => [key, String(payload)]));
 }
 
 async function errorsOf(

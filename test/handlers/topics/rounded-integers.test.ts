@@ -21,7 +21,11 @@ const orders = topic<Order>('orders');
 const Sku = z.object({ sku: z.string() });
 const WholeOrder = Sku.extend({ id: z.number() });
 
-async function receive(options: Parameters<typeof testRuntime>[0], name: string, ...texts: string[]) {
+async function receive(
+  options: Exclude<Parameters<typeof testRuntime>[0], readonly unknown[]>,
+  name: string,
+  ...texts: string[]
+) {
   const kit = closedAfterTest(await testRuntime({ ...options, logger: problemLog().logger }));
   const source = topic(name, { codec: textCodec });
   for (const text of texts) await kit.publish(source, text, { key: 'tea' });
@@ -35,7 +39,7 @@ function handling<T>(source: Topic<never, T>, handle: (payload: T) => Outcome) {
   };
 }
 
-it.each<[string, Topic<never, unknown>, (order: Order) => unknown]>([
+it.each<[string, Topic<never>, (order: Order) => unknown]>([
   ['the handler', orders, ({ id }) => id],
   ['a forwarded message', orders, (order) => topic('copies').message(order)],
   ['the validator', topic('orders', { payload: WholeOrder }), () => 0],

@@ -45,8 +45,9 @@ export class FieldUsage {
     const own = schema['~standard'];
     const validate = (value: unknown): unknown =>
       andThen(own.validate(value), (result) => {
-        if (result.issues === undefined)
+        if (result.issues === undefined) {
           this.add(schema, revealRoundedIntegers(value), revealRoundedIntegers(result.value));
+        }
         return result;
       });
     return { '~standard': { version: 1, vendor: own.vendor, validate: validate as typeof own.validate } };

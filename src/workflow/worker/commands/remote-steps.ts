@@ -145,9 +145,8 @@ async function replyEntry(
   const { at, attempt, value } = done;
   // The code of a step that asks again receives its cancellation, whatever the reply.
   const isOverdue = command.attempt.kind === 'overdue' || command.isAskingAgain;
-  const checked = done.error === undefined ? await execution.parse(command.resultSchema, value) : undefined;
-  const rounded = done.roundedIntegers && (await findRoundedResult(done, command.resultSchema));
-  if (checked !== undefined && !('problem' in checked) && rounded === undefined) {
+  const checked = done.error === undefined ? await readResult(done, command, execution) : undefined;
+  if (checked !== undefined && !(checked instanceof Error)) {
     if (isOverdue) return { ...overdueEndEntry(command, environment), ...lateResultOf(value, checked.parsed) };
     return { kind: 'completed', at, atMs: environment.nowMs, ...(value !== undefined && { value }), ...checked };
   }
@@ -157,10 +156,21 @@ async function replyEntry(
       : undefined;
   }
   if (isOverdue) return overdueEndEntry(command, environment);
-  if (checked === undefined) return failureEntry(command, done, environment);
-  return 'problem' in checked && rounded === undefined
-    ? invalidResultEntry(command, checked.problem, environment)
-    : attemptFailedEntry(command, rounded, environment, undefined);
+  return checked === undefined
+    ? failureEntry(command, done, environment)
+    : attemptFailedEntry(command, checked, environment, undefined);
+}
+
+/** Returns an error if the code must not receive the result. */
+async function readResult(
+  done: StepDonePayload,
+  command: StepCommand,
+  execution: Execution,
+): Promise<{ readonly parsed?: ParsedValue } | Error> {
+  const checked = await execution.parse(command.resultSchema, done.value);
+  if (!('problem' in checked)) return (await findRoundedResult(done, command.resultSchema)) ?? checked;
+  const rule = `the result of ${describeCommand(command)} does not match its schema: ${checked.problem}`;
+  return new WorkflowError('WORKFLOW_VALUE_INVALID', rule);
 }
 
 /** The compensation receives the output of the schema, if that can be stored. */
@@ -198,11 +208,6 @@ function failureEntry(
   const cause = error === undefined ? undefined : fromJournalError(error);
   if (retry === false) return (isAbandoned ? permanentFailureEntry : refusalEntry)(command, cause, environment.nowMs);
   return attemptFailedEntry(command, cause, environment, typeof retry === 'number' ? retry : undefined);
-}
-
-function invalidResultEntry(command: StepCommand, problem: string, environment: TimeAndRandom): JournalEntry {
-  const rule = `the result of ${describeCommand(command)} does not match its schema: ${problem}`;
-  return attemptFailedEntry(command, new WorkflowError('WORKFLOW_VALUE_INVALID', rule), environment, undefined);
 }
 
 /** Gives an expired attempt the time that an outage has taken from it, once. */

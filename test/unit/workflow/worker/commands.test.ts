@@ -356,8 +356,9 @@ it.each<[string, object, object, number | undefined, object]>([
     const step = withState(execution.commands[0] as StepCommand, state);
     const times = { atMs: 200, expiredAttempt, graceEndMs: 500 };
 
-    const { entry, outgoing } = await buildRemoteStepAttempt(execution, step, step.step.remote!, rows, times);
+    const attempt = await buildRemoteStepAttempt(execution, step, step.step.remote!, rows, times);
 
+    const { entry, outgoing } = attempt as Exclude<typeof attempt, 'blocked'>;
     const { wantsReceipt } = JSON.parse(outgoing[0]!.message.properties[STEP_ADDRESS_PROPERTY]!) as {
       wantsReceipt?: true;
     };
