@@ -2,7 +2,6 @@
 //
 // Plain data is copied. An instance with methods stays shared, because its private fields cannot be copied, and a
 // validator or a codec may need them. Its visible state is recorded too, and is published if the instance has changed.
-import { isDeepStrictEqual } from '../../system/deep-equal.js';
 import { declaresMembers, hasToJson, tagOf } from '../base/hidden-content.js';
 import type { Codec } from './codec.js';
 import type { MessageOptions } from './message.js';
@@ -44,13 +43,14 @@ export function createMessage<T extends Destination>(
   }
 }
 
-/** Returns the message with the payload that it had when it was made. */
-export function asItWasMade<M extends CopiedMessage>(message: M): M {
-  const { topic, payload, [RECORDED_STATE]: recorded } = message;
-  if (recorded === undefined || recorded.payload !== payload) return message;
-  return isDeepStrictEqual(recordState(topic, payload), recorded.state)
-    ? message
-    : { ...message, payload: recorded.state };
+/** The visible state of the payload when the message was made, and now. Undefined unless it has shared instances. */
+export function statesOfSharedPayload({
+  topic,
+  payload,
+  [RECORDED_STATE]: recorded,
+}: CopiedMessage): { readonly original: unknown; readonly current: unknown } | undefined {
+  if (recorded === undefined || recorded.payload !== payload) return undefined;
+  return { original: recorded.state, current: recordState(topic, payload) };
 }
 
 function recordState({ codec }: Destination, payload: unknown): unknown {

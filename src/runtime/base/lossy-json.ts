@@ -39,8 +39,7 @@ function findAfterToJson(value: unknown): Conversions {
   if (typeof value !== 'object' || value === null) return undefined;
   if (Array.isArray(value)) return findInParts(value, value.keys());
   if (isPromiseLike(value)) return lost('is a promise, whose result JSON does not store; await it');
-  const isPlain = value.constructor === Object || hasNoClass(value);
-  return isPlain ? findInParts(value, Object.keys(value)) : findInInstance(value);
+  return hasNoClass(value) ? findInParts(value, Object.keys(value)) : findInInstance(value);
 }
 
 function findInParts(value: object, keys: Iterable<string | number>): Conversions {

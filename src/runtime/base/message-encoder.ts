@@ -20,7 +20,8 @@ import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import { encodePayload, publishRefusedError, type EncodingContext } from './payload-encoder.js';
 import { andThen } from './payload.js';
 import { encodeEventPayload, isWorkflowEvent, workflowOfEventTopic } from '../../core/records/workflow-codec.js';
-import { asItWasMade } from '../../core/message/message-copy.js';
+import { statesOfSharedPayload } from '../../core/message/message-copy.js';
+import { isDeepStrictEqual } from '../../system/deep-equal.js';
 import { markRefusedValue } from '../../core/base/refused-value.js';
 
 const OPTION_NAMES = [
@@ -72,6 +73,13 @@ export function encodeMessageSyncIfPossible(
   audience?: EncodingContext,
 ): EncodedMessage | Promise<EncodedMessage> {
   return stampMessage(snapshotMessage(given, audience), clock, provenance, audience);
+}
+
+/** Returns the message with the payload that it had when it was made. */
+function asItWasMade(message: OutgoingMessage): OutgoingMessage {
+  const states = statesOfSharedPayload(message);
+  if (states === undefined || isDeepStrictEqual(states.current, states.original)) return message;
+  return { ...message, payload: states.original };
 }
 
 /** @throws PulseworkError PUBLISH_REFUSED when the payload or an option is wrong. */

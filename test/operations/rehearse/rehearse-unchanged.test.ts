@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { running } from '../../stories/support/story.js';
 import { passes, startFleet, verdictOf } from './verdicts.js';
 
-const grades = topic<{ average: number }>('grades');
+const grades = topic<{ average: string }>('grades');
 
 function school(calls: string[] = []) {
   const exam = defineWorkflow({
@@ -20,7 +20,7 @@ function school(calls: string[] = []) {
       await flow.signal('marked');
       const average = marks.reduce((sum, mark) => sum + mark, 0) / marks.length;
       await flow.step('file', () => calls.push('file'));
-      await flow.publish(grades, { average });
+      await flow.publish(grades, { average: String(average) });
       return `average: ${average}`;
     },
   });
@@ -41,7 +41,7 @@ test('a NaN that the running release sends too fails no rehearsal', async () => 
   const fleet = await startFleet(school(), 1);
   await sit(fleet, 'done', [], true);
   await sit(fleet, 'waiting', [], false);
-  expect(fleet.published(grades).map(({ payload }) => payload)).toEqual([{ average: null }]);
+  expect(fleet.published(grades).map(({ payload }) => payload)).toEqual([{ average: 'NaN' }]);
   expect(await verdictOf(fleet, school())).toMatchObject(passes());
 });
 
