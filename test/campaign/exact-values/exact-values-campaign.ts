@@ -4,6 +4,7 @@ import { textCodec, type Codec } from 'pulsework';
 import { avroCodec, avroFormat } from 'pulsework/avro';
 import { protobufFormat, protobufNativeCodec } from 'pulsework/protobuf';
 import * as schemas from 'pulsework/schemas';
+import { withUnionsOf } from '../../../src/operations/installed-codec.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign } from '../campaign.js';
 import { asWritten, findChange, show, toJavaScript, toJsonText, type Tolerance } from './compare.js';
@@ -87,7 +88,9 @@ interface RecordRoute {
 
 function recordRoutes(shape: Shape, isDerived: boolean): RecordRoute[] {
   const definition = JSON.stringify(shape.avro);
-  const avro = isDerived ? avroCodec(shape.validator, { name: 'Root' }) : avroCodec(definition);
+  // The generated values name no branch. ambiguous-unions.sampled.test.ts generates the unions that need names.
+  const avro = isDerived ? avroCodec(shape.validator, { name: 'Root' }) : avroCodec(definition, { namedUnions: false });
+  const registered = withUnionsOf(avro, auto).codecFor(avro.pulsar.schema);
   const json = isDerived
     ? schemas.jsonSchemaCodec(shape.validator, { name: 'Root' })
     : schemas.jsonSchemaCodec(definition);
@@ -100,7 +103,7 @@ function recordRoutes(shape: Shape, isDerived: boolean): RecordRoute[] {
   return [
     { route: 'avro', codec: avro, isJson: false, allowsDefaults: true },
     { route: 'json', codec: json, isJson: true, allowsDefaults: !isDerived },
-    { route: 'registered avro', codec: auto.codecFor(avro.pulsar.schema), isJson: false, allowsDefaults: true },
+    { route: 'registered avro', codec: registered, isJson: false, allowsDefaults: true },
     { route: 'registered json', codec: auto.codecFor(json.pulsar.schema), isJson: true, allowsDefaults: true },
     { route: 'key-value', codec: inPair, isJson: false, allowsDefaults: true },
   ];
