@@ -15,6 +15,7 @@ import { fromJournalError } from '../../define/recorded-error.js';
 import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
 import { isAnswerFor, replyRunNumberOf } from '../../events/run-identity.js';
 import { idempotencyKeyOf, messageIdOf } from '../../events/workflow-ids.js';
+import { findRoundedResult } from '../../intake/rounded-values.js';
 import { describeCommand } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
@@ -22,6 +23,7 @@ import type { Execution } from '../../replay/execution.js';
 import { attemptFailedEntry, permanentFailureEntry, refusalEntry, type TimeAndRandom } from '../../replay/step-end.js';
 import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
 import type { PublishOutage } from '../publish/relay.js';
+import { blockOnRefusedValue } from './command-messages.js';
 
 /** The broker may drop a request or its reply. Without a timeout, the request is repeated after this time, doubling. */
 const INITIAL_REQUEST_RESEND_DELAY_MS = hours(1);
@@ -50,14 +52,17 @@ export function nextAttemptAtMs({ attempt, nextMs, startedMs = 0, context }: Ste
   return repeats ? startedMs + INITIAL_REQUEST_RESEND_DELAY_MS * 2 ** attempt.interruptions : Infinity;
 }
 
-/** Builds the next attempt. Fails permanently if the message cannot be built or can never be sent. */
+/**
+ * Builds the next attempt. Fails permanently if the message cannot be built or can never be sent, and blocks the
+ * run if it would change on its way.
+ */
 export async function buildRemoteStepAttempt(
   execution: Execution,
   command: StepCommand,
   { topic, input, message }: RemoteStepSpec,
   rows: OutboxRowBuilder,
   { atMs, expiredAttempt, graceEndMs }: AttemptOptions,
-): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] }> {
+): Promise<{ readonly entry: JournalEntry; readonly outgoing: readonly OutgoingRow[] } | 'blocked'> {
   const { name, id } = execution.record;
   const run = execution.has('addressesRuns') ? replyRunNumberOf(execution.record) : execution.record.run;
   const { at, name: step, requests } = command;
@@ -82,6 +87,7 @@ export async function buildRemoteStepAttempt(
     const row = await rows.buildMessageRow({ topic, payload, options }, messageIdOf(execution, `${at}/${attempt}`));
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true, ...expiry }, outgoing: [row] };
   } catch (error) {
+    if (blockOnRefusedValue(execution, command, error)) return 'blocked';
     return { entry: permanentFailureEntry(command, error, atMs), outgoing: [] };
   }
 }
@@ -139,8 +145,8 @@ async function replyEntry(
   const { at, attempt, value } = done;
   // The code of a step that asks again receives its cancellation, whatever the reply.
   const isOverdue = command.attempt.kind === 'overdue' || command.isAskingAgain;
-  const checked = done.error === undefined ? await execution.parse(command.resultSchema, value) : undefined;
-  if (checked !== undefined && !('problem' in checked)) {
+  const checked = done.error === undefined ? await readResult(done, command, execution) : undefined;
+  if (checked !== undefined && !(checked instanceof Error)) {
     if (isOverdue) return { ...overdueEndEntry(command, environment), ...lateResultOf(value, checked.parsed) };
     return { kind: 'completed', at, atMs: environment.nowMs, ...(value !== undefined && { value }), ...checked };
   }
@@ -152,7 +158,19 @@ async function replyEntry(
   if (isOverdue) return overdueEndEntry(command, environment);
   return checked === undefined
     ? failureEntry(command, done, environment)
-    : invalidResultEntry(command, checked.problem, environment);
+    : attemptFailedEntry(command, checked, environment, undefined);
+}
+
+/** Returns an error if the code must not receive the result. */
+async function readResult(
+  done: StepDonePayload,
+  command: StepCommand,
+  execution: Execution,
+): Promise<{ readonly parsed?: ParsedValue } | Error> {
+  const checked = await execution.parse(command.resultSchema, done.value);
+  if (!('problem' in checked)) return (await findRoundedResult(done, command.resultSchema)) ?? checked;
+  const rule = `the result of ${describeCommand(command)} does not match its schema: ${checked.problem}`;
+  return new WorkflowError('WORKFLOW_VALUE_INVALID', rule);
 }
 
 /** The compensation receives the output of the schema, if that can be stored. */
@@ -190,11 +208,6 @@ function failureEntry(
   const cause = error === undefined ? undefined : fromJournalError(error);
   if (retry === false) return (isAbandoned ? permanentFailureEntry : refusalEntry)(command, cause, environment.nowMs);
   return attemptFailedEntry(command, cause, environment, typeof retry === 'number' ? retry : undefined);
-}
-
-function invalidResultEntry(command: StepCommand, problem: string, environment: TimeAndRandom): JournalEntry {
-  const rule = `the result of ${describeCommand(command)} does not match its schema: ${problem}`;
-  return attemptFailedEntry(command, new WorkflowError('WORKFLOW_VALUE_INVALID', rule), environment, undefined);
 }
 
 /** Gives an expired attempt the time that an outage has taken from it, once. */
