@@ -7,7 +7,6 @@ import { defineHandler, poison, success, topic, type Plugin } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { inversifyResolver } from 'pulsework/inversify';
 import type { PulseworkConfig } from 'pulsework/operations';
-import { auditLog } from 'pulsework/plugins';
 import * as postgres from 'pulsework/postgres';
 import { testRuntime } from 'pulsework/testing';
 import { Workflow, defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
@@ -40,16 +39,16 @@ describe('a discarded Observable', () => {
   const handlers = [
     defineHandler({ name: 'billing', source: orders, subscription: 'billing', handle: () => poison('no') }),
   ];
-  const PLUGIN_HOOKS = ['onStart', 'onSettled', 'onDeadLettered', 'onDrain', 'onClose'];
+  const PLUGIN_HOOKS = ['onSettled', 'onDeadLettered', 'onDrain', 'onClose'];
 
-  /** Gives `hook` to every place that discards its result, as JavaScript allows, and handles two messages. */
+  /** Gives `hook` to every place that only warns of its result, as JavaScript allows, and handles two messages. */
   async function warningsOfHooks(hook: () => unknown): Promise<readonly string[]> {
     const hooks = (...names: string[]): object => Object.fromEntries(names.map((name) => [name, hook]));
     const { kit, warnings } = await start({
       handlers,
-      ...hooks('onStart', 'onStop'),
+      ...hooks('onStop'),
       telemetry: hooks('onStart'),
-      plugins: [{ name: 'alerts', ...hooks(...PLUGIN_HOOKS) }, auditLog({ write() {}, ...hooks('write') })],
+      plugins: [{ name: 'alerts', ...hooks(...PLUGIN_HOOKS) }],
     });
     for (const id of ['a', 'b']) await kit.publish(orders, id);
     await kit.settled();
@@ -64,9 +63,7 @@ describe('a discarded Observable', () => {
 
     expect(await warningsOfHooks(kind === 'plain' ? () => defer(send) : async () => defer(send))).toEqual(
       [
-        'onStart of the config',
         'onStop of the config',
-        'write of auditLog',
         'a hook of the telemetry',
         ...PLUGIN_HOOKS.map((hook) => `${hook} of plugin "alerts"`),
       ].toSorted(),
