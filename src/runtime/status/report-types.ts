@@ -82,12 +82,12 @@ export interface BacklogPoint {
 
 export interface HandlerReport extends HandlerIdentity {
   readonly consumerName: string;
-  /** The scope of `idempotent` or `effects`, or empty without them. */
-  readonly idempotencyScope: string;
+  /** The scope of `idempotent` or `effects`, or empty without them. Unknown in a report of release 1.1. */
+  readonly idempotencyScope?: string | undefined;
   /** For the handler of a workflow's triggers. @internal */
   readonly signals?: readonly TriggerSignal[] | undefined;
-  /** @internal */
-  readonly subscriptionType: string;
+  /** Unknown in a report of release 1.1. @internal */
+  readonly subscriptionType?: string | undefined;
   /** True for a broadcast, whose `subscription` does not exist on the broker. Otherwise omitted. */
   readonly isBroadcast?: boolean | undefined;
   /** Omitted if the handler has no routes. @internal */

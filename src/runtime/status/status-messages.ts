@@ -1,5 +1,6 @@
 // The topics of the status channel and the format of their messages. Any producer can write to these topics, so a
 // reader checks every field.
+import { isObjectLiteral } from '../../core/base/is-object-literal.js';
 import { seconds } from '../../core/base/options.js';
 import { isEventType } from '../../core/handler/routing.js';
 import type { EncodedMessage } from '../../core/message/message.js';
@@ -60,9 +61,9 @@ const truncatedListGuard = (row: Readonly<Record<string, TypeGuard>>): TypeGuard
 const isHandlerReport = objectGuard({
   ...HANDLER_IDENTITY_FIELDS,
   consumerName: isString,
-  idempotencyScope: isString,
+  idempotencyScope: optional(isString),
   signals: optional(listOf(objectGuard({ workflow: isString, version: isNumber, signal: isString }))),
-  subscriptionType: isString,
+  subscriptionType: optional(isString),
   isBroadcast: optional(isBoolean),
   routing: optional(objectGuard({ types: listOf(isEventType), skipsUnmatched: isBoolean })),
   health: objectGuard({
@@ -175,12 +176,32 @@ export function encodeCommand(command: OperatorCommand): EncodedMessage {
 
 /** Undefined if the payload is invalid or has an unknown format. */
 export function decodeReport(payload: Uint8Array | null): WorkerReport | undefined {
-  return decode(payload, isWorkerReport) as WorkerReport | undefined;
+  const report = withLaterFields(decode(payload));
+  return isWorkerReport(report) ? (report as WorkerReport) : undefined;
+}
+
+/** The topic can still hold reports of releases that did not send these fields. */
+function withLaterFields(report: unknown): unknown {
+  if (!isObjectLiteral(report)) return report;
+  const { handlers, outbox } = report;
+  return {
+    ...report,
+    handlers: Array.isArray(handlers) ? handlers.map(withLaterHandlerFields) : handlers,
+    ...(isObjectLiteral(outbox) && { outbox: { role: 'standby', waiting: 0, ...outbox } }),
+  };
+}
+
+function withLaterHandlerFields(handler: unknown): unknown {
+  if (!isObjectLiteral(handler)) return handler;
+  const { health } = handler;
+  if (!isObjectLiteral(health)) return handler;
+  return { consumerName: '', runningEntries: health['running'], ...handler, health: { oldestWaitMs: 0, ...health } };
 }
 
 /** Undefined if the payload is invalid or has an unknown format. */
 export function decodeCommand(payload: Uint8Array | null): OperatorCommand | undefined {
-  const command = decode(payload, isCommand) as OperatorCommand | undefined;
+  const value = decode(payload);
+  const command = isCommand(value) ? (value as OperatorCommand) : undefined;
   if (command?.action !== 'pause' || command.reason === undefined) return command;
   // A slice alone would keep the whole text in memory.
   return { ...command, reason: structuredClone(command.reason.slice(0, MAX_PAUSE_REASON_LENGTH)) };
@@ -190,11 +211,10 @@ function encode(key: string, body: object): EncodedMessage & { readonly payload:
   return { key, properties: {}, payload: encoder.encode(JSON.stringify({ format: FORMAT_VERSION, ...body })) };
 }
 
-function decode(payload: Uint8Array | null, isValid: TypeGuard): unknown {
+function decode(payload: Uint8Array | null): unknown {
   if (payload === null || payload.length > MAX_MESSAGE_BYTES) return undefined;
   try {
-    const value: unknown = JSON.parse(decoder.decode(payload));
-    return isValid(value) ? value : undefined;
+    return JSON.parse(decoder.decode(payload));
   } catch {
     return undefined;
   }
