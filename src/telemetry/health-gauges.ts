@@ -77,9 +77,7 @@ export class HealthGauges {
   #observeStalls(result: BatchObservableResult): void {
     const instrument = this.#gaugesByName.get('stalls');
     if (instrument === undefined) return;
-    for (const { runtime, attributes } of this.#sources) {
-      if (runtime.stalls !== undefined) this.#runtimeAttributeSets.add(attributes);
-    }
+    for (const { attributes } of this.#sources) this.#runtimeAttributeSets.add(attributes);
     for (const attributes of this.#runtimeAttributeSets) {
       const counts = { ...ZERO_STALL_COUNTS };
       const sources = [...this.#sources].filter((source) => source.attributes === attributes);

@@ -1,7 +1,6 @@
 // Options of `Workflows.start` whose steps are watched, and some of them replaced.
 import type { Command } from '../../workflow/replay/command.js';
-import type { RunningStep } from '../../workflow/define/definition.js';
-import type { ExtendedStep } from '../../workflow/define/flow-of.js';
+import type { RunningStep, ExtendedStep } from '../../workflow/define/step-options.js';
 import { STEP_STUBS_TEST_HOOK, type StepStubs, type WorkflowsOptions } from '../../workflow/base/workflows-options.js';
 import type { StepRunTracker } from './step-run-tracker.js';
 

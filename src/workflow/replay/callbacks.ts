@@ -4,7 +4,7 @@
 // workflow takes it (`records/callback-keys.ts`).
 import { OptionChecker } from '../../core/base/options.js';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { Callback, CallbackOptions } from '../define/flow-of.js';
+import type { Callback, CallbackOptions } from '../define/definition.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { checkSchema } from '../define/workflow-plans.js';
 import { answerNameOf } from '../events/callback-tokens.js';

@@ -1,7 +1,7 @@
 // The arguments of `flow.collect`, and whether a workflow that has returned may run again for further signals.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { OptionChecker } from '../../core/base/options.js';
-import type { CollectOptions } from '../define/flow-of.js';
+import type { CollectOptions } from '../define/definition.js';
 import { validateValue } from '../define/runnable-workflow.js';
 import type { Command } from './command.js';
 import type { SignalWork } from './command-specs.js';

@@ -4,7 +4,7 @@ import type { MessageOptions } from '../../core/message/message.js';
 import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
 import type { Topic } from '../../core/message/topic.js';
 import type { EffectStore } from '../../ports/effect-store.js';
-import type { Compensation, RunningStep } from '../define/definition.js';
+import type { Compensation, RunningStep } from '../define/step-options.js';
 
 export interface RemoteStepSpec {
   readonly topic: Topic<never>;

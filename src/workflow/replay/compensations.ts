@@ -1,5 +1,5 @@
 // Completed steps and children that have a compensation, in completion order.
-import type { RunningStep } from '../define/definition.js';
+import type { RunningStep } from '../define/step-options.js';
 import { deepCopyData } from '../define/plain-value.js';
 import type { Command } from './command.js';
 import type { ResolvedCompensation, StepSpec } from './command-specs.js';

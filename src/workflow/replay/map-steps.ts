@@ -7,7 +7,7 @@ import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { HandledSignal } from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
-import type { MapOptions, RunningStep } from '../define/definition.js';
+import type { MapOptions, RunningStep } from '../define/step-options.js';
 import type { MapSlots, StepSpec } from './command-specs.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import type { SettlingRule } from './settling-rule.js';

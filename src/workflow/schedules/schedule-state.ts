@@ -1,5 +1,5 @@
 // The stored state of a schedule, and the pure functions that advance it.
-import { SCHEDULED_MS } from '../define/flow-of.js';
+import { SCHEDULED_MS } from '../define/definition.js';
 import type { ScheduleOptions } from '../define/schedule-definition.js';
 import type { StoredScheduleOptions } from './schedule-options.js';
 import { findLastTickUpTo, createNextTickFunction, type NextTick, type ScheduleTiming } from './ticks.js';

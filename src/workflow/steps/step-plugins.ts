@@ -1,7 +1,7 @@
 // Describes a step attempt to the plugins that wrap it.
 import { sharedGetter } from '../../core/base/shared-getter.js';
 import type { StepCall } from '../../ports/plugin.js';
-import type { RunningStep } from '../define/definition.js';
+import type { RunningStep } from '../define/step-options.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import type { Command } from '../replay/command.js';
 import type { Execution } from '../replay/execution.js';

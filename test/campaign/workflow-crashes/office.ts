@@ -10,7 +10,7 @@ import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { StepRunTracker } from '../../../src/testing/workflow/step-run-tracker.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../../src/workflow/events/event-message.js';
 import type { StepCommand } from '../../../src/workflow/replay/commands/step.js';
-import type { RunningStep } from '../../../src/workflow/define/definition.js';
+import type { RunningStep } from '../../../src/workflow/define/step-options.js';
 import {
   MIN_CACHED_ENTRIES_TEST_HOOK,
   STEP_STUBS_TEST_HOOK,

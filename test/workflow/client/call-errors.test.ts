@@ -1,6 +1,6 @@
 // What a caller learns when its argument is wrong, the store is down, or the workflow changes during the call.
 import { seconds } from 'pulsework';
-import { WorkflowClient, workflowContract, type ExtendedFlow, type Workflows } from 'pulsework/workflow';
+import { WorkflowClient, workflowContract, type Workflows } from 'pulsework/workflow';
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { main } from '../../support/workflow/deploys.js';

@@ -1,6 +1,5 @@
 // What an operator is told before a retry or fork.
 import { poison, seconds } from 'pulsework';
-import type { ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { main } from '../../support/workflow/deploys.js';
 import { define } from '../../support/workflow/fleet-tools.js';

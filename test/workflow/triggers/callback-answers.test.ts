@@ -1,13 +1,7 @@
 // Which value a message of `resolveOn` gives to the runs of each version, and what happens after a rollback.
 import { minutes, seconds, skip, topic, type Plugin } from 'pulsework';
 import { testFleet } from 'pulsework/testing';
-import {
-  memoryWorkflowStore,
-  resolveOn,
-  signalOn,
-  type ExtendedFlow,
-  type WorkflowDefinition,
-} from 'pulsework/workflow';
+import { memoryWorkflowStore, resolveOn, signalOn, type WorkflowDefinition } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { triggerControllersOf, triggerRecordKey } from '../../../src/workflow/intake/trigger-forwarding.js';

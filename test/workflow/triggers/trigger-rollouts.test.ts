@@ -1,14 +1,7 @@
 // A trigger message reaches an old worker, although only the new version can read it or find its workflow.
 import { minutes, seconds, topic } from 'pulsework';
 import { testFleet } from 'pulsework/testing';
-import {
-  memoryWorkflowStore,
-  resolveOn,
-  signalOn,
-  startOn,
-  type ExtendedFlow,
-  type WorkflowDefinition,
-} from 'pulsework/workflow';
+import { memoryWorkflowStore, resolveOn, signalOn, startOn, type WorkflowDefinition } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { main } from '../../support/workflow/deploys.js';

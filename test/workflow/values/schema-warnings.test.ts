@@ -25,7 +25,7 @@ async function warnedFields(text: string, options: Partial<WorkflowOptions>, sen
     version: 1,
     input: z.unknown(),
     ...options,
-    run: async (flow) => run?.flow,
+    run: async (flow) => run?.(flow),
   });
   const test = await testWorkflow(job, { logger: { debug: ignore, info: ignore, warn, error: ignore } });
   onTestFinished(() => test.close());

@@ -1,6 +1,6 @@
 // Replays the runs of one version, without performing a command or writing anything.
 import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
-import type { ExtendedFlow } from '../../../workflow/define/flow-of.js';
+import type { ExtendedFlow } from '../../../workflow/define/definition.js';
 import type { RunnableWorkflow } from '../../../workflow/define/runnable-workflow.js';
 import type { Execution, ExecutionDependencies } from '../../../workflow/replay/execution.js';
 import { applyPendingEvents, replaySnapshot, type DryRunDependencies } from '../../../workflow/worker/dry-replay.js';

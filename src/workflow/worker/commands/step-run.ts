@@ -5,7 +5,7 @@ import { sharedGetter } from '../../../core/base/shared-getter.js';
 import { UntimedWaits, linkUntimedWaits, setRunTimeout } from '../../../core/handler/untimed-wait.js';
 import { resultAfterStop, type StopReason } from '../../../core/outcome/stop-reason.js';
 import type { Clock, Timer } from '../../../ports/clock.js';
-import type { RunningStep } from '../../define/definition.js';
+import type { RunningStep } from '../../define/step-options.js';
 import { toStoredValue, fromStoredValue } from '../../define/plain-value.js';
 import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
 import { describeCommand } from '../../replay/command.js';

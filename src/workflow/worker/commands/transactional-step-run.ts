@@ -13,7 +13,7 @@ import type { EffectAnswer, EffectStore, EffectTransaction } from '../../../port
 import type { Logger } from '../../../ports/logger.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
 import { runWithTx } from '../../../system/transaction-run.js';
-import type { RunningStep } from '../../define/definition.js';
+import type { RunningStep } from '../../define/step-options.js';
 import { fromStoredValue } from '../../define/plain-value.js';
 import type { StoredChunk } from '../../events/stream-items.js';
 import { describeCommand } from '../../replay/command.js';

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { z } from 'zod';
 import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
-import type { ExtendedFlow } from '../../../../src/workflow/define/flow-of.js';
+import type { ExtendedFlow } from '../../../../src/workflow/define/definition.js';
 import { systemGlobalGuard } from '../../../../src/system/global-guard.js';
 import { Execution } from '../../../../src/workflow/replay/execution.js';
 import type { RunnableWorkflow } from '../../../../src/workflow/define/runnable-workflow.js';
