@@ -37,6 +37,8 @@ export type PulseworkModuleAsyncOptions = Pick<ModuleMetadata, 'imports'> &
 
 const MODULE_OPTIONS_TOKEN = Symbol('PulseworkModuleOptions');
 const SLOW_BOOTSTRAP_WARNING_MS = 10_000;
+const SLOW_BOOTSTRAP_WARNING =
+  'the handlers have not started, because an onApplicationBootstrap hook is still running; if that hook waits for a handler or never ends, run its work after app.init() or app.listen()';
 
 /* oxlint-disable typescript/no-extraneous-class -- Nest identifies modules by their class */
 
@@ -153,9 +155,9 @@ class Worker {
     };
     const { runtime } = await startApplication(application, transport, {
       standsBy: standby,
-      holdHandlers: (services) => {
+      holdHandlers: (services, standBy) => {
         watchBootstrapHooks(this.modules, (error) => this.#stopAfterFailedBootstrap(error, services.logger));
-        return this.#waitForBootstrap(services.clock, services.logger);
+        return this.#waitForBootstrap(services.clock, services.logger, standBy);
       },
     }).catch((error: unknown) => {
       throw withStandbyRemedy(error);
@@ -172,13 +174,11 @@ class Worker {
   }
 
   /** The wait has no timeout. Nest registers event listeners in these hooks, and drops an event that has none. */
-  #waitForBootstrap(clock: Clock, logger: Logger): Promise<void> {
+  #waitForBootstrap(clock: Clock, logger: Logger, standBy: (reason: Error) => void): Promise<void> {
     return new Promise((resolve) => {
       const warning = clock.setTimer(SLOW_BOOTSTRAP_WARNING_MS, () => {
-        logger.warn(
-          'the handlers have not started, because an onApplicationBootstrap hook is still running; if that hook waits for a handler or never ends, run its work after app.init() or app.listen()',
-          { waitedMs: SLOW_BOOTSTRAP_WARNING_MS },
-        );
+        logger.warn(SLOW_BOOTSTRAP_WARNING, { waitedMs: SLOW_BOOTSTRAP_WARNING_MS });
+        standBy(new Error(SLOW_BOOTSTRAP_WARNING));
       });
       this.#releaseHandlers = () => {
         warning.cancel();

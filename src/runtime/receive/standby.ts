@@ -29,19 +29,40 @@ export const STANDBY_SUBSCRIPTION: Subscription = {
   onState: () => undefined,
 };
 
+interface StandbyContext {
+  readonly options: ResolvedRuntimeOptions;
+  readonly calls: TimedCalls;
+}
+
+export function createStandbyStall({ name, spec }: HandlerPlan, { calls }: StandbyContext): OperationStallTracker {
+  const scope = { handler: name, subscription: spec.subscription };
+  return new OperationStallTracker(calls.stalls, { ...scope, kind: 'connection' });
+}
+
 export function isSubscriptionBusy(error: unknown): boolean {
   return error instanceof PulseworkError && error.code === 'CONSUMER_BUSY';
+}
+
+/** Opens a subscription that this worker has given up. @returns undefined if `signal` aborts first. */
+export async function reopen(
+  plan: HandlerPlan,
+  context: StandbyContext,
+  signal: AbortSignal,
+): Promise<Subscription | undefined> {
+  if (signal.aborted) return undefined;
+  // A failure that lasts is reported by the next attempts.
+  return openOnce(plan, context).catch(() => openWhenFree(plan, context, signal));
 }
 
 /** Reports a stall until the subscription opens. @returns undefined if `signal` aborts first. */
 export async function openWhenFree(
   plan: HandlerPlan,
-  { options, calls }: { readonly options: ResolvedRuntimeOptions; readonly calls: TimedCalls },
+  context: StandbyContext,
   signal: AbortSignal,
 ): Promise<Subscription | undefined> {
-  const { clock, logger, environment } = options;
+  const { clock, logger, environment } = context.options;
   const scope = { handler: plan.name, subscription: plan.spec.subscription };
-  const stall = new OperationStallTracker(calls.stalls, { ...scope, kind: 'connection' });
+  const stall = createStandbyStall(plan, context);
   logger.warn(STANDBY_REASON, { ...scope, type: plan.spec.type });
   stall.set(new Error(STANDBY_REASON));
   let opened: Subscription | undefined;
@@ -50,15 +71,19 @@ export async function openWhenFree(
     await sleep(clock, MIN_RETRY_DELAY_MS * (1 + environment.random()), signal);
     if (signal.aborted) break;
     try {
-      opened = await calls.acquire(
-        `opening subscription ${scope.subscription}`,
-        () => openSubscription(plan, options),
-        (late) => late.close(),
-      );
+      opened = await openOnce(plan, context);
     } catch (error) {
       stall.set(isSubscriptionBusy(error) ? new Error(STANDBY_REASON, { cause: error }) : toError(error));
     }
   }
   stall.clear();
   return opened;
+}
+
+function openOnce(plan: HandlerPlan, { options, calls }: StandbyContext): Promise<Subscription> {
+  return calls.acquire(
+    `opening subscription ${plan.spec.subscription}`,
+    () => openSubscription(plan, options),
+    (late) => late.close(),
+  );
 }

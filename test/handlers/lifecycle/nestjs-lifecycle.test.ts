@@ -10,7 +10,16 @@ import { Handler, Subscribe } from '../../../decorators/index.js';
 import { PulseworkModule, type PulseworkModuleOptions } from '../../../decorators/nestjs.js';
 import { deferred, sleep } from '../../../src/core/base/waits.js';
 import { embedded } from '../../../src/embedded.js';
-import { PulseworkError, RuntimeRef, defineHandler, seconds, success, topic, type Plugin } from '../../../src/index.js';
+import {
+  PulseworkError,
+  RuntimeRef,
+  defineHandler,
+  seconds,
+  success,
+  topic,
+  type Plugin,
+  type Runtime,
+} from '../../../src/index.js';
 import { WorkflowsRef, defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 
@@ -33,15 +42,17 @@ async function whileTimePasses<T>(work: Promise<T>) {
   return work;
 }
 
-function startApp({ imports = [], providers = [] }: ModuleMetadata, options: Partial<PulseworkModuleOptions> = {}) {
+function createApp({ imports = [], providers = [] }: ModuleMetadata, options: Partial<PulseworkModuleOptions> = {}) {
   const transport = embedded({ broker: world.broker });
   @Module({
     imports: [PulseworkModule.forRoot({ transport, logger: world.logger, ...options }), ...imports],
     providers,
   })
   class App {}
-  return whileTimePasses(NestFactory.createApplicationContext(App, { logger: false, abortOnError: false }));
+  return NestFactory.createApplicationContext(App, { logger: false, abortOnError: false });
 }
+
+const startApp = (...args: Parameters<typeof createApp>) => whileTimePasses(createApp(...args));
 
 const SLOW_BOOTSTRAP: unknown = expect.stringContaining('onApplicationBootstrap hook is still running');
 
@@ -89,7 +100,7 @@ it.each([
   expect([heard, warnings()]).toEqual([{ emitter: 200, bus: 200 }, logged]);
 });
 
-it('a bootstrap hook that waits for a handler holds the handlers, with a warning', async () => {
+it('a bootstrap hook that waits for a handler holds the handlers, with a warning and a stall', async () => {
   const handled = deferred();
   let runs = 0;
   const handle = () => {
@@ -109,7 +120,80 @@ it('a bootstrap hook that waits for a handler holds the handlers, with a warning
   await whileTimePasses(handled.promise);
   await whileTimePasses(app.close());
 
-  expect(whileHeld).toEqual([0, SLOW_BOOTSTRAP]);
+  expect(whileHeld).toEqual([0, SLOW_BOOTSTRAP, 'progress stalled']);
+});
+
+it.each(['shared', 'key-shared', 'failover'] as const)(
+  'an instance whose bootstrap hook hangs leaves the messages of a %s subscription to the others, and reports a stall',
+  async (type) => {
+    const ran = { held: 0, other: 0 };
+    const counting = (instance: keyof typeof ran) => [
+      defineHandler({
+        name: 'h',
+        source: 'orders',
+        subscription: 's',
+        type,
+        handle: () => (ran[instance]++, success()),
+      }),
+    ];
+    const publish = async () => {
+      for (let n = 0; n < 50; n++) await world.publish('orders', n, { key: `key-${n}` });
+    };
+    const hookEnd = deferred();
+    const runtime = deferred<Runtime>();
+    const hanging = hooks((ref) => ({
+      onApplicationBootstrap: async () => (runtime.resolve(await ref.get()), hookEnd.promise),
+    }));
+    const starting = createApp({ providers: [hanging] }, { handlers: counting('held') });
+    const held = await whileTimePasses(runtime.promise);
+    const other = await startApp({}, { handlers: counting('other') });
+    await publish();
+    await world.clock.advanceBy(seconds(60));
+
+    expect(ran).toEqual({ held: 0, other: 50 });
+    expect(held.health()).toMatchObject([{ state: 'degraded', reason: SLOW_BOOTSTRAP }]);
+    expect(held.stalls()).toMatchObject([{ handler: 'h', reason: SLOW_BOOTSTRAP }]);
+
+    await whileTimePasses(other.close());
+    await publish();
+    hookEnd.resolve();
+    const app = await whileTimePasses(starting);
+    await world.clock.advanceBy(seconds(5));
+
+    expect([ran, held.health()[0]?.state, held.stalls()]).toEqual([{ held: 50, other: 50 }, 'running', []]);
+    await whileTimePasses(app.close());
+    expect(world.clock.pendingTimers).toEqual([]);
+  },
+);
+
+it.each([
+  { kind: 'a broadcast', source: 'orders', type: 'broadcast' },
+  { kind: 'a non-persistent topic', source: 'non-persistent://public/default/orders', type: 'shared' },
+] as const)('$kind keeps the messages that arrive during a slow bootstrap hook', async ({ source, type }) => {
+  let runs = 0;
+  const slow = hooks((ref) => ({
+    async onApplicationBootstrap() {
+      await sleep(world.clock, seconds(15));
+      await ref.publisher(topic(source)).publish(1);
+    },
+  }));
+  const handlers = [defineHandler({ name: 'h', source, subscription: 's', type, handle: () => (runs++, success()) })];
+  const app = await startApp({ providers: [slow] }, { handlers });
+  await world.clock.advanceBy(seconds(5));
+  await whileTimePasses(app.close());
+
+  expect(runs).toBe(1);
+});
+
+it('a bootstrap hook that fails after a long time leaves no consumer, stall or timer', async () => {
+  const slow = hooks(() => ({
+    onApplicationBootstrap: () => sleep(world.clock, seconds(15)).then(() => Promise.reject(failure)),
+  }));
+  await expect(startApp({ providers: [slow] }, { handlers: [onOrder(() => undefined)] })).rejects.toBe(failure);
+  await world.clock.advanceBy(seconds(60));
+
+  expect(world.broker.stats('orders').subscriptions.get('s')?.consumers).toEqual([]);
+  expect([warnings(), world.clock.pendingTimers]).toEqual([[SLOW_BOOTSTRAP], []]);
 });
 
 const failure = new Error('the migration failed');
