@@ -87,17 +87,17 @@ const effects = sqliteEffects({ database });
 const plan = defineWorkflow({
   name: 'plan',
   version: 1,
-  input: z.object({ month: z.number(), books: z.boolean() }),
+  input: z.object({ month: z.number(), books: z.array(z.number()) }),
   async run(flow, { month, books }) {
     await flow.child(mail, null, { id: `mail-${flow.id}-${month}` });
     if (month === 1) await flow.child(mail, null, { id: `friend-${flow.id}`, attributes: { customer: 'friend' } });
-    if (books) await flow.step('book', () => 'ann@example.com', { effects });
+    if (books.includes(month)) await flow.step('book', () => 'ann@example.com', { effects });
     if (month < 2) await flow.continueAsNew({ month: month + 1, books });
   },
 });
 
-/** Two plans have completed after two runs. */
-async function plans({ books }: { readonly books: boolean }) {
+/** Two plans have completed after two runs. `books` has the runs with a transactional step. */
+async function plans({ books }: { readonly books: number[] }) {
   const workflowStore = memoryWorkflowStore();
   const fleet = await startFleet(running(plan, mail), { workers: 1, workflowStore });
   for (const id of ['a', 'b']) {
@@ -118,9 +118,26 @@ async function plans({ books }: { readonly books: boolean }) {
 const OF_OTHER_CUSTOMERS = ['b', 'friend-a', 'friend-b', 'mail-b-1', 'mail-b-2'];
 
 it("`delete-all` deletes the children of earlier runs, but not another customer's", async () => {
-  const run = await plans({ books: false });
+  const run = await plans({ books: [] });
 
+  expect(await run('delete-all --attribute customer=a --yes')).toMatchObject({ left: OF_OTHER_CUSTOMERS });
   expect(await run('delete-all --attribute customer=a --yes')).toMatchObject({ code: 0, left: OF_OTHER_CUSTOMERS });
+});
+
+it('`delete-all --attribute` exits with 1 if only an earlier run had a transactional step', async () => {
+  const run = await plans({ books: [1] });
+
+  expect(await run('delete-all --attribute customer=a --yes')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('The earlier runs of "plan" have no history'),
+    left: OF_OTHER_CUSTOMERS,
+  });
+});
+
+it('`delete-all --until` exits with 0 for workflows that have earlier runs', async () => {
+  const run = await plans({ books: [1] });
+
+  expect(await run('delete-all plan --until 2999-01-01T00:00:00Z --yes')).toMatchObject({ code: 0, left: [] });
 });
 
 it.each([
@@ -129,7 +146,7 @@ it.each([
 ])(
   '`delete-all $filter` names the results of transactional steps, and exits with $code',
   async ({ filter, code, left }) => {
-    const run = await plans({ books: true });
+    const run = await plans({ books: [1, 2] });
 
     expect(await run(`delete-all ${filter} --yes`)).toMatchObject({
       code,
@@ -140,7 +157,7 @@ it.each([
 );
 
 it.each(['--yes', '--dry-run'])('`delete %s` names the children of every run, and keeps them', async (flag) => {
-  const run = await plans({ books: false });
+  const run = await plans({ books: [] });
   const children = ['friend-a', 'mail-a-1', 'mail-a-2'];
 
   const { code, stderr, left } = await run(`delete plan a ${flag}`);
