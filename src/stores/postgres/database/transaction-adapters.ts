@@ -23,10 +23,7 @@ type Prisma7Transaction = { $queryRawUnsafe(text: string, ...values: unknown[]):
  */
 export function fromPrisma(
   tx: Prisma7Transaction | { readonly raw: { readonly sql: unknown }; query(plan: never): unknown },
-): PostgresQuerier;
-/** Programs derive their transaction type from this last signature, with `Parameters<typeof fromPrisma>`. */
-export function fromPrisma(tx: Prisma7Transaction): PostgresQuerier;
-export function fromPrisma(tx: object): PostgresQuerier {
+): PostgresQuerier {
   // A test's fake may have the members of neither version.
   if ('raw' in tx && hasMethod(tx, 'query') && !hasMethod(tx, '$queryRawUnsafe')) {
     return fromPrisma8(tx as Prisma8Transaction);
