@@ -26,6 +26,7 @@ export class DateGuard {
   /** Whether the getter was in place before each of the nested callbacks that are running. */
   readonly #outerStates: boolean[] = [];
   readonly #hook = createHook({ before: () => this.#enter(), after: () => this.#leave() });
+  #hasHook = false;
   #hasGetter = false;
 
   constructor(host: DateGuardHost) {
@@ -33,11 +34,13 @@ export class DateGuard {
     const proxy = createReportingProxy(this.#original, host);
     const getDate = (): DateConstructor => (host.isWorkflowCode(getDate) ? proxy : this.#original);
     this.#getDate = getDate;
-    this.#hook.enable();
   }
 
   /** Call after a change of the async context that no hook announces. */
   run<T>(code: () => T): T {
+    // The hook slows every promise, and needs promise hooks, so a process that runs no workflow code has none.
+    if (!this.#hasHook) this.#hook.enable();
+    this.#hasHook = true;
     this.#enter();
     try {
       return code();
