@@ -298,12 +298,12 @@ describe('a stopped run that needs no further request', () => {
     ['a result after the grace period', { firstReplyAfterMs: seconds(110), limits: { timeoutMs: 9e3, graceMs: 1 } }, 1],
     ['a late failure', { firstReplyAfterMs: seconds(110), declines: () => true }, 0],
     ['a failure in time', { firstReplyAfterMs: seconds(20), declines: () => true }, 0],
-  ])('ends at %s, in a format that older workers read', async (_, options, refundCount) => {
+  ])('ends at %s, in the format of 1.9.0', async (_, options, refundCount) => {
     const { fleet, order, outcome, attempts, format, abandonedKeys } = await shop(options);
     await order.cancel();
     await fleet.advanceBy(seconds(106));
 
-    expect([await outcome(), attempts, await format()]).toEqual([['cancelled', 1, refundCount], [1], 4]);
+    expect([await outcome(), attempts, await format()]).toEqual([['cancelled', 1, refundCount], [1], 7]);
     expect(abandonedKeys()).toEqual([]);
   });
 

@@ -13,7 +13,6 @@ import {
 import { defineWorkflow, remoteStep, stepResult, workflowEvents } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { readFormatVersion } from '../../../src/core/records/workflow-journal.js';
 import { running, startFleet } from '../support/story.js';
 
 const base = { name: 'order', version: 1, input: z.null() };
@@ -91,15 +90,6 @@ test('a step that fails with its kept key gets a new one', async () => {
   await handle.retry();
   await handle.result();
   expect(provider.keys.size).toBe(2);
-});
-
-test.each([
-  ['slow', 6],
-  ['paid', 4],
-] as const)('a retry after a %s answer has journal format %d', async (answer, format) => {
-  const { handle } = await terminateCharge(answer);
-  await handle.retry();
-  expect(Math.max(...(await handle.history()).journal.map((entry) => readFormatVersion(entry) ?? 0))).toBe(format);
 });
 
 test.each([

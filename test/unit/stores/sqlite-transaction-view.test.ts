@@ -255,19 +255,17 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
     expect(lines()).toEqual([]);
   });
 
-  it.runIf(driverName === 'better-sqlite3')(
-    'a caught failure of transaction() undoes only its own writes',
-    async () => {
-      const { begin, lines } = await openShop();
-      const { tx, commit } = await begin();
-      add(tx, 'a');
+  it('a caught failure of transaction() undoes only its own writes', async (context) => {
+    context.skip(driverName !== 'better-sqlite3', 'only better-sqlite3 nests transaction() with a savepoint');
+    const { begin, lines } = await openShop();
+    const { tx, commit } = await begin();
+    add(tx, 'a');
 
-      expect(tx.transaction(() => [add(tx, 'b'), add(tx, 'a')])).toThrow('UNIQUE');
+    expect(tx.transaction(() => [add(tx, 'b'), add(tx, 'a')])).toThrow('UNIQUE');
 
-      await commit();
-      expect(lines()).toEqual(['a']);
-    },
-  );
+    await commit();
+    expect(lines()).toEqual(['a']);
+  });
 
   it('a late outbox.add shares the fate of its attempt', async () => {
     const { database, clock, begin } = await openShop();
