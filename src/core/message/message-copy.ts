@@ -2,7 +2,8 @@
 //
 // Plain data is copied. An instance with methods stays shared, because its private fields cannot be copied, and a
 // validator or a codec may need them. Its visible state is recorded too, and is published if the instance has changed.
-import { declaresMembers, hasToJson, tagOf } from '../base/hidden-content.js';
+// A custom codec may read anything, so it shares every object that a copy would not reproduce.
+import { declaresMembers, hasToJson, isRawJson, tagOf } from '../base/hidden-content.js';
 import type { Codec } from './codec.js';
 import type { MessageOptions } from './message.js';
 import { findRoundedIntegerError } from './rounded-integers.js';
@@ -20,7 +21,14 @@ export interface CopiedMessage<T extends Destination = Destination> {
   readonly payload: unknown;
   readonly options: MessageOptions;
   /** Set only if the payload has shared instances. `payload` tells whether a copy of the message has replaced it. */
-  readonly [RECORDED_STATE]?: { readonly payload: unknown; readonly state: unknown };
+  readonly [RECORDED_STATE]?: RecordedState;
+}
+
+interface RecordedState {
+  readonly payload: unknown;
+  readonly instances: readonly object[];
+  /** In the order of `instances`. */
+  readonly states: readonly unknown[];
 }
 
 /** @throws RoundedIntegerError if the payload has such an integer */
@@ -31,11 +39,12 @@ export function createMessage<T extends Destination>(
 ): CopiedMessage<T> {
   try {
     const options = givenOptions === undefined ? {} : (new Copier('fields').copy(givenOptions) as MessageOptions);
-    const copier = new Copier('shared');
+    const copier = new Copier('shared', isCustom(topic.codec));
     const payload = copier.copy(given);
-    if (!copier.hasShared) return { topic, payload, options };
-    const state = recordState(topic, payload);
-    return { topic, payload, options, [RECORDED_STATE]: { payload, state } };
+    if (copier.shared === undefined) return { topic, payload, options };
+    const instances = [...copier.shared];
+    const states = recordStates(topic, instances);
+    return { topic, payload, options, [RECORDED_STATE]: { payload, instances, states } };
   } catch (error) {
     if (findRoundedIntegerError(error) !== undefined) throw error;
     // A getter threw, or deep nesting overflowed the stack. The encoder reports that, if it needs that part.
@@ -43,18 +52,27 @@ export function createMessage<T extends Destination>(
   }
 }
 
-/** The visible state of the payload when the message was made, and now. Undefined unless it has shared instances. */
-export function statesOfSharedPayload({
-  topic,
-  payload,
-  [RECORDED_STATE]: recorded,
-}: CopiedMessage): { readonly original: unknown; readonly current: unknown } | undefined {
-  if (recorded === undefined || recorded.payload !== payload) return undefined;
-  return { original: recorded.state, current: recordState(topic, payload) };
+/** Returns a message whose payload has the recorded state in place of each shared instance that has changed. */
+export function asItWasMade<M extends CopiedMessage>(message: M, isEqual: (a: unknown, b: unknown) => boolean): M {
+  const { topic, payload, [RECORDED_STATE]: recorded } = message;
+  if (recorded === undefined || recorded.payload !== payload) return message;
+  const { instances, states } = recorded;
+  const current = recordStates(topic, instances);
+  const stateByChanged = new Map<object, unknown>();
+  for (const [index, instance] of instances.entries()) {
+    if (!isEqual(current[index], states[index])) stateByChanged.set(instance, states[index]);
+  }
+  if (stateByChanged.size === 0) return message;
+  return { ...message, payload: new Copier('shared', isCustom(topic.codec), stateByChanged).copy(payload) };
 }
 
-function recordState({ codec }: Destination, payload: unknown): unknown {
-  return new Copier(codec.writesPlainJson === true ? 'json' : 'fields').copy(payload);
+function recordStates({ codec }: Destination, instances: readonly object[]): unknown[] {
+  const copier = new Copier(codec.writesPlainJson === true ? 'json' : 'fields');
+  return instances.map((instance) => copier.copy(instance));
+}
+
+function isCustom({ writesPlainJson, pulsar }: Codec): boolean {
+  return writesPlainJson !== true && pulsar === undefined;
 }
 
 /** What becomes of an instance with methods: itself, a copy of its visible fields, or the result of its `toJSON`. */
@@ -63,14 +81,17 @@ type InstanceForm = 'shared' | 'fields' | 'json';
 type Fields = Record<string, unknown>;
 
 class Copier {
-  hasShared: boolean = false;
+  shared: Set<object> | undefined;
   readonly #instanceForm: InstanceForm;
+  readonly #isForCustomCodec: boolean;
   #partCount = 0;
   /** Ends cycles. */
   #copyByOriginal: Map<object, unknown> | undefined;
 
-  constructor(instanceForm: InstanceForm) {
+  constructor(instanceForm: InstanceForm, isForCustomCodec: boolean = false, replacements?: Map<object, unknown>) {
     this.#instanceForm = instanceForm;
+    this.#isForCustomCodec = isForCustomCodec;
+    this.#copyByOriginal = replacements;
   }
 
   copy(value: unknown): unknown {
@@ -78,7 +99,7 @@ class Copier {
     const known = this.#copyByOriginal?.get(value);
     if (known !== undefined) return known;
     const prototype = Object.getPrototypeOf(value) as object | null;
-    if (!hasToJson(value)) {
+    if (!hasToJson(value) && !(this.#isForCustomCodec && hasFieldsThatCopyDrops(value, prototype))) {
       if (prototype === Object.prototype) return this.#copyFields(value, { ...value });
       if (prototype === Array.prototype) return this.#copyItems(value as readonly unknown[]);
     }
@@ -86,6 +107,7 @@ class Copier {
   }
 
   #copyBuiltIn(value: object, prototype: object | null): object | undefined {
+    if (prototype === null && isRawJson(value)) return value;
     if (prototype === Date.prototype) return new Date((value as Date).getTime());
     if (prototype === Map.prototype) return new Map(this.#copyItems(value as Map<unknown, unknown>) as never);
     if (prototype === Set.prototype) return new Set(this.#copyItems(value as Set<unknown>));
@@ -96,8 +118,8 @@ class Copier {
   }
 
   #copyInstance(value: object, prototype: object | null): unknown {
-    if (this.#instanceForm === 'shared' && (hasToJson(value) || hasMethods(prototype))) {
-      this.hasShared = true;
+    if (this.#instanceForm === 'shared' && (this.#isForCustomCodec || hasToJson(value) || hasMethods(prototype))) {
+      (this.shared ??= new Set()).add(value);
       return value;
     }
     if (this.#instanceForm === 'json' && hasToJson(value)) return this.#copyJsonForm(value);
@@ -142,6 +164,12 @@ class Copier {
     if (++this.#partCount <= MAX_UNRECORDED_PARTS) return;
     (this.#copyByOriginal ??= new Map()).set(original, copy);
   }
+}
+
+/** The named fields of an array, and the fields of a literal that are not enumerable. */
+function hasFieldsThatCopyDrops(value: object, prototype: object | null): boolean {
+  if (prototype === Array.prototype) return Object.keys(value).length > (value as readonly unknown[]).length;
+  return prototype === Object.prototype && Reflect.ownKeys(value).length > Object.keys(value).length;
 }
 
 /** Whether a class or one of its base classes has methods or getters. Those of `Object` do not count. */

@@ -20,7 +20,7 @@ import { SCHEMA_PROPERTY } from '../../core/message/schema-info.js';
 import { encodePayload, publishRefusedError, type EncodingContext } from './payload-encoder.js';
 import { andThen } from './payload.js';
 import { encodeEventPayload, isWorkflowEvent, workflowOfEventTopic } from '../../core/records/workflow-codec.js';
-import { statesOfSharedPayload } from '../../core/message/message-copy.js';
+import { asItWasMade } from '../../core/message/message-copy.js';
 import { isDeepStrictEqual } from '../../system/deep-equal.js';
 import { markRefusedValue } from '../../core/base/refused-value.js';
 
@@ -75,16 +75,9 @@ export function encodeMessageSyncIfPossible(
   return stampMessage(snapshotMessage(given, audience), clock, provenance, audience);
 }
 
-/** Returns the message with the payload that it had when it was made. */
-function asItWasMade(message: OutgoingMessage): OutgoingMessage {
-  const states = statesOfSharedPayload(message);
-  if (states === undefined || isDeepStrictEqual(states.current, states.original)) return message;
-  return { ...message, payload: states.original };
-}
-
 /** @throws PulseworkError PUBLISH_REFUSED when the payload or an option is wrong. */
 export function snapshotMessage(given: OutgoingMessage, audience: EncodingContext | undefined): MessageSnapshot {
-  const outgoing = asItWasMade(given);
+  const outgoing = asItWasMade(given, isDeepStrictEqual);
   const { topic, payload } = outgoing;
   const options = snapshotOptions(outgoing);
   const content = encodePayload(outgoing, audience);

@@ -266,6 +266,57 @@ it('a validator and a codec receive an unchanged instance itself, with its priva
   expect(await publishedBy(() => [prices.message(new Money(7))])).toMatchObject([{ payload: '7' }]);
 });
 
+class Currency {
+  readonly digits: number = 2;
+}
+const EURO = new Currency();
+
+it.each<[string, unknown, (value: never) => unknown]>([
+  ['a constant that it compares by identity', { in: EURO }, (price: { in: Currency }) => price.in === EURO],
+  [
+    'a field that is not enumerable',
+    Object.defineProperty({}, 'isSet', { value: true }),
+    ({ isSet }: { isSet: boolean }) => isSet,
+  ],
+  ['a named field of an array', Object.assign([1], { isSet: true }), ({ isSet }: { isSet: boolean }) => isSet],
+])('a custom codec receives %s', async (_, value, read) => {
+  const encode = (given: unknown): Uint8Array => textCodec.encode(String(read(given as never)));
+  const custom = topic('outputs', { codec: { name: 'custom', encode, decode: (): unknown => 0 } });
+
+  expect(await publishedBy(() => [custom.message(value)])).toMatchObject([{ payload: 'true' }]);
+});
+
+const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
+
+// Node 20 lacks this function.
+it.runIf(rawJSON)('a message keeps a value of JSON.rawJSON', async () => {
+  const published = await publishedBy(() => [outputs.message({ id: rawJSON!('1234567890123456789') })]);
+
+  expect(published).toMatchObject([{ payload: '{"id":1234567890123456789}' }]);
+});
+
+it('a field that is deleted from the message itself stays deleted beside an instance', async () => {
+  const published = await publishedBy(() => {
+    const message = outputs.message({ card: '4111', price: new Wrapped(1) });
+    delete (message.payload as { card?: string }).card;
+    return [message];
+  });
+
+  expect(published).toMatchObject([{ payload: '{"price":{"wrapped":1}}' }]);
+});
+
+it('a validator receives an unchanged instance beside a changed one', async () => {
+  const checked = topic('outputs', { payload: z.object({ price: z.instanceof(Wrapped), mail: z.unknown() }) });
+  const published = await publishedBy(() => {
+    const mail = new Mail('ann');
+    const message = checked.message({ price: new Wrapped(1), mail });
+    mail.to = 'bo';
+    return [message];
+  });
+
+  expect(published).toMatchObject([{ payload: '{"price":{"wrapped":1},"mail":{"to":"ann"}}' }]);
+});
+
 it('a copy of a message with another payload publishes that payload', async () => {
   const published = await publishedBy(() => [{ ...outputs.message(new Mail('ann')), payload: 'replaced' }]);
 
