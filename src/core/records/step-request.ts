@@ -15,6 +15,7 @@ interface FailureReplyOptions {
   readonly mayHaveOtherExecutor: boolean;
   /** Whether to leave that subscription time to reply first. */
   readonly shouldDelayReply: boolean;
+  readonly hasRefusedValue: boolean;
   readonly nowMs: number;
   readonly codec?: WorkflowCodec | undefined;
 }
@@ -54,9 +55,16 @@ export function readStepRequest(properties: MessageProperties): StepRequest | un
 function createFailureReply(
   { id, run, at, attempt, idempotencyKey }: StepAddress,
   message: string,
-  { mayHaveOtherExecutor, shouldDelayReply, nowMs, codec }: FailureReplyOptions,
+  { mayHaveOtherExecutor, shouldDelayReply, hasRefusedValue, nowMs, codec }: FailureReplyOptions,
 ): EncodedMessage {
-  const done: StepDonePayload = { run, at, attempt, error: { name: 'Error', message }, retry: false };
+  const done: StepDonePayload = {
+    run,
+    at,
+    attempt,
+    error: { name: 'Error', message },
+    retry: false,
+    ...(hasRefusedValue && { hasRefusedValue }),
+  };
   const event = mayHaveOtherExecutor
     ? { eventId: `abandoned/${idempotencyKey}/${attempt}`, payload: { ...done, onlyFor: idempotencyKey } }
     : { eventId: `abandoned/${run}/${at}/${attempt}`, payload: done };

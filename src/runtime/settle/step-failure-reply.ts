@@ -1,4 +1,5 @@
 // Tells a workflow that the request of its remote step was dead-lettered or skipped, so that the step fails.
+import { findRefusedValue } from '../../core/base/refused-value.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { truncateErrorText, type Failure } from '../../core/outcome/failure-report.js';
@@ -60,6 +61,7 @@ export function buildStepFailureReply(
   const message = request.createFailureReply(text, {
     mayHaveOtherExecutor: mayBeObserver,
     shouldDelayReply: isDelayed,
+    hasRefusedValue: findRefusedValue(failure.error) !== undefined,
     nowMs,
     codec,
   });

@@ -4,6 +4,7 @@ import { redactText } from '../../core/outcome/redaction.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { ConfigurationError, describeValue, isError } from '../../core/base/errors.js';
+import { findRefusedValue } from '../../core/base/refused-value.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker, isDurationMs } from '../../core/base/options.js';
@@ -106,7 +107,8 @@ export function stepFailure(
   const error: JournalError = isError(reason)
     ? toJournalError(reason, redact)
     : { name: 'Error', message: redactText(reason, redact) };
-  return { ...success(buildStepReply(address, { error, retry: again })), askedAgain: again !== false };
+  const refusal = findRefusedValue(reason) && { hasRefusedValue: true };
+  return { ...success(buildStepReply(address, { error, retry: again, ...refusal })), askedAgain: again !== false };
 }
 
 const STEP_FAILURE_OPTIONS = {
@@ -154,7 +156,7 @@ function replyAddressOf({ properties }: StepRequest): StepAddress | undefined {
 /** The event id is stable across redeliveries. */
 function buildStepReply(
   { replyTo, name, id, run, at, attempt }: StepAddress,
-  end: Pick<StepDonePayload, 'value' | 'error' | 'retry'>,
+  end: Pick<StepDonePayload, 'value' | 'error' | 'retry' | 'hasRefusedValue'>,
 ): OutgoingMessage {
   const payload: StepDonePayload = { run, at, attempt, ...end };
   const eventId = messageIdOf({ record: { name, id, run } }, `${at}/${attempt}/done`);

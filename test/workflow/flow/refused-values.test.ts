@@ -1,9 +1,11 @@
 // A value that would change on its way stops a run without undoing it, and the run continues after a correction.
-import { bytesCodec, minutes, textCodec, topic } from 'pulsework';
+import { bytesCodec, defineHandler, minutes, textCodec, topic, type Delivery, type Outcome } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
-import type { ExtendedFlow } from 'pulsework/workflow';
+import { testWorkflow } from 'pulsework/testing';
+import { defineWorkflow, stepFailure, stepResult, workflowEvents, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
+import { problemLog } from '../../support/problem-log.js';
 import { charges, deploy, play, resume, type Code, type TimedRun } from '../../support/workflow/timed-run.js';
 
 const invoices = topic('invoices');
@@ -90,6 +92,70 @@ it('a step whose own publish is rejected holds the run after its last attempt', 
   expect(run.notes).toEqual(['charge']);
 });
 
+type Bill = (delivery: Delivery, cents: number, publish: (cents: number) => Promise<unknown>) => Promise<Outcome>;
+
+const reportingFailure =
+  (retry: boolean): Bill =>
+  (delivery, cents, publish) =>
+    publish(cents).then(
+      () => stepResult(delivery),
+      (error: unknown) => stepFailure(delivery, error as Error, { retry }),
+    );
+
+/** Runs a saga whose second step is remote. Its service publishes NaN until `correct` is called. */
+async function billRemotely(bill: Bill) {
+  const notes: string[] = [];
+  let cents = NaN;
+  const order = defineWorkflow({
+    name: 'order',
+    version: 1,
+    input: z.null(),
+    run: async (flow) => {
+      await flow.step('charge', () => void notes.push('charge'), { compensate: () => void notes.push('refund') });
+      await flow.step('bill', { topic: charges, input: 'A-1' });
+    },
+  });
+  const billing = defineHandler({
+    name: 'bill',
+    source: charges,
+    subscription: 'billing',
+    publishes: [invoices, workflowEvents('order')],
+    handle: (delivery): Promise<Outcome> =>
+      bill(delivery, cents, (value) => test.runtime.publisher(invoices).publish(value)),
+  });
+  const test = await testWorkflow(order, { handlers: [billing], logger: problemLog().logger });
+  await test.start(order, { id: 'a', input: null });
+  const statusLater = async (): Promise<string | undefined> => {
+    await test.advanceBy(minutes(600));
+    return (await test.describe(order, 'a'))?.status;
+  };
+  const correct = (): Promise<unknown> => {
+    cents = 1;
+    return test.workflows.resume(order, 'a');
+  };
+  return { notes, statusLater, correct, [Symbol.asyncDispose]: () => test[Symbol.asyncDispose]() };
+}
+
+it.each<[string, Bill]>([
+  ['reports the rejection with stepFailure', reportingFailure(true)],
+  ['dead-letters the request', async (delivery, cents) => stepResult(delivery, null, invoices.message(cents))],
+])('a remote step holds the run if its service has a rejected publish and %s', async (_, bill) => {
+  await using saga = await billRemotely(bill);
+  expect(await saga.statusLater()).toBe('stuck');
+
+  await saga.correct();
+
+  expect(await saga.statusLater()).toBe('completed');
+  expect(saga.notes).toEqual(['charge']);
+});
+
+it('a remote step fails if its service answers a rejected publish with "retry: false"', async () => {
+  await using saga = await billRemotely(reportingFailure(false));
+
+  expect(await saga.statusLater()).toBe('failed');
+  expect(saga.notes).toEqual(['charge', 'refund']);
+});
+
 it('flow.publish keeps the value that a reused instance had at the call', async () => {
   const run = await play((flow) => {
     const link = new URL('https://example.com/');
@@ -106,6 +172,16 @@ it('flow.publish keeps the value that a reused instance had at the call', async 
     'https://example.com/a',
     'https://example.com/b',
   ]);
+});
+
+const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
+
+// Node 20 lacks this function.
+it.runIf(rawJSON)('flow.publish keeps a value of JSON.rawJSON', async () => {
+  const run = await play((flow) => flow.publish(invoices, { total: rawJSON!('1.10') }));
+  await run.at(1);
+
+  expect(run.fleet.published(topic('invoices', { codec: textCodec }))).toMatchObject([{ payload: '{"total":1.10}' }]);
 });
 
 /** Answers the last request on `charges` with a 64-bit id, as a service in another language would. */

@@ -2,6 +2,7 @@
 // without the other. A workflow that waits for a reply needs only its stored row.
 import { formatDuration } from '../../../core/base/format-duration.js';
 import { hours, minutes, seconds } from '../../../core/base/options.js';
+import { markRefusedValue } from '../../../core/base/refused-value.js';
 import { STEP_ADDRESS_PROPERTY, type StepAddress, type StepDonePayload } from '../../../core/records/step-address.js';
 import {
   createMarker,
@@ -20,7 +21,13 @@ import { describeCommand } from '../../replay/command.js';
 import type { RemoteStepSpec } from '../../replay/command-specs.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
-import { attemptFailedEntry, permanentFailureEntry, refusalEntry, type TimeAndRandom } from '../../replay/step-end.js';
+import {
+  attemptFailedEntry,
+  exhaustedStepEntry,
+  permanentFailureEntry,
+  refusalEntry,
+  type TimeAndRandom,
+} from '../../replay/step-end.js';
 import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
 import type { PublishOutage } from '../publish/relay.js';
 import { blockOnRefusedValue } from './command-messages.js';
@@ -202,10 +209,14 @@ function acceptsReply({ run, at, onlyFor }: StepDonePayload, execution: Executio
 
 function failureEntry(
   command: StepCommand,
-  { error, retry = true, isAbandoned }: StepDonePayload,
+  { error, retry = true, isAbandoned, hasRefusedValue }: StepDonePayload,
   environment: TimeAndRandom,
 ): JournalEntry {
   const cause = error === undefined ? undefined : fromJournalError(error);
+  if (hasRefusedValue === true && cause !== undefined) {
+    markRefusedValue(cause);
+    if (isAbandoned === true) return exhaustedStepEntry(command, cause, environment.nowMs);
+  }
   if (retry === false) return (isAbandoned ? permanentFailureEntry : refusalEntry)(command, cause, environment.nowMs);
   return attemptFailedEntry(command, cause, environment, typeof retry === 'number' ? retry : undefined);
 }
