@@ -9,7 +9,7 @@ import {
   type ConformanceHarness,
 } from 'pulsework/testing';
 import { missingFor } from '../../src/testing/conformance/transport/conformance-case.js';
-import { memoryWorkflowStore, type WorkflowStore } from 'pulsework/workflow';
+import { memoryWorkflowStore, type RestoredWorkflow, type WorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { overrideSubscription } from '../../src/testing/faults/override-subscription.js';
 import { storeWith } from '../support/workflow/store-with.js';
@@ -147,4 +147,19 @@ it.each([
   await expect(
     runTransportCase('an existing subscription ignores the initial position', new NeverClosing()),
   ).rejects.toThrow(message);
+});
+
+it.each<[string, (workflow: RestoredWorkflow) => RestoredWorkflow]>([
+  ['the start time of a run', (workflow) => ({ ...workflow, record: { ...workflow.record, startAtMs: undefined } })],
+  ['the timeout of a run', (workflow) => ({ ...workflow, record: { ...workflow.record, timeoutMs: undefined } })],
+  ['a cancellation that came before a delayed start', (workflow) => ({ ...workflow, isStart: false })],
+  ['the difference between a start and a fork', (workflow) => ({ ...workflow, isStart: true })],
+])('a workflow store fails if its restore drops %s', async (_, drop) => {
+  const runAllCases = async (): Promise<void> => {
+    for (const { description } of workflowStoreCases) {
+      await runStoreCase(description, (inner) => ({ restore: (workflow) => inner.restore(drop(workflow)) }));
+    }
+  };
+
+  await expect(runAllCases()).rejects.toThrow('expected');
 });

@@ -1,6 +1,8 @@
 // Conformance cases for the last write of a run, and for restoring and deleting ended workflows.
+import { ENGINE_SIGNAL_NAMES } from '../../../core/records/engine-signals.js';
 import { createInitialState } from '../../../ports/workflow-state.js';
-import type { WorkflowEvent } from '../../../ports/workflow-store.js';
+import type { AcquiredWorkflow, WorkflowEvent } from '../../../ports/workflow-store.js';
+import { pluck } from '../transport/expectations.js';
 import {
   SIGNAL_RETENTION,
   WORKFLOW_KEY,
@@ -109,6 +111,36 @@ export const ENDING_CASES: readonly StoreCase[] = [
       const idle = createWorkflowWrite({ ...held, epoch, writeVersion }, { release: { seen: 0 } });
       expectEqual((await store.write(WORKFLOW_KEY, idle)).released, true);
       expectEqual([await append('a'), await append('b')], ['known', 'added']);
+    },
+  },
+  {
+    description: 'a restored workflow keeps its start time and its timeout, also after continuing as new',
+    run: async (store) => {
+      const options = { startAtMs: 500, timeoutMs: 9_000 };
+      const record = { ...createInitialState(WORKFLOW_KEY, NEW_WORKFLOW, 0), ...options, runStartedMs: 500 };
+      expectEqual(await store.restore({ record, journal: [], isStart: true }), true);
+      expectEqual(await store.get(WORKFLOW_KEY), { ...record, wakeMs: 500 });
+      const held = (await store.acquire(WORKFLOW_KEY, { ...LEASE_REQUEST, nowMs: 500 })) as AcquiredWorkflow;
+      const change = { status: 'continued', seed: 'next', version: 1 } as const;
+      await store.write(WORKFLOW_KEY, createWorkflowWrite(held, { nowMs: 600, change }));
+      const { startAtMs, timeoutMs } = (await store.get(WORKFLOW_KEY)) ?? {};
+      expectEqual({ startAtMs, timeoutMs }, options);
+    },
+  },
+  {
+    description: 'restore delivers buffered signals, and a buffered cancellation only if it is a start',
+    run: async (store) => {
+      const cancellation = { ...createSignalEvent('cancel'), name: ENGINE_SIGNAL_NAMES.earlyCancel };
+      const restoreAndListEvents = async (id: string, isStart: boolean): Promise<unknown> => {
+        const key = { ...WORKFLOW_KEY, id };
+        for (const event of [createSignalEvent('early'), cancellation]) {
+          await store.append(key, event, SIGNAL_RETENTION);
+        }
+        await store.restore({ record: createInitialState(key, NEW_WORKFLOW, 0), journal: [], isStart });
+        return pluck(await store.inbox(key, 0), 'eventId');
+      };
+      expectEqual(await restoreAndListEvents('start', true), ['early', 'cancel']);
+      expectEqual(await restoreAndListEvents('fork', false), ['early']);
     },
   },
   {
