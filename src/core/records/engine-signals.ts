@@ -7,7 +7,7 @@ export const ENGINE_SIGNAL_NAMES = {
   retryNow: 'pulsework/retry-now',
   permit: 'pulsework/permit',
   start: 'pulsework/start',
-  /** Release 1.1.0 consumes a start that follows a cancellation, but keeps a signal of this name. */
+  /** Releases 1.2.0 to 1.9.0 store a waiting start that has options as a signal of this name. */
   nextStart: 'pulsework/next',
   /** The answers to updates that the journal does not contain. */
   answers: 'pulsework/answers',

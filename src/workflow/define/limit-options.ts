@@ -1,7 +1,7 @@
 // The `limits` option of a workflow, and its validation.
 import type { OptionChecker } from '../../core/base/options.js';
 
-/** A limiter of release 1.1.0 lists all holders in one record, and may take over after a rollback. */
+/** Bounds the audit of a limiter, which reads the record of every holder. */
 const MAX_CONCURRENCY_OR_RATE_LIMIT = 10_000;
 
 export interface WorkflowLimit {

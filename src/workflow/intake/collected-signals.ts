@@ -1,5 +1,5 @@
 // What becomes of the unread signals of `flow.collect` when a workflow with `idReuse` has ended.
-import { type UnreadSignal } from '../../core/records/workflow-journal.js';
+import type { UnreadSignal } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 
 /**

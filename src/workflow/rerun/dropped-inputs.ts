@@ -1,5 +1,5 @@
 // The signals, updates and callback answers that a run has received, and that its retry or fork does not keep.
-import { type KeptTurn } from '../../core/records/workflow-journal.js';
+import type { KeptTurn } from '../../core/records/workflow-journal.js';
 import type { WorkflowEvent } from '../../ports/workflow-store.js';
 import { fromStoredValue, toStoredValue } from '../define/plain-value.js';
 import { createKeptSignalEvent } from '../records/kept-signals.js';
