@@ -1,7 +1,7 @@
 // The `limits` option of a workflow, and its validation.
 import type { OptionChecker } from '../../core/base/options.js';
 
-/** Workers of 1.9.0 reject a higher limit, so a rollback could not start. */
+/** Bounds the audit of a limiter, which reads the record of every holder. */
 const MAX_CONCURRENCY_OR_RATE_LIMIT = 10_000;
 
 export interface WorkflowLimit {
