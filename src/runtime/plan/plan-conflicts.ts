@@ -3,6 +3,7 @@ import type { OptionChecker } from '../../core/base/options.js';
 import { describeTopics } from '../../core/message/subscription-spec.js';
 import { isNonPersistentTopic } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
+import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js';
 import { deadLetterTopics } from './dead-letter-topics.js';
 import type { HandlerPlan } from './handler-plan.js';
 
@@ -81,7 +82,7 @@ export function checkTopicLoops({ spec, retry, deadLetterTopic }: HandlerPlan, c
 export function checkLetterTopicsArePersistent(plan: HandlerPlan, check: OptionChecker): void {
   const { spec, retry } = plan;
   // The messages of such sources were never stored.
-  if (spec.topics.length > 0 && spec.topics.every(isNonPersistentTopic)) return;
+  if (classifyNonPersistentTopics(spec) === 'all') return;
   for (const topic of [...deadLetterTopics(plan, spec.topics)].filter(isNonPersistentTopic)) {
     check.problem(
       `its dead letter topic ${topic} stores no messages; use a persistent topic, or set deadLetter: 'skip' to discard them`,

@@ -2,6 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import {
+  Runtime,
   TransportError,
   defineHandler,
   hours,
@@ -14,7 +15,6 @@ import {
   type HandlerOptions,
   type Outcome,
   type OutgoingMessage,
-  type Runtime,
   type RuntimeOptions,
   type Transport,
 } from 'pulsework';
@@ -306,6 +306,18 @@ it('the runtime rejects non-persistent dead letter and retry topics for a persis
       expect.stringContaining(`${name} stores no messages`),
     ),
   });
+});
+
+it('the runtime accepts a non-persistent dead letter topic for a pattern of non-persistent topics', async () => {
+  const source = { pattern: /non-persistent:\/\/public\/default\/ticks-.+/ };
+  const deadLetterTopic = 'non-persistent://public/default/dead';
+  const handler = defineHandler({ name: 'h', source, subscription: 's', deadLetterTopic, handle: () => success() });
+  const { clock, logger, broker } = new Service().world;
+
+  const runtime = await Runtime.start({ transport: embedded({ broker }), clock, logger, handlers: [handler] });
+
+  expect(runtime.state).toBe('running');
+  await runtime.close();
 });
 
 it('the runtime warns once if a transactional handler receives producer batches', async () => {
