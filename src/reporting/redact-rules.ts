@@ -1,7 +1,7 @@
 // Decides which `redact` option applies to a log line or a health report: that of its handler or of the workflows, or
 // else all of them.
 import { redactorFor } from '../core/outcome/failure-report.js';
-import { redactText, type Redact } from '../core/outcome/redaction.js';
+import { combineRedact, redactText, type Redact } from '../core/outcome/redaction.js';
 import type { StallHealth } from '../ports/runtime-view.js';
 
 /** The fields that say what a log line or a stall is about. */
@@ -66,7 +66,8 @@ export class RedactRules {
   /** For a report about the whole worker. Applies only the options that the reason has not passed through yet. */
   sharedReasonOf({ handler, subkind, reason }: StallHealth): string {
     const { redact: applied, isOwn } = this.ruleFor({ handler, kind: subkind });
-    return isOwn ? [...this.#all].filter((redact) => redact !== applied).reduce(redactText, reason) : reason;
+    const others = [...this.#all].filter((redact) => redact !== applied);
+    return isOwn ? redactText(reason, combineRedactRules(others)) : reason;
   }
 
   /** The message of an error that belongs to no handler or workflow. */
@@ -78,5 +79,5 @@ export class RedactRules {
 /** Undefined if no option is set. */
 export function combineRedactRules(options: Iterable<Redact | undefined>): Redact | undefined {
   const given = [...new Set(options)].filter((redact) => redact !== undefined);
-  return given.length > 1 ? (text) => given.reduce(redactText, text) : given[0];
+  return given.length > 1 ? combineRedact(given) : given[0];
 }

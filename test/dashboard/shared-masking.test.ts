@@ -98,3 +98,29 @@ it("the dashboard selects letters by the text that it shows, and a script by the
 
   expect(await listAll(new DeadLetters({ transport, handlers }), { search: 'hunter2' })).toHaveLength(1);
 });
+
+it("one handler's pattern does not keep another's from matching a whole secret", async () => {
+  const overlapping = [
+    defineHandler({ name: 'text', source: 'texts', subscription: 'text', redact: [/\d{10}/], handle: () => success() }),
+    defineHandler({
+      name: 'charge',
+      source: orders,
+      subscription: 'charge',
+      redact: [/key_\w+/],
+      handle: () => poison('declined'),
+    }),
+  ];
+  const { board } = await startWithDashboard({ handlers: overlapping, logger: recordedLog().logger }, embedded());
+  const call = async <T>(path: string, body?: object): Promise<T> => (await callApi<T>(board, path, body)).body;
+  const secret = 'key_a0123456789hunter2';
+  const topicName = 'persistent://public/default/orders';
+  await call('messages/publish', { topic: topicName, payload: JSON.stringify(secret), key: secret });
+  await expect.poll(() => call('dead-letters/letters'), WAIT).toMatchObject({ total: 1 });
+  const [letter] = (await call<LettersResponse>('dead-letters/letters')).items;
+
+  for (const path of ['dead-letters/letters', `dead-letters/letter?id=${letter!.id}`, 'messages']) {
+    const page = JSON.stringify(await call(path));
+    expect(page, path).toContain('[redacted]');
+    expect(page, path).not.toContain('hunter2');
+  }
+});

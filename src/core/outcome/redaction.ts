@@ -22,17 +22,25 @@ export function redactText(text: string, redact: Redact | undefined): string {
   return redact.reduce((result, pattern) => result.replace(withGlobalFlag(pattern), REDACTED_TEXT), text);
 }
 
+/** The rules behind each result of `combineRedact`, so that a further combination still sees their patterns. */
+const partsByCombinedRule: WeakMap<Redact, readonly Redact[]> = new WeakMap();
+
 /** Returns a rule that hides what any of `rules` hides. Functions run first, in the given order. */
 export function combineRedact(rules: readonly Redact[]): Redact {
-  const functions = [...new Set(rules.filter((rule) => typeof rule === 'function'))];
-  const patterns = rules.filter((rule) => typeof rule !== 'function').flat();
-  const isComplete = (rule: Redact): boolean =>
-    typeof rule === 'function'
-      ? functions.length === 1 && patterns.length === 0
-      : functions.length === 0 && patterns.every((pattern) => rule.some((own) => String(own) === String(pattern)));
-  const complete = rules.find(isComplete);
+  const complete = rules.find((rule) => rules.every((other) => beginsWith(rule, other)));
   if (complete !== undefined) return complete;
-  return (text) => redactAllMatches(functions.reduce(redactText, text), patterns);
+  const parts = [...new Set(rules.flatMap((rule) => partsByCombinedRule.get(rule) ?? [rule]))];
+  const functions = parts.filter((rule) => typeof rule === 'function');
+  const patterns = [...new Set(parts.filter((rule) => typeof rule !== 'function').flat())];
+  const combined = (text: string): string => redactAllMatches(functions.reduce(redactText, text), patterns);
+  partsByCombinedRule.set(combined, parts);
+  return combined;
+}
+
+/** The patterns of a list apply in order, so a list hides all that another hides only if it begins with the other. */
+function beginsWith(rule: Redact, other: Redact): boolean {
+  if (typeof other === 'function') return rule === other;
+  return other.every((pattern, index) => typeof rule !== 'function' && String(rule[index]) === String(pattern));
 }
 
 /** Searches the unchanged text, because replacing one match can make another pattern miss the rest of its secret. */

@@ -2,13 +2,14 @@
 import type { MessageKey } from '../../core/message/message.js';
 import { truncateErrorText } from '../../core/outcome/failure-report.js';
 import { redactText } from '../../core/outcome/redaction.js';
+import { combineRedactRules } from '../../reporting/redact-rules.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 
 const decoder = new TextDecoder();
 
 /** Applies the `redact` option of each handler, then truncates. */
 export function redactAndTruncate(text: string, plans: readonly HandlerPlan[]): string {
-  return truncateErrorText([...new Set(plans.map(({ redact }) => redact))].reduce(redactText, text));
+  return truncateErrorText(redactText(text, combineRedactRules(plans.map(({ redact }) => redact))));
 }
 
 /** A binary key is shown in hexadecimal, unless that would reveal text that `redact` removes. */

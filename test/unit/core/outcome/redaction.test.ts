@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { OptionChecker } from '../../../../src/core/base/options.js';
-import { checkRedact, redactText, type Redact } from '../../../../src/core/outcome/redaction.js';
+import { checkRedact, combineRedact, redactText, type Redact } from '../../../../src/core/outcome/redaction.js';
 
 const TEXT = 'card 4111111111111111, then card 4222222222222222';
 
@@ -60,4 +60,12 @@ describe('validation of the redact option (checkRedact)', () => {
     checkRedact(redact, check);
     expect(check.problems[0]).toMatch(/^"redact" must be an array of regular expressions or a function, got /);
   });
+});
+
+it.each([
+  { rules: 'separate rules', redact: () => combineRedact([[/\d{10}/], [/\d{16}/]]) },
+  { rules: 'a rule that repeats another', redact: () => combineRedact([[/\d{16}/], [/\d{10}/, /\d{16}/]]) },
+  { rules: 'a combined rule', redact: () => combineRedact([combineRedact([[/\d{10}/], [/x/]]), [/\d{16}/]]) },
+])('a short pattern leaves no part of a longer match with $rules', ({ redact }) => {
+  expect(redactText('card 4111111111987654.', redact())).toBe('card [redacted].');
 });
