@@ -1,6 +1,6 @@
 // Decides whether a failed publish is the fault of the message or of its destination.
 import { mayBeDeliveryDelayLimitText } from '../../core/base/broker-texts.js';
-import { subcodeOf } from '../../core/base/error-subcodes.js';
+import { isQuotaExceeded, subcodeOf } from '../../core/base/error-subcodes.js';
 import {
   PulseworkError,
   TransportError,
@@ -123,12 +123,7 @@ export function worstFailure(results: readonly (PublishFailure | undefined)[]): 
   return failures.find((failure) => !isOutage(failure)) ?? failures[0];
 }
 
-/** Whether other topics may work. A backlog quota has no code of its own, and may be only the cause of a timeout. */
+/** Whether other topics may work. */
 export function concernsOneTopic(error: Error): boolean {
-  return (
-    isPermanentError(error) ||
-    [error, causeOf(error)].some(
-      (one) => isError(one) && /ProducerBlockedQuotaExceeded|backlog quota/i.test(one.message),
-    )
-  );
+  return isPermanentError(error) || isQuotaExceeded(error);
 }

@@ -1,5 +1,5 @@
 // Translates the official client's errors, which carry only a message of the form `<prefix>: <Result>`.
-import { withSubcode, type ErrorSubcode } from '../../core/base/error-subcodes.js';
+import { subcodeOf, withSubcode, type ErrorSubcode } from '../../core/base/error-subcodes.js';
 import { TransportError, toError, type ErrorCode } from '../../core/base/errors.js';
 
 interface ErrorMapping {
@@ -102,7 +102,7 @@ export function toPublishError(topic: string, error: unknown, rejection?: Error)
 export function sendTimeoutError(topic: string, rejection?: Error, cause?: Error): TransportError {
   const why = rejection === undefined ? '' : ` (${toError(rejection.cause).message})`;
   const text = `publishing to "${topic}" timed out${why}; the message may or may not be stored`;
-  return new TransportError('CALL_TIMED_OUT', text, { retriable: true, cause });
+  return withSubcode(new TransportError('CALL_TIMED_OUT', text, { retriable: true, cause }), subcodeOf(rejection));
 }
 
 export function alreadyClosedError(subject: string): TransportError {

@@ -16,6 +16,7 @@ import {
   type Runtime,
   type Transport,
 } from '../../../src/index.js';
+import { SERVER_ERROR_NUMBERS, serverError } from '../../../src/transports/wire/network/server-errors.js';
 import { workflowEvents } from '../../../src/workflow.js';
 import { beforeEachSend } from '../../support/fakes/before-each-send.js';
 import { worldWithOutbox } from '../../support/fixtures/outbox-world.js';
@@ -78,7 +79,7 @@ it('a topic over its backlog quota holds only its own messages', async () => {
   const transport = beforeEachSend(embedded({ broker: world.broker }), async (name) => {
     if (!name.endsWith('full')) return;
     await sleep(world.clock, seconds(25));
-    throw new TransportError('BROKER_ERROR', 'ProducerBlockedQuotaExceededError', { retriable: true });
+    throw serverError('PRODUCER', SERVER_ERROR_NUMBERS.quotaExceeded, 'Cannot create producer');
   });
   await world.start({
     transport,

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { subcodeOf } from '../../../../src/core/base/error-subcodes.js';
 import { PulseworkError, copyErrorAsNotSent } from '../../../../src/core/base/errors.js';
-import { toTransportError } from '../../../../src/transports/pulsar/official-errors.js';
+import { concernsOneTopic } from '../../../../src/runtime/base/publish-failure.js';
+import { toPublishError, toTransportError } from '../../../../src/transports/pulsar/official-errors.js';
 import { SERVER_ERROR_NUMBERS, serverError } from '../../../../src/transports/wire/network/server-errors.js';
 
 const { notAllowed, quotaExceeded, serviceNotReady, unknown } = SERVER_ERROR_NUMBERS;
@@ -28,6 +29,21 @@ it("the official client's result for a full topic has the same subcode", () => {
   const error = new Error('Failed to create producer: ProducerBlockedQuotaExceededException');
 
   expect(subcodeOf(toTransportError('opening a producer', error))).toBe('QUOTA_REJECTS_PRODUCERS');
+});
+
+it("the official client's send timeout has the subcode of a rejected reconnect", () => {
+  const answer = new Error('Failed to reconnect producer: ProducerBlockedQuotaExceededError');
+  const rejection = toTransportError('publishing', answer);
+  const timeout = toPublishError('orders', new Error('Failed to send message: TimeOut'), rejection);
+
+  expect(subcodeOf(timeout)).toBe('QUOTA_HOLDS_PRODUCERS');
+  expect(concernsOneTopic(timeout)).toBe(true);
+});
+
+it('a timeout of a topic whose name looks like a quota may concern every topic', () => {
+  const timeout = toPublishError('ProducerBlockedQuotaExceeded', new Error('Failed to send message: TimeOut'));
+
+  expect(concernsOneTopic(timeout)).toBe(false);
 });
 
 it('an error that is its own cause has no subcode', () => {
