@@ -67,7 +67,8 @@ test("serializable effects handlers do not conflict over Pulsework's rows", asyn
     effects: inbox,
     async handle(delivery) {
       const tx = inbox.transaction(delivery);
-      levels.push((await tx.query('SHOW transaction_isolation')).rows[0]?.['transaction_isolation']);
+      const { rows } = await tx.query<{ transaction_isolation: string }>('SHOW transaction_isolation');
+      levels.push(rows[0]?.transaction_isolation);
       await outbox.add(tx, receipts.message(delivery.payload));
       return success();
     },

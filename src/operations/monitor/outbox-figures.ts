@@ -82,5 +82,5 @@ function reportedBacklog(reports: readonly ReportedOutbox[]): OutboxBacklog | un
   const [leader] = reports
     .filter(({ role }) => role === 'leading')
     .sort((a, b) => (b.oldestMs ?? 0) - (a.oldestMs ?? 0));
-  return leader && { waiting: leader.waiting ?? 0, refused: leader.refused, oldestAgeMs: leader.oldestMs };
+  return leader && { waiting: leader.waiting, refused: leader.refused, oldestAgeMs: leader.oldestMs };
 }

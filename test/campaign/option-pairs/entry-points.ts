@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { memoryIdempotencyStore, type Clock, type Transport } from 'pulsework';
-import { EmbeddedBroker, embedded } from 'pulsework/embedded';
+import { EmbeddedBroker, embedded, memoryMetadataStore } from 'pulsework/embedded';
 import { PulseworkModule } from 'pulsework/nestjs';
 import {
   DeadLetters,
@@ -14,7 +14,6 @@ import {
   type PulseworkConfig,
 } from 'pulsework/operations';
 import { FakeClock, memoryOutbox, testRuntime } from 'pulsework/testing';
-import { memoryMetadataStore } from 'pulsework/embedded';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { seeded } from '../../support/seeded.js';
 import { buildConfig, deployedName, has, topicsOf, type Application, type Surroundings } from './application.js';

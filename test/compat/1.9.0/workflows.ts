@@ -177,7 +177,7 @@ const branched = defineWorkflow({
 });
 
 class Verdict {
-  readonly score = 99;
+  readonly score: number = 99;
 
   get isFraud(): boolean {
     return this.score > 50;

@@ -288,8 +288,8 @@ it.each<[string, unknown, (value: never) => unknown]>([
 
 const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
 
-// Node 20 lacks this function.
-it.runIf(rawJSON)('a message keeps a value of JSON.rawJSON', async () => {
+it('a message keeps a value of JSON.rawJSON', async (context) => {
+  context.skip(rawJSON === undefined, 'Node 20 has no JSON.rawJSON');
   const published = await publishedBy(() => [outputs.message({ id: rawJSON!('1234567890123456789') })]);
 
   expect(published).toMatchObject([{ payload: '{"id":1234567890123456789}' }]);

@@ -24,7 +24,7 @@ export function meterBytes(inner: WorkflowStore) {
   const metered =
     (name: (typeof methods)[number]) =>
     async (...args: unknown[]) => {
-      const answer: unknown = await Reflect.apply(inner[name]!, inner, args);
+      const answer: unknown = await Reflect.apply(inner[name], inner, args);
       const size = sizeOf(answer);
       bytes.read += size;
       bytes.largestCall = Math.max(bytes.largestCall, size + sizeOf(args));

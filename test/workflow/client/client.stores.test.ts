@@ -5,7 +5,7 @@ import { replayHistory } from 'pulsework/testing';
 import { WorkflowClient, defineWorkflow, workflowContract } from 'pulsework/workflow';
 import { expect, expectTypeOf, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { Fleet, onEveryStore } from '../../support/workflow/every-store.js';
+import { onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
 
 const cart = workflowContract({
   name: 'cart',
