@@ -55,6 +55,18 @@ describe.each(Object.entries(SCHEMAS))('with a %s schema', (_, payload) => {
     expect(await countRows()).toBe(2);
   });
 
+  test("add accepts a query method that returns bare rows, as TypeORM's does", async ({ postgres }) => {
+    const { outbox, countRows } = await openOutbox(postgres);
+    const withBareRows = (querier: PostgresQuerier): PostgresQuerier => ({
+      query: async (text, values) => (await querier.query(text, values)).rows as never,
+    });
+
+    await inTransaction(postgres.pool, (client) => outbox.add(withBareRows(client), debit));
+    await expect(outbox.add(withBareRows(postgres.pool), debit)).rejects.toMatchObject(REFUSAL);
+
+    expect(await countRows()).toBe(1);
+  });
+
   test.for(Object.entries(QUERY_LIBRARIES))(
     'add works in a %s transaction, and stores nothing after its rollback',
     async ([, open], { postgres }) => {

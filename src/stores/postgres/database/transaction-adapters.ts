@@ -105,9 +105,14 @@ function createQuerier(run: (text: string, values: unknown[]) => PromiseLike<unk
   return {
     query: async (text, values = []): Promise<PostgresResult> => {
       const result = (await run(text, values)) as PostgresRow[] | Pick<PostgresResult, 'rows'>;
-      return { rows: Array.isArray(result) ? result : result.rows, rowCount: null };
+      return { rows: rowsOf(result), rowCount: null };
     },
   };
+}
+
+/** Some libraries resolve with the bare rows. TypeORM's `query` does, and its types let it pass for a client. */
+export function rowsOf(result: PostgresRow[] | Pick<PostgresResult, 'rows'>): readonly PostgresRow[] {
+  return Array.isArray(result) ? result : result.rows;
 }
 
 function splitAtParameters(text: string, values: readonly unknown[]): { strings: string[]; parameters: unknown[] } {

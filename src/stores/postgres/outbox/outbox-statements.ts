@@ -5,6 +5,7 @@ import { toStorableText } from '../../../core/records/stored-text.js';
 import { noOpenTransactionError } from '../../../ports/outbox-errors.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import { lateChannelsOf } from '../database/late-notifications.js';
+import { rowsOf } from '../database/transaction-adapters.js';
 import { queryIfInTransaction, transactionalSql, type TransactionalSql } from './open-transaction.js';
 import { mustNotifySql, outboxLockKeySql, type OutboxSleepSession } from './outbox-sleep.js';
 import type { PostgresQuerier, PostgresResult, PostgresRow } from '../database/postgres-client.js';
@@ -144,7 +145,8 @@ export class OutboxStatements {
 
   /** Notes the transaction before the caller can end it. @returns false if it was rolled back in the meantime */
   async appendWhenReady(tx: PostgresQuerier, ready: Promise<readonly OutboxRecord[]>): Promise<boolean> {
-    const [{ rows }, records] = await Promise.all([queryIfInTransaction(tx, READ_TRANSACTION_ID_SQL, []), ready]);
+    const [result, records] = await Promise.all([queryIfInTransaction(tx, READ_TRANSACTION_ID_SQL, []), ready]);
+    const rows = rowsOf(result);
     if (rows.length === 0) throw noOpenTransactionError();
     const values = [serializeRecords(records), rows[0]?.['id']];
     const count = await this.#insert(tx, (sql) => tx.query(sql.unlessRolledBack, values));
@@ -154,7 +156,7 @@ export class OutboxStatements {
   /** @returns the number of inserted rows */
   async #insert(tx: PostgresQuerier, send: (sql: AppendSql) => Promise<PostgresResult>): Promise<number> {
     const lateChannels = lateChannelsOf(tx);
-    const { rows } = await send(lateChannels === undefined ? this.#notifyingAppend : this.#silentAppend);
+    const rows = rowsOf(await send(lateChannels === undefined ? this.#notifyingAppend : this.#silentAppend));
     if (rows[0]?.['news'] === 'due') lateChannels?.add(this.notifyChannel);
     return Number(rows[0]?.['changed']);
   }
