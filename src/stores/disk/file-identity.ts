@@ -6,11 +6,13 @@ import { PulseworkError } from '../../core/base/errors.js';
 export class FileIdentity {
   readonly #path: string;
   readonly #deviceAndInode: string | undefined;
+  readonly #remedy: string;
 
   /** Remembers the file that is at `path` now. */
-  constructor(path: string) {
+  constructor(path: string, remedy: string = 'restore its folder and restart the process') {
     this.#path = resolve(path);
     this.#deviceAndInode = readDeviceAndInode(this.#path);
+    this.#remedy = remedy;
   }
 
   /** @throws PulseworkError STORE_NOT_WRITABLE if the path no longer leads to the same file. */
@@ -18,7 +20,7 @@ export class FileIdentity {
     if (this.#deviceAndInode !== undefined && readDeviceAndInode(this.#path) === this.#deviceAndInode) return;
     throw new PulseworkError(
       'STORE_NOT_WRITABLE',
-      `the store file ${this.#path} was removed, moved or replaced while it was open, so new writes would be lost; restore its folder and restart the process`,
+      `the store file ${this.#path} was removed, moved or replaced while it was open, so new writes would be lost; ${this.#remedy}`,
     );
   }
 }

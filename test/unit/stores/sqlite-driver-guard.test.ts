@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { sqliteAttemptStore, sqliteEffects, sqliteIdempotencyStore, sqliteWorkflowStore } from 'pulsework/sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+import { toSqliteConnection, type SqliteDatabaseClass } from '../../../src/stores/sqlite/database/sqlite-driver.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 
@@ -99,4 +99,27 @@ it.for(PAIRS)('a store on $second refuses a file while another has it open on $f
 
   const late = sqliteEffects({ database: closedAfterTest(new First(path)) });
   await expect(late.open()).rejects.toMatchObject(refusal('with another driver'));
+});
+
+describe("after a backup in the store's process", () => {
+  async function startAfterBackup(driver: SqliteDatabaseClass, BackupDriver: SqliteDatabaseClass): Promise<boolean> {
+    const path = newPath();
+    const store = closedAfterTest(sqliteWorkflowStore({ path, driver }));
+    await store.open();
+    const database = new BackupDriver(path);
+    database.exec(`VACUUM INTO '${path}.backup'`);
+    database.close();
+    return store.start({ name: 'order', id: '1' }, NEW_WORKFLOW, 1);
+  }
+
+  it.for(PAIRS)('a store on $first names the remedy if $second has deleted its WAL', async ({ First, Second }) => {
+    await expect(startAfterBackup(First, Second)).rejects.toMatchObject({
+      code: 'STORE_NOT_WRITABLE',
+      message: expect.stringContaining('as "driver"') as string,
+    });
+  });
+
+  it.for(DRIVERS)('a store keeps writing if both use %s', async ([, driver]) => {
+    expect(await startAfterBackup(driver, driver)).toBe(true);
+  });
 });

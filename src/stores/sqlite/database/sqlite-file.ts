@@ -26,6 +26,9 @@ const BUSY_RETRY_DELAY_MS = 10;
 const MAX_WRITES_PER_TRANSACTION = 500;
 /** The WAL is truncated to this size after a large transaction. */
 const MAX_WAL_BYTES = 16 * 1024 * 1024;
+/** A second driver in this process does not see the store's locks, so it deletes the WAL when it closes the file. */
+const LOST_WAL_REMEDY =
+  'if your application opens the database too, for example for a backup, pass the class that it uses as "driver"; then restart the process';
 
 export interface SqliteFileOptions {
   /** Names the store in errors. */
@@ -340,7 +343,8 @@ export function databasePathOf(connection: SqliteConnection): string {
 /** The files that hold committed data. */
 function fileIdentitiesOf(path: string, withLog: boolean): readonly FileIdentity[] {
   if (path === '') return [];
-  return (withLog ? [path, `${path}-wal`] : [path]).map((file) => new FileIdentity(file));
+  const file = new FileIdentity(path);
+  return withLog ? [file, new FileIdentity(`${path}-wal`, LOST_WAL_REMEDY)] : [file];
 }
 
 /** Rolls back if `act` or the commit fails. */
