@@ -5,13 +5,13 @@
 // of a parallel branch, and the message would be recorded as done without them.
 import { outlineStatements } from '../database/sql-text.js';
 
-/** A text that begins or ends a transaction, and the SQL that is sent in its place. */
+/** How a query begins or ends a transaction, and the SQL that is sent in its place. */
 export interface TransactionControl {
   readonly kind: 'begin' | 'commit' | 'rollback' | 'refused';
   readonly replacement: string;
 }
 
-/** Saves most texts the lexer. */
+/** Most queries have none of these keywords, and skip the lexer. */
 const KEYWORD_PATTERN = /BEGIN|TRANSACTION|COMMIT|END\b|ROLLBACK|ABORT/i;
 const BEGIN_PATTERN = /^(?:BEGIN|START TRANSACTION)\b/;
 const ISOLATION_PATTERN = /ISOLATION LEVEL (?:SERIALIZABLE|\w+ \w+)/;
@@ -26,14 +26,14 @@ const NO_OPERATION_SQL = 'SELECT';
 const COMMIT: TransactionControl = { kind: 'commit', replacement: NO_OPERATION_SQL };
 /** The chained transaction keeps the statements that follow from committing alone. */
 const ROLLBACK: TransactionControl = { kind: 'rollback', replacement: 'ROLLBACK AND CHAIN' };
-/** The server raises the error, so that the transaction cannot commit without the text's writes. */
+/** The server raises the error, so that the transaction cannot commit without the query's writes. */
 const REFUSED: TransactionControl = {
   kind: 'refused',
   replacement: `DO $$ BEGIN RAISE invalid_transaction_termination USING MESSAGE =
     'this SQL text would end the transaction of tx, so it was not sent; remove its COMMIT, ROLLBACK or PREPARE TRANSACTION'; END $$`,
 };
 
-/** Returns undefined for a text that can be sent as it is. */
+/** Returns undefined for a query that can be sent unchanged. */
 export function transactionControlOf(sql: string, hasStandardStrings: boolean): TransactionControl | undefined {
   if (!KEYWORD_PATTERN.test(sql)) return undefined;
   const statements = outlineStatements(sql, hasStandardStrings);

@@ -1,9 +1,9 @@
-// Finds the SQL texts that would begin or end a transaction.
+// Detects SQL that would begin or end a transaction.
 
 /** `savepoint` also stands for RELEASE and ROLLBACK TO. `mixed` ends the transaction among other statements. */
 export type TransactionControl = 'begin' | 'commit' | 'rollback' | 'savepoint' | 'mixed';
 
-/** Saves most texts the other patterns. */
+/** Most queries have none of these keywords, and skip the other patterns. */
 const KEYWORD_PATTERN = /\b(?:BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE)\b/i;
 const COMMENT_OR_QUOTE_PATTERN = /(--[^\n]*|\/\*[^]*?(?:\*\/|$))|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]/g;
 const TRIGGER_PATTERN = /^(?:EXPLAIN\s+(?:QUERY\s+PLAN\s+)?)?CREATE\s+(?:TEMP(?:ORARY)?\s+)?TRIGGER\b/i;
@@ -14,7 +14,7 @@ const CONTROL_PATTERNS: readonly (readonly [TransactionControl, RegExp])[] = [
   ['rollback', /^ROLLBACK\b/i],
 ];
 
-/** Returns undefined for a text that leaves the transaction alone. */
+/** Returns undefined for a query that does not affect the transaction. */
 export function transactionControlOf(sql: string): TransactionControl | undefined {
   if (!KEYWORD_PATTERN.test(sql)) return undefined;
   const controls = outlineStatements(sql).map(controlOfStatement);
