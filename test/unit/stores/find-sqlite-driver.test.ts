@@ -1,6 +1,9 @@
 // The choice of the default SQLite driver, and the error when none is available.
-import { expect, it } from 'vitest';
+import { createRequire } from 'node:module';
+import { expect, it, vi } from 'vitest';
 import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
+
+const requireHere = createRequire(import.meta.url);
 
 function driverWith(version: string) {
   return class {
@@ -101,4 +104,24 @@ it('findSqliteDriver finds a working driver in this repository', async () => {
   const Database = await findSqliteDriver();
 
   new Database(':memory:').close();
+});
+
+it('findSqliteDriver keeps a driver that the application has loaded, and does not change its choice', async () => {
+  const libsql = driverWith('3.45.1');
+  const load = loader({ libsql: { default: libsql }, 'node:sqlite': { DatabaseSync: Works } });
+  const importAgain = async (): Promise<typeof findSqliteDriver> => {
+    vi.resetModules();
+    return (await import('../../../src/stores/sqlite/database/find-sqlite-driver.js')).findSqliteDriver;
+  };
+  // An earlier test may have loaded the real driver.
+  for (const path of Object.keys(requireHere.cache)) {
+    if (path.includes('libsql')) Reflect.deleteProperty(requireHere.cache, path);
+  }
+  const findBeforeLoading = await importAgain();
+  expect(await findBeforeLoading(load)).toBe(Works);
+
+  requireHere('libsql');
+
+  expect(await findBeforeLoading(load)).toBe(Works);
+  expect(await (await importAgain())(load)).toBe(libsql);
 });

@@ -1,5 +1,7 @@
 // Detects an installed SQLite driver. All are optional: the right one depends on the Node version and on whether
 // install scripts are allowed.
+import { createRequire } from 'node:module';
+import { resolve, sep } from 'node:path';
 import { PulseworkError, toError } from '../../../core/base/errors.js';
 import { toSqliteConnection, type SqliteDatabaseClass } from './sqlite-driver.js';
 
@@ -26,14 +28,19 @@ const WAL_RESET_FIXES = [
 const INSTALL_HINT =
   'npm install libsql (no install script), or better-sqlite3 (with its install script allowed), or use Node 22.13 or newer, which has node:sqlite';
 
+/** Read once, because the search loads drivers too, and all stores of a process must pick the same one. */
+let applicationDriverNames: readonly string[] | undefined;
+
 /**
- * Returns the first working driver whose SQLite has the fix for the WAL reset bug, or else the first working one.
+ * Returns the first working driver that has the fix for the WAL reset bug or that the application has loaded, or else
+ * the first working one. The application may open a store's file, and a second driver would then lose commits.
  * @param load replaces `import` in tests
  * @throws PulseworkError PEER_NOT_INSTALLED if none is installed, or PEER_NOT_LOADABLE if none works
  */
 export async function findSqliteDriver(
   load: (name: string) => Promise<unknown> = importByName,
 ): Promise<SqliteDatabaseClass> {
+  applicationDriverNames ??= findLoadedDriverNames();
   const broken: { readonly name: string; readonly cause: Error }[] = [];
   let firstWorking: SqliteDatabaseClass | undefined;
   for (const { name, exportName } of DRIVER_CANDIDATES) {
@@ -41,7 +48,7 @@ export async function findSqliteDriver(
       const module = (await load(name)) as Readonly<Record<string, SqliteDatabaseClass>>;
       const found = module[exportName] as SqliteDatabaseClass;
       // Some drivers load their native addon only on first use, so this call also shows that the driver works.
-      if (hasWalResetFix(found)) return found;
+      if (hasWalResetFix(found) || applicationDriverNames.includes(name)) return found;
       firstWorking ??= found;
     } catch (error) {
       const cause = toError(error);
@@ -57,6 +64,14 @@ export async function findSqliteDriver(
     'PEER_NOT_LOADABLE',
     `${JSON.stringify(first.name)} is installed but could not be loaded; install it again with its install script allowed, or use another driver: ${INSTALL_HINT}`,
     { cause: first.cause },
+  );
+}
+
+/** Both packages are CommonJS, so this cache lists them even after an `import`. It is the same for every path. */
+function findLoadedDriverNames(): readonly string[] {
+  const paths = Object.keys(createRequire(resolve(sep)).cache);
+  return DRIVER_CANDIDATES.map(({ name }) => name).filter((name) =>
+    paths.some((path) => path.includes(`${sep}node_modules${sep}${name}${sep}`)),
   );
 }
 
