@@ -67,6 +67,22 @@ describe.each(Object.entries(SCHEMAS))('with a %s schema', (_, payload) => {
     expect(await countRows()).toBe(1);
   });
 
+  test('add never drops a message silently if it cannot read the result', async ({ postgres }) => {
+    const { outbox, countRows } = await openOutbox(postgres);
+    // Sequelize's `query` resolves with such a pair.
+    const withPairs = (querier: PostgresQuerier): PostgresQuerier => ({
+      query: (text, values) => querier.query(text, values).then((result) => [result.rows, result] as never),
+    });
+
+    await expect(outbox.add(withPairs(postgres.pool), debit)).rejects.toThrow('transaction');
+    const adding = inTransaction(postgres.pool, (client) => outbox.add(withPairs(client), debit));
+
+    // With an asynchronous schema, `add` must read the id of the transaction.
+    const isStored = payload === SCHEMAS.synchronous;
+    await (isStored ? adding : expect(adding).rejects.toMatchObject({ code: 'ILLEGAL_STATE' }));
+    expect(await countRows()).toBe(isStored ? 1 : 0);
+  });
+
   test.for(Object.entries(QUERY_LIBRARIES))(
     'add works in a %s transaction, and stores nothing after its rollback',
     async ([, open], { postgres }) => {

@@ -45,6 +45,7 @@ export class OutboxStatements {
       | 'tryLock'
       | 'unlock'
       | 'lastWaitingId'
+      | 'requireTransaction'
       | 'id',
       string
     >
@@ -127,6 +128,8 @@ export class OutboxStatements {
       skip: withNews(`DELETE FROM ${outbox} WHERE id = $1 AND refused IS NOT NULL`, notify),
       tryLock: `SELECT n FROM unnest($1::integer[]) n WHERE pg_try_advisory_lock(${outboxLockKeySql(schema, 'n')})`,
       unlock: `SELECT pg_advisory_unlock(${outboxLockKeySql(schema, 'n')}) FROM unnest($1::integer[]) n`,
+      // Fails outside a transaction. Inside one, the insert already holds this lock.
+      requireTransaction: `LOCK TABLE ${outbox} IN ROW EXCLUSIVE MODE`,
       lastWaitingId: `SELECT id FROM ${outbox} o WHERE ${IS_UNCLAIMED_SQL} ORDER BY id DESC LIMIT 1`,
     };
   }
@@ -141,6 +144,8 @@ export class OutboxStatements {
     const values = [serializeRecords(records)];
     const count = await this.#insert(tx, (sql) => queryIfInTransaction(tx, sql.inTransaction, values));
     if (count === 0 && records.length > 0) throw noOpenTransactionError();
+    // A wrapper of a client may not pass on the rows, so the server must report a skipped insert.
+    if (Number.isNaN(count)) await tx.query(this.#sql.requireTransaction, []);
   }
 
   /** Notes the transaction before the caller can end it. @returns false if it was rolled back in the meantime */
