@@ -1,9 +1,6 @@
 // The choice of the default SQLite driver, and the error when none is available.
-import { createRequire } from 'node:module';
-import { expect, it, vi } from 'vitest';
-import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
-
-const requireHere = createRequire(import.meta.url);
+import { expect, it } from 'vitest';
+import { findLoadedDriverNames, findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
 
 function driverWith(version: string) {
   return class {
@@ -71,6 +68,7 @@ it.for([
 
   const found = await findSqliteDriver(
     loader({ libsql: { default: libsql }, 'node:sqlite': { DatabaseSync: builtIn } }),
+    [],
   );
 
   expect(found).toBe(isFixed ? builtIn : libsql);
@@ -106,22 +104,16 @@ it('findSqliteDriver finds a working driver in this repository', async () => {
   new Database(':memory:').close();
 });
 
-it('findSqliteDriver keeps a driver that the application has loaded, and does not change its choice', async () => {
+it('findSqliteDriver keeps a driver with the WAL reset bug if the application has loaded it', async () => {
   const libsql = driverWith('3.45.1');
   const load = loader({ libsql: { default: libsql }, 'node:sqlite': { DatabaseSync: Works } });
-  const importAgain = async (): Promise<typeof findSqliteDriver> => {
-    vi.resetModules();
-    return (await import('../../../src/stores/sqlite/database/find-sqlite-driver.js')).findSqliteDriver;
-  };
-  // An earlier test may have loaded the real driver.
-  for (const path of Object.keys(requireHere.cache)) {
-    if (path.includes('libsql')) Reflect.deleteProperty(requireHere.cache, path);
-  }
-  const findBeforeLoading = await importAgain();
-  expect(await findBeforeLoading(load)).toBe(Works);
 
-  requireHere('libsql');
+  expect(await findSqliteDriver(load, [])).toBe(Works);
+  expect(await findSqliteDriver(load, ['libsql'])).toBe(libsql);
+});
 
-  expect(await findBeforeLoading(load)).toBe(Works);
-  expect(await (await importAgain())(load)).toBe(libsql);
+it('findLoadedDriverNames lists a driver after its import', async () => {
+  await import('libsql');
+
+  expect(findLoadedDriverNames()).toContain('libsql');
 });

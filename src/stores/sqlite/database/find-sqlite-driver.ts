@@ -35,12 +35,13 @@ let applicationDriverNames: readonly string[] | undefined;
  * Returns the first working driver that has the fix for the WAL reset bug or that the application has loaded, or else
  * the first working one. The application may open a store's file, and a second driver would then lose commits.
  * @param load replaces `import` in tests
+ * @param loadedNames the drivers that the application has loaded
  * @throws PulseworkError PEER_NOT_INSTALLED if none is installed, or PEER_NOT_LOADABLE if none works
  */
 export async function findSqliteDriver(
   load: (name: string) => Promise<unknown> = importByName,
+  loadedNames: readonly string[] = (applicationDriverNames ??= findLoadedDriverNames()),
 ): Promise<SqliteDatabaseClass> {
-  applicationDriverNames ??= findLoadedDriverNames();
   const broken: { readonly name: string; readonly cause: Error }[] = [];
   let firstWorking: SqliteDatabaseClass | undefined;
   for (const { name, exportName } of DRIVER_CANDIDATES) {
@@ -48,7 +49,7 @@ export async function findSqliteDriver(
       const module = (await load(name)) as Readonly<Record<string, SqliteDatabaseClass>>;
       const found = module[exportName] as SqliteDatabaseClass;
       // Some drivers load their native addon only on first use, so this call also shows that the driver works.
-      if (hasWalResetFix(found) || applicationDriverNames.includes(name)) return found;
+      if (hasWalResetFix(found) || loadedNames.includes(name)) return found;
       firstWorking ??= found;
     } catch (error) {
       const cause = toError(error);
@@ -68,7 +69,7 @@ export async function findSqliteDriver(
 }
 
 /** Both packages are CommonJS, so this cache lists them even after an `import`. It is the same for every path. */
-function findLoadedDriverNames(): readonly string[] {
+export function findLoadedDriverNames(): readonly string[] {
   const paths = Object.keys(createRequire(resolve(sep)).cache);
   return DRIVER_CANDIDATES.map(({ name }) => name).filter((name) =>
     paths.some((path) => path.includes(`${sep}node_modules${sep}${name}${sep}`)),
