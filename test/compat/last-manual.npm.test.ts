@@ -23,6 +23,8 @@ const PACKAGES = [
   ...['@nestjs', '@opentelemetry', '@types/pg', '@valibot', 'ai', 'avsc', 'drizzle-orm', 'inversify', 'knex', 'libsql'],
   ...['pg', 'pino', 'piscina', 'reflect-metadata', 'stripe', 'tsx', 'valibot', 'vitest'],
 ];
+/** The manual quotes only the beginning of these names, which messages show whole. */
+const WHOLE_NAMES = new Map([['ProducerBlockedQuotaExceeded', 'ProducerBlockedQuotaExceededException']]);
 const CURRENT_CLI = { ...cli, ...loaders, ...main };
 
 /** Maps each part of the manual that no longer works to the reason. */
@@ -148,7 +150,8 @@ describe("the last release's manual", { timeout: TEST_TIMEOUT_MS }, () => {
     const documented = new Map([...documentedNames(codeSpans)].filter(([name]) => released.has(name)));
 
     expect([...documented.keys()]).toEqual(expect.arrayContaining(['maxHeld', 'CALL_TIMED_OUT', 'pulsework.stalls']));
-    expectOnlyListedBreaks('name', new Map([...documented].filter(([name]) => !current.has(name))));
+    const missing = [...documented].filter(([name]) => !current.has(WHOLE_NAMES.get(name) ?? name));
+    expectOnlyListedBreaks('name', new Map(missing));
   });
 
   it('has commands whose arguments and flags are still accepted, and need no new one', async () => {

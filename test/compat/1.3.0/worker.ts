@@ -262,9 +262,24 @@ async function exchangeStatusReports(): Promise<object> {
   return { workers: listed.length, missing };
 }
 
-async function resumeHandlers(position: string): Promise<object> {
+/**
+ * Reads the event type and the messages of each idempotency record. Releases up to 1.9.0 take an event of another type
+ * for a duplicate, and log the recorded type. Later ones name it in a dead letter, so they need a true duplicate too.
+ */
+async function readIdempotencyRecords(): Promise<void> {
+  const deadLetters = 'accounts-account-DLQ';
+  broker.createSubscription(deadLetters, 'copy');
   for (const id of ['kept', 'erased']) await runtime.publisher(accounts).publish({ type: 'closed', id });
   await until(() => backlogOf('accounts', 'account') === 0);
+  for (const { properties, value } of await readCopies(deadLetters)) {
+    suppressedTypes.push(/an event of type "(\w+)"/.exec(Object.values(properties).join())?.[1]);
+    await runtime.publisher(accounts).publish({ type: 'opened', id: (value as { id: string }).id });
+  }
+  await until(() => backlogOf('accounts', 'account') === 0);
+}
+
+async function resumeHandlers(position: string): Promise<object> {
+  await readIdempotencyRecords();
   const { completed } = await replayLedger({ from: position });
   const sent = (await readCopies('letters')).map(({ value }) => value as string).sort();
   return { suppressedTypes, sent, replayed: completed, status: await exchangeStatusReports() };

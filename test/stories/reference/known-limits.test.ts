@@ -219,10 +219,11 @@ it.each([
       return `quote for ${amount}`;
     },
   });
-  // Without notifications, as behind a pooler, a caller learns of the end at its next poll.
+  // If the report of the end is lost or late, as behind a pooler, a caller learns of it at its next read.
+  const changes = { watch: () => () => undefined, announce: () => undefined };
   const workflowStore = new Proxy(memoryWorkflowStore(), {
     get(store, name) {
-      const member: unknown = name === 'changes' ? undefined : Reflect.get(store, name);
+      const member: unknown = name === 'changes' ? changes : Reflect.get(store, name);
       return typeof member === 'function' ? (member.bind(store) as unknown) : member;
     },
   });

@@ -3,6 +3,7 @@ import { days, defineHandler, hours, minutes, seconds, success, topic } from 'pu
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
 import {
   defineWorkflow,
+  memoryWorkflowStore,
   stepResult,
   workflowEvents,
   type ExtendedFlow,
@@ -25,6 +26,19 @@ async function startJob(run: (flow: ExtendedFlow, process: FleetProcess) => Prom
   await fleet.workflows.start('job', { id: 'a', input: null });
   await fleet.advanceBy(seconds(1));
   return fleet;
+}
+
+/** Stores each run as if it had started in journal format 4, as those of release 1.1 did. */
+function storeInFormat4() {
+  const store = memoryWorkflowStore();
+  const write = store.write.bind(store);
+  store.write = (key, change) => {
+    const entries = change.entries.map((entry) =>
+      'format' in entry && entry.format === 7 ? { ...entry, format: 4 } : entry,
+    );
+    return write(key, { ...change, entries });
+  };
+  return store;
 }
 
 describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner) => {
@@ -325,7 +339,7 @@ describe('clean up after a cancellation', () => {
         await (stop === 'cancellation' ? both() : flow.scope('both', both, { timeoutMs: seconds(5) })).catch(() => 0);
         await flow.sleep('rest', minutes(5));
       });
-    const fleet = await startFleet(running(release(false)));
+    const fleet = await startFleet(running(release(false)), { workflowStore: storeInFormat4() });
     await fleet.workflows.start('job', { id: 'a', input: null });
     await fleet.advanceBy(seconds(1));
     if (stop === 'cancellation') await fleet.workflows.cancel('job', 'a');

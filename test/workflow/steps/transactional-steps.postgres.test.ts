@@ -167,7 +167,8 @@ test.for(['connection', 'file'])('SQLite: a rollback spares the workflow store i
       { effects },
     );
   });
-  await new Fleet(() => sqliteWorkflowStore(shared === 'file' ? { path } : { database })).run(async (fleet) => {
+  const place = shared === 'file' ? { path, driver: sqliteDrivers['libsql']! } : { database };
+  await new Fleet(() => sqliteWorkflowStore(place)).run(async (fleet) => {
     const { workflows } = await fleet.worker([pay]);
     const failing = await workflows.start(pay, FIRST);
     await written.promise;
@@ -199,7 +200,8 @@ test.for(['connection', 'file'])(
       return runs;
     };
     const pay = workflowOf((flow) => flow.step('import', outlastLease, { effects }));
-    await new Fleet(() => sqliteWorkflowStore(shared === 'file' ? { path } : { database })).run(async (fleet) => {
+    const place = shared === 'file' ? { path, driver: sqliteDrivers['libsql']! } : { database };
+    await new Fleet(() => sqliteWorkflowStore(place)).run(async (fleet) => {
       const { workflows } = await fleet.worker([pay], { leaseMs, scanIntervalMs: 100 });
       expect(await (await workflows.start(pay, FIRST)).result()).toBe(1);
     });
