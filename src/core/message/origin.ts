@@ -14,6 +14,8 @@ export interface MessageOrigin {
   readonly originSegment?: number | undefined;
   /** Epoch milliseconds. @default the publish time of the copy */
   readonly publishTimeMs?: number | undefined;
+  /** Set if `publishTimeMs` is that of another client's letter. */
+  readonly isTimeEstimated?: true | undefined;
   /** Time of the first failure, in epoch milliseconds, if recorded. */
   readonly firstFailureMs?: number | undefined;
 }
@@ -59,7 +61,7 @@ export function isOriginalMessage({ letter, redrivenFromId }: MessageWithOrigin)
 export function firstPublishTimeOf(message: MessageWithOrigin): number | undefined {
   const { properties, letter, publishTimeMs } = message;
   if (isOriginalMessage(message)) return publishTimeMs;
-  if (properties[ESTIMATED_TIME_PROPERTY] !== undefined) return undefined;
+  if (letter?.isTimeEstimated || properties[ESTIMATED_TIME_PROPERTY] !== undefined) return undefined;
   return parseNaturalNumber(properties[FIRST_PUBLISH_TIME_PROPERTY]) ?? letter?.publishTimeMs;
 }
 

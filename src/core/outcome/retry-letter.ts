@@ -60,6 +60,7 @@ const RETRY_LETTER_PROPERTIES = [
   DELIVER_AT_PROPERTY,
   ORIGIN_SEGMENT_PROPERTY,
   PUBLISH_TIME_PROPERTY,
+  ESTIMATED_TIME_PROPERTY,
 ] as const;
 
 /** Prefix that preserves original properties with conflicting names, as on a replayed dead letter. */
@@ -112,6 +113,7 @@ export function readRetryLetter(message: ReceivedMessage): {
   const retriesByOtherClients = Math.max(0, republished - parseCount(stored[REPUBLISHED_PROPERTY]));
   const letter = {
     ...readOrigin(message),
+    isTimeEstimated: ESTIMATED_TIME_PROPERTY in stored || undefined,
     subscription: stored['REAL_SUBSCRIPTION'],
     isFromOtherClient: retriesByOtherClients > 0 || undefined,
     // Add the retries made by Java clients, which update only RECONSUMETIMES. Our own letters may be deferrals.
