@@ -91,7 +91,7 @@ class Site {
     return stdout + stderr;
   };
 
-  readonly next = () => this.run(this.commands.shift()!);
+  readonly next = (code = 0) => this.run(this.commands.shift()!, code);
 
   /** Opens a real shell in an empty folder. Its `pulsework` passes each call to this process, which has the config. */
   async openShell() {
@@ -827,7 +827,9 @@ incident(
 
     expect(await site.next()).toContain('cancellation of 1 workflow');
     await expect.poll(() => countOf('cancelled'), WAIT).toBe(1);
-    for (const text of ['Selected 4 workflows', 'Deleted 4 workflows']) expect(await site.next()).toContain(text);
+    expect(await site.next()).toContain('Selected 4 workflows');
+    // The result of a transactional step stays until the guide's statement deletes it.
+    expect(await site.next(1)).toMatch(/Deleted 4 workflows.*transactional steps of "greet" stay/s);
     const traces = async () =>
       [...new Set((await site.dump()).match(/"customer": ?"\d+"|\w+@example.com/g))].map((text) =>
         text.replace(' ', ''),
