@@ -1,5 +1,6 @@
 // The stalls of one handler: reports those that the runtime sees on any transport, and picks the reason for its health.
-import { evictOldest } from '../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../core/base/bounded.js';
 import { withoutPartition } from '../core/message/topic-name.js';
 import { subscribesTo } from '../core/message/topic-pattern.js';
 import type { Clock } from '../ports/clock.js';
@@ -47,7 +48,7 @@ export class SubscriptionStalls {
   readonly #disconnectedTopics: OperationStalls<string>;
   readonly #pauses: OperationStalls<PauseReason>;
   /** The topics that the handler's settlements have published to. */
-  readonly #destinations: Set<string> = new Set();
+  readonly #destinations: LRUCache<string, true> = countedCache(MAX_REMEMBERED_DESTINATIONS);
   #hasDelayedDeliveries = false;
 
   constructor(plan: HandlerPlan, stalls: StallRegistry, clock: Clock) {
@@ -107,7 +108,7 @@ export class SubscriptionStalls {
 
   /** From now on, a stall of this topic affects the handler. */
   addDestination(topic: string): void {
-    if (!this.#destinations.has(topic)) evictOldest(this.#destinations.add(topic), MAX_REMEMBERED_DESTINATIONS);
+    if (!this.#destinations.has(topic)) this.#destinations.set(topic, true);
   }
 
   receiveFailed(error: Error): void {

@@ -1,6 +1,7 @@
 // Remembers the first span of each failing message that has no trace context, so that its retries can join that trace.
 import type { SpanContext } from '@opentelemetry/api';
-import { evictOldest } from '../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../core/base/bounded.js';
 import { formatMessageId } from '../core/message/message-id.js';
 import type { DeliveryIdentity, SettlementReport } from '../ports/telemetry.js';
 
@@ -8,7 +9,7 @@ import type { DeliveryIdentity, SettlementReport } from '../ports/telemetry.js';
 const MAX_MESSAGES = 10_000;
 
 export class FirstAttempts {
-  readonly #spanByMessage: Map<string, SpanContext> = new Map();
+  readonly #spanByMessage: LRUCache<string, SpanContext> = countedCache(MAX_MESSAGES);
 
   find(delivery: DeliveryIdentity): SpanContext | undefined {
     return this.#spanByMessage.size === 0 ? undefined : this.#spanByMessage.get(keyOf(delivery));
@@ -22,7 +23,6 @@ export class FirstAttempts {
       if (this.#spanByMessage.size > 0) this.#spanByMessage.delete(keyOf(report));
     } else if (this.find(report) === undefined) {
       this.#spanByMessage.set(keyOf(report), span);
-      evictOldest(this.#spanByMessage, MAX_MESSAGES);
     }
   }
 }

@@ -1,5 +1,6 @@
 // A broker's coordinator, transaction buffers and pending acknowledgements, on one metadata store. They start lazily
 // with the first transaction.
+import type { LRUCache } from 'lru-cache';
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import { type TransactionId, transactionKey } from '../../core/message/transaction-id.js';
@@ -23,7 +24,7 @@ import { settleAllOrThrow } from './transaction-ending.js';
 import { wrapTransientStoreError } from './transaction-errors.js';
 import { TxnMetadataStore } from './txn-metadata-store.js';
 import { parseSegmentKey, parseSubscriptionKey } from './txn-paths.js';
-import { evictOldest } from '../../core/base/bounded.js';
+import { countedCache } from '../../core/base/bounded.js';
 
 export interface BrokerTransactionOptions extends CoordinatorOptions {
   /** Stores all transaction state. The broker opens and closes this store. */
@@ -72,7 +73,7 @@ export class BrokerTransactions {
   readonly #onError: (error: unknown) => void;
   /** The topics and subscriptions that have records from an earlier broker, by `keyOf`. */
   readonly #preRestartRecordOwners = new Map<string, RecordOwner>();
-  readonly #recentCommitRequests = new Set<string>();
+  readonly #recentCommitRequests: LRUCache<string, true> = countedCache(MAX_RECENT_COMMIT_REQUESTS);
   #opening: Promise<void> | undefined;
 
   /**
@@ -147,7 +148,7 @@ export class BrokerTransactions {
   async end(id: TransactionId, action: TransactionAction): Promise<void> {
     await this.open().catch(rethrowAsStoreError);
     if (action === 'commit') {
-      evictOldest(this.#recentCommitRequests.add(transactionKey(id)), MAX_RECENT_COMMIT_REQUESTS);
+      this.#recentCommitRequests.set(transactionKey(id), true);
     }
     await this.#coordinator.end(id, action);
   }

@@ -1,4 +1,19 @@
-// Keeps a Map or Set within a size limit.
+// Keeps caches and collections within a size limit.
+import { LRUCache } from 'lru-cache';
+
+/** A cache that evicts the least recently used entry beyond `maxEntries`. */
+export function countedCache<Value extends {}>(maxEntries: number): LRUCache<string, Value> {
+  // The option `max` would allocate room for every entry at once, and most of these caches stay nearly empty.
+  return new LRUCache({ maxSize: maxEntries, sizeCalculation: () => 1 });
+}
+
+/**
+ * A cache that evicts the least recently used entries beyond `maxBytes`. Each `set` needs a `size` of at least 1, and
+ * a value above the limit only removes the key's earlier one.
+ */
+export function sizedCache<Value extends {}>(maxBytes: number): LRUCache<string, Value> {
+  return new LRUCache({ maxSize: Math.ceil(maxBytes) });
+}
 
 interface InsertionOrderedCollection<Key> {
   readonly size: number;
@@ -7,7 +22,9 @@ interface InsertionOrderedCollection<Key> {
 }
 
 /**
- * Removes the earliest inserted entries until at most `limit` remain.
+ * Removes the earliest inserted entries until at most `limit` remain. It suits a collection that is small or seldom
+ * full, and whose order matters. Each eviction steps over the entries that were deleted before it, so a cache needs
+ * `countedCache`.
  * @param evict runs in place of `delete` for an entry that needs cleanup, and must remove that entry
  */
 export function evictOldest<Key>(

@@ -1,14 +1,16 @@
 // Remembers the previews of large values. Redacting a megabyte at every poll would slow the worker.
 import { createHash } from 'node:crypto';
 import { serialize } from 'node:v8';
-import { evictOldest } from '../../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../../core/base/bounded.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import { previewValue, type ValuePreview } from '../value-preview.js';
 
 const MAX_CACHED_PREVIEWS = 32;
 
 export class ValuePreviewCache {
-  readonly #cache = new Map<string, { readonly redact: Redact | undefined; readonly preview: ValuePreview }>();
+  readonly #cache: LRUCache<string, { readonly redact: Redact | undefined; readonly preview: ValuePreview }> =
+    countedCache(MAX_CACHED_PREVIEWS);
 
   async previewOf(
     download: string,
@@ -21,7 +23,6 @@ export class ValuePreviewCache {
     if (known !== undefined && known.redact === redact) return known.preview;
     const preview = await previewValue(value, redact, download, maxLength);
     if (key !== undefined && preview.truncated) this.#cache.set(key, { redact, preview });
-    evictOldest(this.#cache, MAX_CACHED_PREVIEWS);
     return preview;
   }
 }

@@ -5,7 +5,8 @@
 //
 // With several consumers, it can also assign a last chunk to one that lacks the permits (apache/pulsar#25620). That chunk
 // blocks the subscription until the message's first chunk is dispatched again.
-import { evictOldest } from '../../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../../core/base/bounded.js';
 import { seconds } from '../../core/base/options.js';
 import type { IncompleteMessage } from './incomplete-message.js';
 
@@ -18,7 +19,7 @@ const MAX_RESUBSCRIBES_PER_MESSAGE = 3;
 const MAX_TRACKED_MESSAGES = 1_000;
 
 export class StalledChunks {
-  readonly #attemptsLeftByKey = new Map<string, number>();
+  readonly #attemptsLeftByKey: LRUCache<string, number> = countedCache(MAX_TRACKED_MESSAGES);
 
   /**
    * A true result counts as one attempt.
@@ -32,7 +33,6 @@ export class StalledChunks {
     const waitMs = isWithheld ? STALLED_CHUNK_WAIT_MS : UNFINISHED_CHUNK_WAIT_MS;
     if (idleMs < Math.min(waitMs, expireMs ?? Infinity)) return false;
     this.#attemptsLeftByKey.set(key, (left ?? (isWithheld ? MAX_RESUBSCRIBES_PER_MESSAGE : 1)) - 1);
-    evictOldest(this.#attemptsLeftByKey, MAX_TRACKED_MESSAGES);
     return true;
   }
 

@@ -1,6 +1,7 @@
 // A handler that passes `delivery.properties` to a publisher also passes its input's `pulsework-message-id`. Consumers would
 // then drop different messages as duplicates, so each gets an id of its own.
-import { evictOldest } from '../../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../../core/base/bounded.js';
 import {
   CAUSATION_ID_PROPERTY,
   CORRELATION_ID_PROPERTY,
@@ -12,13 +13,14 @@ import { copyProperties } from '../../core/message/properties.js';
 import { sha256 } from '../../system/sha256.js';
 import { currentDelivery } from '../../system/current-delivery.js';
 
-const runCountById: Map<string, number> = new Map();
-/** For each handled id, the metadata of the first message that was sent with each content hash. */
-const firstMetadataById: Map<string, Map<string, string>> = new Map();
-/** The latest ids that the application chose. It may publish one again on purpose, even while a handler has it. */
-const ownIds: Set<string> = new Set();
 const MAX_OWN_IDS = 10_000;
 const MAX_CONTENTS_PER_ID = 100_000;
+
+const runCountById: Map<string, number> = new Map();
+/** For each handled id, the metadata of the first message that was sent with each content hash. */
+const firstMetadataById: Map<string, LRUCache<string, string>> = new Map();
+/** The latest ids that the application chose. It may publish one again on purpose, even while a handler has it. */
+const ownIds: LRUCache<string, true> = countedCache(MAX_OWN_IDS);
 
 /** The ids of the messages that handlers in this process are working on. */
 export const handledMessageIds = {
@@ -49,7 +51,7 @@ export function linkToHandledMessage(topic: string, given: EncodedMessage): Enco
 function replaceForwardedId(topic: string, message: EncodedMessage): EncodedMessage {
   const forwardedId = message.properties[MESSAGE_ID_PROPERTY];
   if (forwardedId === undefined) return message;
-  if (!runCountById.has(forwardedId)) evictOldest(ownIds.add(forwardedId), MAX_OWN_IDS);
+  if (!runCountById.has(forwardedId)) ownIds.set(forwardedId, true);
   if (ownIds.has(forwardedId)) return message;
   const hash = sha256([JSON.stringify([forwardedId, topic, effectiveOrderingKey(message)]), message.payload ?? '']);
   const properties = copyProperties(message.properties);
@@ -65,9 +67,8 @@ function distinguish(forwardedId: string, contentHash: string, message: EncodedM
     contentHash,
     JSON.stringify([key, Object.entries(properties).sort(), eventTimeMs, deliverAtMs]),
   ]);
-  const firstByContent = firstMetadataById.get(forwardedId) ?? new Map<string, string>();
+  const firstByContent = firstMetadataById.get(forwardedId) ?? countedCache<string>(MAX_CONTENTS_PER_ID);
   const first = firstByContent.get(contentHash) ?? metadata;
   firstMetadataById.set(forwardedId, firstByContent.set(contentHash, first));
-  evictOldest(firstByContent, MAX_CONTENTS_PER_ID);
   return first === metadata ? contentHash : metadata;
 }

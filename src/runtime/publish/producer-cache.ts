@@ -1,5 +1,6 @@
 // Opens producers on first use, shares them, closes idle ones, and replaces a producer that the broker has rejected.
-import { evictOldest } from '../../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../../core/base/bounded.js';
 import { TransportError, catchIfPromise, isClosedError } from '../../core/base/errors.js';
 import type { ProducerOptions } from '../../core/message/producer-options.js';
 import { schemaIdentity, type SchemaInfo } from '../../core/message/schema-info.js';
@@ -46,7 +47,8 @@ export class ProducerCache {
   readonly #producersByKey: Map<string, CachedProducer> = new Map();
   readonly #keyByProducer: Map<Publisher, string> = new Map();
   /** The last route of each topic, because building a key for every message is expensive. */
-  readonly #lastRouteByTopic: Map<string, { readonly route: ProducerRoute; readonly key: string }> = new Map();
+  readonly #lastRouteByTopic: LRUCache<string, { readonly route: ProducerRoute; readonly key: string }> =
+    countedCache(MAX_RECENT_ROUTES);
   /** The key of the producer that holds a name or exclusive access on a topic. */
   readonly #exclusiveKeyByTopic: Map<string, string> = new Map();
   readonly #exclusiveProducers: WeakSet<Publisher> = new WeakSet();
@@ -235,7 +237,6 @@ export class ProducerCache {
     if (recent !== undefined && hasSameProducerSettings(recent.route, route)) return recent.key;
     const key = this.#buildCacheKey(route);
     this.#lastRouteByTopic.set(route.topic, { route, key });
-    evictOldest(this.#lastRouteByTopic, MAX_RECENT_ROUTES);
     return key;
   }
 

@@ -1,6 +1,7 @@
 // Identifies outputs that a plugin or a validator always rejects with an error that `onError` takes for an outage. Such an
 // output fails, and fails again after the output of a later run was published.
-import { evictOldest } from '../../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../../core/base/bounded.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
@@ -22,7 +23,7 @@ export interface FalseOutputOutagesOptions {
 export class FalseOutputOutages {
   readonly #options: FalseOutputOutagesOptions;
   /** By origin, which is stable across redeliveries and retry topics. */
-  readonly #firstFailureMsByOrigin: Map<string, number> = new Map();
+  readonly #firstFailureMsByOrigin: LRUCache<string, number> = countedCache(MAX_REMEMBERED_MESSAGES);
   /** The start of the latest run whose output was published. An earlier run may have passed before the outage began. */
   #latestPublishedRunMs = -Infinity;
   #hasWarned = false;
@@ -36,7 +37,6 @@ export class FalseOutputOutages {
     const { handler, clock, logger } = this.#options;
     const origin = originOf(record);
     if (!this.#firstFailureMsByOrigin.has(origin)) this.#firstFailureMsByOrigin.set(origin, clock.now());
-    evictOldest(this.#firstFailureMsByOrigin, MAX_REMEMBERED_MESSAGES);
     if (!this.hasLaterRunPublished(record)) return false;
     if (!this.#hasWarned) logger.warn(FALSE_OUTAGE_WARNING, { handler, error });
     this.#hasWarned = true;

@@ -1,5 +1,6 @@
 // The handlers that are paused on all workers, according to the commands on the control topic.
-import { evictOldest } from '../../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../../core/base/bounded.js';
 import { isSameSubscription } from './handler-identity.js';
 import type { OperatorCommand, HandlerIdentity } from './report-types.js';
 
@@ -18,7 +19,7 @@ export class PauseState {
   readonly #isOwn: (identity: HandlerIdentity) => boolean;
   /** Oldest first. */
   readonly #lengthByPause: Map<AllWorkersPause, number> = new Map();
-  readonly #appliedCommands: Set<string> = new Set();
+  readonly #appliedCommands: LRUCache<string, true> = countedCache(MAX_REMEMBERED_COMMANDS);
   #totalLength = 0;
 
   /** @param isOwn selects the pauses that are evicted last. */
@@ -29,8 +30,7 @@ export class PauseState {
   /** @returns false for a second copy of a command, which changes nothing. */
   apply(command: OperatorCommand): boolean {
     if (this.hasApplied(command)) return false;
-    this.#appliedCommands.add(commandKey(command));
-    evictOldest(this.#appliedCommands, MAX_REMEMBERED_COMMANDS);
+    this.#appliedCommands.set(commandKey(command), true);
     if (command.action === 'resume') this.#removeWhere((pause) => isSameSubscription(pause, command));
     if (command.action === 'pause') {
       const { id, handler, subscription, sources, atMs, reason } = command;

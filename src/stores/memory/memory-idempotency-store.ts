@@ -1,5 +1,6 @@
 // A bounded in-memory IdempotencyStore for one process. At the limit the oldest outcomes are evicted, so duplicates of
 // their messages would be processed again.
+import { LRUCache } from 'lru-cache';
 import { PulseworkError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
@@ -41,7 +42,6 @@ interface OutcomeRecord {
   readonly owner: string;
   readonly outcome: RecordedOutcome;
   readonly expiresMs: number;
-  readonly bytes: number;
 }
 
 const MEMORY_IDEMPOTENCY_STORE_OPTIONS = {
@@ -66,14 +66,19 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   readonly #maxEntries: number;
   readonly #maxBytes: number;
   readonly #claims = new Map<string, Claim>();
-  /** Oldest first. */
-  readonly #recordedOutcomes = new Map<string, OutcomeRecord>();
-  #totalOutcomeBytes = 0;
+  /** Only `peek` reads it, so the oldest record is evicted first. */
+  readonly #recordedOutcomes: LRUCache<string, OutcomeRecord>;
   #forgotten = 0;
 
   constructor(maxEntries: number, maxBytes: number) {
     this.#maxEntries = maxEntries;
     this.#maxBytes = maxBytes;
+    this.#recordedOutcomes = new LRUCache({
+      maxSize: maxBytes,
+      dispose: (_record, _key, reason) => {
+        if (reason === 'evict') this.#forgotten += 1;
+      },
+    });
   }
 
   get size(): number {
@@ -85,9 +90,9 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   }
 
   async claim(key: string, owner: string, { nowMs, leaseMs }: LeaseTimes): Promise<ClaimAnswer> {
-    const recorded = this.#recordedOutcomes.get(key);
+    const recorded = this.#recordedOutcomes.peek(key);
     if (recorded !== undefined && recorded.expiresMs > nowMs) return { kind: 'recorded', outcome: recorded.outcome };
-    this.#deleteOutcome(key);
+    this.#recordedOutcomes.delete(key);
     const claim = this.#claims.get(key);
     if (claim !== undefined && claim.leaseExpiresAtMs > nowMs) {
       return { kind: 'busy', remainingMs: claim.leaseExpiresAtMs - nowMs };
@@ -104,17 +109,15 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   }
 
   async record(key: string, owner: string, outcome: RecordedOutcome, times: RecordTimes): Promise<boolean> {
-    if (this.#recordedOutcomes.get(key)?.owner === owner) return true;
+    if (this.#recordedOutcomes.peek(key)?.owner === owner) return true;
     if (this.#claims.get(key)?.owner !== owner) return false;
     const bytes = estimateEntryBytes(key, outcome);
     if (bytes > this.#maxBytes) {
       throw storeFullError(`an outcome of ${bytes} bytes is larger than "maxBytes", ${this.#maxBytes}`);
     }
     this.#claims.delete(key);
-    this.#recordedOutcomes.set(key, { owner, outcome, expiresMs: times.nowMs + times.ttlMs, bytes });
-    this.#totalOutcomeBytes += bytes;
     this.#evictExpired(times.nowMs);
-    while (this.#totalOutcomeBytes > this.#maxBytes) this.#evictOldest();
+    this.#recordedOutcomes.set(key, { owner, outcome, expiresMs: times.nowMs + times.ttlMs }, { size: bytes });
     return true;
   }
 
@@ -123,25 +126,31 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   }
 
   async findRecorded(keys: readonly string[], { nowMs }: { readonly nowMs: number }): Promise<readonly string[]> {
-    return keys.filter((key) => (this.#recordedOutcomes.get(key)?.expiresMs ?? -Infinity) > nowMs);
+    return keys.filter((key) => (this.#recordedOutcomes.peek(key)?.expiresMs ?? -Infinity) > nowMs);
   }
 
   async rewriteOutcomes(match: RecordMatch, rewrite: OutcomeRewrite): Promise<void> {
     const matchesOf = createRecordMatcher(match);
-    for (const [key, recorded] of this.#recordedOutcomes) {
+    const records = [...this.#oldestFirst()].map(([key, recorded]) => {
       const outcome = matchesOf(key).length > 0 ? rewrite(recorded.outcome, key) : undefined;
-      if (outcome === undefined) continue;
-      const bytes = estimateEntryBytes(key, outcome);
-      this.#totalOutcomeBytes += bytes - recorded.bytes;
-      this.#recordedOutcomes.set(key, { ...recorded, outcome, bytes });
+      return [key, { ...recorded, outcome: outcome ?? recorded.outcome }] as const;
+    });
+    // Setting a record makes it the newest, so all are set again in their order.
+    this.#recordedOutcomes.clear();
+    for (const [key, recorded] of records) {
+      this.#recordedOutcomes.set(key, recorded, { size: estimateEntryBytes(key, recorded.outcome) });
     }
+  }
+
+  #oldestFirst(): Iterable<[string, OutcomeRecord]> {
+    return this.#recordedOutcomes.rentries() as Iterable<[string, OutcomeRecord]>;
   }
 
   /** Makes room for one key. Never evicts a live claim, which would let two handlers process the same key. */
   #ensureCapacity(nowMs: number): void {
     if (this.size < this.#maxEntries) return;
     this.#evictExpired(nowMs);
-    if (this.size >= this.#maxEntries && this.#recordedOutcomes.size > 0) this.#evictOldest();
+    if (this.size >= this.#maxEntries) this.#recordedOutcomes.pop();
     if (this.size < this.#maxEntries) return;
     for (const [key, { leaseExpiresAtMs }] of this.#claims) if (leaseExpiresAtMs <= nowMs) this.#claims.delete(key);
     if (this.size >= this.#maxEntries) {
@@ -151,24 +160,10 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
 
   /** Stops at the first unexpired entry. Later entries with shorter TTLs may remain, which only costs memory. */
   #evictExpired(nowMs: number): void {
-    for (const [key, { expiresMs }] of this.#recordedOutcomes) {
+    for (const [key, { expiresMs }] of this.#oldestFirst()) {
       if (expiresMs > nowMs) return;
-      this.#deleteOutcome(key);
+      this.#recordedOutcomes.delete(key);
     }
-  }
-
-  #evictOldest(): void {
-    const oldest = this.#recordedOutcomes.keys().next();
-    if (oldest.done === true) return;
-    this.#deleteOutcome(oldest.value);
-    this.#forgotten += 1;
-  }
-
-  #deleteOutcome(key: string): void {
-    const recorded = this.#recordedOutcomes.get(key);
-    if (recorded === undefined) return;
-    this.#recordedOutcomes.delete(key);
-    this.#totalOutcomeBytes -= recorded.bytes;
   }
 }
 

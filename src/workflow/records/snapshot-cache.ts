@@ -3,7 +3,8 @@
 // Every read still goes to the store. Its answer repeats the last row that the cache has, which proves that both belong
 // to one history. After a retry, a reused id or a database restore they differ, and the part is read from its beginning.
 // The cache holds stored JSON, so callers receive copies and encoded values stay encoded.
-import { SizedCache } from '../../core/base/sized-cache.js';
+import type { LRUCache } from 'lru-cache';
+import { sizedCache } from '../../core/base/bounded.js';
 import { workflowLeaseLostError } from '../../core/records/lease-lost.js';
 import type { ReadPositions } from '../../ports/partial-reads.js';
 import { isCacheCurrent } from '../../ports/workflow-state.js';
@@ -46,14 +47,14 @@ const EMPTY: Part = { items: [] };
 
 export class SnapshotCache implements SnapshotReader {
   readonly #store: SnapshotReader;
-  readonly #journals: SizedCache<Part>;
-  readonly #inboxes: SizedCache<Part>;
+  readonly #journals: LRUCache<string, Part>;
+  readonly #inboxes: LRUCache<string, Part>;
   #isIgnoredByStore = false;
 
   constructor(store: SnapshotReader, maxBytes: number) {
     this.#store = store;
-    this.#journals = new SizedCache(maxBytes / 2);
-    this.#inboxes = new SizedCache(maxBytes / 2);
+    this.#journals = sizedCache(maxBytes / 2);
+    this.#inboxes = sizedCache(maxBytes / 2);
   }
 
   async acquire(key: WorkflowKey, request: AcquireRequest): Promise<AcquiredWorkflow | undefined> {
@@ -124,24 +125,25 @@ export class SnapshotCache implements SnapshotReader {
   #keepJournal(key: string, items: readonly Item[], read: WorkflowSnapshot, positions: ReadPositions): void {
     const lastRowIndex = read.journal.length - positions.lastRowLength;
     const seqOf = (_: unknown, index: number): number => (index < lastRowIndex ? 0 : positions.lastRowSeq);
-    if (items.length + read.journal.length < MIN_ENTRIES_TO_CACHE) this.#journals.take(key);
+    if (items.length + read.journal.length < MIN_ENTRIES_TO_CACHE) this.#journals.delete(key);
     else keep(this.#journals, key, { items, run: runOf(read) }, read.journal, seqOf);
   }
 
   #keepInbox(key: string, items: readonly Item[], { inbox }: WorkflowSnapshot): void {
-    if (items.length + inbox.length < MIN_EVENTS_TO_CACHE) this.#inboxes.take(key);
+    if (items.length + inbox.length < MIN_EVENTS_TO_CACHE) this.#inboxes.delete(key);
     else keep(this.#inboxes, key, { items }, inbox, ({ seq }) => seq);
   }
 }
 
 /** A controller consumes its whole inbox each time, so it has nothing to cache. */
-function noteLongPart(cache: SizedCache<Part>, key: WorkflowKey): void {
+function noteLongPart(cache: LRUCache<string, Part>, key: WorkflowKey): void {
   const text = workflowKeyString(key);
-  if (recordKindOf(key) === undefined && cache.get(text) === undefined) cache.set(text, EMPTY, BYTES_PER_PART);
+  if (recordKindOf(key) === undefined && cache.get(text) === undefined)
+    cache.set(text, EMPTY, { size: BYTES_PER_PART });
 }
 
 function keep<T>(
-  cache: SizedCache<Part>,
+  cache: LRUCache<string, Part>,
   key: string,
   earlier: Part,
   added: readonly T[],
@@ -150,12 +152,12 @@ function keep<T>(
   const items = [...earlier.items];
   let bytes = items.reduce((sum, { json }) => sum + json.length + BYTES_PER_ITEM, BYTES_PER_PART);
   for (const [index, value] of added.entries()) {
-    if (bytes > cache.maxBytes) break;
+    if (bytes > cache.maxSize) break;
     const json = JSON.stringify(value);
     bytes += json.length + BYTES_PER_ITEM;
     items.push({ seq: seqOf(value, index), json });
   }
-  cache.set(key, { ...earlier, items }, bytes);
+  cache.set(key, { ...earlier, items }, { size: bytes });
 }
 
 /** Returns the cached entries that the store has left out, or undefined if they belong to another history. */

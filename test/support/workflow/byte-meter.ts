@@ -1,15 +1,15 @@
 // Counts the bytes of JSON that workers and clients read from a workflow store, and that they hold.
+import { LRUCache } from 'lru-cache';
 import type { WorkflowStore } from 'pulsework/workflow';
 import { vi } from 'vitest';
-import { SizedCache } from '../../../src/core/base/sized-cache.js';
 import { storeWith } from './store-with.js';
 
 const sizeOf = (value: unknown) => JSON.stringify([value]).length;
 
 export function meterBytes(inner: WorkflowStore) {
   const bytes = { read: 0, largestCall: 0, cached: 0 };
-  const sets = vi.spyOn(SizedCache.prototype, 'set');
-  const caches = new Set<SizedCache<unknown>>();
+  const sets = vi.spyOn(LRUCache.prototype, 'set');
+  const caches = new Set<LRUCache<string, object>>();
   const methods = [
     'acquire',
     'read',
@@ -28,9 +28,9 @@ export function meterBytes(inner: WorkflowStore) {
       const size = sizeOf(answer);
       bytes.read += size;
       bytes.largestCall = Math.max(bytes.largestCall, size + sizeOf(args));
-      for (const cache of sets.mock.contexts) caches.add(cache as SizedCache<unknown>);
+      for (const cache of sets.mock.contexts) caches.add(cache as LRUCache<string, object>);
       sets.mockClear();
-      for (const cache of caches) bytes.cached = Math.max(bytes.cached, cache.bytes);
+      for (const cache of caches) bytes.cached = Math.max(bytes.cached, cache.calculatedSize);
       return answer;
     };
   return {

@@ -31,6 +31,16 @@ it('the memory idempotency store evicts the oldest outcome beyond maxEntries, an
   expect(await knows(store, 'a', 1)).toBe(false);
 });
 
+it('the memory idempotency store evicts the oldest outcome, even if a duplicate has just read it', async () => {
+  const store = memoryIdempotencyStore({ maxEntries: 2 });
+  for (const key of ['a', 'b']) await recordAt(store, key, 0);
+  expect(await knows(store, 'a', 1)).toBe(true);
+
+  await recordAt(store, 'c', 2);
+
+  expect(await store.findRecorded?.(['a', 'b', 'c'], { nowMs: 3 })).toEqual(['b', 'c']);
+});
+
 it('the memory idempotency store drops expired outcomes first, without counting them as evicted', async () => {
   const store = memoryIdempotencyStore({ maxEntries: 3 });
   for (const key of ['a', 'b', 'c']) await recordAt(store, key, 0);

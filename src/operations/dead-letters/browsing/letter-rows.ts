@@ -1,5 +1,6 @@
 // A searchable list of letter summaries. Full blocks are compressed, so a long list takes little memory and no heap.
-import { evictOldest } from '../../../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../../../core/base/bounded.js';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { MessageId } from '../../../core/message/message-id.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -21,7 +22,7 @@ export class LetterRows {
   readonly #compressedBlocks: Uint8Array[] = [];
   #uncompressedRows: IndexedRow[] = [];
   /** For each recent filter, the number of matches in each block. */
-  readonly #blockMatchCountsByFilter: Map<string, number[]> = new Map();
+  readonly #blockMatchCountsByFilter: LRUCache<string, number[]> = countedCache(MAX_CACHED_FILTERS);
 
   add(row: IndexedRow): void {
     if (this.#compressedBlocks.length * ROWS_PER_BLOCK >= MAX_ROWS) {
@@ -67,9 +68,7 @@ export class LetterRows {
   #blockMatchCountsFor({ id, ids, group, handler, search }: LetterFilter): number[] {
     const key = JSON.stringify([id, ids, group, handler, search]);
     const counts = this.#blockMatchCountsByFilter.get(key) ?? [];
-    this.#blockMatchCountsByFilter.delete(key);
     this.#blockMatchCountsByFilter.set(key, counts);
-    evictOldest(this.#blockMatchCountsByFilter, MAX_CACHED_FILTERS);
     return counts;
   }
 }

@@ -1,7 +1,8 @@
 // Remembers the clusters that topics migrated to. Each cluster numbers a topic's schema versions in its own way, so a
 // version must be fetched from the cluster that delivered the message. Consumers finish the old cluster's backlog while
 // producers and other partitions already use the new one.
-import { evictOldest } from '../../../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../../../core/base/bounded.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import { withoutPartition } from '../../../core/message/topic-name.js';
 import { formatHostPort, type HostPort } from '../network/service-url.js';
@@ -12,12 +13,11 @@ const MAX_REMEMBERED_MIGRATED_TOPICS = 100_000;
 
 export class ClusterMigrations {
   readonly #clustersByName: Map<string, ClusterHosts> = new Map();
-  readonly #latestClusterByTopic: Map<string, ClusterHosts> = new Map();
+  readonly #latestClusterByTopic: LRUCache<string, ClusterHosts> = countedCache(MAX_REMEMBERED_MIGRATED_TOPICS);
 
   record(topic: string, cluster: ClusterHosts): void {
     this.#clustersByName.set(clusterName(cluster), cluster);
     this.#latestClusterByTopic.set(withoutPartition(topic), cluster);
-    evictOldest(this.#latestClusterByTopic, MAX_REMEMBERED_MIGRATED_TOPICS);
   }
 
   /**

@@ -1,6 +1,7 @@
 // Manages a subscription's consumers, one per topic or partition. Adds and removes them as topics change, and retries
 // failed registrations.
-import { evictOldest } from '../../../core/base/bounded.js';
+import type { LRUCache } from 'lru-cache';
+import { countedCache } from '../../../core/base/bounded.js';
 import { TransportError, toError } from '../../../core/base/errors.js';
 import { Semaphore } from '../../../core/base/semaphore.js';
 import { partitionOf, withoutPartition } from '../../../core/message/topic-name.js';
@@ -37,7 +38,7 @@ export class TopicConsumers {
   readonly #options: ResolvedWireOptions;
   readonly #subscribeLimit = new Semaphore(MAX_CONCURRENT_SUBSCRIBES);
   readonly #byTopic = new Map<string, TopicConsumer>();
-  readonly #removedTopics = new Set<string>();
+  readonly #removedTopics: LRUCache<string, true> = countedCache(MAX_REMEMBERED_REMOVED_TOPICS);
   /** The desired topics, or undefined if no change is pending. */
   #desiredTopics: readonly string[] | undefined;
   #isUpdating = false;
@@ -153,8 +154,7 @@ export class TopicConsumers {
 
   async #remove(consumer: TopicConsumer): Promise<void> {
     this.#byTopic.delete(consumer.topic);
-    this.#removedTopics.add(consumer.topic);
-    evictOldest(this.#removedTopics, MAX_REMEMBERED_REMOVED_TOPICS);
+    this.#removedTopics.set(consumer.topic, true);
     await consumer.close();
     this.#deps.onRemoved(consumer);
   }

@@ -1,6 +1,7 @@
 // Caches waiting executions that have long journals, because a replay for every event would take quadratic time. An
 // entry is used only if the stored workflow is unchanged. A cache miss causes a replay.
-import { SizedCache } from '../../../core/base/sized-cache.js';
+import type { LRUCache } from 'lru-cache';
+import { sizedCache } from '../../../core/base/bounded.js';
 import type { KnownWorkflow, WorkflowKey } from '../../../ports/workflow-store.js';
 import { workflowKeyString } from '../../events/workflow-ids.js';
 import type { Execution } from '../../replay/execution.js';
@@ -17,11 +18,11 @@ export interface CachedExecution {
 }
 
 export class ExecutionCache {
-  readonly #entries: SizedCache<CachedExecution>;
+  readonly #entries: LRUCache<string, CachedExecution>;
   readonly #minJournalEntries: number;
 
   constructor(minJournalEntries = MIN_JOURNAL_ENTRIES_TO_CACHE, maxBytes = DEFAULT_MAX_BYTES) {
-    this.#entries = new SizedCache(maxBytes);
+    this.#entries = sizedCache(maxBytes);
     this.#minJournalEntries = minJournalEntries;
   }
 
@@ -30,11 +31,14 @@ export class ExecutionCache {
     const isCheap = execution.entries < this.#minJournalEntries && execution.bytes < MIN_BYTES_TO_CACHE;
     if (isCheap) return;
     const known = { seed: execution.record.seed, writeVersion };
-    this.#entries.set(workflowKeyString(key), { execution, known }, execution.bytes);
+    this.#entries.set(workflowKeyString(key), { execution, known }, { size: Math.max(1, execution.bytes) });
   }
 
   /** Removes the entry for exclusive use. It is current only if the store reports the same version. */
   take(key: WorkflowKey): CachedExecution | undefined {
-    return this.#entries.take(workflowKeyString(key));
+    const text = workflowKeyString(key);
+    const cached = this.#entries.get(text);
+    this.#entries.delete(text);
+    return cached;
   }
 }

@@ -1,7 +1,8 @@
 // Tracks entries with a checksum mismatch. They may have been damaged in transit, so they are requested again a few
 // times before they count as unreadable.
+import type { LRUCache } from 'lru-cache';
 import { positionKey } from '../../../../core/client/entry-order.js';
-import { evictOldest } from '../../../../core/base/bounded.js';
+import { countedCache } from '../../../../core/base/bounded.js';
 import type { EntryPosition } from '../../../../core/message/message-id.js';
 
 /** Includes the first delivery. */
@@ -11,14 +12,14 @@ const MAX_TRACKED_ENTRIES = 10_000;
 
 export class CorruptEntries {
   /** By position as text, oldest first. `counted` is how many requests raised the broker's redelivery count. */
-  readonly #deliveryCountsByPosition = new Map<string, { arrivals: number; counted: number }>();
+  readonly #deliveryCountsByPosition: LRUCache<string, { arrivals: number; counted: number }> =
+    countedCache(MAX_TRACKED_ENTRIES);
 
   /** @param counts whether the broker would count the request. @returns whether to request the entry again. */
   recordCorruptDelivery(position: EntryPosition, counts: boolean): boolean {
     const key = positionKey(position);
     const entry = this.#deliveryCountsByPosition.get(key) ?? { arrivals: 0, counted: 0 };
     this.#deliveryCountsByPosition.set(key, entry);
-    evictOldest(this.#deliveryCountsByPosition, MAX_TRACKED_ENTRIES);
     entry.arrivals += 1;
     if (entry.arrivals >= MAX_CORRUPT_DELIVERIES) return false;
     if (counts) entry.counted += 1;
