@@ -1,11 +1,13 @@
 // Parsers and checks for option values.
 import { InvalidArgumentError, type Command } from 'commander';
+import { parseIsoTime } from '../schemas/iso-time.js';
 import { systemClock } from '../system/system-clock.js';
 import type { Output } from './output.js';
 
 const MS_BY_UNIT: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const DURATION_PATTERN = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/;
-const ISO_TIME_PATTERN = /^(\d{4}-\d\d-\d\d)([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d))?$/;
+/** A day, or a time with a zone. An operator who leaves out the zone may mean local time. */
+const ISO_TIME_PATTERN = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d))?$/;
 
 export function parsePositiveInteger(text: string): number {
   if (!/^[1-9]\d{0,14}$/.test(text)) throw new InvalidArgumentError('Use a whole number of 1 or more.');
@@ -27,20 +29,18 @@ export function parseDurationMs(text: string): number {
 /** Parses an age such as `2h`, a date in UTC, or an ISO 8601 time with a zone. */
 export function parsePointInTime(text: string): Date {
   if (DURATION_PATTERN.test(text)) return new Date(Math.max(0, systemClock.now() - parseDurationMs(text)));
-  return parseIsoTime(text, 'an age');
+  return parseAbsoluteTime(text, 'an age');
 }
 
 /** Like `parsePointInTime`, but a duration counts forward from now. */
 export function parseFutureTime(text: string): Date {
   if (DURATION_PATTERN.test(text)) return new Date(systemClock.now() + parseDurationMs(text));
-  return parseIsoTime(text, 'a delay');
+  return parseAbsoluteTime(text, 'a delay');
 }
 
-function parseIsoTime(text: string, alternative: string): Date {
-  const [, day] = ISO_TIME_PATTERN.exec(text) ?? [];
-  const time = new Date(text.replace(' ', 'T'));
-  // Date turns February 30 into March 2.
-  if (day !== undefined && !Number.isNaN(time.getTime()) && new Date(day).toISOString().startsWith(day)) return time;
+function parseAbsoluteTime(text: string, alternative: string): Date {
+  const epochMs = ISO_TIME_PATTERN.test(text) ? parseIsoTime(text.replace(' ', 'T')) : NaN;
+  if (!Number.isNaN(epochMs)) return new Date(epochMs);
   throw new InvalidArgumentError(`Use ${alternative} such as 2h, or a time with a zone such as 2025-03-01T14:00Z.`);
 }
 
