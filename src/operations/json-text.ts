@@ -2,8 +2,6 @@
 import { stringifyLossless } from '../schemas/lossless-json-codec.js';
 import { mapParts } from './map-parts.js';
 
-const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g;
-const MAX_INDENT_LEVELS = 16;
 /** Above the limit for workflow values, and far below the depth that overflows the stack. */
 const MAX_DEPTH = 600;
 
@@ -24,19 +22,4 @@ function toJsonValue(value: unknown, bytesAs: (base64: string) => unknown, depth
   if (depth >= MAX_DEPTH) return '[nested too deeply]';
   if (!(Symbol.iterator in value) && typeof (value as { toJSON?: unknown }).toJSON === 'function') return value;
   return mapParts(value, (part) => toJsonValue(part, bytesAs, depth + 1));
-}
-
-/** Changes only white space. The text must be valid JSON. */
-export function indentJson(text: string): string {
-  let depth = 0;
-  const newline = (): string => `\n${'  '.repeat(Math.min(MAX_INDENT_LEVELS, depth))}`;
-  return text.replace(JSON_TOKEN, (token) => {
-    if (token === '}' || token === ']') {
-      depth -= 1;
-      return newline() + token;
-    }
-    if (token === '{' || token === '[') depth += 1;
-    else if (token !== ',') return token === ':' ? ': ' : token.trim();
-    return token + newline();
-  });
 }

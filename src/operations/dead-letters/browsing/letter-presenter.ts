@@ -10,7 +10,8 @@ import { decodeJson, parseLossless } from '../../../schemas/lossless-json-codec.
 import { loadAutoCodec } from '../../installed-codec.js';
 import { createJsonEncoder } from '../../json-encoder.js';
 import { isJson, describeJsonSyntaxError } from '../../json-input.js';
-import { indentJson, toJsonWithBase64Strings } from '../../json-text.js';
+import { indent } from '../../json-layout.js';
+import { toJsonWithBase64Strings } from '../../json-text.js';
 import { CompactJson, renderCompact, renderValue } from '../../render-value.js';
 import { moveUserFramesFirst } from '../../stack-trace.js';
 import { LetterPayloadCodec } from '../letter-payload-codec.js';
@@ -19,6 +20,8 @@ import type { DeadLetter } from '../types.js';
 import type { LetterDetail } from './types.js';
 
 const MAX_EDITABLE_PAYLOAD_LENGTH = 64 * 1024;
+/** A payload can have any depth, and its indentation would grow with the square of that depth. */
+const MAX_INDENT_LEVELS = 16;
 const MAX_FIELD_LENGTH = 16 * 1024;
 /** A text area would alter or hide these characters. */
 const CONTROL_CHARACTERS = /[^\P{Cc}\n\t]/u;
@@ -84,7 +87,8 @@ export class LetterPresenter {
     const { format, text } = this.#payloadText;
     if (this.#redactedText !== text) return this.#redactedText;
     if (format === 'base64') return this.#bytes;
-    return format === 'json' && text.length <= MAX_EDITABLE_PAYLOAD_LENGTH ? indentJson(text) : text;
+    if (format !== 'json' || text.length > MAX_EDITABLE_PAYLOAD_LENGTH) return text;
+    return indent(Buffer.from(text), MAX_INDENT_LEVELS);
   }
 
   /** Encodes an edited text with the letter's own schema, and validates it for the handler. @throws ConfigurationError */
