@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import type { Command } from 'commander';
 import { ConfigurationError, toError } from '../../core/base/errors.js';
+import { exponentialDelayMs } from '../../core/base/exponential-delay.js';
 import { seconds } from '../../core/base/options.js';
 import { sleep } from '../../core/base/waits.js';
 import type { DashboardOptions } from '../../dashboard/dashboard-options.js';
@@ -76,14 +77,14 @@ async function connectWorkflows(cli: Cli, runtime: Runtime, { workflows, logger 
     logger?.warn('the workflow store is in memory; add the dashboard() plugin to the worker to see its workflows');
     return;
   }
-  for (let delayMs = seconds(1); !cli.interruptSignal.aborted; delayMs = Math.min(2 * delayMs, seconds(30))) {
+  for (let failures = 0; !cli.interruptSignal.aborted; failures++) {
     try {
       await WorkflowClient.connect({ runtime, store, contracts });
       return;
     } catch (error) {
       if (error instanceof ConfigurationError) throw error;
       logger?.warn('cannot open the workflow store; retrying', { error: toError(error).message });
-      await sleep(systemClock, delayMs, cli.interruptSignal);
+      await sleep(systemClock, exponentialDelayMs(failures, seconds(1), seconds(30)), cli.interruptSignal);
     }
   }
 }

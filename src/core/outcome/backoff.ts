@@ -1,6 +1,7 @@
 // Redelivery backoff (PIP-106). The redelivery count starts at 0, so the first delay is the minimum. Delays are
 // whole milliseconds.
 import { describeValue } from '../base/errors.js';
+import { exponentialDelayMs } from '../base/exponential-delay.js';
 import { checkOptions, option, type OptionTable } from '../base/option-table.js';
 import { OptionChecker, hours, minutes, seconds } from '../base/options.js';
 
@@ -55,7 +56,7 @@ export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Bac
 
   check.throwIfAny();
   return (redeliveries, random) =>
-    applyJitter(exponentialDelayMs(redeliveries, minMs, maxMs, multiplier), jitter, random);
+    applyJitter(Math.trunc(exponentialDelayMs(redeliveries, minMs, maxMs, multiplier)), jitter, random);
 }
 
 /**
@@ -91,12 +92,6 @@ export function fixedBackoff(delayMs: number): Backoff {
   check.throwIfAny();
   const wait = Math.trunc(delayMs);
   return () => wait;
-}
-
-function exponentialDelayMs(redeliveries: number, minMs: number, maxMs: number, multiplier: number): number {
-  if (redeliveries <= 0 || minMs === 0) return Math.trunc(minMs);
-  // A large power overflows to Infinity, which maxMs caps.
-  return Math.trunc(Math.min(minMs * multiplier ** redeliveries, maxMs));
 }
 
 function applyJitter(delayMs: number, jitter: 'none' | 'full' | 'equal', random: () => number): number {

@@ -1,5 +1,6 @@
 // A pure mapping from a handler's outcome to the settlement that the Settler performs. A test compares it with the
 // table in docs/reference/guarantees.md.
+import { exponentialDelayMs } from '../base/exponential-delay.js';
 import { MAX_DURATION_MS, minutes, seconds } from '../base/options.js';
 import { supportsIndividualRedelivery, type Ordering, type SubscriptionType } from '../message/subscription-spec.js';
 import type { OutgoingMessage } from '../message/topic.js';
@@ -146,7 +147,7 @@ export function hasSteadyProbes(outcome: Outcome): boolean {
 /** Delay before a recovery probe (`probes` is 0 for the first). At least 1 ms, to avoid a busy loop. */
 export function outageProbeDelayMs(delayMs: number, probes: number): number {
   const first = Math.max(delayMs, 1);
-  return Math.max(first, Math.min(first * 2 ** Math.min(probes, 30), MAX_OUTAGE_PROBE_DELAY_MS));
+  return Math.max(first, exponentialDelayMs(probes, first, MAX_OUTAGE_PROBE_DELAY_MS));
 }
 
 /** `maxDeliveries` counts deliveries to the handler, the first included: attempt 3 of 3 failed means dead letter. */

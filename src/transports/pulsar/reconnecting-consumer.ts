@@ -1,6 +1,7 @@
 // Keeps one consumer of the official client attached. The client reconnects by itself, but if the broker rejects that once,
 // the client stops trying and claims to be connected. Such a consumer is closed and replaced.
 import { TransportError, toError } from '../../core/base/errors.js';
+import { exponentialDelayMs } from '../../core/base/exponential-delay.js';
 import type { Timer } from '../../ports/clock.js';
 import { parseDiscardedEntry, parseRejectedReconnect } from './client-log.js';
 import type { OfficialConsumer, OfficialConsumerConfig, OfficialMessage } from './official-client.js';
@@ -73,7 +74,7 @@ export class ReconnectingConsumer {
     this.#events.onReplacementStartedOrDone();
     void this.#closeConsumer()
       .catch(() => undefined)
-      .then(() => this.#resubscribeWithBackoff(INITIAL_RESUBSCRIBE_DELAY_MS));
+      .then(() => this.#resubscribeWithBackoff(0));
   }
 
   /** Sends the pending acknowledgements and returns all other messages to the broker. */
@@ -101,7 +102,7 @@ export class ReconnectingConsumer {
     );
   }
 
-  async #resubscribeWithBackoff(retryMs: number): Promise<void> {
+  async #resubscribeWithBackoff(failures: number): Promise<void> {
     const isClosed = (): boolean => this.#closed;
     try {
       if (!isClosed()) await this.#addonConnection.partitionsOf(this.#config.topic);
@@ -109,7 +110,8 @@ export class ReconnectingConsumer {
       this.#consumer = await this.#addonConnection.resubscribe(this.#config);
     } catch (error) {
       this.#replacementReason = toError(error);
-      const again = (): void => void this.#resubscribeWithBackoff(Math.min(retryMs * 2, MAX_RESUBSCRIBE_DELAY_MS));
+      const retryMs = exponentialDelayMs(failures, INITIAL_RESUBSCRIBE_DELAY_MS, MAX_RESUBSCRIBE_DELAY_MS);
+      const again = (): void => void this.#resubscribeWithBackoff(failures + 1);
       if (!isClosed()) this.#retryTimer = this.#addonConnection.options.clock.setTimer(retryMs, again);
       return;
     }

@@ -1,5 +1,6 @@
 // A step or a compensation, local or remote, and the state of its attempts.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { exponentialDelayMs } from '../../../core/base/exponential-delay.js';
 import { minutes, seconds } from '../../../core/base/options.js';
 import type {
   CommandEntry,
@@ -263,7 +264,7 @@ export class StepCommand extends Command {
   /** The jitter is stable across replays, and separates steps that were interrupted together. */
   #crashBackoffMs(interruptions: number): number {
     const spread = new SeededRandomValues(`${this.context.record.seed}/${this.at}`).next(this.#attempts) / 2 ** 32;
-    return Math.ceil((Math.min(MAX_CRASH_BACKOFF_MS, seconds(1) * 2 ** interruptions) * (1 + spread)) / 2);
+    return Math.ceil((exponentialDelayMs(interruptions, seconds(1), MAX_CRASH_BACKOFF_MS) * (1 + spread)) / 2);
   }
 }
 

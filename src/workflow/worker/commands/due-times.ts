@@ -1,4 +1,5 @@
 // Computes when the open commands of a run need attention, and describes them as the waits of its record.
+import { exponentialDelayMs } from '../../../core/base/exponential-delay.js';
 import { hours, minutes } from '../../../core/base/options.js';
 import type { WorkflowWait } from '../../../core/records/workflow-journal.js';
 import { waitFlagsOf, type Command } from '../../replay/command.js';
@@ -22,7 +23,7 @@ export function childStartResendAtMs(command: ChildCommand, execution: Execution
   if (isStartDeferred && attempts === 0) return 0;
   // A workflow reports its end only to its parent, so a result is polled.
   return execution.isRemoteChild(command.child.name) || command.isWait
-    ? sentMs + Math.min(MAX_CHILD_START_RESEND_MS, MIN_CHILD_START_RESEND_MS * 2 ** Math.max(0, attempts - 1))
+    ? sentMs + exponentialDelayMs(attempts - 1, MIN_CHILD_START_RESEND_MS, MAX_CHILD_START_RESEND_MS)
     : Infinity;
 }
 

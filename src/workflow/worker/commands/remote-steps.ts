@@ -1,5 +1,6 @@
 // Requests and replies of remote steps. The request is stored in the same write as its attempt, so neither exists
 // without the other. A workflow that waits for a reply needs only its stored row.
+import { exponentialDelayMs } from '../../../core/base/exponential-delay.js';
 import { formatDuration } from '../../../core/base/format-duration.js';
 import { hours, minutes, seconds } from '../../../core/base/options.js';
 import { markRefusedValue } from '../../../core/base/refused-value.js';
@@ -56,7 +57,9 @@ export function nextAttemptAtMs({ attempt, nextMs, startedMs = 0, context }: Ste
   if (attempt.kind === 'stuck' || attempt.kind === 'overdue') return Infinity;
   if (attempt.kind !== 'sent') return nextMs;
   const repeats = attempt.dueMs === undefined && context.has('repeatsRequests');
-  return repeats ? startedMs + INITIAL_REQUEST_RESEND_DELAY_MS * 2 ** attempt.interruptions : Infinity;
+  return repeats
+    ? startedMs + exponentialDelayMs(attempt.interruptions, INITIAL_REQUEST_RESEND_DELAY_MS, Infinity)
+    : Infinity;
 }
 
 /**
