@@ -49,7 +49,7 @@ export function hideRequests(fields: LogFields): LogFields {
 function hasOnlyScalars(fields: LogFields): boolean {
   try {
     if (Object.getPrototypeOf(fields) !== Object.prototype) return false;
-    for (const name in fields) {
+    for (const name of Object.keys(fields)) {
       if (isObject(fields[name])) return false;
     }
     return Object.getOwnPropertySymbols(fields).length === 0;

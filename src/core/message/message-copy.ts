@@ -140,9 +140,9 @@ class Copier {
 
   /** @param fields a shallow copy of `original` */
   #copyFields(original: object, fields: Fields): Fields {
-    for (const name in fields) {
+    for (const name of Object.keys(fields)) {
       const part = fields[name];
-      if (typeof part !== 'object' || part === null || !Object.hasOwn(fields, name)) continue;
+      if (typeof part !== 'object' || part === null) continue;
       this.#remember(original, fields);
       fields[name] = this.copy(part);
     }

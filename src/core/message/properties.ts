@@ -36,10 +36,8 @@ export function propertyProblems(properties: unknown): string[] {
 /** A faster check than `propertyProblems`, for use on every message. */
 export function isValidProperties(properties: unknown): properties is MessageProperties {
   if (typeof properties !== 'object' || properties === null || isCollection(properties)) return false;
-  for (const name in properties) {
-    if (typeof (properties as Record<string, unknown>)[name] !== 'string' && Object.hasOwn(properties, name)) {
-      return false;
-    }
+  for (const name of Object.keys(properties)) {
+    if (typeof (properties as Record<string, unknown>)[name] !== 'string') return false;
   }
   return true;
 }

@@ -110,6 +110,8 @@ function mayHaveUnsafeNumber(value: unknown, depth: number): boolean {
   if (typeof value !== 'object' || value === null) return false;
   if (depth > MAX_SEARCH_DEPTH) return true;
   if (Array.isArray(value)) return value.some((item) => mayHaveUnsafeNumber(item, depth + 1));
-  for (const name in value) if (mayHaveUnsafeNumber((value as Record<string, unknown>)[name], depth + 1)) return true;
+  for (const name of Object.keys(value)) {
+    if (mayHaveUnsafeNumber((value as Record<string, unknown>)[name], depth + 1)) return true;
+  }
   return false;
 }

@@ -199,7 +199,9 @@ function isEmptyOrOnlyStringKey(options: unknown): boolean {
   if (typeof options !== 'object' || options === null || Object.getPrototypeOf(options) !== Object.prototype) {
     return false;
   }
-  for (const name in options) if (name !== 'key' || typeof (options as MessageOptions).key !== 'string') return false;
+  for (const name of Object.keys(options)) {
+    if (name !== 'key' || typeof (options as MessageOptions).key !== 'string') return false;
+  }
   return true;
 }
 

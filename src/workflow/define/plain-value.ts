@@ -41,9 +41,9 @@ export function fromStoredValue(stored: unknown): unknown {
   if (Array.isArray(stored)) return stored.map(fromStoredValue);
   // A spread copies the layout too, which is several times faster than adding each field.
   const fields: Record<string, unknown> = { ...stored };
-  for (const name in fields) {
+  for (const name of Object.keys(fields)) {
     const part = fields[name];
-    if (typeof part === 'object' && Object.hasOwn(fields, name)) fields[name] = fromStoredValue(part);
+    if (typeof part === 'object') fields[name] = fromStoredValue(part);
   }
   const revive = REVIVER_BY_TYPE_TAG.get(fields[TYPE_TAG_KEY]);
   try {

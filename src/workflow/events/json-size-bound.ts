@@ -30,7 +30,7 @@ function arrayBytesAtMost(items: readonly unknown[], levels: number, limit: numb
 
 function objectBytesAtMost(fields: Readonly<Record<string, unknown>>, levels: number, limit: number): number {
   let bytes = MAX_BYTES_PER_SCALAR;
-  for (const name in fields) {
+  for (const name of Object.keys(fields)) {
     bytes += MAX_BYTES_PER_CHARACTER * name.length + jsonBytesAtMost(fields[name], levels - 1, limit - bytes);
     if (bytes > limit) return Infinity;
   }

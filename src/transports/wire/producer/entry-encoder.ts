@@ -159,6 +159,6 @@ function keyFieldsOf({ key, orderingKey }: Pick<EncodedMessage, 'key' | 'orderin
 
 function toKeyValueList(properties: Readonly<Record<string, string>>): KeyValue[] | undefined {
   let list: KeyValue[] | undefined;
-  for (const key in properties) (list ??= []).push({ key, value: properties[key] ?? '' });
+  for (const key of Object.keys(properties)) (list ??= []).push({ key, value: properties[key] ?? '' });
   return list;
 }

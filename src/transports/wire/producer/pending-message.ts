@@ -40,10 +40,6 @@ export function sizeOf({ payload, key, orderingKey, properties }: EncodedMessage
   let bytes = METADATA_OVERHEAD_BYTES + (payload === null ? 0 : payload.length);
   if (key !== undefined) bytes += key.length;
   if (orderingKey !== undefined) bytes += orderingKey.length;
-  for (const name in properties) {
-    // An inherited value has not been validated. A size of NaN would block every publisher of the client.
-    const value: unknown = properties[name];
-    bytes += name.length + (typeof value === 'string' ? value.length : 0);
-  }
+  for (const name of Object.keys(properties)) bytes += name.length + (properties[name]?.length ?? 0);
   return bytes;
 }

@@ -134,7 +134,6 @@ export class MessageType<T extends object> implements FieldCodec<T> {
   /** Writes the object's own fields, without a length before them. */
   writeFields(writer: ProtoWriter, message: T): void {
     const values = message as Readonly<Record<string, unknown>>;
-    // With `for…in`, Node 24 and 26 discard and recompile this method without end.
     for (const name of Object.keys(values)) {
       const value = values[name];
       if (value === undefined) continue;

@@ -27,7 +27,7 @@ export function writeSingleMessage(
   sequenceId: number,
 ): void {
   const { key, orderingKey, properties, eventTimeMs } = message;
-  for (const name in properties) writeProperty(writer, name, properties[name] ?? '');
+  for (const name of Object.keys(properties)) writeProperty(writer, name, properties[name] ?? '');
   if (key !== undefined) {
     writer.long(PARTITION_KEY_TAG);
     writer.string(keyToStringOrBase64(key));
