@@ -180,7 +180,7 @@ it('dev watches sources in new folders, but not data files or packages', async (
   const folder = emptyFolder();
   const changed = new Set<unknown>();
   const note = (event: unknown): void => void changed.add(event);
-  onTestFinished(watchSources(folder, note, note));
+  onTestFinished(await watchSources(folder, note, note));
 
   for (const name of ['node_modules', 'lib']) mkdirSync(join(folder, name));
   for (const file of ['node_modules/a.js', 'data.json', 'lib/a.ts']) writeFileSync(join(folder, file), '');

@@ -20,7 +20,6 @@ import { findConfig } from '../load-config.js';
 import { readableLogger } from '../logs.js';
 import { DRAIN_DEADLINE_MS, ProcessSupervisor } from '../process-supervisor.js';
 import { watchReplays } from '../replay-watchdog.js';
-import { watchSources } from '../watch-sources.js';
 
 interface DevOptions {
   readonly config?: string;
@@ -69,7 +68,7 @@ export function addDevCommand(program: Command, cli: Cli): void {
       if (modules.length > 0 || isIdle || findConfig(cli.host, options.config) !== undefined) {
         processes.push(superviseWorker(cli, url, [...buildRunCommandArguments(options), '--', ...modules]));
       }
-      if (processes.length > 0) startAndWatch(cli, processes);
+      if (processes.length > 0) await startAndWatch(cli, processes);
       else cli.out.printToStderr('Found no pulsework.config.ts in this folder, so only the broker is running.');
       await stopped;
     });
@@ -149,11 +148,13 @@ function superviseProgram({ host, out }: Cli, url: string, file: string, options
   return new ProcessSupervisor(`program ${file}`, () => host.fork(args, env), out);
 }
 
-function startAndWatch(cli: Cli, processes: readonly ProcessSupervisor[]): void {
+async function startAndWatch(cli: Cli, processes: readonly ProcessSupervisor[]): Promise<void> {
+  // Loaded here, so that the other commands start faster.
+  const { watchSources } = await import('../watch-sources.js');
   cli.addCleanup(() => Promise.all(processes.map((each) => each.close())));
   const changed = (file: string): void => processes.forEach((each) => each.onFileChanged(file));
   const failed = ({ message }: Error): void =>
     cli.out.printToStderr(`warning: some changes will not be noticed: ${message}`);
-  cli.addCleanup(watchSources(cli.host.cwd, changed, failed));
+  cli.addCleanup(await watchSources(cli.host.cwd, changed, failed));
   for (const each of processes) each.start();
 }
