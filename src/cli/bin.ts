@@ -17,7 +17,7 @@ const { env, stdin, stdout, stderr } = process;
 // A child reads .env itself, so that it sees later edits.
 const inheritedEnv = { ...env };
 try {
-  const settings = readEnvFile('.env', (message) => stderr.write(`warning: ${message}\n`));
+  const settings = await readEnvFile('.env', (message) => stderr.write(`warning: ${message}\n`));
   for (const [name, value] of Object.entries(settings)) env[name] ??= value;
 } catch (error) {
   await new Promise((resolve) => stderr.write(`error: ${toError(error).message}\n`, resolve));

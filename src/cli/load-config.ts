@@ -5,7 +5,7 @@ import { toError } from '../core/base/errors.js';
 import { hasHandlerDecorator } from '../core/handler/class-kinds.js';
 import type { HandlerClass, HandlerDefinition } from '../core/handler/handler-definition.js';
 import type { PulseworkConfig } from '../operations/config.js';
-import { detectEncoding } from '../system/text-file.js';
+import { declaredEncoding } from '../system/text-file.js';
 import { CliError, EXIT } from './exit-codes.js';
 import type { ProcessHost } from './host.js';
 import { applicationStackFrames } from './output.js';
@@ -62,7 +62,7 @@ function isHandler(value: unknown): value is AnyHandler {
 async function importExports(host: ProcessHost, file: string): Promise<Readonly<Record<string, unknown>>> {
   const path = resolve(host.cwd, file);
   if (!existsSync(path)) throw new CliError(`${file} does not exist`, EXIT.usage);
-  if (statSync(path).isFile() && detectEncoding(readFileSync(path)) !== 'utf-8') {
+  if (statSync(path).isFile() && declaredEncoding(readFileSync(path)) !== 'utf-8') {
     throw new CliError(`${file} is UTF-16, which Node cannot import; save it as UTF-8`, EXIT.usage);
   }
   try {

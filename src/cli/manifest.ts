@@ -1,8 +1,8 @@
 // Reads a project's package.json.
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { toError } from '../core/base/errors.js';
-import { readTextFile } from '../system/text-file.js';
+import { requireText } from '../system/text-file.js';
 import { CliError, EXIT } from './exit-codes.js';
 
 export interface Manifest {
@@ -19,7 +19,7 @@ export interface Manifest {
 export function readManifest(folder: string): Manifest {
   const path = join(folder, 'package.json');
   try {
-    return existsSync(path) ? (JSON.parse(readTextFile(path)) as Manifest) : {};
+    return existsSync(path) ? (JSON.parse(requireText(readFileSync(path), 'it')) as Manifest) : {};
   } catch (error) {
     throw new CliError(`cannot read ${path}: ${toError(error).message}`, EXIT.usage);
   }

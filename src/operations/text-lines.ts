@@ -1,6 +1,5 @@
-// Reads lines of UTF-8 or UTF-16 text, with or without a byte order mark and with any line ending.
-import { isUtf8 } from 'node:buffer';
-import { detectEncoding, type TextEncoding } from '../system/text-file.js';
+// Reads lines of UTF-8 text, or of UTF-16 with a byte order mark, with any line ending.
+import { NOT_TEXT_PROBLEM, declaredEncoding, decodeText, type TextEncoding } from '../system/text-file.js';
 
 export type ByteSource = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
@@ -56,7 +55,7 @@ class CodeUnitDecoder {
     const bytes = (this.#leftoverBytes = Buffer.concat([this.#leftoverBytes, chunk]));
     if (this.#encoding === undefined) {
       if (bytes.length < 2) return '';
-      this.#encoding = detectEncoding(bytes);
+      this.#encoding = declaredEncoding(bytes);
     }
     const whole = this.#encoding === 'utf-8' ? bytes : bytes.subarray(0, bytes.length - (bytes.length % 2));
     this.#leftoverBytes = bytes.subarray(whole.length);
@@ -71,18 +70,11 @@ class CodeUnitDecoder {
 
   /** Returns undefined if the line is not text. */
   decode(units: string): string | undefined {
-    let text = units;
-    if ((this.#encoding ?? 'utf-8') === 'utf-8') {
-      const bytes = Buffer.from(units, 'latin1');
-      if (!isUtf8(bytes)) return undefined;
-      text = bytes.toString();
-    } else if (/\p{Surrogate}/u.test(text)) return undefined;
-    if (text.includes('\0')) return undefined;
-    // Concatenated files have a byte order mark on later lines too.
-    return text.replace(/^\uFEFF+/, '');
+    const isUtf8 = (this.#encoding ?? 'utf-8') === 'utf-8';
+    return decodeText(Buffer.from(units, isUtf8 ? 'latin1' : 'utf16le'), isUtf8 ? 'utf-8' : 'utf-16le');
   }
 }
 
 function notTextError(line: number): InputError {
-  return new InputError(line, 'it is not UTF-8 or UTF-16 text; save the file uncompressed, as UTF-8');
+  return new InputError(line, `it ${NOT_TEXT_PROBLEM}, without compression`);
 }

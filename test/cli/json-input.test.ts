@@ -29,7 +29,6 @@ it.each(
     CR: TEXT.replaceAll('\n', '\r'),
     'UTF-16LE': Buffer.from(`\uFEFF${TEXT.replaceAll('\n', '\r\n')}`, 'utf16le'),
     'UTF-16BE': Buffer.from(`\uFEFF${TEXT}`, 'utf16le').swap16(),
-    'UTF-16 without a mark': Buffer.from(TEXT, 'utf16le'),
   }),
 )('JSON input with %s is read correctly one byte at a time', async (_, input) => {
   expect(await read(input)).toEqual({
@@ -61,6 +60,8 @@ it.each([
   ['{}\n// note', 1, /^line 2: .*remove the comment/],
   ['[1,2]\n[3,4]', 0, /^line 2: .*--no-split/],
   [Buffer.from('{}\n"Zoë"', 'latin1'), 1, /^line 2: .*not UTF-8/],
+  [Buffer.from('{}\n{}', 'utf16le'), 0, /^line 1: .*UTF-16 with a byte order mark/],
+  [Buffer.from('\uFEFF{}\n"\uD800"', 'utf16le'), 1, /^line 2: .*not UTF-8/],
 ])('JSON input reports the bad line of %j', async (input, count, error) => {
   const result = await read(input, 1_000);
 

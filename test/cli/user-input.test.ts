@@ -1,7 +1,7 @@
 // Commands read the files, configs and names that users give them, or say why they cannot.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { defineHandler, success, topic } from 'pulsework';
 import { dashboard } from 'pulsework/dashboard';
 import type { PulseworkConfig } from 'pulsework/operations';
@@ -36,24 +36,23 @@ describe('a .env file', () => {
     ['a byte order mark', '\uFEFFA=1\r\nB=é\r\n'],
     ['a byte order mark on a later line', 'A=1\n\uFEFFB=é'],
     ['UTF-16', utf16('\uFEFFA=1\r\nB=é\r\n')],
-    ['big-endian UTF-16 without a mark', utf16('A=1\nB=é').swap16()],
+    ['big-endian UTF-16', utf16('\uFEFFA=1\nB=é').swap16()],
     ['carriage returns only', 'A=1\rB=é\r'],
     ['a line of spaces', 'A=1\n   \nB=é'],
     ['tabs and no-break spaces', '\tA\t=\u00A01 \n\u00A0B = é\t'],
     ['export, a colon and a bare name', 'export A=1\nC\nB: é'],
     ['comments', '  # it\'s\nA=1 # one\nB="é" # "two"\n#B=3'],
-    ['a Latin-1 comment', Buffer.concat([Buffer.from('# é\n', 'latin1'), Buffer.from('A=1\nB=é')])],
-  ])('is parsed into the expected variables when it uses %s', (_, contents) => {
-    expect(readEnvFile(saved('.env', contents), failOnWarning)).toEqual({ A: '1', B: 'é' });
+  ])('is parsed into the expected variables when it uses %s', async (_, contents) => {
+    expect(await readEnvFile(saved('.env', contents), failOnWarning)).toEqual({ A: '1', B: 'é' });
   });
 
-  it('may contain empty, quoted and multi-line values', () => {
+  it('may contain empty, quoted and multi-line values', async () => {
     const text = 'A=\nB= # none\nC="a\\nb \\"c\\""\nD=\'x\n  \n#y\'\nE={"a":"b=c"}\nF=`it\'s`\nG="C:\\dir\\"\n';
 
-    expect(readEnvFile(saved('.env', text), failOnWarning)).toEqual({
+    expect(await readEnvFile(saved('.env', text), failOnWarning)).toEqual({
       A: '',
       B: '',
-      C: 'a\nb "c"',
+      C: 'a\nb \\"c\\"',
       D: 'x\n  \n#y',
       E: '{"a":"b=c"}',
       F: "it's",
@@ -61,35 +60,78 @@ describe('a .env file', () => {
     });
   });
 
-  it.each(['# the "main" queue', 'C = "x"', 'C={"a":1}'])('ends a quoted path with a backslash before %s', (line) => {
-    const settings = readEnvFile(saved('.env', `A="C:\\data\\"\nB=1\n${line}\n`), failOnWarning);
+  it.each(['# the "main" queue', 'C = "x"', 'C={"a":1}'])(
+    'ends a quoted path with a backslash before %s',
+    async (line) => {
+      const settings = await readEnvFile(saved('.env', `A="C:\\data\\"\nB=1\n${line}\n`), failOnWarning);
 
-    expect(settings).toMatchObject({ A: 'C:\\data\\', B: '1' });
+      expect(settings).toMatchObject({ A: 'C:\\data\\', B: '1' });
+    },
+  );
+
+  it('may contain a key that spans lines', async () => {
+    const key = '-----BEGIN KEY-----\nab+/\ncd==\n-----END KEY-----';
+
+    expect(await readEnvFile(saved('.env', `KEY="${key}"\nB=1`), failOnWarning)).toEqual({ KEY: key, B: '1' });
   });
 
-  it("may contain another tool's names", () => {
-    const settings = readEnvFile(saved('.env', 'Logging:Level=debug\nCAFÉ = 1\nB: a=b'), failOnWarning);
-
-    expect(settings).toEqual({ 'Logging:Level': 'debug', CAFÉ: '1', B: 'a=b' });
+  it.each([
+    ['a semicolon after quotes', 'B="secret";', '"secret";'],
+    ['a missing quote', 'B="secret', '"secret'],
+  ])('keeps the quotes of a value with %s', async (_, line, B) => {
+    expect(await readEnvFile(saved('.env', `A=1\n${line}\nC="3"\n`), failOnWarning)).toEqual({ A: '1', B, C: '3' });
   });
 
-  it.each<[string, string | Buffer, string, string | undefined]>([
-    ['a shell command', 'set +a secret', 'ignored; expected NAME=value', undefined],
-    ['a comment with a semicolon', '; B=secret', 'ignored; expected NAME=value', undefined],
-    ['a comment with slashes', '//B=secret', 'ignored; expected NAME=value', undefined],
-    ['a PowerShell assignment', '$env:B="secret"', 'ignored; expected NAME=value', undefined],
-    ['a semicolon after quotes', 'B="secret";', 'ignored the text after the closing quote', 'secret'],
-    ['a semicolon after several lines', 'B="secret\nx=";', 'ignored the text after the closing quote', 'secret\nx='],
-    ['a missing quote', 'B="secret', 'the closing quote is missing', '"secret'],
-    ['a Latin-1 value', Buffer.from('B=secreté', 'latin1'), 'the value has lost characters', 'secret\uFFFD'],
-    ['appended UTF-16', utf16('B=secret'), 'ignored, because it is not UTF-8', undefined],
-  ])('keeps its other settings and warns about %s, by line number and without the value', (_, line, problem, B) => {
-    const contents = Buffer.concat(['A=1\n', line, '\nC="3"\n'].map((part) => Buffer.from(part)));
+  it.each([
+    ['a shell command', 'set +a secret'],
+    ['a comment with a semicolon', '; B=secret'],
+    ['a comment with slashes', '//B=secret'],
+    ['a PowerShell assignment', '$env:B="secret"'],
+    ["another tool's name", 'Logging:Level=secret'],
+    ['a name with an accent', 'CAFÉ = secret'],
+    ['a heading without ASCII', '数据库'],
+  ])('keeps its other settings and warns about %s, by line number and without the value', async (_, line) => {
     const warnings: string[] = [];
 
-    expect(readEnvFile(saved('.env', contents), (message) => warnings.push(message))).toEqual({ A: '1', B, C: '3' });
-    expect(warnings).toEqual([expect.stringContaining(`.env, line 2: ${problem}`)]);
+    const settings = await readEnvFile(saved('.env', `A=1\n${line}\nC="3"\n`), (message) => warnings.push(message));
+
+    expect(settings).toEqual({ A: '1', C: '3' });
+    expect(warnings).toEqual([expect.stringContaining('.env, line 2: ignored; expected NAME=value')]);
     expect(warnings.join()).not.toContain('secret');
+  });
+
+  it.each<[string, Buffer[]]>([
+    ['a Latin-1 value', [Buffer.from('B=café', 'latin1')]],
+    ['a Latin-1 comment', [Buffer.from('# é\nB=1', 'latin1')]],
+    ['UTF-16 without a mark', [utf16('B=staging')]],
+    ['appended UTF-16', [Buffer.from('A=1\n'), utf16('B=staging\r\n')]],
+    ['UTF-16 and an even number of appended UTF-8 bytes', [utf16('\uFEFFA=1\r\n'), Buffer.from('B=staging\n')]],
+    ['UTF-16 and an odd number of appended UTF-8 bytes', [utf16('\uFEFFA=1\r\n'), Buffer.from('B=staging\r\n')]],
+  ])('is rejected, with its name and a remedy, if it has %s', async (_, parts) => {
+    const path = saved('.env', Buffer.concat(parts));
+
+    await expect(readEnvFile(path, failOnWarning)).rejects.toThrow(/\.env.* save .*as UTF-8/);
+  });
+});
+
+describe('`init` in a folder with a Latin-1 file', () => {
+  it('rejects a package.json, and changes nothing', async () => {
+    const contents = Buffer.from('{ "description": "café" }', 'latin1');
+    const path = saved('package.json', contents);
+
+    const result = await runCli(['init'], { cwd: dirname(path) });
+
+    expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining('package.json: it is not UTF-8') });
+    expect(readdirSync(dirname(path))).toEqual(['package.json']);
+    expect(readFileSync(path)).toEqual(contents);
+  });
+
+  it('accepts a tsconfig.json, which it only searches', async () => {
+    const contents = Buffer.from('// café\n{ "compilerOptions": { "experimentalDecorators": true } }', 'latin1');
+
+    const result = await runCli(['init'], { cwd: dirname(saved('tsconfig.json', contents)) });
+
+    expect(result).toMatchObject({ code: 0, stderr: expect.not.stringContaining('tsconfig.json') });
   });
 });
 

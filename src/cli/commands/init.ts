@@ -1,11 +1,11 @@
 // `pulsework init`: creates a project. It extends package.json and overwrites no other file.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import { Option, type Command } from 'commander';
 import { NODE_VERSION } from '../../system/environment.js';
-import { readTextFile } from '../../system/text-file.js';
+import { decodeText } from '../../system/text-file.js';
 import type { Cli } from '../cli.js';
 import { CliError } from '../exit-codes.js';
 import { readManifest, type Manifest } from '../manifest.js';
@@ -80,12 +80,18 @@ async function scaffoldProject(cli: Cli, given: string, flags: InitFlags): Promi
 
 /** The project's own settings files are kept, and may lack what the new code needs. */
 function warnOfExistingSettings({ out }: Cli, folder: string): void {
-  if (!readTextFile(join(folder, 'tsconfig.json')).includes('experimentalDecorators')) {
+  if (!fileContains(join(folder, 'tsconfig.json'), 'experimentalDecorators')) {
     out.printToStderr('warning: Inversify needs "experimentalDecorators": true in tsconfig.json');
   }
-  if (!readTextFile(join(folder, '.oxlintrc.json')).includes('pulsework/eslint')) {
+  if (!fileContains(join(folder, '.oxlintrc.json'), 'pulsework/eslint')) {
     out.printToStderr('warning: to check workflow code, add the rules of "pulsework/eslint" to .oxlintrc.json');
   }
+}
+
+/** The file belongs to another tool, which may accept bytes that are not valid text. */
+function fileContains(path: string, word: string): boolean {
+  const bytes = readFileSync(path);
+  return (decodeText(bytes) ?? bytes).includes(word);
 }
 
 function hasOtherPackages(folder: string): boolean {
@@ -95,7 +101,7 @@ function hasOtherPackages(folder: string): boolean {
 
 function warnUnlessGitIsAllowed({ out }: Cli, folder: string): void {
   const path = join(folder, '.npmrc');
-  if (!existsSync(path) || !readTextFile(path).includes('allow-git')) {
+  if (!existsSync(path) || !fileContains(path, 'allow-git')) {
     out.printToStderr('warning: to install Pulsework from git, npm 12 needs "allow-git=root" in .npmrc');
   }
 }

@@ -1,11 +1,11 @@
 // Reads tokens, keys and certificates as editors, shells and secret stores save them.
 import { readFileSync } from 'node:fs';
 import { mayBeSecret } from '../../../system/secret-paths.js';
-import { decodeTextFile } from '../../../system/text-file.js';
+import { requireText } from '../../../system/text-file.js';
 
 /** Decodes UTF-8 or UTF-16, and drops surrounding whitespace. */
 export function decodeSecret(contents: string | Uint8Array): string {
-  return (typeof contents === 'string' ? contents : decodeTextFile(contents)).trim();
+  return (typeof contents === 'string' ? contents : requireText(contents, 'a key or certificate')).trim();
 }
 
 /** Also removes indentation and blank lines, and accepts line breaks written as `\n`, as in environment variables. */
@@ -17,9 +17,9 @@ export function normalizePem(contents: string | Uint8Array): string {
   return `${lines.filter((line) => line !== '').join('\n')}\n`.replace(/^DEK-Info:.*\n/m, '$&\n');
 }
 
-/** @throws if the file is unreadable or empty. */
-export function readSecretFile(path: string): string {
-  const text = decodeSecret(readWithoutQuotingSecret(path));
+/** @param subject names the file if it is not valid text. @throws also if it is unreadable or empty. */
+export function readSecretFile(path: string, subject = `the file ${path}`): string {
+  const text = requireText(readWithoutQuotingSecret(path), subject).trim();
   if (text === '') throw new Error(`the file ${path} is empty`);
   return text;
 }

@@ -103,7 +103,7 @@ function loadContext(options: TlsOptions): SecureContext {
 
 /** Node silently ignores a certificate authority in another format. */
 function readPemFile(path: string): string {
-  const text = readSecretFile(path);
+  const text = readSecretFile(path, `${path} is not a complete PEM file: it`);
   if (!text.includes('-----END ')) throw new Error(`${path} is not a complete PEM file`);
   return text;
 }

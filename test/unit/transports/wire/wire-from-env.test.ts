@@ -35,6 +35,7 @@ it.each([
   [{ PULSAR_TOKEN_FILE: 'eyJhbGciOi.e30.c2ln' }, 'expected a file path'],
   [{ PULSAR_TLS_CERT_FILE: 'client.pem' }, 'must be set together'],
   [{ PULSAR_TLS_CA_FILE: file('der', Buffer.of(48, 130)) }, 'is not a complete PEM file'],
+  [{ PULSAR_TOKEN_FILE: file('damaged', Buffer.from('token', 'utf16le')) }, 'damaged is not UTF-8 text'],
 ])('wireFromEnv rejects invalid environment variables (case %#)', (env, problem) => {
   expect(() => wireFromEnv({}, { PULSAR_URL, ...env })).toThrow(problem);
 });
