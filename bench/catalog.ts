@@ -4,6 +4,8 @@ import { brokerBenchmark } from './broker/broker-benchmark.js';
 import { decodingBenchmark } from './codecs/decoding-benchmark.js';
 import { durableBenchmark } from './broker/durable-benchmark.js';
 import { heldBenchmark } from './runtime/held-benchmark.js';
+import { idempotencyStoreBenchmark } from './runtime/idempotency-store-benchmark.js';
+import { largeInputBenchmark } from './workflow/large-input-benchmark.js';
 import { orderingBenchmark } from './runtime/ordering-benchmark.js';
 import { orderingWireBenchmark } from './wire/ordering-wire-benchmark.js';
 import { recoveryBenchmark } from './broker/recovery-benchmark.js';
@@ -60,6 +62,8 @@ export const BENCHMARKS: readonly Benchmark[] = [
   orderingWireBenchmark,
   transactionalBenchmark,
   attemptStoreBenchmark,
+  idempotencyStoreBenchmark,
+  largeInputBenchmark,
   ...relayBenchmarks,
   durableBenchmark,
   recoveryBenchmark,
