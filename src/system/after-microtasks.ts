@@ -1,6 +1,8 @@
 // Defers work until no promise callback is left to run, without waiting for I/O or timers.
-import { nextTick } from 'node:process';
 import { callbackify } from 'node:util';
+
+// An import of `node:process` would open the three standard streams, which takes milliseconds.
+const nextTick: (run: () => void) => void = process.nextTick;
 
 /** Jest may have faked `nextTick` already, which adds a `clock` to it. `callbackify` still reaches the real one. */
 const realNextTick: (run: () => void) => void = 'clock' in nextTick ? callbackify(() => Promise.resolve()) : nextTick;

@@ -1,5 +1,4 @@
 // Warnings that a developer must see even without a logger. Node prints them to standard error.
-import process from 'node:process';
 import type { Logger } from '../ports/logger.js';
 
 const emittedKeys = new Set<string>();
