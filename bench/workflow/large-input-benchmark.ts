@@ -1,5 +1,6 @@
 // What a worker spends on parsing a large input, and on comparing the result with the stored value. V8 compiles that
 // code according to the first objects that it sees, so an input with one field is compared with one that has two.
+// The shape matters: a `for…in` loop made Node 26 recompile without end with four fields in a line, but not with three.
 import { z } from 'zod';
 import { parseOnce } from '../../src/workflow/values/parsed-values.js';
 import { Stopwatch } from '../harness/stopwatch.js';
@@ -9,9 +10,14 @@ const INPUTS_PER_ROUND = 100;
 const MAX_DEOPTIMIZATIONS = 20;
 const TWO_FIELDS = 'an input with two fields';
 
-const Line = z.object({ account: z.string(), cents: z.number(), memo: z.string() });
+const Line = z.object({ account: z.string(), cents: z.number(), memo: z.string(), isBooked: z.boolean() });
 const Statement = z.object({ month: z.string().optional(), lines: z.array(Line) });
-const lines = Array.from({ length: 1_500 }, (_, at) => ({ account: `DE${at}`, cents: 7 * at, memo: `invoice ${at}` }));
+const lines = Array.from({ length: 1_000 }, (_, at) => ({
+  account: `DE${at}`,
+  cents: 7 * at,
+  memo: `invoice ${at}`,
+  isBooked: true,
+}));
 
 export const largeInputBenchmark: Benchmark = {
   name: 'large-input',
