@@ -1,6 +1,6 @@
 // The choice of the default SQLite driver, and the error when none is available.
 import { expect, it } from 'vitest';
-import { findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
+import { findLoadedDriverNames, findSqliteDriver } from '../../../src/stores/sqlite/database/find-sqlite-driver.js';
 
 function driverWith(version: string) {
   return class {
@@ -68,6 +68,7 @@ it.for([
 
   const found = await findSqliteDriver(
     loader({ libsql: { default: libsql }, 'node:sqlite': { DatabaseSync: builtIn } }),
+    [],
   );
 
   expect(found).toBe(isFixed ? builtIn : libsql);
@@ -101,4 +102,18 @@ it('findSqliteDriver finds a working driver in this repository', async () => {
   const Database = await findSqliteDriver();
 
   new Database(':memory:').close();
+});
+
+it('findSqliteDriver keeps a driver with the WAL reset bug if the application has loaded it', async () => {
+  const libsql = driverWith('3.45.1');
+  const load = loader({ libsql: { default: libsql }, 'node:sqlite': { DatabaseSync: Works } });
+
+  expect(await findSqliteDriver(load, [])).toBe(Works);
+  expect(await findSqliteDriver(load, ['libsql'])).toBe(libsql);
+});
+
+it('findLoadedDriverNames lists a driver after its import', async () => {
+  await import('libsql');
+
+  expect(findLoadedDriverNames()).toContain('libsql');
 });
