@@ -2,7 +2,7 @@
 import { LRUCache } from 'lru-cache';
 
 /** A cache that evicts the least recently used entry beyond `maxEntries`. */
-export function countedCache<Value extends {}>(maxEntries: number): LRUCache<string, Value> {
+export function countedCache<Value extends NonNullable<unknown>>(maxEntries: number): LRUCache<string, Value> {
   // The option `max` would allocate room for every entry at once, and most of these caches stay nearly empty.
   return new LRUCache({ maxSize: maxEntries, sizeCalculation: () => 1 });
 }
@@ -11,7 +11,7 @@ export function countedCache<Value extends {}>(maxEntries: number): LRUCache<str
  * A cache that evicts the least recently used entries beyond `maxBytes`. Each `set` needs a `size` of at least 1, and
  * a value above the limit only removes the key's earlier one.
  */
-export function sizedCache<Value extends {}>(maxBytes: number): LRUCache<string, Value> {
+export function sizedCache<Value extends NonNullable<unknown>>(maxBytes: number): LRUCache<string, Value> {
   return new LRUCache({ maxSize: Math.ceil(maxBytes) });
 }
 

@@ -140,7 +140,10 @@ class Copier {
 
   /** @param fields a shallow copy of `original` */
   #copyFields(original: object, fields: Fields): Fields {
-    for (const name of Object.keys(fields)) {
+    const names = Object.keys(fields);
+    // An iterator would allocate for each field of each message.
+    for (let at = 0; at < names.length; at++) {
+      const name = names[at] as string;
       const part = fields[name];
       if (typeof part !== 'object' || part === null) continue;
       this.#remember(original, fields);

@@ -36,10 +36,11 @@ export function propertyProblems(properties: unknown): string[] {
 /** A faster check than `propertyProblems`, for use on every message. */
 export function isValidProperties(properties: unknown): properties is MessageProperties {
   if (typeof properties !== 'object' || properties === null || isCollection(properties)) return false;
-  for (const name of Object.keys(properties)) {
-    if (typeof (properties as Record<string, unknown>)[name] !== 'string') return false;
-  }
-  return true;
+  return properties === NO_PROPERTIES || Object.values(properties).every(isString);
+}
+
+function isString(value: unknown): boolean {
+  return typeof value === 'string';
 }
 
 /** Arrays, Maps and Headers are not string maps. Copying them would silently lose data. */

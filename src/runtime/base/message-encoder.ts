@@ -199,10 +199,8 @@ function isEmptyOrOnlyStringKey(options: unknown): boolean {
   if (typeof options !== 'object' || options === null || Object.getPrototypeOf(options) !== Object.prototype) {
     return false;
   }
-  for (const name of Object.keys(options)) {
-    if (name !== 'key' || typeof (options as MessageOptions).key !== 'string') return false;
-  }
-  return true;
+  const { length } = Object.keys(options);
+  return length === 0 || (length === 1 && typeof (options as MessageOptions).key === 'string');
 }
 
 function optionProblems(options: MessageOptions): readonly string[] {

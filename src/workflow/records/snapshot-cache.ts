@@ -138,8 +138,9 @@ export class SnapshotCache implements SnapshotReader {
 /** A controller consumes its whole inbox each time, so it has nothing to cache. */
 function noteLongPart(cache: LRUCache<string, Part>, key: WorkflowKey): void {
   const text = workflowKeyString(key);
-  if (recordKindOf(key) === undefined && cache.get(text) === undefined)
+  if (recordKindOf(key) === undefined && cache.get(text) === undefined) {
     cache.set(text, EMPTY, { size: BYTES_PER_PART });
+  }
 }
 
 function keep<T>(
