@@ -1,12 +1,11 @@
 // Reads and writes Avro's binary encoding with avsc. Avro data contains no names, so avsc receives the schema with generated
 // ones: it rejects some names and defaults that Java and Python register, and it compiles names into code.
 import avsc from 'avsc';
-import { AVRO_OFFSET_PROPERTY } from '../core/message/schema-info.js';
+import { AVRO_OFFSET_PROPERTY, type SchemaInfo } from '../core/message/schema-info.js';
 import type { AvroType } from '../core/message/avro-schema.js';
 import { checkWellFormed } from '../core/message/codec.js';
-import type { RecordSchema } from './record-schema.js';
 import { convertValue, toAvro, type ValueBuilder } from './record-values.js';
-import { asBuffer, overflowsFloat } from './scalar-values.js';
+import { asBuffer, checkFitsFloat } from './scalar-values.js';
 
 /** An element of an array or map. A map has the encoding of an array of pairs, in which no key is special to JavaScript. */
 export interface AvscCollectionItem {
@@ -58,6 +57,11 @@ export function generatedMemberName(index: number): string {
   return `m${index}`;
 }
 
+/** The number of bytes before the record. */
+export function payloadPrefixBytesOf({ properties }: SchemaInfo): number {
+  return Number(properties?.[AVRO_OFFSET_PROPERTY] ?? 0);
+}
+
 export class AvroBinarySerializer {
   readonly rootType: AvroType;
   readonly #generatedNameByType: Map<AvroType, string> = new Map();
@@ -67,9 +71,7 @@ export class AvroBinarySerializer {
     buildScalar(value, type) {
       const converted = toAvro(value, type);
       if (type.type === 'string') checkWellFormed(converted as string);
-      else if (type.type === 'float' && overflowsFloat(converted as number)) {
-        throw new TypeError('is too large for a 32-bit float');
-      }
+      else if (type.type === 'float') checkFitsFloat(converted as number);
       return type.type === 'enum' ? generatedMemberName(type.symbols.indexOf(converted as string)) : converted;
     },
     buildRecord: (values) => Object.fromEntries(values.map((value, index) => [generatedMemberName(index), value])),
@@ -80,9 +82,10 @@ export class AvroBinarySerializer {
     buildUnionBranch: (value, type) => ({ [this.unionBranchName(type)]: value }),
   };
 
-  constructor({ rootType, schema }: RecordSchema) {
+  /** Without a `schema`, the serializer handles a part of a payload. */
+  constructor({ rootType, schema }: { readonly rootType: AvroType; readonly schema?: SchemaInfo }) {
     this.rootType = rootType;
-    this.#payloadPrefixBytes = Number(schema.properties?.[AVRO_OFFSET_PROPERTY] ?? 0);
+    this.#payloadPrefixBytes = schema === undefined ? 0 : payloadPrefixBytesOf(schema);
     const options = {
       wrapUnions: true,
       registry: { long: BIGINT_LONG_TYPE },

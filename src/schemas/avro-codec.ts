@@ -8,6 +8,7 @@ import { hasAmbiguousRecords, warnOfAmbiguousUnions } from './ambiguous-unions.j
 import { AvroBinarySerializer } from './avro-binary.js';
 import { editAvro } from './avro-edit.js';
 import { createAvroReader } from './avro-reader.js';
+import { createAvroWriter } from './avro-writer.js';
 import { locateTypes, markNamedUnions } from './named-unions.js';
 import {
   buildRecordSchema,
@@ -87,7 +88,7 @@ function createAvroCodec({ schema, rootType }: RecordSchema, unionSettings: Unio
   markNamedUnions(rootType, (union) => namedUnions ?? hasAmbiguousRecords(union));
   if (namedUnions !== false) warnOfAmbiguousUnions(rootType);
   const codec = createSchemaCodec(schema, {
-    encode: (value) => binary.encode(value),
+    encode: createAvroWriter({ schema, rootType }),
     decode: createAvroReader(binary, rootType),
     decoderForWriterSchema: (writer) =>
       createAvroReader(new AvroBinarySerializer(parseRegisteredSchema(writer)), rootType),

@@ -294,7 +294,7 @@ export function isLiteralOrInstance(value: unknown): value is Fields {
   return Object.prototype.toString.call(value) === '[object Object]';
 }
 
-function asFields(value: unknown): Fields {
+export function asFields(value: unknown): Fields {
   if (!isLiteralOrInstance(value)) throw new TypeError('must be a plain object');
   return value;
 }

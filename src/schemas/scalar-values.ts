@@ -89,6 +89,11 @@ export function overflowsFloat(value: number): boolean {
   return Number.isFinite(value) && !Number.isFinite(Math.fround(value));
 }
 
+export function checkFitsFloat(value: number): number {
+  if (overflowsFloat(value)) throw new TypeError('is too large for a 32-bit float');
+  return value;
+}
+
 function toBytes(value: unknown, type: AvroType): Buffer | undefined {
   const bytes = typeof value === 'string' ? Buffer.from(value, 'base64') : value;
   if (!ArrayBuffer.isView(bytes) || ('size' in type && bytes.byteLength !== type.size)) return undefined;
