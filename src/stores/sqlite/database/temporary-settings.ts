@@ -1,15 +1,19 @@
 // Temporarily changes settings on the user's connection for a Pulsework transaction.
+import { platform } from 'node:os';
 import { PulseworkError } from '../../../core/base/errors.js';
-import type { SqliteConnection } from './sqlite-driver.js';
+import { createStatementCache } from './prepared-statements.js';
+import type { SqliteConnection, SqliteStatement, SqliteValue } from './sqlite-driver.js';
 
 /**
  * EXTRA also syncs the removal of a rollback journal; in WAL mode it equals FULL. macOS needs `fullfsync` to flush the
- * drive cache.
+ * drive cache. Elsewhere, a change of that flag would only make SQLite compile every prepared statement again.
  */
-const DURABLE_PRAGMAS = { synchronous: 3, fullfsync: 1 } as const;
+const DURABLE_PRAGMAS = Object.entries({ synchronous: 3, ...(platform() === 'darwin' && { fullfsync: 1 }) });
 
 /** In these modes a crash during a transaction can corrupt the file. `OFF` also cannot roll back. */
 const UNSAFE_JOURNAL_MODES: readonly unknown[] = ['off', 'memory'];
+
+const statementCacheByConnection: WeakMap<SqliteConnection, (sql: string) => SqliteStatement> = new WeakMap();
 
 /**
  * Makes commits durable if the user's settings are weaker.
@@ -17,27 +21,35 @@ const UNSAFE_JOURNAL_MODES: readonly unknown[] = ['off', 'memory'];
  * @returns a function that restores the settings, also to be called outside a transaction
  */
 export function enableDurableCommits(connection: SqliteConnection): () => void {
-  const changed = Object.entries(DURABLE_PRAGMAS).flatMap(([name, needed]) => {
+  const changed = DURABLE_PRAGMAS.flatMap(([name, needed]) => {
     // Skip pragmas that the driver does not support.
-    const was = Number(connection.pragma(name) ?? needed);
+    const was = Number(readSetting(connection, name) ?? needed);
     return was >= needed ? [] : [{ name, needed, was }];
   });
-  for (const { name, needed } of changed) connection.pragma(`${name} = ${needed}`);
+  for (const { name, needed } of changed) connection.exec(`PRAGMA ${name} = ${needed}`);
   return () => {
-    for (const { name, was } of changed) connection.pragma(`${name} = ${was}`);
+    for (const { name, was } of changed) connection.exec(`PRAGMA ${name} = ${was}`);
   };
 }
 
 /** Runs `act` with a busy timeout of at most `waitMs`, because SQLite blocks the thread while it waits. */
 export function withBusyTimeout<T>(connection: SqliteConnection, waitMs: number, act: () => T): T {
-  const was = Number(connection.pragma('busy_timeout'));
+  const was = Number(readSetting(connection, 'busy_timeout'));
   if (was <= waitMs) return act();
-  connection.pragma(`busy_timeout = ${waitMs}`);
+  connection.exec(`PRAGMA busy_timeout = ${waitMs}`);
   try {
     return act();
   } finally {
-    connection.pragma(`busy_timeout = ${was}`);
+    connection.exec(`PRAGMA busy_timeout = ${was}`);
   }
+}
+
+/** Runs for every transaction, and a new statement object costs more than the read. SQLite reports the current value. */
+function readSetting(connection: SqliteConnection, name: string): SqliteValue | undefined {
+  const statementFor = statementCacheByConnection.get(connection) ?? createStatementCache(connection);
+  statementCacheByConnection.set(connection, statementFor);
+  const [row = {}] = statementFor(`PRAGMA ${name}`).all();
+  return Object.values(row)[0];
 }
 
 /** @throws PulseworkError STORE_NOT_DURABLE if a crash could corrupt the file. In-memory databases are exempt. */
