@@ -66,7 +66,7 @@ export function postgresAttemptStore(options: PostgresAttemptOptions): AttemptSt
  */
 export function postgresIdempotencyStore(options: PostgresStoreOptions): IdempotencyStore {
   const { database, schema } = resolvePostgresOptions('postgresIdempotencyStore', options, systemClock);
-  return new PostgresIdempotencyStore(database, schema);
+  return new PostgresIdempotencyStore(database, schema, waitForRealEventLoopTurn);
 }
 
 /**

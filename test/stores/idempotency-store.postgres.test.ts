@@ -4,6 +4,7 @@ import { postgresEffects, postgresIdempotencyStore } from 'pulsework/postgres';
 import { describe, expect } from 'vitest';
 import { PostgresDatabase } from '../../src/stores/postgres/database/postgres-database.js';
 import { PostgresIdempotencyStore } from '../../src/stores/postgres/idempotency/postgres-idempotency-store.js';
+import { waitForRealEventLoopTurn } from '../../src/system/real-event-loop.js';
 import { systemClock } from '../../src/system/system-clock.js';
 import { idempotencyStoreCases } from '../conformance/idempotency-store-cases.js';
 import { POSTGRES_SETUPS } from '../support/servers/postgres/hosted-postgres.js';
@@ -19,7 +20,12 @@ async function storeWithClock({ pool, schema }: PostgresPlace): Promise<Idempote
   await pool.query(
     `CREATE TABLE ${schema}.clock AS SELECT now() AS at; ALTER TABLE ${schema}.clock REPLICA IDENTITY FULL`,
   );
-  const store = new PostgresIdempotencyStore(database, schema, `(SELECT at FROM ${schema}.clock)`);
+  const store = new PostgresIdempotencyStore(
+    database,
+    schema,
+    waitForRealEventLoopTurn,
+    `(SELECT at FROM ${schema}.clock)`,
+  );
   const moveTo = ({ nowMs }: { readonly nowMs: number }) =>
     database.transaction('setting the clock', (client) =>
       client.query(`UPDATE ${schema}.clock SET at = to_timestamp($1::double precision / 1000)`, [nowMs]),

@@ -41,6 +41,8 @@ const idempotency: Workload = {
     await statements.recordOutcome(run, key, 'me', { version: 1, kind: 'success', messages: [] }, 600_000);
     await statements.releaseClaim(run, key, 'me');
     await statements.purgeExpired(run);
+    const columns = [[`${key} a`, `${key} b`], ...['me', '600000', '600000'].map((value) => [value, value])];
+    for (const groupSql of statements.groupSqlBySql.values()) await pool.query(groupSql, columns);
   },
 };
 

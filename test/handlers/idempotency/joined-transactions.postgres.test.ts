@@ -223,8 +223,8 @@ describe('the commit', () => {
 });
 
 test.for([
-  { end: 'commit', expected: 7 },
-  { end: 'rollback', expected: 6 },
+  { end: 'commit', expected: 4 },
+  { end: 'rollback', expected: 3 },
 ])('one write and a $end take $expected round trips', async ({ end, expected }, { postgres }) => {
   const shop = await openShop(postgres, { max: 1 }, new FakeClock());
   const client = await shop.pool.connect();

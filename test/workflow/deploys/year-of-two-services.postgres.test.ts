@@ -24,6 +24,7 @@ import { PostgresDatabase } from '../../../src/stores/postgres/database/postgres
 import { PostgresIdempotencyStore } from '../../../src/stores/postgres/idempotency/postgres-idempotency-store.js';
 import { SqliteIdempotencyStoreImpl } from '../../../src/stores/sqlite/application/sqlite-idempotency-store.js';
 import { resolveSqliteTableOptions } from '../../../src/stores/sqlite/application/sqlite-table-options.js';
+import { waitForRealEventLoopTurn } from '../../../src/system/real-event-loop.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
 import { eventually } from '../../support/workflow/every-store.js';
@@ -197,7 +198,12 @@ test(
     const database = new PostgresDatabase({ pool, schema, clock: systemClock });
     await liveThroughAYear({
       outbox,
-      keys: new PostgresIdempotencyStore(database, schema, `(SELECT at FROM ${schema}.clock)`),
+      keys: new PostgresIdempotencyStore(
+        database,
+        schema,
+        waitForRealEventLoopTurn,
+        `(SELECT at FROM ${schema}.clock)`,
+      ),
       newStore: () => postgresWorkflowStore({ pool, schema }),
       add: (message) => inTransaction(pool, (client) => outbox.add(client, message)),
       setTime: (nowMs) => pool.query(`UPDATE ${schema}.clock SET at = to_timestamp(${nowMs} / 1000.0)`),

@@ -1,17 +1,17 @@
 // Runs a statement under advisory locks. READ COMMITTED lets it see the commits that were made while it waited for them.
 import { createHash } from 'node:crypto';
-import { canPipeline, type PipelinedStatement } from './pipeline.js';
+import type { PipelinedStatement } from './pipeline.js';
 import type { PostgresResult } from './postgres-client.js';
 import {
   BEGIN_SHORT_TRANSACTION_SQL,
   LOCK_TIMEOUT_MS,
   SHORT_TRANSACTION_LIMITS,
+  setConfigSql,
   type PostgresConnection,
 } from './postgres-connection.js';
 import type { PreparedStatements } from './prepared-statements.js';
 
-const LIMITS_SQL = SHORT_TRANSACTION_LIMITS.map((each) => `set_config('${each.replace(' = ', "', '")}', true)`);
-const SET_LIMITS_SQL = `SELECT set_config('lock_timeout', $1, true), ${LIMITS_SQL.join(', ')}`;
+const SET_LIMITS_SQL = `SELECT set_config('lock_timeout', $1, true), ${setConfigSql(SHORT_TRANSACTION_LIMITS)}`;
 /** The subquery hides the length of the array, so that the server keeps one plan. */
 const LOCK_SQL = 'SELECT count(pg_advisory_xact_lock(n)) FROM unnest((SELECT $1::bigint[])) n';
 
@@ -36,7 +36,7 @@ export function runLocked(
 ): Promise<PostgresResult> {
   const { text, values, lockNames, lockTimeoutMs = LOCK_TIMEOUT_MS, settings = [], isPrepared } = statement;
   const lockTimeout = `lock_timeout = ${lockTimeoutMs}`;
-  if (prepared.acceptsPipelines && canPipeline(connection.client, values)) {
+  if (prepared.canPipeline(connection, values)) {
     // One statement is cheaper than six, but RDS Proxy pins a connection that calls `set_config`.
     const limits = prepared.isEnabled
       ? [{ text: SET_LIMITS_SQL, values: [lockTimeoutMs] }]

@@ -35,7 +35,7 @@ export function canPipeline(client: PgClient, values: readonly unknown[]): boole
  */
 export async function probePipeline(connection: PostgresConnection): Promise<boolean> {
   const probe = { name: '', text: 'SELECT $1::text AS answer', values: ['yes'] };
-  // An application's own wrapper may need text only during its requests, or wait for a callback that a pipeline lacks.
+  // An application's own wrapper may need text only during its requests.
   if (countQueryMethods(connection.client) > 1 || !canPipeline(connection.client, probe.values)) return false;
   return (await runPipeline(connection, [probe], probe)).rows[0]?.['answer'] === 'yes';
 }
@@ -50,6 +50,7 @@ export async function runPipeline(
   connection: PostgresConnection,
   statements: readonly PipelinedStatement[],
   main: PipelinedStatement,
+  timeoutMs?: number,
 ): Promise<PostgresResult> {
   const parsedNames = PARSED_NAMES_BY_CLIENT.get(connection.client) ?? new Set();
   // After an error, it is unknown which statements exist.
@@ -64,6 +65,7 @@ export async function runPipeline(
     catch: answer.promise.catch.bind(answer.promise),
     finally: answer.promise.finally.bind(answer.promise),
     text: main.text,
+    answer: answer.promise,
     // Timeouts and tracing replace this member.
     callback: (error?: Error, result?: PostgresResult): void =>
       result ? answer.resolve(result) : answer.reject(error),
@@ -80,7 +82,7 @@ export async function runPipeline(
       this.callback(undefined, { rows, rowCount: rows.length });
     },
   };
-  const result = await connection.query(query);
+  const result = await connection.query(query, undefined, timeoutMs);
   PARSED_NAMES_BY_CLIENT.set(connection.client, parsedNames);
   return result;
 }

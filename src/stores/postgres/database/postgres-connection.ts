@@ -36,6 +36,9 @@ export const BEGIN_SHORT_TRANSACTION_SQL: string = `${beginSql('ISOLATION LEVEL 
 /** The settings of `BEGIN_SHORT_TRANSACTION_SQL`, except the lock timeout. */
 export const SHORT_TRANSACTION_LIMITS: readonly string[] = transactionLimits(SHORT_TRANSACTION_IDLE_TIMEOUT_MS);
 
+/** The settings of `beginLongTransactionSql`. */
+export const LONG_TRANSACTION_LIMITS: readonly string[] = transactionLimits(HEARTBEAT_TIMEOUT_MS);
+
 /** The settings of `beginLongTransactionSql`, for a transaction that is already open. */
 export const LONG_TRANSACTION_LIMITS_SQL: string = limitsSql(HEARTBEAT_TIMEOUT_MS);
 
@@ -62,6 +65,11 @@ export function sessionIdleTimeoutSql(idleMs: number): string {
  */
 export const SET_TCP_USER_TIMEOUT_SQL: string = `set_config('tcp_user_timeout', '${HEARTBEAT_TIMEOUT_MS}', true)`;
 
+/** A select list that applies settings, each as `name = value`, until the transaction ends. */
+export function setConfigSql(settings: readonly string[]): string {
+  return settings.map((each) => `set_config('${each.replace(' = ', "', '")}', true)`).join(', ');
+}
+
 /** One message, so that the transaction is never open without its limits. */
 function beginSql(mode: string, idleMs: number): string {
   return `BEGIN ${mode}; ${limitsSql(idleMs)}`;
@@ -81,6 +89,8 @@ function transactionLimits(idleMs: number): readonly string[] {
 interface PgQuery {
   readonly name?: string;
   readonly text: string;
+  /** The result of a custom query. */
+  readonly answer?: Promise<PostgresResult>;
 }
 
 /** A wait for the server's answer to a heartbeat, or to the statement that ran when one was due. */
@@ -195,7 +205,9 @@ export class PostgresConnection implements PostgresQuerier {
     if (!this.isOpen) return Promise.reject(new Error('the connection was closed'));
     const answer = this.client.query(statement as string, values);
     this.#unansweredSql = typeof statement === 'string' ? statement : statement.text;
-    return answer;
+    if (typeof statement === 'string' || statement.answer === undefined) return answer;
+    // Code around `client.query` may wait for a callback of its own, which `pg` ignores for a custom query.
+    return Promise.race([answer, statement.answer]);
   }
 
   /** @param begin `BEGIN_SHORT_TRANSACTION_SQL`, optionally followed by more statements */

@@ -49,10 +49,10 @@ export class PostgresDatabase implements StoreDatabase {
   readonly name: string;
   readonly connections: ConnectionSource;
   readonly usesServerClock: boolean;
+  readonly preparedStatements: PreparedStatements;
   /** Runs on the migration's connection. Callers that wait for the store to open may hold all the others. */
   onMigrated: ((connection: PostgresQuerier) => Promise<void>) | undefined;
   readonly #options: PostgresDatabaseOptions;
-  readonly #preparedStatements: PreparedStatements;
   #extraConnections: ExtraConnections | undefined;
   /** The calls of this store that hold or await a connection of the user's pool. */
   #callsOnPool = 0;
@@ -66,7 +66,7 @@ export class PostgresDatabase implements StoreDatabase {
     this.connections = new ConnectionSource(options.pool, this.name, options.clock);
     this.usesServerClock = options.usesServerClock === true;
     this.#options = options;
-    this.#preparedStatements = new PreparedStatements(options.clock);
+    this.preparedStatements = new PreparedStatements(options.clock);
   }
 
   get clock(): Clock {
@@ -185,7 +185,7 @@ export class PostgresDatabase implements StoreDatabase {
 
   /** Lets `preparedQuery` prepare statements, unless the driver or a pooler rules that out. */
   enablePreparedStatements(): Promise<void> {
-    return this.#preparedStatements.enableIfSupported(
+    return this.preparedStatements.enableIfSupported(
       this.#options.pool,
       () => this.isBehindSessionSharingPooler(),
       () => this.#withConnection(probePipeline),
@@ -194,12 +194,12 @@ export class PostgresDatabase implements StoreDatabase {
 
   /** Like `query`, for a frequent statement whose best plan does not depend on its values. */
   preparedQuery(doing: string, text: string, values: unknown[]): Promise<PostgresResult> {
-    return this.#runAlone(doing, text, (connection) => this.#preparedStatements.query(connection, text, values));
+    return this.#runAlone(doing, text, (connection) => this.preparedStatements.query(connection, text, values));
   }
 
   /** Like `query`, under advisory locks. The statement sees the changes of all earlier lock holders. */
   lockedQuery(doing: string, statement: LockedStatement): Promise<PostgresResult> {
-    const prepared = this.#preparedStatements;
+    const prepared = this.preparedStatements;
     const run = (): Promise<PostgresResult> =>
       this.#write(doing, (connection) => runLocked(connection, prepared, this.#options.schema, statement));
     return run().catch((error: unknown) => {
@@ -310,7 +310,7 @@ export class PostgresDatabase implements StoreDatabase {
         return await this.#withConnection(act);
       } catch (error) {
         this.#pinsIsolation ||= isSerializationFailure(error);
-        const mayRetry = isTransactionConflict(error) || this.#preparedStatements.disableIfSessionChanged(error);
+        const mayRetry = isTransactionConflict(error) || this.preparedStatements.disableIfSessionChanged(error);
         if (!mayRetry || tries === MAX_TRIES_ON_CONFLICT) throw toPostgresStoreError(this.name, doing, error, tries);
         await sleep(this.clock, tries * CONFLICT_BACKOFF_STEP_MS);
       }

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { toError } from '../../../core/base/errors.js';
 import type { Clock } from '../../../ports/clock.js';
-import { runPipeline, type PipelinedStatement } from './pipeline.js';
+import { canPipeline, runPipeline, type PipelinedStatement } from './pipeline.js';
 import type { PostgresClient, PostgresPool, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 import { sqlState } from './postgres-errors.js';
@@ -43,6 +43,10 @@ export class PreparedStatements {
     return this.#acceptsPipelines;
   }
 
+  canPipeline({ client }: PostgresConnection, values: readonly unknown[]): boolean {
+    return this.#acceptsPipelines && canPipeline(client, values);
+  }
+
   async enableIfSupported(
     pool: PostgresPool,
     sharesSessions: () => Promise<boolean>,
@@ -81,7 +85,7 @@ export class PreparedStatements {
   }
 
   /**
-   * Runs a transaction in one round trip. Requires `acceptsPipelines` and `canPipeline`. Behind a pooler, the statements
+   * Runs a transaction in one round trip. Requires `canPipeline`. Behind a pooler, the statements
    * have no names, so they leave nothing in the session.
    * @returns the rows of `last`
    */
@@ -91,12 +95,7 @@ export class PreparedStatements {
     last: Statement & { readonly isPrepared: boolean },
   ): Promise<PostgresResult> {
     if (this.#isEnabled && this.#needsNewPlans(connection.client)) await connection.query('DISCARD PLANS');
-    // `pg` keeps its own list of the statements that it has prepared, so these need other names.
-    const named = ({ text, values }: Statement): PipelinedStatement => ({
-      name: this.#isEnabled ? `${this.#statementNameFor(text)}_p` : '',
-      text,
-      values,
-    });
+    const named = (statement: Statement): PipelinedStatement => this.#named(statement);
     const main = last.isPrepared ? named(last) : { ...last, name: '' };
     try {
       return await runPipeline(connection, [named(BEGIN), ...setUp.map(named), main, named(COMMIT)], main);
@@ -104,6 +103,26 @@ export class PreparedStatements {
       await connection.rollback();
       throw error;
     }
+  }
+
+  /**
+   * Runs statements in one round trip, and leaves their transaction open. Requires `canPipeline`. Their plans are never
+   * renewed, so none of them may search a table.
+   * @returns the rows of `last`
+   */
+  pipeline(
+    connection: PostgresConnection,
+    setUp: readonly Statement[],
+    last: Statement,
+    timeoutMs?: number,
+  ): Promise<PostgresResult> {
+    const main = this.#named(last);
+    return runPipeline(connection, [...setUp.map((statement) => this.#named(statement)), main], main, timeoutMs);
+  }
+
+  #named({ text, values }: Statement): PipelinedStatement {
+    // `pg` keeps its own list of the statements that it has prepared, so these need other names.
+    return { name: this.#isEnabled ? `${this.#statementNameFor(text)}_p` : '', text, values };
   }
 
   /** Counts one use of the connection's plans. */

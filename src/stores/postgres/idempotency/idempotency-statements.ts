@@ -15,11 +15,19 @@ export type RunStatement = (doing: string, text: string, values: unknown[]) => P
 const PURGE_BATCH_SIZE = 500;
 /** Keep expired claims this long, because the owner may still finish if nobody else claimed the key. */
 const EXPIRED_CLAIM_RETENTION_SQL = `interval '1 day'`;
+/** A group must not wait for one key that a long transaction holds. After this time, its statements run alone. */
+const GROUP_LOCK_TIMEOUT_MS = 500;
 
 export class IdempotencyStatements {
+  /**
+   * The form of a statement for many keys. It takes four arrays, one for each value that a call can have. It returns
+   * a row with its `key` for each call that has changed or found one.
+   */
+  readonly groupSqlBySql: ReadonlyMap<string, string>;
   readonly #sql: Readonly<
     Record<
       | 'claim'
+      | 'claimNew'
       | 'look'
       | 'find'
       | 'match'
@@ -39,14 +47,18 @@ export class IdempotencyStatements {
   constructor(schema: string, now = 'clock_timestamp()') {
     const table = `${quoteIdentifier(schema)}.idempotency`;
     const later = (parameter: string): string => `${now} + ${parameter}::double precision * interval '1 millisecond'`;
+    const remainingMs = `extract(epoch FROM until - ${now})::double precision * 1000 AS remaining_ms`;
+    const replaceIfExpired = `ON CONFLICT (key) DO UPDATE SET owner = excluded.owner, until = excluded.until, outcome = NULL
+        WHERE known.until <= ${now}`;
+    const setOutcome = (outcome: string, ttlMs: string): string => `outcome = coalesce(outcome, ${outcome}::text),
+        until = CASE WHEN outcome IS NULL THEN ${later(ttlMs)} ELSE until END`;
     this.#sql = {
       // Only a replaced row has an `xmax`. The subquery sees it as it was, or not at all if it is newer than the statement.
       claim: `INSERT INTO ${table} AS known (key, owner, until) VALUES ($1, $2, ${later('$3')})
-        ON CONFLICT (key) DO UPDATE SET owner = excluded.owner, until = excluded.until, outcome = NULL
-        WHERE known.until <= ${now} RETURNING CASE WHEN known.xmax::text <> '0'
+        ${replaceIfExpired} RETURNING CASE WHEN known.xmax::text <> '0'
           THEN NOT EXISTS (SELECT FROM ${table} WHERE key = $1 AND outcome IS NOT NULL) END AS replaces_claim`,
-      look: `SELECT outcome, extract(epoch FROM until - ${now})::double precision * 1000 AS remaining_ms
-        FROM ${table} WHERE key = $1`,
+      claimNew: `INSERT INTO ${table} (key, owner, until) VALUES ($1, $2, ${later('$3')}) ON CONFLICT (key) DO NOTHING`,
+      look: `SELECT outcome, ${remainingMs} FROM ${table} WHERE key = $1`,
       find: `SELECT key FROM ${table} WHERE key = ANY ($1::text[]) AND outcome IS NOT NULL AND until > ${now}`,
       // The index has the collation of the database, which does not serve prefixes. One scan therefore finds all keys.
       // `ANY` would compare each row with the whole list, so JSON objects serve as sets. A row needs one lookup for each
@@ -60,8 +72,7 @@ export class IdempotencyStatements {
             SELECT FROM unnest((SELECT lengths FROM sets)) n WHERE (SELECT whole FROM sets) ? left(key, n)) END`,
       rewrite: `UPDATE ${table} SET outcome = $3 WHERE key = $1 AND outcome = $2`,
       renew: `UPDATE ${table} SET until = ${later('$3')} WHERE key = $1 AND owner = $2 AND outcome IS NULL`,
-      record: `UPDATE ${table} SET outcome = coalesce(outcome, $3::text),
-        until = CASE WHEN outcome IS NULL THEN ${later('$4')} ELSE until END WHERE key = $1 AND owner = $2`,
+      record: `UPDATE ${table} SET ${setOutcome('$3', '$4')} WHERE key = $1 AND owner = $2`,
       // Unlike UPDATE, ON CONFLICT takes no predicate lock, which would make serializable handlers fail each other.
       recordInTransaction: `INSERT INTO ${table} (key, owner, outcome, until)
         SELECT $1::text, $2::text, $3::text, ${later('$4')} WHERE txid_status($5::text::bigint) <> 'aborted'
@@ -74,6 +85,31 @@ export class IdempotencyStatements {
         AND CASE WHEN outcome IS NULL THEN until <= ${now} - ${EXPIRED_CLAIM_RETENTION_SQL} ELSE true END
         ORDER BY until LIMIT $1 FOR UPDATE SKIP LOCKED))`,
     };
+    // The planner knows the length of an array, but not of JSON. It would scan a small table for two keys.
+    const calls = `(SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) AS given (p1, p2, p3, p4)
+      WHERE (SELECT set_config('lock_timeout', '${GROUP_LOCK_TIMEOUT_MS}', true)) IS NOT NULL) calls`;
+    // Every group locks its rows in the order of their keys, so that two groups cannot deadlock.
+    const owned = `(SELECT calls.* FROM ${calls} JOIN ${table} held ON key = p1 AND owner = p2
+      ORDER BY p1 FOR UPDATE OF held) owned`;
+    this.groupSqlBySql = new Map([
+      [
+        this.#sql.claim,
+        `INSERT INTO ${table} AS known (key, owner, until) SELECT p1, p2, ${later('p3')} FROM ${calls} ORDER BY p1
+          ${replaceIfExpired} RETURNING key`,
+      ],
+      [this.#sql.look, `SELECT key, outcome, ${remainingMs} FROM ${calls} JOIN ${table} ON key = p1`],
+      [
+        this.#sql.renew,
+        `UPDATE ${table} SET until = ${later('p3')} FROM ${owned} WHERE key = p1 AND outcome IS NULL RETURNING key`,
+      ],
+      [this.#sql.record, `UPDATE ${table} SET ${setOutcome('p3', 'p4')} FROM ${owned} WHERE key = p1 RETURNING key`],
+      [this.#sql.release, `DELETE FROM ${table} USING ${owned} WHERE key = p1 AND outcome IS NULL RETURNING key`],
+    ]);
+  }
+
+  /** Takes the key, its owner and the lease. Returns a row with `selectList` unless the key has a row, even an expired one. */
+  claimNewKeySql(selectList: string): string {
+    return `${this.#sql.claimNew} RETURNING ${selectList}`;
   }
 
   /** @param onExpiredClaim called if this claim replaces one that never got an outcome */

@@ -1,33 +1,22 @@
 // A PostgreSQL EffectStore. Writes an idempotency record in the handler's transaction. A second transaction for the
 // same key waits on the row lock and sees the record once the first commits.
 import type { PulseworkError } from '../../../core/base/errors.js';
-import { seconds } from '../../../core/base/options.js';
 import type { EffectAnswer, EffectStore, EffectTimes } from '../../../ports/effect-store.js';
-import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../../ports/idempotency-store.js';
+import type { OutcomeRewrite, RecordMatch } from '../../../ports/idempotency-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../../ports/store-database.js';
-import { IdempotencyStatements, type RunStatement } from './idempotency-statements.js';
+import { EFFECT_CLAIM_OWNER, EffectClaims, type Claim } from './effect-claims.js';
+import { IdempotencyStatements } from './idempotency-statements.js';
 import { PostgresTransaction } from './postgres-transaction.js';
-import { COMMIT_DURABLY_SQL } from '../database/commit-safety.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import type { PostgresClient } from '../database/postgres-client.js';
-import { beginLongTransactionSql, type PostgresConnection } from '../database/postgres-connection.js';
+import type { PostgresConnection } from '../database/postgres-connection.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
 import type { PostgresSettings } from '../database/postgres-options.js';
-import { PERMISSION_DENIED, isTransactionConflict, sqlState } from '../database/postgres-errors.js';
+import { isTransactionConflict } from '../database/postgres-errors.js';
 
-/** A constant owner is enough, because other transactions see the row only after its outcome is recorded. */
-const EFFECT_CLAIM_OWNER = 'effects';
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
 const COMMITS_BETWEEN_PURGES = 100;
-/** A claim may wait for a lock. The server has this much longer to respond. */
-const CLAIM_QUERY_TIMEOUT_MARGIN_MS = seconds(10);
-/** Transaction-local settings. The commit must be durable, because the message is acknowledged afterwards. */
-const CONFIGURE_TRANSACTION_SQL = `SELECT current_setting('lock_timeout') AS lock_timeout, set_config('lock_timeout', $1, true),
-  txid_current()::text AS id, current_setting('standard_conforming_strings') AS standard_strings,
-  ${COMMIT_DURABLY_SQL}`;
-const CONFIGURE_AND_READ_PID_SQL = `${CONFIGURE_TRANSACTION_SQL}, pg_backend_pid()::text AS pid`;
-const RESTORE_LOCK_TIMEOUT_SQL = `SELECT set_config('lock_timeout', $1, true)`;
 
 export interface PostgresEffectSettings extends PostgresSettings {
   readonly yieldToEventLoop: () => Promise<void>;
@@ -35,26 +24,17 @@ export interface PostgresEffectSettings extends PostgresSettings {
   readonly isCallerRunning: () => boolean;
 }
 
-/** An open transaction that has asked for its key. */
-interface Claim {
-  readonly answer: ClaimAnswer;
-  readonly transactionId: string;
-  readonly followsUserCommit: boolean;
-  readonly hasStandardStrings: boolean;
-  /** False behind a pooler. */
-  readonly isDirect: boolean;
-}
-
 export class PostgresEffectStore implements EffectStore<PostgresClient> {
   readonly name: string;
   readonly [STORE_DATABASE_KEY]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
+  readonly #claims: EffectClaims;
   readonly #findClaimSql: string;
   readonly #yieldToEventLoop: () => Promise<void>;
   readonly #isCallerRunning: () => boolean;
   #commitCount = 0;
-  #mayReadPid = true;
+  #preparing: Promise<void> | undefined;
 
   constructor({ database, schema, yieldToEventLoop, isCallerRunning }: PostgresEffectSettings) {
     this.name = database.name;
@@ -63,33 +43,30 @@ export class PostgresEffectStore implements EffectStore<PostgresClient> {
     this.#yieldToEventLoop = yieldToEventLoop;
     this.#isCallerRunning = isCallerRunning;
     this.#statements = new IdempotencyStatements(schema);
+    this.#claims = new EffectClaims(this.#statements, database.preparedStatements);
     // The status of the id would prove nothing, because a promoted standby gives the ids that it missed to others.
     this.#findClaimSql = `SELECT FROM ${quoteIdentifier(schema)}.idempotency
       WHERE key = $1 AND xmin::text::bigint = $2::text::bigint % ${2 ** 32}`;
   }
 
-  open(): Promise<void> {
-    return this.#database.ensureMigrated();
+  async open(): Promise<void> {
+    await this.#database.ensureMigrated();
+    this.#preparing ??= this.#database.enablePreparedStatements();
+    await this.#preparing;
   }
 
   async begin(key: string, times: EffectTimes): Promise<EffectAnswer<PostgresClient>> {
     const { ttlMs, waitMs, isStep } = times;
     const connection = await this.#database.connectForUserCode(isStep === true ? 'step' : 'handler');
-    const readsPid = this.#mayReadPid;
     try {
-      const claim = await this.#beginAndClaimKey(connection, key, waitMs);
-      const { answer } = claim;
+      const answer = await this.#claims.begin(connection, key, waitMs);
       if (answer.kind === 'claimed') {
-        return { kind: 'begun', transaction: this.#createTransaction(connection, claim, key, ttlMs) };
+        return { kind: 'begun', transaction: this.#createTransaction(connection, answer, key, ttlMs) };
       }
       await connection.rollBackAndRelease();
       return answer;
     } catch (thrown) {
       await connection.rollBackAndRelease();
-      if (readsPid && sqlState(thrown) === PERMISSION_DENIED && String(thrown).includes('pg_backend_pid')) {
-        this.#mayReadPid = false;
-        return this.begin(key, times);
-      }
       const error = this.#database.toStoreError('beginning a transaction', thrown);
       const remainingMs = retryDelayMsIfKeyLocked(error, waitMs);
       if (remainingMs === undefined) throw error;
@@ -111,39 +88,14 @@ export class PostgresEffectStore implements EffectStore<PostgresClient> {
     );
   }
 
-  async #beginAndClaimKey(connection: PostgresConnection, key: string, waitMs: number): Promise<Claim> {
-    await connection.query(beginLongTransactionSql());
-    const sql = this.#mayReadPid ? CONFIGURE_AND_READ_PID_SQL : CONFIGURE_TRANSACTION_SQL;
-    // A value of 0 would disable the timeout.
-    const { rows } = await connection.query(sql, [String(Math.max(1, Math.ceil(waitMs)))]);
-    const run: RunStatement = (_doing, text, values) =>
-      connection.query(text, values, waitMs + CLAIM_QUERY_TIMEOUT_MARGIN_MS);
-    let followsUserCommit = false;
-    // Nobody sees the lease, because the row commits only with its outcome.
-    const answer = await this.#statements.claim(run, key, EFFECT_CLAIM_OWNER, waitMs, () => {
-      followsUserCommit = true;
-    });
-    const transactionId = String(rows[0]?.['id']);
-    if (answer.kind === 'claimed') {
-      await connection.query(RESTORE_LOCK_TIMEOUT_SQL, [rows[0]?.['lock_timeout']]);
-      connection.keepTransactionAlive(transactionId);
-    }
-    return {
-      answer,
-      transactionId,
-      followsUserCommit,
-      hasStandardStrings: rows[0]?.['standard_strings'] !== 'off',
-      // A pooler invents the process id that it sends at login.
-      isDirect: rows[0]?.['pid'] === String(connection.client.processID),
-    };
-  }
-
   #createTransaction(connection: PostgresConnection, claim: Claim, key: string, ttlMs: number): PostgresTransaction {
     const { transactionId } = claim;
+    connection.keepTransactionAlive(transactionId);
     const transaction = new PostgresTransaction(connection, {
       storeName: this.name,
       clock: this.#database.clock,
       hasStandardStrings: claim.hasStandardStrings,
+      prepared: claim.isDirect ? this.#database.preparedStatements : undefined,
       connect: () => this.#database.connect('sending a late statement'),
       yieldToEventLoop: this.#yieldToEventLoop,
       isCallerRunning: this.#isCallerRunning,

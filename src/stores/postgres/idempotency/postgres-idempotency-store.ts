@@ -9,7 +9,8 @@ import type {
   RecordTimes,
 } from '../../../ports/idempotency-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../../ports/store-database.js';
-import { IdempotencyStatements } from './idempotency-statements.js';
+import { IdempotencyStatements, type RunStatement } from './idempotency-statements.js';
+import { createGroupingRunner } from './statement-groups.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
 
 /** Delete expired rows after this many outcomes. Each pass can delete more rows than were added. */
@@ -20,16 +21,20 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
   readonly [STORE_DATABASE_KEY]: StoreDatabase;
   readonly #database: PostgresDatabase;
   readonly #statements: IdempotencyStatements;
-  readonly #runStatement: PostgresDatabase['query'];
-  #recordedOutcomeCount = 0;
+  readonly #runStatement: RunStatement;
+  #outcomesSincePurge = 0;
+  #isPurging = false;
 
-  /** @param now SQL expression for the current time, for tests */
-  constructor(database: PostgresDatabase, schema: string, now?: string) {
+  /**
+   * @param turn resolves in the next turn of the real event loop
+   * @param now SQL expression for the current time, for tests
+   */
+  constructor(database: PostgresDatabase, schema: string, turn: () => Promise<void>, now?: string) {
     this.name = database.name;
     this[STORE_DATABASE_KEY] = database;
     this.#database = database;
     this.#statements = new IdempotencyStatements(schema, now);
-    this.#runStatement = (doing, text, values) => this.#database.query(doing, text, values);
+    this.#runStatement = createGroupingRunner(database, this.#statements.groupSqlBySql, turn);
   }
 
   claim(key: string, owner: string, { leaseMs }: LeaseTimes): Promise<ClaimAnswer> {
@@ -42,11 +47,8 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
 
   async record(key: string, owner: string, outcome: RecordedOutcome, { ttlMs }: RecordTimes): Promise<boolean> {
     const isRecorded = await this.#statements.recordOutcome(this.#runStatement, key, owner, outcome, ttlMs);
-    if (isRecorded) this.#recordedOutcomeCount += 1;
-    // Runs in the background. The next pass makes up for a failure.
-    if (isRecorded && this.#recordedOutcomeCount % OUTCOMES_BETWEEN_PURGES === 0) {
-      void this.purgeExpired().catch(() => undefined);
-    }
+    if (isRecorded) this.#outcomesSincePurge += 1;
+    if (!this.#isPurging && this.#outcomesSincePurge >= OUTCOMES_BETWEEN_PURGES) void this.#purgeWhileDue();
     return isRecorded;
   }
 
@@ -66,5 +68,15 @@ export class PostgresIdempotencyStore implements IdempotencyStore {
 
   release(key: string, owner: string): Promise<void> {
     return this.#statements.releaseClaim(this.#runStatement, key, owner);
+  }
+
+  /** Runs in the background, one pass at a time. A later pass makes up for a failure. */
+  async #purgeWhileDue(): Promise<void> {
+    this.#isPurging = true;
+    while (this.#outcomesSincePurge >= OUTCOMES_BETWEEN_PURGES) {
+      const mayHaveMore = await this.purgeExpired().catch(() => false);
+      this.#outcomesSincePurge = mayHaveMore ? this.#outcomesSincePurge - OUTCOMES_BETWEEN_PURGES : 0;
+    }
+    this.#isPurging = false;
   }
 }

@@ -9,9 +9,10 @@ import type { EffectTransaction } from '../../../ports/effect-store.js';
 import { createClientView } from '../database/client-view.js';
 import { attachLateChannels, detachLateChannels } from '../database/late-notifications.js';
 import { isRunningStatement, whenDrained } from '../database/pg-driver.js';
-import type { PostgresClient, PostgresRow } from '../database/postgres-client.js';
+import type { PostgresClient, PostgresResult, PostgresRow } from '../database/postgres-client.js';
 import { LONG_TRANSACTION_LIMITS_SQL, type PostgresConnection } from '../database/postgres-connection.js';
 import { isCommitOutcomeUnknown, toPostgresStoreError } from '../database/postgres-errors.js';
+import type { PreparedStatements } from '../database/prepared-statements.js';
 import { AccessSettings, READ_ACCESS_SETTINGS_SQL } from './access-settings.js';
 import type { RunStatement } from './idempotency-statements.js';
 import { JoinedTransactions } from './joined-transactions.js';
@@ -21,11 +22,14 @@ import { transactionControlOf } from './transaction-control.js';
 
 /** How long a commit accepts further statements from code that nobody has awaited. A loop might never stop. */
 const UNAWAITED_STATEMENTS_LIMIT_MS = seconds(1);
+const DEALLOCATE_PATTERN = /\bDEALLOCATE\b/i;
 
 interface TransactionDependencies extends LateStatementDependencies {
   readonly clock: Clock;
   /** The session's `standard_conforming_strings`. */
   readonly hasStandardStrings: boolean;
+  /** Undefined behind a pooler, which may have given the transaction a session without these statements. */
+  readonly prepared: PreparedStatements | undefined;
   /** See `IdempotencyStatements.recordInTransaction`. */
   readonly recordOutcome: (run: RunStatement, outcome: RecordedOutcome) => Promise<PostgresRow | undefined>;
   readonly onCommitted: () => void;
@@ -44,6 +48,8 @@ export class PostgresTransaction implements EffectTransaction<PostgresClient> {
   /** The statements of an aborted transaction are not late. They fail on its closed connection. */
   #state: 'open' | 'ended' | 'aborted' = 'open';
   #isCommitting = false;
+  /** A missing statement would abort the transaction when its work is done. */
+  #mayLackStatements = false;
 
   constructor(connection: PostgresConnection, deps: TransactionDependencies) {
     this.#connection = connection;
@@ -69,7 +75,8 @@ export class PostgresTransaction implements EffectTransaction<PostgresClient> {
     // The rest of that transaction could still fail, and its ROLLBACK would come too late.
     if (this.#joined.isAnyOpen) throw unfinishedTransactionError(this.#deps.storeName);
     const run: RunStatement = (doing, text, values) =>
-      this.#connection.query(text, values).catch((error: unknown) => {
+      this.#sendOwn(text, values).catch((error: unknown) => {
+        this.#deps.prepared?.disableIfSessionChanged(error);
         throw toPostgresStoreError(this.#deps.storeName, doing, error);
       });
     // This also fails if the handler swallowed a statement error, because PostgreSQL has aborted the transaction.
@@ -102,8 +109,18 @@ export class PostgresTransaction implements EffectTransaction<PostgresClient> {
     this.#connection.abort(new Error('the handler timed out'));
   }
 
+  #sendOwn(text: string, values: unknown[]): Promise<PostgresResult> {
+    const { prepared } = this.#deps;
+    const isPrepared = prepared?.isEnabled === true && !this.#mayLackStatements;
+    return isPrepared && prepared.canPipeline(this.#connection, values)
+      ? prepared.pipeline(this.#connection, [], { text, values })
+      : this.#connection.query(text, values);
+  }
+
   #query(given: QueryArguments): unknown {
-    const control = transactionControlOf(textOf(given), this.#deps.hasStandardStrings);
+    const text = textOf(given);
+    this.#mayLackStatements ||= DEALLOCATE_PATTERN.test(text);
+    const control = transactionControlOf(text, this.#deps.hasStandardStrings);
     const args = control === undefined ? given : withText(given, control.replacement);
     if (this.#state === 'ended') return this.#lateStatements.query(args, control);
     this.#joined.watch(control);

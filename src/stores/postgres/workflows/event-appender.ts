@@ -6,7 +6,7 @@ import { seconds } from '../../../core/base/options.js';
 import { endsWithin } from '../../../core/base/waits.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { WorkflowKey, WorkflowStore } from '../../../ports/workflow-store.js';
-import { MAX_GROUPED_CALL_JSON_LENGTH } from './call-batcher.js';
+import { MAX_GROUPED_CALL_JSON_LENGTH } from '../database/call-batcher.js';
 import type { QueuedCommand } from './command-appender.js';
 import { serializeWorkflowKey } from './workflow-rows.js';
 

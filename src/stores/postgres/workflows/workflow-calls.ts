@@ -11,7 +11,7 @@ import type {
   WorkflowStore,
   WorkflowWrite,
 } from '../../../ports/workflow-store.js';
-import { MAX_GROUPED_CALL_JSON_LENGTH, type GroupedCall } from './call-batcher.js';
+import { MAX_GROUPED_CALL_JSON_LENGTH, type GroupedCall } from '../database/call-batcher.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import {
   toAttributeIndexKey,

@@ -7,7 +7,7 @@ import {
   CallBatcher,
   MAX_GROUPED_CALL_JSON_LENGTH,
   type GroupedCall,
-} from '../../../../src/stores/postgres/workflows/call-batcher.js';
+} from '../../../../src/stores/postgres/database/call-batcher.js';
 import { EventAppender } from '../../../../src/stores/postgres/workflows/event-appender.js';
 import { runLocked } from '../../../../src/stores/postgres/database/locked-statement.js';
 import { OutboxStatements } from '../../../../src/stores/postgres/outbox/outbox-statements.js';

@@ -29,6 +29,10 @@ export interface CallBatcherOptions<Call, Result> {
   readonly clock: Clock;
   /** Whether identical calls share a result. A read that has not been sent yet is as fresh as a new one. */
   readonly sharesResults?: boolean | undefined;
+  /** @default 32 */
+  readonly maxCallsPerGroup?: number | undefined;
+  /** Whether a call waits for a queued call with its key, and shares its failure. Otherwise it runs alone at once. */
+  readonly keepsKeyOrder?: boolean | undefined;
   /** Resolves in the next turn of the real event loop. */
   readonly nextTick: () => Promise<void>;
   /** Runs the calls atomically, and returns their results in order. A call without a result is then run alone. */
@@ -55,6 +59,7 @@ export class CallBatcher<Call extends GroupedCall, Result> {
   run(call: Call): Promise<Result> {
     const queued = this.#queuedCallByKey.get(call.key);
     if (this.#options.sharesResults === true && queued?.call.argumentsJson === call.argumentsJson) return queued.result;
+    if (this.#options.keepsKeyOrder === true && queued !== undefined) return queued.result.then(() => this.run(call));
     if (call.argumentsJson.length > MAX_GROUPED_CALL_JSON_LENGTH || queued !== undefined) {
       return this.#options.runSingle(call);
     }
@@ -79,9 +84,10 @@ export class CallBatcher<Call extends GroupedCall, Result> {
   }
 
   #takeGroup(): readonly QueuedCall<Call, Result>[] {
+    const { maxCallsPerGroup = MAX_CALLS_PER_GROUP } = this.#options;
     const group: QueuedCall<Call, Result>[] = [];
     for (const [key, waiting] of this.#queuedCallByKey) {
-      const maxCalls = isSameSeries(group.at(-1)?.call, waiting.call) ? 2 * MAX_CALLS_PER_GROUP : MAX_CALLS_PER_GROUP;
+      const maxCalls = isSameSeries(group.at(-1)?.call, waiting.call) ? 2 * maxCallsPerGroup : maxCallsPerGroup;
       if (group.length >= maxCalls) break;
       this.#queuedCallByKey.delete(key);
       group.push(waiting);
