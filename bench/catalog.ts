@@ -3,17 +3,20 @@ import { attemptStoreBenchmark } from './runtime/attempt-store-benchmark.js';
 import { brokerBenchmark } from './broker/broker-benchmark.js';
 import { decodingBenchmark } from './codecs/decoding-benchmark.js';
 import { durableBenchmark } from './broker/durable-benchmark.js';
+import { encodingBenchmark } from './codecs/encoding-benchmark.js';
 import { heldBenchmark } from './runtime/held-benchmark.js';
 import { idempotencyStoreBenchmark } from './runtime/idempotency-store-benchmark.js';
 import { largeInputBenchmark } from './workflow/large-input-benchmark.js';
 import { orderingBenchmark } from './runtime/ordering-benchmark.js';
 import { orderingWireBenchmark } from './wire/ordering-wire-benchmark.js';
+import { postgresInboxBenchmarks } from './inbox/postgres-benchmarks.js';
 import { recoveryBenchmark } from './broker/recovery-benchmark.js';
 import { relayBenchmarks } from './outbox/relay-benchmark.js';
 import { routingBenchmark } from './runtime/routing-benchmark.js';
 import { runtimeBenchmark } from './runtime/runtime-benchmark.js';
 import { scaleBenchmarks } from './scale/scale-benchmark.js';
 import { scopeBenchmark } from './runtime/scope-benchmark.js';
+import { sqliteInboxBenchmarks } from './inbox/sqlite-benchmark.js';
 import { startupBenchmark } from './package/startup-benchmark.js';
 import { tableBenchmark } from './wire/table-benchmark.js';
 import { telemetryBenchmark } from './telemetry/telemetry-benchmark.js';
@@ -30,6 +33,7 @@ import { projectBenchmarks } from './worker/project-benchmark.js';
 import { publishBenchmark } from './worker/publish-benchmark.js';
 import { segmentsBenchmark } from './worker/segments-benchmark.js';
 import { shareBenchmark } from './worker/share-benchmark.js';
+import { startBenchmark } from './worker/start-benchmark.js';
 import { throughputBenchmarks } from './worker/throughput-benchmark.js';
 import { chainBenchmarks } from './workflow/chain-benchmarks.js';
 import { rehearseBenchmark } from './workflow/rehearse-benchmark.js';
@@ -42,8 +46,10 @@ export const BENCHMARKS: readonly Benchmark[] = [
   ...throughputBenchmarks,
   avroBenchmark,
   decodingBenchmark,
+  encodingBenchmark,
   ...dashboardBenchmarks,
   shareBenchmark,
+  startBenchmark,
   segmentsBenchmark,
   publishBenchmark,
   ...latencyBenchmarks,
@@ -62,6 +68,8 @@ export const BENCHMARKS: readonly Benchmark[] = [
   orderingWireBenchmark,
   transactionalBenchmark,
   attemptStoreBenchmark,
+  ...postgresInboxBenchmarks,
+  ...sqliteInboxBenchmarks,
   idempotencyStoreBenchmark,
   largeInputBenchmark,
   ...relayBenchmarks,

@@ -6,6 +6,7 @@ import type * as Embedded from '../../src/embedded.js';
 import type * as Core from '../../src/index.js';
 import type * as Otel from '../../src/otel.js';
 import type * as Postgres from '../../src/postgres.js';
+import type * as Sqlite from '../../src/sqlite.js';
 import type * as Wire from '../../src/wire.js';
 import type * as Workflow from '../../src/workflow.js';
 import type { Variant } from './variant.js';
@@ -18,6 +19,7 @@ interface EntryPoints {
   readonly index: typeof Core;
   readonly otel: typeof Otel;
   readonly postgres: typeof Postgres;
+  readonly sqlite: typeof Sqlite;
   readonly wire: typeof Wire;
   readonly workflow: typeof Workflow;
 }

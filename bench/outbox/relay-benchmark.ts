@@ -1,12 +1,10 @@
 // Rows per second while the relay drains a backlog from PostgreSQL to a real broker. To compare with another version,
 // set PULSEWORK_BENCH_OTHER_BUILD to a built checkout of it.
-import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
-import type * as Server from '../../test/support/servers/postgres/postgres-server.js';
 import { loadEntryPoint, otherBuildProblem, type Build } from '../harness/builds.js';
+import { databaseUrl, newSchemaName, prepareDatabase } from '../harness/database.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
-import { requiredVariable } from '../wire/wire-broker.js';
 import { newTopic } from '../wire/wire-load.js';
 import { QUIET, prepareLink, serviceUrlOf } from '../worker/setup.js';
 
@@ -14,8 +12,6 @@ const ROWS = 50_000;
 const KEYS = 1_000;
 /** A round ends after this long, or when the backlog is empty. */
 const ROUND_MS = 5_000;
-const DATABASE = 'PULSEWORK_BENCH_OUTBOX_DATABASE';
-const SERVER_MODULE = '../../test/support/servers/postgres/postgres-server.js';
 
 export const relayBenchmarks: readonly Benchmark[] = [0, 1].map((eachWayMs) => ({
   name: `outbox/${eachWayMs}ms`,
@@ -33,21 +29,12 @@ export const relayBenchmarks: readonly Benchmark[] = [0, 1].map((eachWayMs) => (
   ],
 }));
 
-async function prepareDatabase(): Promise<string | undefined> {
-  const { PostgresServer, postgresMissing } = (await import(SERVER_MODULE)) as typeof Server;
-  const missing = postgresMissing();
-  if (missing === undefined) {
-    process.env[DATABASE] ??= (await PostgresServer.start({ fsync: 'on', full_page_writes: 'on' })).url;
-  }
-  return missing;
-}
-
 async function drainBacklog(build: Build, eachWayMs: number): Promise<Measurement> {
   const { Runtime, topic } = await loadEntryPoint('index', build);
   const { postgresOutbox } = await loadEntryPoint('postgres', build);
   const { wire } = await loadEntryPoint('wire', build);
-  const pool = new pg.Pool({ connectionString: requiredVariable(DATABASE) });
-  const schema = `bench_${randomBytes(6).toString('hex')}`;
+  const pool = new pg.Pool({ connectionString: databaseUrl() });
+  const schema = newSchemaName();
   const outbox = postgresOutbox({ pool, schema });
   await outbox.open();
   const orders = topic(newTopic());

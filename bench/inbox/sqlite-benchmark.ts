@@ -1,0 +1,95 @@
+// The CPU time of `effects` on SQLite, beside a hand-written inbox that is as durable.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Delivery, Topic } from '../../src/index.js';
+import { findSqliteDriver } from '../../src/stores/sqlite/database/find-sqlite-driver.js';
+import type { SqliteDatabase, SqliteDatabaseClass } from '../../src/stores/sqlite/database/sqlite-driver.js';
+import { loadEntryPoint, onBothBuilds, type Build } from '../harness/builds.js';
+import { Stopwatch } from '../harness/stopwatch.js';
+import type { Benchmark } from '../harness/variant.js';
+import { SUBSCRIPTION, afterSetUp, startHandler, type Meter, type Payment, type Round } from './inbox-load.js';
+
+type Place = 'file' | 'memory';
+
+interface Statement {
+  run(...parameters: unknown[]): { readonly changes: number | bigint };
+}
+
+const MESSAGES = 1_000;
+const TTL_MS = 86_400_000;
+const BY_HAND = 'hand-written inbox';
+const FOLDER = 'PULSEWORK_BENCH_SQLITE_FOLDER';
+
+/** In memory, no disk hides the cost of the statements. */
+export const sqliteInboxBenchmarks: readonly Benchmark[] = (['file', 'memory'] as const).map((place) => ({
+  name: `inbox/sqlite/${place}`,
+  processes: 1,
+  rounds: 7,
+  prepare: prepareFolder,
+  variants: [
+    { name: BY_HAND, warmUpRounds: 5, measure: afterSetUp(() => startOwnInbox(place)) },
+    ...onBothBuilds((build) => ({
+      name: 'effects',
+      warmUpRounds: 5,
+      baseline: BY_HAND,
+      measure: afterSetUp(() => startEffects(build, place)),
+    })),
+  ],
+}));
+
+const meter: Meter = async () => {
+  const stopwatch = new Stopwatch();
+  return async () => stopwatch.perMessage(MESSAGES);
+};
+
+async function prepareFolder(): Promise<undefined> {
+  const folder = mkdtempSync(join(tmpdir(), 'pulsework-bench-'));
+  process.once('exit', () => rmSync(folder, { recursive: true }));
+  process.env[FOLDER] = folder;
+}
+
+async function openDatabase(place: Place): Promise<SqliteDatabase> {
+  const addon = process.env['PULSEWORK_BETTER_SQLITE3'];
+  const Database = addon ? (createRequire(import.meta.url)(addon) as SqliteDatabaseClass) : await findSqliteDriver();
+  const database = new Database(place === 'file' ? join(process.env[FOLDER] ?? '', `${process.pid}.db`) : ':memory:');
+  database.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA busy_timeout = 5000;
+    CREATE TABLE ledger (id TEXT, cents INTEGER);
+    CREATE TABLE inbox (id TEXT PRIMARY KEY, until_ms INTEGER); CREATE INDEX inbox_until ON inbox (until_ms)`);
+  return database;
+}
+
+/** Prepares the statement for each message, as the guide does. */
+function book(tx: SqliteDatabase, { id, cents }: Payment): void {
+  (tx.prepare('INSERT INTO ledger VALUES (?, ?)') as Statement).run(id, cents);
+}
+
+async function startOwnInbox(place: Place): Promise<Round> {
+  const { defineHandler, success } = await loadEntryPoint('index', 'this build');
+  const database = await openDatabase(place);
+  const claim = database.prepare('INSERT OR IGNORE INTO inbox VALUES (?, ?)') as Statement;
+  const handle = ({ payload }: Delivery<Payment>) => {
+    database.exec('BEGIN IMMEDIATE');
+    if (claim.run(payload.id, Date.now() + TTL_MS).changes > 0) book(database, payload);
+    database.exec('COMMIT');
+    return success();
+  };
+  const handlerFor = (source: Topic<Payment>) =>
+    defineHandler({ name: 'book', source, subscription: SUBSCRIPTION, handle });
+  return startHandler('this build', handlerFor, { count: MESSAGES, meter });
+}
+
+async function startEffects(build: Build, place: Place): Promise<Round> {
+  const { defineHandler, effects, success } = await loadEntryPoint('index', build);
+  const { sqliteEffects } = await loadEntryPoint('sqlite', build);
+  const store = sqliteEffects({ database: await openDatabase(place) });
+  const inbox = effects({ key: ({ payload }: Delivery<Payment>) => payload.id, store, ttlMs: TTL_MS });
+  const handle = (delivery: Delivery<Payment>) => {
+    book(inbox.transaction(delivery), delivery.payload);
+    return success();
+  };
+  const handlerFor = (source: Topic<Payment>) =>
+    defineHandler({ name: 'book', source, subscription: SUBSCRIPTION, effects: inbox, handle });
+  return startHandler(build, handlerFor, { count: MESSAGES, meter });
+}
