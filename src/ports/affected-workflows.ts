@@ -5,7 +5,7 @@ export const MAX_AFFECTED_WORKFLOWS = 100;
 
 export interface AffectedWorkflows {
   readonly name: string;
-  readonly problem: 'failing' | 'hanging' | 'queue' | 'paused' | 'ticks' | 'held';
+  readonly problem: 'failing' | 'hanging' | 'queue' | 'paused' | 'ticks' | 'held' | 'child';
   /** Workflows move between workers, so a reader counts the distinct hashes. Empty if the whole type is affected. */
   readonly idHashes: readonly string[];
 }

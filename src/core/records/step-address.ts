@@ -45,6 +45,8 @@ export interface StepDonePayload {
   readonly isExpired?: boolean | undefined;
   /** The request became a dead letter, so its effect is unknown. The reader derives this from the event's id. */
   readonly isAbandoned?: boolean | undefined;
+  /** With `isAbandoned`: the handler returned `poison()` or could not decode the request, so it had no effect. */
+  readonly isRefusal?: boolean | undefined;
   /** The handler met a value that would have changed on its way, so the run waits for a correction. */
   readonly hasRefusedValue?: boolean | undefined;
   /** The integers of the reply that JSON parsing has rounded. Its reader sets this. */

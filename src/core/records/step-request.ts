@@ -16,6 +16,8 @@ interface FailureReplyOptions {
   /** Whether to leave that subscription time to reply first. */
   readonly shouldDelayReply: boolean;
   readonly hasRefusedValue: boolean;
+  /** Whether the request is known to have had no effect. */
+  readonly isRefusal: boolean;
   readonly nowMs: number;
   readonly codec?: WorkflowCodec | undefined;
 }
@@ -55,7 +57,7 @@ export function readStepRequest(properties: MessageProperties): StepRequest | un
 function createFailureReply(
   { id, run, at, attempt, idempotencyKey }: StepAddress,
   message: string,
-  { mayHaveOtherExecutor, shouldDelayReply, hasRefusedValue, nowMs, codec }: FailureReplyOptions,
+  { mayHaveOtherExecutor, shouldDelayReply, hasRefusedValue, isRefusal, nowMs, codec }: FailureReplyOptions,
 ): EncodedMessage {
   const done: StepDonePayload = {
     run,
@@ -64,6 +66,7 @@ function createFailureReply(
     error: { name: 'Error', message },
     retry: false,
     ...(hasRefusedValue && { hasRefusedValue }),
+    ...(isRefusal && { isRefusal }),
   };
   const event = mayHaveOtherExecutor
     ? { eventId: `abandoned/${idempotencyKey}/${attempt}`, payload: { ...done, onlyFor: idempotencyKey } }

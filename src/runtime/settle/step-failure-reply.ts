@@ -2,8 +2,9 @@
 import { findRefusedValue } from '../../core/base/refused-value.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import { truncateErrorText, type Failure } from '../../core/outcome/failure-report.js';
+import { truncateErrorText } from '../../core/outcome/failure-report.js';
 import { redactedReason } from '../../core/outcome/redacted-error.js';
+import type { PermanentFailure } from '../../core/outcome/settlement.js';
 import { readStepRequest } from '../../core/records/step-request.js';
 import type { EncodingContext } from '../base/payload-encoder.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
@@ -37,7 +38,7 @@ export function rememberRejectedReply(plan: HandlerPlan, topic: string): void {
 /** Returns undefined if no workflow sent the message, or if the handler's `publishes` shows that it never replies. */
 export function buildStepFailureReply(
   { message: { properties }, originTopic }: DeliveryRecord,
-  failure: Failure,
+  { cause, failure }: Pick<PermanentFailure, 'cause' | 'failure'>,
   plan: HandlerPlan,
   {
     publishers,
@@ -62,6 +63,7 @@ export function buildStepFailureReply(
     mayHaveOtherExecutor: mayBeObserver,
     shouldDelayReply: isDelayed,
     hasRefusedValue: findRefusedValue(failure.error) !== undefined,
+    isRefusal: cause === 'poison' || cause === 'undecodable',
     nowMs,
     codec,
   });

@@ -7,6 +7,7 @@ import {
   type CommandEntry,
   type JournalError,
   type JournalNote,
+  type RollbackQuestion,
   type StreamWriter,
   type WorkflowWait,
 } from '../../core/records/workflow-journal.js';
@@ -73,6 +74,13 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
     if (entry.kind === 'completed' && entry.isDoneByHand === true && entry.keptMs === undefined) {
       return [line([describeWait({ command: 'compensate', name: commands[entry.at]?.name ?? '' }), 'done by hand'])];
     }
+    if ('isFailedByHand' in entry && !('keptMs' in entry)) {
+      return [
+        line([describeWait({ command: 'step', name: commands[entry.at]?.name ?? '' }), 'marked as failed by hand']),
+      ];
+    }
+    const question = 'at' in entry ? commands[entry.at]?.question : undefined;
+    if (question !== undefined) return entry.kind === 'stuck' ? [line(describeQuestionLine(question, commands))] : [];
     const entryAwaits = 'at' in entry ? awaits.get(entry.at) : undefined;
     if (entryAwaits === 'token') return [];
     const flag = waitFlagsOf(entryAwaits);
@@ -115,6 +123,15 @@ function describeMarker(
     return [['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`]];
   }
   return undefined;
+}
+
+function describeQuestionLine({ kind, about }: RollbackQuestion, commands: readonly CommandEntry[]): [string, string] {
+  const command = commands[about];
+  const subject = command === undefined ? `step ${about}` : describeWait(command);
+  return [
+    'rollback',
+    `waits, because ${subject} ${kind === 'unknown-effect' ? 'may have had its effect' : 'is not undone'}`,
+  ];
 }
 
 function describeStreamWriter(

@@ -18,7 +18,10 @@ export interface RunningStep {
   readonly idempotencyKey: string;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** Aborts on cancellation, termination, timeout, lease loss, or when the shutdown deadline passes. */
+  /**
+   * Aborts on cancellation, termination, timeout, lease loss, or when the shutdown deadline passes. A step with
+   * `compensate` has a minute to finish after a cancellation.
+   */
   readonly signal: AbortSignal;
   /** The progress that an earlier attempt last reported, or undefined. */
   readonly progress: unknown;
@@ -33,7 +36,7 @@ export interface RunningStep {
 export interface StepPolicy {
   /** Times out an attempt of a local step that does not call `heartbeat` for this long. @default none */
   readonly heartbeatTimeoutMs?: number | undefined;
-  /** The retry policy. Omitted fields use their defaults. @default 10 attempts, 1 s to 10 min */
+  /** The retry policy. Omitted fields use their defaults. @default 10 attempts, or 16 for a compensation and its step; 1 s to 10 min */
   readonly redelivery?: RedeliveryPolicyOptions | undefined;
   /**
    * Timeout per attempt, in milliseconds. On timeout the signal aborts. The attempt then fails when it ends, or at the
@@ -64,6 +67,9 @@ export interface StepOptions<Done> extends StepPolicy {
    * Undoes the step if the workflow later fails or is cancelled. Receives the step's result. Compensations run as
    * separate steps, in reverse order of completion. Pass `{ run, redelivery, timeoutMs }` to override the default
    * policy, or `{ topic, input }` to run the compensation in a handler.
+   *
+   * The step then goes on until it has a result, also after a cancellation, or makes the workflow `stuck`. Return
+   * `poison()` to say that it had no effect.
    * @default none
    */
   readonly compensate?:
@@ -76,12 +82,14 @@ export interface StepOptions<Done> extends StepPolicy {
    * compensates it only if it still returns a result. `rerun` runs it again to its end, so that its result can be
    * compensated, and makes the workflow `stuck` if its attempts run out. `finish` is for cleanup: no cancellation
    * rejects or aborts the step, and only `graceMs` or a termination stops it.
-   * @default 'stop'
+   * @default a step with `compensate` goes on within its attempts, and any other stops
    */
   readonly onCancel?: StepCancelMode | undefined;
   /**
-   * What happens when the step uses up its attempts. Set `fail` on a step whose failure the workflow catches.
-   * @default the workflow's `onStepExhausted`
+   * What happens when the step uses up its attempts. `hold` makes the workflow `stuck`. `fail` says that the step had no
+   * effect, so that a rollback does not wait at it.
+   * @default the workflow's `onStepExhausted`. Without that, a step with `compensate` holds. Any other fails, and a
+   * rollback waits at it for an operator.
    */
   readonly onExhausted?: 'fail' | 'hold' | undefined;
 }

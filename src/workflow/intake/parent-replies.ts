@@ -1,5 +1,5 @@
 // The replies to a workflow that has started a child or asked for a result. Each names the run that asked.
-import { hasEnded } from '../../core/records/workflow-journal.js';
+import { hasEnded, type LeftWork } from '../../core/records/workflow-journal.js';
 import type { WorkflowParent, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { ChildResult, EventMessage, StartEvent } from '../events/event-message.js';
 import { messageIdOf } from '../events/workflow-ids.js';
@@ -27,9 +27,20 @@ export function replyToParent(
 }
 
 /** The parent repeats a start while it has no result. A duplicate finds the parent's command closed. */
-export function resendChildResult(child: WorkflowRecord, { name, id, run, at }: WorkflowParent): IntakeResult {
+export function resendChildResult(
+  child: WorkflowRecord,
+  { name, id, run, at }: WorkflowParent,
+  leftWork: LeftWork | undefined,
+): IntakeResult {
   const eventId = messageIdOf({ record: child, idSeed: child.seed }, 'ended');
-  const payload: ChildResult = { run, at, seed: child.parentSeed, value: child.result, error: child.error };
+  const payload: ChildResult = {
+    run,
+    at,
+    seed: child.parentSeed,
+    value: child.result,
+    error: child.error,
+    ...leftWork,
+  };
   return { kind: 'reply', parent: name, reply: { v: 1, id, kind: 'child-ended', eventId, payload } };
 }
 

@@ -1,25 +1,109 @@
-// Reads from a journal which steps and compensations wait for an operator.
+// Reads from a journal which steps, compensations and questions wait for an operator.
 import {
   isCommandEntry,
   type CommandEntry,
   type JournalEntry,
   type JournalError,
+  type LateResult,
+  type UnknownEffect,
 } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { recordedKeyOf } from './recorded-keys.js';
 import { commandsWithUnansweredRequest } from './unanswered-requests.js';
 
-export interface StuckCompensation {
-  /** The command number of the compensation. */
+export type StuckKind =
+  /** A step has no result, and holds the run. */
+  | 'held-step'
+  /** The rollback waits at a step that has failed or timed out, but may have had its effect. */
+  | 'unknown-effect'
+  /** The rollback waits at a child whose work nothing undoes. */
+  | 'completed-child'
+  | 'failed-compensation';
+
+/** `done` says that a person has undone the step, and `failed` that the step had no effect. */
+export type Mark = 'done' | 'failed';
+
+export interface StuckStep {
+  readonly kind: StuckKind;
+  /** The number of the command that waits. */
   readonly at: number;
-  /** The name of the step or child that it undoes. */
+  /** The name of the step or child that this is about. */
   readonly stepName: string;
   readonly stepNumber: number;
   readonly error: JournalError;
-  /** The request of a remote compensation never expires, so its handler may still run it. */
+  /** The key that the provider has received. Undefined for a completed child. */
+  readonly idempotencyKey: string | undefined;
+  /** Set if this is about a child. */
+  readonly child: WorkflowKey | undefined;
+  /** Set for an unknown effect. It names the step inside a child. */
+  readonly effect: UnknownEffect | undefined;
+  /** What an attempt of a held step returned too late. Its compensation receives that if the step is marked as failed. */
+  readonly late: LateResult | undefined;
+  /** A handler may still run the request of a remote step or compensation. */
   readonly hasUnansweredRequest: boolean;
+  /** Whether `retry` can go forward from here. */
+  readonly canRetry: boolean;
 }
 
-/** Returns the error of each held step and stuck compensation, by command number. */
-export function stuckErrorsOf(journal: readonly JournalEntry[]): ReadonlyMap<number, JournalError> {
+type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
+
+const MARKS_BY_KIND: Readonly<Record<StuckKind, readonly Mark[]>> = {
+  'held-step': ['failed'],
+  'unknown-effect': ['failed', 'done'],
+  'completed-child': ['done'],
+  'failed-compensation': ['done'],
+};
+
+export function acceptsMark(kind: StuckKind, mark: Mark): boolean {
+  return MARKS_BY_KIND[kind].includes(mark);
+}
+
+/** Returns nothing unless the run is stuck. */
+export function stuckStepsOf(run: Run): readonly StuckStep[] {
+  const { record, journal } = run;
+  if (record.status !== 'stuck') return [];
+  const errors = stuckErrorsOf(journal);
+  const commands = journal.filter(isCommandEntry);
+  const unanswered = new Set(commandsWithUnansweredRequest(journal));
+  const lateResults = new Map(journal.flatMap((entry) => ('late' in entry ? [[entry.at, entry.late] as const] : [])));
+  return commands.flatMap((command) => {
+    const error = errors.get(command.at);
+    if (error === undefined) return [];
+    return toStuckStep(command, commands, {
+      error,
+      idempotencyKey: recordedKeyOf(run, command),
+      late: lateResults.get(command.at),
+      hasUnansweredRequest: unanswered.has(command),
+    });
+  });
+}
+
+/** @param facts those of `command` itself */
+export function toStuckStep(
+  command: CommandEntry,
+  commands: readonly CommandEntry[],
+  facts: Pick<StuckStep, 'error' | 'idempotencyKey' | 'late' | 'hasUnansweredRequest'>,
+): StuckStep {
+  const { at, name: stepName, question } = command;
+  const kind = question?.kind ?? (command.command === 'step' ? 'held-step' : 'failed-compensation');
+  const stepNumber = stepNumberOf(command);
+  const childId = commands[stepNumber]?.child;
+  const hasUndone = (): boolean => commands.some((each) => each.undoes !== undefined && each.at > stepNumber);
+  return {
+    ...facts,
+    kind,
+    at,
+    stepName,
+    stepNumber,
+    idempotencyKey: question === undefined ? facts.idempotencyKey : question.effect?.idempotencyKey,
+    child: childId === undefined ? undefined : { name: stepName, id: childId },
+    effect: question?.effect,
+    canRetry: kind === 'unknown-effect' && !hasUndone(),
+  };
+}
+
+/** Returns the error of each command that waits for an operator, by command number. */
+function stuckErrorsOf(journal: readonly JournalEntry[]): ReadonlyMap<number, JournalError> {
   const errors = new Map<number, JournalError>();
   for (const entry of journal) {
     if (entry.kind === 'resumed') errors.clear();
@@ -29,18 +113,7 @@ export function stuckErrorsOf(journal: readonly JournalEntry[]): ReadonlyMap<num
   return errors;
 }
 
-export function stuckCompensationsOf(journal: readonly JournalEntry[]): readonly StuckCompensation[] {
-  const errors = stuckErrorsOf(journal);
-  const unanswered = new Set(commandsWithUnansweredRequest(journal));
-  return journal.filter(isCommandEntry).flatMap((command) => {
-    const { at, name: stepName } = command;
-    const error = errors.get(at);
-    if (command.command !== 'compensate' || error === undefined) return [];
-    return { at, stepName, stepNumber: stepNumberOf(command), error, hasUnansweredRequest: unanswered.has(command) };
-  });
-}
-
-/** A compensation goes by the number of its step, unless an old journal lacks that. */
-export function stepNumberOf({ at, undoes }: CommandEntry): number {
-  return undoes ?? at;
+/** A compensation or question goes by the number of its step, unless an old journal lacks that. */
+export function stepNumberOf({ at, undoes, question }: CommandEntry): number {
+  return undoes ?? question?.about ?? at;
 }

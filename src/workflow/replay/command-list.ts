@@ -17,6 +17,7 @@ import { CollectCommand } from './commands/collect.js';
 import { PublishCommand } from './commands/publish.js';
 import { StepCommand } from './commands/step.js';
 import { PatchCommand, SignalCommand, SleepCommand } from './commands/waits.js';
+import { endsBlockedRun } from './turns.js';
 
 interface CommandListHost extends CommandContext {
   readonly promises: PromiseScope;
@@ -32,6 +33,8 @@ export class CommandList {
   recorded: readonly CommandEntry[] = [];
   /** Whether the code has ever waited for a condition. */
   hasConditions = false;
+  /** Whether the code has ever issued a step or child with `compensate`. */
+  hasCompensate = false;
   readonly #host: CommandListHost;
   /** Settled commands are pruned on each read. */
   #mayBeOpen: Command[] = [];
@@ -59,7 +62,7 @@ export class CommandList {
 
   expect(journal: readonly JournalEntry[]): void {
     this.recorded = journal.filter(isCommandEntry);
-    const end = journal.findIndex((entry) => entry.kind === 'cancelled' && entry.wasBlocked === true);
+    const end = journal.findIndex(endsBlockedRun);
     if (end >= 0) this.#countWhenBlocked = journal.slice(0, end).filter(isCommandEntry).length;
   }
 
@@ -93,6 +96,7 @@ export class CommandList {
     const command = this.create(name, isRecordedChild ? { ...work, child: { ...work.child, id } } : work);
     if (recorded !== undefined) this.#compare(command, recorded);
     if (work.command === 'signal' && work.condition !== undefined) this.hasConditions = true;
+    if (command.compensate !== undefined) this.hasCompensate = true;
     this.all.push(command);
     this.#mayBeOpen.push(command);
     return command;

@@ -1,25 +1,28 @@
 // Fails, stops and withdraws the commands of a run, and issues their compensations. `stop-rules.ts` says what a stop
 // means for each command, and this class does that.
 import { fromStoredValue } from '../define/plain-value.js';
-import { isCancellation, workflowCancelledError } from '../define/workflow-errors.js';
+import { isCancellation, isTimeout, workflowCancelledError } from '../define/workflow-errors.js';
 import type { Cancellation } from './cancellation.js';
 import type { CancellationScope } from './cancellation-scope.js';
 import type { Command } from './command.js';
 import type { WorkflowCommandSpec } from './command-specs.js';
 import { isChild, type ChildCommand } from './commands/child.js';
 import { isStep, type StepCommand } from './commands/step.js';
-import { Compensations, toCompensationStepSpec } from './compensations.js';
+import { Compensations, toCompensationStepSpec, type CompensationsHost, type RollbackWork } from './compensations.js';
 import type { EarlierRun } from './earlier-run.js';
 import { actionOnCancel, actionOnRunClose, actionOnScopeStop } from './stop-rules.js';
 
-interface SettlerHost {
+interface SettlerHost extends CompensationsHost {
+  readonly nowMs: number;
   readonly open: readonly Command[];
   readonly resultsFromEarlierRun: EarlierRun | undefined;
   issue(name: string, work: WorkflowCommandSpec): Command;
+  /** Returns the numbers of the commands that an error comes from. */
+  causesOf(error: unknown): readonly number[];
 }
 
 export class CommandSettler {
-  readonly compensations: Compensations = new Compensations();
+  readonly compensations: Compensations;
   /** Children stopped since the last entry. They must be sent a cancel event. */
   readonly childrenToCancel: ChildCommand[] = [];
   /** Steps stopped since the last entry. Their running attempts must be aborted. */
@@ -32,6 +35,7 @@ export class CommandSettler {
   constructor(host: SettlerHost, cancellation: Cancellation) {
     this.#host = host;
     this.#cancellation = cancellation;
+    this.compensations = new Compensations(host);
   }
 
   /** Compensates a late success first, because the method may catch the error and assume that nothing happened. */
@@ -54,6 +58,7 @@ export class CommandSettler {
     for (const command of this.#host.open) {
       const action = actionOnCancel(command);
       if (action === 'ignore') continue;
+      this.#noteStop(command, this.#cancellation.hasTimedOut);
       this.#cancelChild(command);
       if (action === 'await') this.#cancellation.deferUntilSettled(command);
       if (action !== 'reject') continue;
@@ -81,6 +86,7 @@ export class CommandSettler {
   /** Stops a command of a cancelled or failed scope. */
   stopInScope(command: Command, reason: Error): void {
     if (command.stopReason !== undefined) return;
+    this.#noteStop(command, isTimeout(reason));
     command.stopReason = reason;
     this.#abortStep(command);
     this.#cancelChild(command);
@@ -92,6 +98,7 @@ export class CommandSettler {
 
   /** Ends a step without waiting for its attempt. */
   drop(command: Command, reason: Error): void {
+    if (command.stopReason === undefined) this.#noteStop(command, isTimeout(reason));
     command.stopReason ??= reason;
     this.#abortStep(command);
     this.fail(command, command.stopReason);
@@ -118,16 +125,37 @@ export class CommandSettler {
     }
   }
 
-  /** Returns the action that issues the next compensation, if one is left. @param scope @default the whole workflow */
-  nextCompensation(scope?: CancellationScope): (() => Command) | undefined {
-    const next = this.compensations.takeLast(scope);
-    if (next === undefined) return undefined;
-    return () => {
-      const work = { command: 'compensate', step: next.undo, undoes: next.command.at } as const;
-      const command = this.#host.issue(next.command.name, scope === undefined ? work : { ...work, isScoped: true });
-      command.scope = scope ?? command.scope;
-      return command;
-    };
+  /**
+   * Returns the action that issues the next compensation or questions, if any are left. Its promise resolves at their end.
+   * @param error what began the rollback
+   * @param scope @default the whole workflow
+   */
+  nextCompensation(error: unknown, scope?: CancellationScope): (() => Promise<unknown>) | undefined {
+    const [first, ...others] = this.compensations.takeNext(scope);
+    if (first === undefined) return undefined;
+    const causes = first.work.question?.kind === 'unknown-effect' ? this.#host.causesOf(error) : [];
+    const issue = (next: RollbackWork): Promise<unknown> => this.#issueInRollback(next, causes, scope).promise;
+    return () => (others.length === 0 ? issue(first) : Promise.all([first, ...others].map(issue)));
+  }
+
+  #issueInRollback(
+    { subject, work }: RollbackWork,
+    causes: readonly number[],
+    scope: CancellationScope | undefined,
+  ): Command {
+    const command = this.#host.issue(subject.name, {
+      ...work,
+      ...(scope && { isScoped: true }),
+      ...(work.question && causes.length > 0 && { question: { ...work.question, causes } }),
+    });
+    command.scope = scope ?? command.scope;
+    return command;
+  }
+
+  #noteStop(command: Command, hasTimedOut: boolean): void {
+    if (command.isCleanup) return;
+    command.isStoppedByTimeout ||= hasTimedOut;
+    if (isStep(command) && command.kind === 'step') this.compensations.unknownEffects.onStopped(command);
   }
 
   #abortStep(command: Command): void {
@@ -135,8 +163,8 @@ export class CommandSettler {
   }
 
   #cancelChild(command: Command): void {
-    if (!isChild(command) || command.isWait || command.isCancelSent) return;
-    command.isCancelSent = true;
+    if (!isChild(command) || command.isWait || command.cancelledMs !== undefined) return;
+    command.cancelledMs = this.#host.nowMs;
     this.childrenToCancel.push(command);
   }
 }

@@ -2,9 +2,10 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { MessageOptions } from '../../core/message/message.js';
 import type { RedeliveryPolicy } from '../../core/outcome/redelivery-policy.js';
+import type { JournalError, RollbackQuestion } from '../../core/records/workflow-journal.js';
 import type { Topic } from '../../core/message/topic.js';
 import type { EffectStore } from '../../ports/effect-store.js';
-import type { Compensation, RunningStep } from '../define/step-options.js';
+import type { Compensation, RunningStep, StepCancelMode } from '../define/step-options.js';
 
 export interface RemoteStepSpec {
   readonly topic: Topic<never>;
@@ -16,6 +17,8 @@ export interface RemoteStepSpec {
 
 export interface ResolvedStepPolicy {
   readonly policy: RedeliveryPolicy;
+  /** The code has set `maxDeliveries`, so no default replaces it. */
+  readonly hasOwnLimit?: boolean | undefined;
   readonly heartbeatTimeoutMs?: number | undefined;
   /** Set on a transactional step, and on its local compensation. */
   readonly effects?: EffectStore<object> | undefined;
@@ -45,6 +48,8 @@ export interface StepSpec extends ResolvedStepPolicy {
   readonly remote?: RemoteStepSpec | undefined;
   readonly mapRole?: MapRole | undefined;
   readonly onExhausted?: 'fail' | 'hold' | undefined;
+  readonly onCancel?: StepCancelMode | undefined;
+  /** Set by `onCancel: 'rerun'` and `'finish'`. */
   readonly rerunsOnCancel?: boolean | undefined;
   /** Set by `onCancel: 'finish'`. */
   readonly isCleanup?: boolean | undefined;
@@ -92,6 +97,14 @@ export interface StepWork {
   readonly step: StepSpec;
   readonly undoes?: number;
   readonly isScoped?: true;
+  readonly question?: QuestionSpec;
+}
+
+export interface QuestionSpec extends RollbackQuestion {
+  /** Why the rollback waits. */
+  readonly error: JournalError;
+  /** Code that was deployed after the question has made an answer needless. */
+  readonly isAnsweredByCode: boolean;
 }
 
 export interface SleepWork {

@@ -13,20 +13,24 @@ import type {
 import type { CancellationScope } from './cancellation-scope.js';
 import type { ResolvedCompensation } from './command-specs.js';
 import type { JournalFormat } from './journal-format.js';
-import type { WorkflowOptions } from '../define/definition.js';
 import type { SettlingRule } from './settling-rule.js';
+import type { StepDefaults } from './step-defaults.js';
 
 /** What the commands of one run share. */
 export interface CommandContext extends Pick<JournalFormat, 'has'> {
   readonly record: { readonly seed: string };
-  readonly workflow: { readonly options: Pick<WorkflowOptions, 'onStepExhausted' | 'stepTimeoutMs'> };
+  readonly workflow: { readonly options: StepDefaults };
   readonly settlingRule: SettlingRule;
+  readonly sagaRule: SettlingRule;
+  /** Whether a failure could undo something: the code has used `compensate`, or an ancestor has. */
+  readonly isSaga: boolean;
   /** False once the run is ending. */
   readonly isMethodRunning: boolean;
   /** Also false while the code has yet to receive a cancellation. */
   readonly acceptsUpdates: boolean;
   /** Applied to errors before they are recorded. */
   readonly redact: Redact | undefined;
+  idempotencyKeyOf(at: number): string;
 }
 
 function ignore(): void {
@@ -61,6 +65,10 @@ export abstract class Command {
   hasLostRace = false;
   /** The command outlived a cancellation, which the code that awaits it must still receive. */
   owesCancellation = false;
+  /** No option has asked for it, but the command outlives its stop, because a rollback needs to know its end. */
+  isAwaitedBySaga = false;
+  /** The timeout of the workflow or of a scope has stopped the command. */
+  isStoppedByTimeout = false;
   #resolve!: (value: unknown) => void;
   #reject!: (error: Error) => void;
 
@@ -78,6 +86,11 @@ export abstract class Command {
   /** Whether the command is withdrawn at the end of a grace period, although a cancellation would await it. */
   get endsWithGracePeriod(): boolean {
     return false;
+  }
+
+  /** Whether the code receives the workflow's cancellation in place of the command's end, whatever that is. */
+  get endsAsCancelled(): boolean {
+    return this.isAwaitedBySaga && this.owesCancellation && this.stopReason === undefined;
   }
 
   /** The fields of the command's journal entry that depend on its kind. */

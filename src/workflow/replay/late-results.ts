@@ -1,6 +1,7 @@
 // Decides how the journal keeps the result of an attempt that returned after its timeout, so that it is compensated.
 //
-// A step with `onCancel: 'rerun'` does not run again once it has a `late` result. A stall may end the step's own timers,
+// A stopped step does not run again once it has a `late` result, unless that is marked as aborted. With
+// `onCancel: 'rerun'`, release 1.9.0 runs the step again too, but does not know that mark. A stall may end the step's own timers,
 // so the result of such an attempt is stored as `doubtful` instead. It becomes the `late` result if the step fails
 // permanently. Every other result must stay `late`, because older workers ignore `doubtful` and would miss the refund.
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
@@ -28,13 +29,13 @@ export function withDoubtfulResult(entry: JournalEntry, commands: readonly Comma
 }
 
 /**
- * No release reads a late result from the entry of a hold, so a failed attempt before that entry must carry it. A step
- * that reruns on a cancellation gets its result from the rerun, because an aborted attempt may return anything.
+ * Release 1.9.0 reads no late result from the entry of a hold, so a failed attempt before that entry must carry it. A step
+ * with `onCancel: 'rerun'` gets its result from the rerun, and a step that a saga awaits is beyond that release's reach.
  */
 export function lateResultBeforeHold(entry: JournalEntry, commands: readonly Command[]): JournalEntry | undefined {
   if (entry.kind !== 'stuck' || entry.late === undefined) return undefined;
   const { at, atMs, error, late } = entry;
   const command = commands[at];
-  if (!isStep(command) || command.step.rerunsOnCancel === true) return undefined;
+  if (!isStep(command) || command.step.rerunsOnCancel === true || command.isAwaitedBySaga) return undefined;
   return { kind: 'attempt-failed', at, attempt: command.attempts, atMs, spent: true, nextMs: atMs, error, late };
 }

@@ -5,7 +5,13 @@ import { deferred } from '../../core/base/waits.js';
 import type { JournalNote } from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import type { ScopeOptions } from '../define/definition.js';
-import { WorkflowError, isProgrammingError, scopeCancelledError, timedOutError } from '../define/workflow-errors.js';
+import {
+  WorkflowError,
+  isProgrammingError,
+  isTimeout,
+  scopeCancelledError,
+  timedOutError,
+} from '../define/workflow-errors.js';
 import { CancellationScope } from './cancellation-scope.js';
 import type { Command } from './command.js';
 import type { SleepWork, WorkflowCommandSpec } from './command-specs.js';
@@ -271,8 +277,7 @@ export class CancellationScopes {
 
   /** Code that handles the timeout of a nested scope must not take an outer deadline for it. */
   #reasonForNested({ name }: CancellationScope, reason: Error): Error {
-    const isTimeout = reason instanceof WorkflowError && reason.code === 'WORKFLOW_TIMED_OUT';
-    if (!isTimeout || !this.#host.has('ownsDeadlineErrors')) return reason;
+    if (!isTimeout(reason) || !this.#host.has('ownsDeadlineErrors')) return reason;
     const message = `scope ${JSON.stringify(name)} was cancelled, because ${reason.message}`;
     return new WorkflowError('WORKFLOW_SCOPE_CANCELLED', message, { cause: reason });
   }

@@ -1,28 +1,37 @@
-// Before format 6, a stop dropped a rerun between its attempts, and the remaining items of a `flow.map` for cleanup.
-// A failing retry also dropped the kept results that it had yet to receive.
-// A run adopts the present rule in the first new turn in which it makes a difference, and records that in a marker.
-// Earlier turns replay as they were.
+// A rule that lets work finish which an earlier release would drop. A run adopts the rule in the first new turn in which
+// it makes a difference, and records that in a marker. Earlier turns replay as they were.
+//
+// settlingAfterStop  Before format 6, a stop dropped a rerun between its attempts, and the remaining items of a
+//                    `flow.map` for cleanup. A failing retry also dropped the kept results that it had yet to receive.
+// sagaRules          Before format 8, a stop dropped a step with `compensate` and a child without it, and a rollback
+//                    asked no questions.
 import { createMarker, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type { JournalFormat } from './journal-format.js';
 import { lastFinishedTurn } from './turns.js';
 
 type Host = Pick<JournalFormat, 'has'> & { readonly turn: number };
 
+const MARKER_FIELD_BY_FEATURE = { settlingAfterStop: 'settlesFromTurn', sagaRules: 'sagaFromTurn' } as const;
+
+type Feature = keyof typeof MARKER_FIELD_BY_FEATURE;
+
 export class SettlingRule {
   readonly #host: Host;
+  readonly #feature: Feature;
   #firstTurn = 0;
   #state: 'unused' | 'adopted' | 'recorded' = 'unused';
 
-  constructor(host: Host) {
+  constructor(host: Host, feature: Feature) {
     this.#host = host;
+    this.#feature = feature;
   }
 
-  /** Call when the replay begins. */
-  expect(journal: readonly JournalEntry[]): void {
-    const marker = journal.find((entry): entry is CommandEntry => 'settlesFromTurn' in entry);
+  /** Call when the replay begins. @param mayLackTurns whether the last events may have been stored without their turns */
+  expect(journal: readonly JournalEntry[], mayLackTurns: boolean): void {
+    const field = MARKER_FIELD_BY_FEATURE[this.#feature];
+    const marker = journal.find((entry): entry is CommandEntry => field in entry);
     if (marker !== undefined) this.#state = 'recorded';
-    // A paused run stores the results of steps without their turns, as a blocked one does.
-    this.#firstTurn = marker?.settlesFromTurn ?? lastFinishedTurn(journal, true) + 1;
+    this.#firstTurn = marker?.[field] ?? lastFinishedTurn(journal, mayLackTurns) + 1;
   }
 
   /** Call only where the two rules differ. @returns whether the present one applies */
@@ -35,6 +44,6 @@ export class SettlingRule {
   takeNewMarkers(atMs: number): readonly CommandEntry[] {
     if (this.#state !== 'adopted') return [];
     this.#state = 'recorded';
-    return [createMarker('settlingAfterStop', atMs, { settlesFromTurn: this.#firstTurn })];
+    return [createMarker(this.#feature, atMs, { [MARKER_FIELD_BY_FEATURE[this.#feature]]: this.#firstTurn })];
   }
 }

@@ -1,7 +1,7 @@
 // Decides what a cancellation, a stopped scope and the end of a run do to an open command. All three wait for cleanup,
 // and for work that may have had an effect which they must undo. `CommandSettler` acts on the decision.
 import type { Command } from './command.js';
-import { isChild } from './commands/child.js';
+import { isChild, type ChildCommand } from './commands/child.js';
 import { isStep } from './commands/step.js';
 
 /**
@@ -48,6 +48,7 @@ export function actionOnRunClose(
   if (!command.context.has('failureStopsWork')) return 'await';
   // The failure of another branch stops the step as a cancellation does.
   if (command.step.rerunsOnCancel === true) command.onStopped();
+  else command.awaitResultByDefault();
   return command.inDoubt || awaitsEffect(command) ? 'await' : 'withdraw';
 }
 
@@ -64,9 +65,17 @@ function needsResult(command: Command): boolean {
   return command.compensate !== undefined || (isStep(command) && command.step.rerunsOnCancel === true);
 }
 
+/** A child can complete before its cancellation arrives, so a saga undoes nothing until it knows the child's end. */
+function awaitChildOfSaga(child: ChildCommand): boolean {
+  const { awaits, context, scope } = child;
+  const isGracePeriodOver = scope?.acceptsCleanup === false;
+  child.isAwaitedBySaga ||= awaits === undefined && context.isSaga && !isGracePeriodOver && context.sagaRule.adopt();
+  return child.isAwaitedBySaga;
+}
+
 /** Whether the command may have had an effect, and stays open to learn it: from its attempt, a rerun or a late reply. */
 function awaitsEffect(command: Command): boolean {
+  if (isChild(command)) return command.hasStartedChild && (needsResult(command) || awaitChildOfSaga(command));
   if (!needsResult(command)) return false;
-  if (isChild(command)) return command.hasStartedChild;
   return isStep(command) && (command.inDoubt || command.expectRerun() || command.expectLateReply());
 }

@@ -7,7 +7,7 @@ import {
   type KeptTurn,
 } from '../../core/records/workflow-journal.js';
 import { isRerun } from '../replay/kept-turns.js';
-import { readCommandHistories } from './earlier-effects.js';
+import { readCommandHistories, undoneBy } from './earlier-effects.js';
 import { inferUndoneSteps } from './released-turns.js';
 import type { RunTurns } from './run-turns.js';
 
@@ -81,7 +81,9 @@ function findCompensatedSteps(
     if (step !== undefined) staysUndone.set(placeOf(step), isKept);
   };
   for (const at of inferUndoneSteps(journal)) add(at, false);
-  for (const command of commands) add(command.undoes, keptCompensations.has(placeOf(command)));
+  for (const { command, lastEntry } of readCommandHistories(journal)) {
+    add(undoneBy(command, lastEntry), keptCompensations.has(placeOf(command)));
+  }
   return staysUndone;
 }
 

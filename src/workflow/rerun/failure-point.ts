@@ -4,6 +4,7 @@ import { isCommandEntry, type JournalEntry, type JournalError } from '../../core
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { stepFailedError } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
+import { findEffectQuestions } from './stuck-retry.js';
 
 type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
 
@@ -47,12 +48,14 @@ function pointOfError({ record, journal }: Run): FailurePoint {
   const results = journal
     .filter((entry) => entry.kind === 'completed' || entry.kind === 'failed')
     .filter((entry) => commands[entry.at]?.command !== 'compensate' && !wasCancelledByScope(entry));
-  const causes = journal.find((entry) => entry.kind === 'ended')?.causes ?? findQuotedFailures(record.error, journal);
+  const question = findEffectQuestions(journal).find(({ isAnswered }) => !isAnswered);
+  const recordedCauses = journal.find((entry) => entry.kind === 'ended')?.causes ?? question?.causes;
+  const causes = recordedCauses ?? findQuotedFailures(record.error, journal);
   const last = results.findLast(({ at }) => causes.includes(at)) ?? results.at(-1);
   // A run that was stuck in its compensations had already failed.
   const wasCompensating =
     !journal.some(({ kind }) => kind === 'cancelled') &&
-    commands.some(({ command, isScoped }) => command === 'compensate' && isScoped !== true);
+    (question !== undefined || commands.some(({ command, isScoped }) => command === 'compensate' && isScoped !== true));
   if ((record.status !== 'failed' && !wasCompensating) || last === undefined) {
     return { index: Infinity, startIndex: Infinity, causes: [] };
   }

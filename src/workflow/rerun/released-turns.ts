@@ -90,7 +90,10 @@ export function inferUndoneSteps(journal: readonly JournalEntry[]): readonly num
   const commands = journal.filter(isCommandEntry);
   const completed = journal.flatMap((entry) => (entry.kind === 'completed' ? (commands[entry.at] ?? []) : []));
   const found = new Set<number>();
-  for (const { name } of commands.filter(({ command, undoes }) => command === 'compensate' && undoes === undefined)) {
+  const unlabelled = commands.filter(
+    ({ command, undoes, question }) => command === 'compensate' && undoes === undefined && question === undefined,
+  );
+  for (const { name } of unlabelled) {
     const isUndone = (step: CommandEntry): boolean =>
       step.command === 'step' && step.name === name && !found.has(step.at);
     found.add(completed.findLast(isUndone)?.at ?? -1);

@@ -11,8 +11,8 @@ export class ChildCommand extends Command {
   readonly child: ChildWorkflowSpec;
   /** Issued while a retry or fork was still receiving reused results, so the start is not sent with the command. */
   isStartDeferred = false;
-  /** The child has been told to cancel. */
-  isCancelSent = false;
+  /** When the child was told to cancel. */
+  cancelledMs: number | undefined;
   /** The latest start that was not sent with the command. */
   #resent: Extract<JournalEntry, { kind: 'attempt' }> | undefined;
 
@@ -33,6 +33,10 @@ export class ChildCommand extends Command {
 
   toFailure(error: JournalError): Error {
     return childFailedError(this.child.name, error);
+  }
+
+  override get endsWithGracePeriod(): boolean {
+    return this.isAwaitedBySaga;
   }
 
   override get attempts(): number {

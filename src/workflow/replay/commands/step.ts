@@ -7,10 +7,12 @@ import type {
   EarlierEffects,
   JournalEntry,
   JournalError,
+  LateResult,
 } from '../../../core/records/workflow-journal.js';
 import { stepFailedError } from '../../define/recorded-error.js';
 import { Command, type CommandContext } from '../command.js';
-import type { ResolvedCompensation, StepSpec, StepWork } from '../command-specs.js';
+import type { QuestionSpec, ResolvedCompensation, StepSpec, StepWork } from '../command-specs.js';
+import { onExhaustedOf, rerunsByDefault, withStepDefaults } from '../step-defaults.js';
 import { RemoteRequests } from './remote-requests.js';
 import { SeededRandomValues } from '../../values/seeded-values.js';
 
@@ -30,7 +32,7 @@ export type StepAttempt =
   | { readonly kind: 'overdue'; readonly dueMs: number; readonly retryMs: number | undefined }
   /** `isUnanswered` means that a handler may still be running the failed attempt. */
   | { readonly kind: 'backing-off'; readonly nextMs: number; readonly isUnanswered: boolean }
-  /** A compensation failed permanently and needs manual intervention. */
+  /** The step, compensation or question needs manual intervention. */
   | { readonly kind: 'stuck'; readonly error: JournalError };
 
 const READY: StepAttempt = { kind: 'ready' };
@@ -45,17 +47,19 @@ export class StepCommand extends Command {
   startedMs: number | undefined;
   /** Failed attempts that count towards the retry limit. */
   failures = 0;
+  /** The error of the latest such attempt. */
+  lastError: JournalError | undefined;
   /** Consecutive failures that do not count towards the retry limit. */
   uncountedFailures = 0;
   followsUncountedTimeout = false;
   /** The workflow or scope was cancelled, so the step is not retried. */
   isCancelled = false;
-  /** The same for a step with `onCancel: 'rerun'`, which goes on until it knows its result. */
+  /** The same for a step with `compensate` or `onCancel: 'rerun'`, which goes on until it knows its result. */
   isRerunning = false;
   /** A stopped remote step has waited in vain for a handler that has begun, and goes on with its remaining attempts. */
   isAskingAgain = false;
   /** The stored result of the latest attempt that succeeded after its timeout. */
-  late: { readonly value?: unknown } | undefined;
+  late: LateResult | undefined;
   /** The same for an attempt that has stalled. It prevents no rerun, and changes no replay. */
   doubtful: { readonly value?: unknown } | undefined;
   /** An outage has moved the timeout of the current attempt, which happens only once. */
@@ -66,6 +70,11 @@ export class StepCommand extends Command {
   earlierEffects: EarlierEffects | undefined;
   /** Set if an interrupted attempt before the current one may have committed: when its record may expire. */
   interruptedRecordUntilMs: number | undefined;
+  /** The attempt that was under way when the step was stopped, if any. */
+  stoppedAttempt: number | undefined;
+  /** An operator has done the work, so no code does. */
+  isDoneByHand = false;
+  #isDeferred = false;
   #recordedUntilMs: number | undefined;
   readonly #work: StepWork;
   #attempts = 0;
@@ -75,7 +84,7 @@ export class StepCommand extends Command {
   constructor(at: number, name: string, work: StepWork, context: CommandContext) {
     super(at, name, context);
     this.kind = work.command;
-    this.step = withDefaultTimeout(work.step, context.workflow.options.stepTimeoutMs);
+    this.step = withStepDefaults(work, context.workflow.options);
     this.#work = work;
   }
 
@@ -88,8 +97,21 @@ export class StepCommand extends Command {
   }
 
   entryFields(): Partial<CommandEntry> | undefined {
-    const { undoes, isScoped } = this.#work;
-    return this.kind === 'compensate' ? { undoes, ...(isScoped && { isScoped }) } : undefined;
+    if (this.kind === 'step') return undefined;
+    const { undoes, isScoped, question } = this.#work;
+    if (question === undefined) return { undoes, ...(isScoped && { isScoped }) };
+    const { error: _error, isAnsweredByCode: _isAnsweredByCode, ...recorded } = question;
+    return { question: recorded, ...(isScoped && { isScoped }) };
+  }
+
+  /** Set on a `compensate` command that runs no code, and waits for an operator. */
+  get question(): QuestionSpec | undefined {
+    return this.#work.question;
+  }
+
+  /** Undefined if the code has made no choice. */
+  get onExhausted(): StepSpec['onExhausted'] {
+    return onExhaustedOf(this.step, this.context.workflow.options);
   }
 
   toFailure(error: JournalError): Error {
@@ -131,6 +153,11 @@ export class StepCommand extends Command {
   /** Whether an attempt has succeeded, in time or late. */
   get hasResult(): boolean {
     return this.attempt.kind === 'completed' || this.late !== undefined;
+  }
+
+  /** Like `hasResult`, but the value of an aborted attempt does not count. */
+  get hasWholeResult(): boolean {
+    return this.attempt.kind === 'completed' || (this.late !== undefined && this.late.isAborted !== true);
   }
 
   /** The scope has promised an end and abandoned the step, which may ignore its signal or crash the worker. */
@@ -189,6 +216,8 @@ export class StepCommand extends Command {
     this.late = late ?? this.late;
     this.doubtful = doubtful ?? this.doubtful;
     this.#lastFailureMs = atMs;
+    this.#isDeferred = entry.isDeferred === true;
+    if (spent) this.lastError = error;
     if (spent) this.failures += 1;
     this.uncountedFailures = spent ? 0 : this.uncountedFailures + 1;
     this.followsUncountedTimeout = !spent && error.code === 'WORKFLOW_STEP_TIMED_OUT';
@@ -219,8 +248,9 @@ export class StepCommand extends Command {
     return true;
   }
 
-  onCompleted(): void {
+  onCompleted({ isDoneByHand }: Extract<JournalEntry, { kind: 'completed' }>): void {
     this.attempt = COMPLETED;
+    this.isDoneByHand = isDoneByHand === true;
   }
 
   onFailed(late: StepCommand['late']): void {
@@ -228,8 +258,11 @@ export class StepCommand extends Command {
     this.late = late ?? this.late;
   }
 
-  onStuck(error: JournalError): void {
+  onStuck({ error, late }: Extract<JournalEntry, { kind: 'stuck' }>): void {
     this.attempt = { kind: 'stuck', error };
+    this.lastError = error;
+    // See `lateResultBeforeHold` for all other steps.
+    if (this.isAwaitedBySaga) this.late = late ?? this.late;
   }
 
   /** Needs no journal entry, because a replay does not check when an attempt started. */
@@ -248,6 +281,7 @@ export class StepCommand extends Command {
 
   /** A cancellation or the step's scope has stopped it. */
   onStopped(): void {
+    if (this.awaitResultByDefault()) return;
     const isFirstStop = !this.isRerunning;
     this.isRerunning = this.step.rerunsOnCancel === true;
     this.isCancelled = !this.isRerunning && (!this.isSent || this.context.has('stopsRemoteSteps'));
@@ -255,10 +289,32 @@ export class StepCommand extends Command {
     if (isHeld && isFirstStop && this.expectRerun()) this.onResumed();
   }
 
+  /**
+   * Call when the step is stopped. A held step stays held, because its provider may have forgotten the key by now.
+   * @returns whether it goes on because of its `compensate`
+   */
+  awaitResultByDefault(): boolean {
+    if (this.isAwaitedBySaga) return true;
+    const needsResult = rerunsByDefault(this.step) && !this.isCancelled && this.#isEffectUnknown;
+    if (!needsResult || !this.context.sagaRule.adopt()) return false;
+    this.isAwaitedBySaga = true;
+    this.isRerunning = true;
+    if (this.inDoubt) this.stoppedAttempt = this.#attempts;
+    // A deferral must not hide a stopped run for days.
+    if (this.#isDeferred) this.endBackoff(0);
+    return true;
+  }
+
   /** Call between attempts. @returns whether the stopped step runs again, because an attempt may have had its effect */
   expectRerun(): boolean {
-    const mayHaveRun = this.#attempts > 0 || this.keptKey !== undefined;
-    return this.isRerunning && mayHaveRun && !this.hasResult && this.context.settlingRule.adopt();
+    if (!this.isRerunning || !this.#isEffectUnknown) return false;
+    if (this.isAwaitedBySaga) return true;
+    // Release 1.9.0 takes the value of an aborted attempt for a result.
+    return (this.hasResult ? this.context.sagaRule : this.context.settlingRule).adopt();
+  }
+
+  get #isEffectUnknown(): boolean {
+    return (this.#attempts > 0 || this.keptKey !== undefined) && !this.hasWholeResult;
   }
 
   /** The jitter is stable across replays, and separates steps that were interrupted together. */
@@ -266,14 +322,6 @@ export class StepCommand extends Command {
     const spread = new SeededRandomValues(`${this.context.record.seed}/${this.at}`).next(this.#attempts) / 2 ** 32;
     return Math.ceil((exponentialDelayMs(interruptions, seconds(1), MAX_CRASH_BACKOFF_MS) * (1 + spread)) / 2);
   }
-}
-
-/** A remote step gets no default, because its timeout also covers the time in a backlog. */
-function withDefaultTimeout(step: StepSpec, defaultMs: number | undefined): StepSpec {
-  if (defaultMs === undefined || step.remote !== undefined) return step;
-  if (step.timeoutMs !== undefined || step.heartbeatTimeoutMs !== undefined) return step;
-  const timeoutMs = Math.max(defaultMs, step.minDefaultTimeoutMs ?? 0);
-  return timeoutMs === Infinity ? step : { ...step, timeoutMs };
 }
 
 export function isStep(command: Command | undefined): command is StepCommand {

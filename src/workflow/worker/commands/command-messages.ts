@@ -153,10 +153,12 @@ async function buildOutboxRow(
   // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
   const version = local && 'value' in (await validateStoredValue(local.input, input)) ? local.version : undefined;
   const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, ...parent } as const;
+  const isPartOfSaga = execution.isSaga && child.awaits === undefined;
   return rows.buildEventRow(
     child.name,
     {
       ...start,
+      ...(isPartOfSaga && { parent: { ...parent.parent, isSaga: true } }),
       ...(version === undefined && { oldestVersion: child.version ?? 1 }),
       ...retryFieldsOf(execution, child),
       ...(child.earlier && execution.resultsFromEarlierRun?.isAlone?.(command) === true && { keepsSleep: true }),
@@ -176,6 +178,7 @@ function retryFieldsOf({ record, origin }: Execution, { earlier }: ChildWorkflow
   const firstRun = origin === undefined ? run : (origin.firstRun ?? 0);
   return {
     retry: resumes ? 'resume' : 'restart',
+    ...(resumes && origin?.goesForward === true && { goesForward: true }),
     ...(earlier?.hasSameInput === true && { hasSameInput: true }),
     ...(firstRun > runOffset + 1 && { finishedRuns: { first: runOffset + 1, last: firstRun - 1 } }),
   } as const;

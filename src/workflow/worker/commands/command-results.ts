@@ -3,6 +3,7 @@ import { toError } from '../../../core/base/errors.js';
 import type { EntryOfKind } from '../../../core/records/decoded-entry.js';
 import { toRedactedJournalError, type JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { Command } from '../../replay/command.js';
+import type { QuestionSpec } from '../../replay/command-specs.js';
 import { isChild } from '../../replay/commands/child.js';
 import { isStep } from '../../replay/commands/step.js';
 import { SignalCommand, SleepCommand } from '../../replay/commands/waits.js';
@@ -78,6 +79,11 @@ export function expiredWaitEntry(
   }
   if (expired instanceof SleepCommand) return expired.firedEntry(nowMs);
   return { kind: 'completed', at: expired.at, atMs: nowMs, timedOut: true };
+}
+
+/** A question waits for an operator, unless corrected code has answered it. */
+export function questionEntry(at: number, { error, isAnsweredByCode }: QuestionSpec, atMs: number): JournalEntry {
+  return isAnsweredByCode ? { kind: 'completed', at, atMs } : { kind: 'stuck', at, atMs, error };
 }
 
 /** Ends an interrupted step that its scope has abandoned, so that it does not run again after the grace period. */

@@ -73,8 +73,9 @@ export function describeWaits(
   });
 }
 
-function isAwaitedForCompensation({ hasBegun, isCancelled, isAskingAgain, attempt }: StepCommand): boolean {
-  return hasBegun && (isCancelled || isAskingAgain || attempt.kind === 'overdue');
+function isAwaitedForCompensation(command: StepCommand): boolean {
+  const { hasBegun, isCancelled, isAwaitedBySaga, isAskingAgain, attempt } = command;
+  return hasBegun && (isCancelled || isAwaitedBySaga || isAskingAgain || attempt.kind === 'overdue');
 }
 
 function attemptDeadlineMs({ nextMs, startedMs = 0, step }: StepCommand, runs: boolean): number | undefined {

@@ -25,8 +25,10 @@ import type { Execution } from '../../replay/execution.js';
 import {
   attemptFailedEntry,
   exhaustedStepEntry,
+  isResultOnlyForUndo,
   permanentFailureEntry,
   refusalEntry,
+  undoneResultEntry,
   type TimeAndRandom,
 } from '../../replay/step-end.js';
 import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
@@ -98,7 +100,8 @@ export async function buildRemoteStepAttempt(
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true, ...expiry }, outgoing: [row] };
   } catch (error) {
     if (blockOnRefusedValue(execution, command, error)) return 'blocked';
-    return { entry: permanentFailureEntry(command, error, atMs), outgoing: [] };
+    const endOf = command.attempts > 0 ? exhaustedStepEntry : permanentFailureEntry;
+    return { entry: endOf(command, error, atMs), outgoing: [] };
   }
 }
 
@@ -157,7 +160,9 @@ async function replyEntry(
   const isOverdue = command.attempt.kind === 'overdue' || command.isAskingAgain;
   const checked = done.error === undefined ? await readResult(done, command, execution) : undefined;
   if (checked !== undefined && !(checked instanceof Error)) {
-    if (isOverdue) return { ...overdueEndEntry(command, environment), ...lateResultOf(value, checked.parsed) };
+    const result = lateResultOf(value, checked.parsed);
+    if (isOverdue) return { ...overdueEndEntry(command, environment), ...result };
+    if (isResultOnlyForUndo(command)) return undoneResultEntry(command, result.late, environment.nowMs);
     return { kind: 'completed', at, atMs: environment.nowMs, ...(value !== undefined && { value }), ...checked };
   }
   if (!(command.isSent || isOverdue) || attempt !== command.attempts) {
@@ -212,15 +217,14 @@ function acceptsReply({ run, at, onlyFor }: StepDonePayload, execution: Executio
 
 function failureEntry(
   command: StepCommand,
-  { error, retry = true, isAbandoned, hasRefusedValue }: StepDonePayload,
+  { error, retry = true, isAbandoned, isRefusal, hasRefusedValue }: StepDonePayload,
   environment: TimeAndRandom,
 ): JournalEntry {
   const cause = error === undefined ? undefined : fromJournalError(error);
-  if (hasRefusedValue === true && cause !== undefined) {
-    markRefusedValue(cause);
-    if (isAbandoned === true) return exhaustedStepEntry(command, cause, environment.nowMs);
-  }
-  if (retry === false) return (isAbandoned ? permanentFailureEntry : refusalEntry)(command, cause, environment.nowMs);
+  if (hasRefusedValue === true && cause !== undefined) markRefusedValue(cause);
+  const mayHaveEffect = isAbandoned === true && (isRefusal !== true || hasRefusedValue === true);
+  if (mayHaveEffect) return exhaustedStepEntry(command, cause, environment.nowMs);
+  if (retry === false) return refusalEntry(command, cause, environment.nowMs);
   return attemptFailedEntry(command, cause, environment, typeof retry === 'number' ? retry : undefined);
 }
 

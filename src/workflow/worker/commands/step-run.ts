@@ -10,11 +10,14 @@ import { toStoredValue, fromStoredValue } from '../../define/plain-value.js';
 import { WorkflowError, workflowCancelledError } from '../../define/workflow-errors.js';
 import { describeCommand } from '../../replay/command.js';
 import type { StepCommand } from '../../replay/commands/step.js';
+import { needsResultToUndo } from '../../replay/step-defaults.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
 import type { StepHeartbeats } from './step-heartbeats.js';
 
 /** The minimum time between two writes for the heartbeats of one attempt. */
 const HEARTBEAT_WRITE_INTERVAL_MS = 1_000;
+/** How long a stopped step with `compensate` has to finish its attempt. */
+const CANCEL_DELAY_MS = 60_000;
 /** Progress is part of every write while the step is open. */
 const MAX_PROGRESS_JSON_LENGTH = 64 * 1024;
 
@@ -33,6 +36,7 @@ export class StepRun {
   readonly #abortController = new AbortController();
   readonly #clock: Clock;
   #timeoutTimer: Timer | undefined;
+  #cancelTimer: Timer | undefined;
   #heartbeatTimeoutTimer: Timer | undefined;
   #heartbeatWriteTimer: Timer | undefined;
   #lastHeartbeatWriteMs = -Infinity;
@@ -50,6 +54,7 @@ export class StepRun {
     this.#onAttemptEnd = (end) => {
       this.#onAttemptEnd = undefined;
       this.#timeoutTimer?.cancel();
+      this.#cancelTimer?.cancel();
       this.#heartbeatTimeoutTimer?.cancel();
       this.#heartbeatWriteTimer?.cancel();
       host.onEnd(end);
@@ -96,14 +101,21 @@ export class StepRun {
     if (this.#stopReason === undefined || (this.#stopReason === 'shutdown' && reason === 'cancellation')) {
       this.#stopReason = reason;
     }
+    this.#cancelTimer?.cancel();
     this.#abortController.abort(error);
+  }
+
+  /** For a step that would run again, so that an abort helps only if the attempt hangs. */
+  cancelIfHanging(error: Error): void {
+    if (this.#onAttemptEnd === undefined || this.#stopReason !== undefined) return;
+    this.#cancelTimer = this.#clock.setTimer(CANCEL_DELAY_MS, () => this.stop('cancellation', error));
   }
 
   async #runAttempt(run: (context: RunningStep) => unknown, context: RunningStep): Promise<void> {
     let end: AttemptEnd;
     try {
       const value = await run(context);
-      end = { kind: 'returned', value };
+      end = { kind: 'returned', value, hasReadSignal: this.#hasReadSignal };
     } catch (error) {
       // An error after an abort means only that the step was interrupted.
       end = this.#abortController.signal.aborted ? { kind: 'interrupted' } : { kind: 'threw', error };
@@ -112,18 +124,30 @@ export class StepRun {
   }
 
   #endAfterStop(reason: StopReason, end: AttemptEnd): AttemptEnd {
+    const { isRerunning, step } = this.command;
+    const isAborted = end.kind !== 'returned' || this.#hasReadSignal;
+    if (reason === 'cancellation' && isAborted && isRerunning && needsResultToUndo(step)) return this.#endForRerun(end);
     switch (resultAfterStop(reason, this.#hasReadSignal)) {
       case 'counts':
         return end;
       case 'fails':
-        return {
-          kind: 'timed-out',
-          error: toError(this.#timeoutError),
-          late: end.kind === 'returned' ? end : undefined,
-        };
+        return this.#endAsTimedOut(toError(this.#timeoutError), end);
       case 'discarded':
         return { kind: 'interrupted' };
     }
+  }
+
+  /** The value of an aborted attempt is no result. Only `onCancel: 'rerun'` asks for an attempt beyond the limit. */
+  #endForRerun(end: AttemptEnd): AttemptEnd {
+    const { command } = this;
+    if (!command.isAwaitedBySaga) return { kind: 'interrupted' };
+    const message = `${describeCommand(command)} was aborted, because it had no result long after its stop`;
+    return this.#endAsTimedOut(new WorkflowError('WORKFLOW_STEP_TIMED_OUT', message, { step: command.name }), end);
+  }
+
+  #endAsTimedOut(error: Error, end: AttemptEnd): AttemptEnd {
+    const late = end.kind === 'returned' ? end : undefined;
+    return { kind: 'timed-out', error, late, hasReadSignal: this.#hasReadSignal };
   }
 
   #recordHeartbeat(given: unknown, heartbeats: StepHeartbeats, onHeartbeat: () => void): void {

@@ -4,6 +4,7 @@ import {
   createMarker,
   createNoteEntry,
   type JournalEntry,
+  type LeftWork,
   type UnreadSignal,
   type UpdateAnswer,
   type UpdateRequest,
@@ -253,6 +254,9 @@ function toChildResultEntry(execution: Execution, end: ChildResult, atMs: number
   if (awaits === 'start' && end.isReply !== true) return undefined;
   const started = end.startId !== undefined && execution.has('addressesRuns') ? { id, startId: end.startId } : id;
   const { at, error, lostGetters, value = awaits === 'start' ? started : undefined } = end;
-  if (error !== undefined) return { kind: 'failed', at, atMs, error };
-  return { kind: 'completed', at, atMs, ...(value !== undefined && { value }), ...(lostGetters && { lostGetters }) };
+  // A wait for the result of another workflow is not responsible for its work.
+  const { hasCompensations, unknownEffect }: LeftWork = awaits === undefined ? end : {};
+  const about = { at, atMs, ...(hasCompensations && { hasCompensations }) };
+  if (error !== undefined) return { kind: 'failed', ...about, error, ...(unknownEffect && { unknownEffect }) };
+  return { kind: 'completed', ...about, ...(value !== undefined && { value }), ...(lostGetters && { lostGetters }) };
 }

@@ -15,6 +15,7 @@ import { derivedSeed } from '../../events/workflow-ids.js';
 import type { Execution } from '../../replay/execution.js';
 import type { RunEnding } from '../../replay/run-state.js';
 import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
+import { findLeftWork } from './left-work.js';
 
 export interface RunEndDependencies {
   readonly clock: Clock;
@@ -68,8 +69,10 @@ export async function buildRunEnd(
     case 'cancelled': {
       const { kind: status, causes } = ending;
       const error = toJournalError(toError(ending.error), deps.redact);
-      const outgoing = rows.buildParentResultRows(execution.record, { error });
-      const entry = { kind: 'ended', atMs, status, error, ...(causes.length > 0 && { causes }) } as const;
+      const leftWork = findLeftWork(execution);
+      const outgoing = rows.buildParentResultRows(execution.record, { error }, leftWork);
+      const facts = { ...(causes.length > 0 && { causes }), ...(leftWork && { leftWork }) };
+      const entry = { kind: 'ended', atMs, status, error, ...facts } as const;
       return { change: { status, error }, entries: [entry], outgoing };
     }
   }
@@ -137,8 +140,13 @@ async function buildCompletedEnd(
   if ('problem' in end) return end;
   const { plain } = end;
   const result = plain === undefined ? {} : { value: plain };
-  const entry: JournalEntry = { kind: 'ended', atMs, status: 'completed', ...result };
+  const leftWork = findLeftWork(execution);
+  const entry: JournalEntry = { kind: 'ended', atMs, status: 'completed', ...result, ...(leftWork && { leftWork }) };
   const lostGetters = execution.record.parent && findLostGetters(value);
-  const outgoing = rows.buildParentResultRows(execution.record, { ...result, ...(lostGetters && { lostGetters }) });
+  const outgoing = rows.buildParentResultRows(
+    execution.record,
+    { ...result, ...(lostGetters && { lostGetters }) },
+    leftWork,
+  );
   return { change: { status: 'completed', result: plain }, entries: [entry], outgoing };
 }

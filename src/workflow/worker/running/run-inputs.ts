@@ -167,7 +167,7 @@ export class RunInputs {
   #checkUnusedResult(end: ChildResult): void {
     const command = this.#execution.commands[end.at];
     const { key, records } = this.#leased.lease;
-    if (isChild(command) && command.isCancelSent) {
+    if (isChild(command) && command.cancelledMs !== undefined) {
       void warnIfChildIsLate(key, end, { records, logger: this.#deps.logger });
     }
   }

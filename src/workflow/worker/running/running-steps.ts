@@ -13,6 +13,7 @@ import type { StepSpec } from '../../replay/command-specs.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
 import { annotate, attemptEntry } from '../../replay/new-entries.js';
+import { needsResultToUndo } from '../../replay/step-defaults.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
 import type { TroubleMonitor } from '../../reporting/trouble-monitor.js';
 import type { StepEffectStores } from '../../steps/step-effect-stores.js';
@@ -45,7 +46,7 @@ export class RunningSteps {
   readonly #deps: RunningStepsDependencies;
   readonly #runs = new Map<StepCommand, StepRun | TransactionalStepRun>();
   readonly #finished: { readonly command: StepCommand; readonly end: AttemptEnd }[] = [];
-  /** Steps with `onCancel: 'rerun'` that a cancellation has aborted. */
+  /** The steps that go on after a stop, and that a stop has reached during an attempt. */
   #rerunning: Set<StepCommand> | undefined;
   #slotCount = 0;
   #areStopped = false;
@@ -208,10 +209,15 @@ export class RunningSteps {
   #cancel(command: StepCommand, reason: Error): void {
     if (command.isCleanup && command.state === 'open') return;
     const run = this.#runs.get(command);
-    if (run !== undefined && command.step.rerunsOnCancel === true && command.state === 'open') {
+    if (
+      run !== undefined &&
+      (command.step.rerunsOnCancel === true || command.isRerunning) &&
+      command.state === 'open'
+    ) {
       // Aborting the rerun too would only start it over, after a crash backoff.
       if (this.#rerunning?.has(command) === true) return;
       (this.#rerunning ??= new Set()).add(command);
+      if (run instanceof StepRun && needsResultToUndo(command.step)) return run.cancelIfHanging(reason);
     }
     run?.stop('cancellation', reason);
   }

@@ -1,0 +1,28 @@
+// Describes the commands of a running execution that wait for an operator.
+import type { JournalError, LateResult } from '../../../core/records/workflow-journal.js';
+import { toStuckStep, type StuckStep } from '../../records/stuck-commands.js';
+import { stuckRunError } from '../../records/stuck-questions.js';
+import { isStep, type StepCommand } from '../../replay/commands/step.js';
+import type { Execution } from '../../replay/execution.js';
+
+/** Returns undefined for a command that is not recorded yet. */
+export function describeStuckStep(
+  { at, recorded, late: earlierLate, isUnanswered }: StepCommand,
+  { error, late = earlierLate }: { readonly error: JournalError; readonly late?: LateResult | undefined },
+  execution: Execution,
+): StuckStep | undefined {
+  const commands = execution.commands.flatMap((command) => command.recorded ?? []);
+  const facts = { error, late, idempotencyKey: execution.idempotencyKeyOf(at), hasUnansweredRequest: isUnanswered };
+  return recorded && toStuckStep(recorded, commands, facts);
+}
+
+/** Returns the error of the run, if it is stuck. */
+export function findStuckRunError(execution: Execution): JournalError | undefined {
+  const stuck = execution.open.filter(isStep).filter(({ attempt }) => attempt.kind === 'stuck');
+  const [first] = stuck;
+  if (first?.attempt.kind !== 'stuck') return undefined;
+  const step = describeStuckStep(first, first.attempt, execution);
+  return step === undefined
+    ? first.attempt.error
+    : stuckRunError(execution.record, step, stuck.length, execution.redact);
+}

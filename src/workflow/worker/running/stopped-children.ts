@@ -1,0 +1,42 @@
+// Reports a parent that waits for the end of a child which it has stopped, but which no worker runs. The parent undoes
+// nothing meanwhile, and its status is `running`. A child of a type that this worker registers has other alerts.
+import { minutes } from '../../../core/base/options.js';
+import type { WorkflowKey } from '../../../ports/workflow-store.js';
+import { isChild, type ChildCommand } from '../../replay/commands/child.js';
+import type { Execution } from '../../replay/execution.js';
+import type { TroubleMonitor } from '../../reporting/trouble-monitor.js';
+import type { Lease } from '../leased/lease.js';
+
+/** Shorter than the lifetime of a report. */
+const CHECK_INTERVAL_MS = minutes(5);
+/** A child that stays due for this long has no worker. */
+const OVERDUE_THRESHOLD_MS = minutes(1);
+const MAX_READS = 20;
+
+/** Returns when to call `checkStoppedChildren`, or undefined if the run waits for no such child. */
+export function nextChildCheckMs(execution: Execution, nowMs: number): number | undefined {
+  return stoppedRemoteChildren(execution).length === 0 ? undefined : nowMs + CHECK_INTERVAL_MS;
+}
+
+export async function checkStoppedChildren(
+  execution: Execution,
+  lease: Pick<Lease, 'key' | 'records'>,
+  trouble: TroubleMonitor,
+  nowMs: number,
+): Promise<void> {
+  const awaitedLong = stoppedRemoteChildren(execution).filter(
+    ({ cancelledMs = nowMs }) => nowMs - cancelledMs >= CHECK_INTERVAL_MS,
+  );
+  for (const { child } of awaitedLong.slice(0, MAX_READS)) {
+    const key: WorkflowKey = { name: child.name, id: child.id };
+    const record = await lease.records.runs.getWithoutValues(key);
+    const isOverdue = record?.status === 'running' && (record.wakeMs ?? Infinity) < nowMs - OVERDUE_THRESHOLD_MS;
+    if (record === undefined || isOverdue) return trouble.onChildMissing(lease.key, key);
+  }
+}
+
+function stoppedRemoteChildren(execution: Execution): readonly ChildCommand[] {
+  return execution.open
+    .filter(isChild)
+    .filter(({ cancelledMs, child }) => cancelledMs !== undefined && execution.isRemoteChild(child.name));
+}
