@@ -13,35 +13,51 @@ interface Props {
   readonly workflow: WorkflowView;
 }
 
-const labelOf = ({ status }: WorkflowView): string => (status === 'stuck' ? 'Resume' : 'Retry');
-
-export function RetryAction({ workflow }: Props): VNode | null {
-  // The key closes an open dialog whose meaning has changed.
-  return useSession().readOnly ? null : <RetryButton key={labelOf(workflow)} workflow={workflow} />;
+interface DialogProps extends Props {
+  readonly label: 'Resume' | 'Retry';
 }
 
-function RetryButton({ workflow }: Props): VNode {
+function labelOf({ status, stuck }: WorkflowView): DialogProps['label'] | undefined {
+  if (status !== 'stuck') return 'Retry';
+  if (stuck?.canGoForward === true) return 'Retry';
+  return stuck?.canResume === false ? undefined : 'Resume';
+}
+
+function describeEffect({ status }: WorkflowView, label: DialogProps['label']): string {
+  if (label === 'Resume') return 'The failed step or compensation runs again, and the workflow continues.';
+  return status === 'stuck'
+    ? 'Nothing is undone. The failed step runs again with the same idempotency key. The new run replaces this timeline.'
+    : 'Failed and compensated steps run again, with new idempotency keys. The new run replaces this timeline.';
+}
+
+export function RetryAction({ workflow }: Props): VNode | null {
+  const label = labelOf(workflow);
+  if (useSession().readOnly || label === undefined) return null;
+  // The key closes an open dialog whose meaning has changed.
+  return <RetryButton key={`${label} ${workflow.status}`} workflow={workflow} label={label} />;
+}
+
+function RetryButton({ workflow, label }: DialogProps): VNode {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
       <button type="button" class="primary" onClick={() => setOpen(true)}>
-        {labelOf(workflow)}
+        {label}
       </button>
-      {isOpen && <RetryDialog workflow={workflow} onClose={() => setOpen(false)} />}
+      {isOpen && <RetryDialog workflow={workflow} label={label} onClose={() => setOpen(false)} />}
     </>
   );
 }
 
-function RetryDialog({ workflow, onClose }: Props & { readonly onClose: () => void }): VNode {
+function RetryDialog({ workflow, label, onClose }: DialogProps & { readonly onClose: () => void }): VNode {
   const { name, id, status, createdMs, parent } = workflow;
-  const label = labelOf(workflow);
   const [from, setFrom] = useState('');
   const plain = useRerunPreview({ name, id });
   const chosen = useRerunPreview(from === '' ? undefined : { name, id, from });
   const preview = from === '' ? plain : chosen;
   const starts = plain.data?.saferStarts ?? [];
   const retry = async (): Promise<void> => {
-    await post('workflows/retry', { name, id, status, createdMs, from });
+    await post(label === 'Resume' ? 'workflows/resume' : 'workflows/retry', { name, id, status, createdMs, from });
     toast(`${label} requested`);
   };
   return (
@@ -66,9 +82,7 @@ function RetryDialog({ workflow, onClose }: Props & { readonly onClose: () => vo
         </Field>
       )}
       <p>
-        {status === 'stuck'
-          ? 'The failed step or compensation runs again, and the workflow continues.'
-          : 'Failed and compensated steps run again, with new idempotency keys. The new run replaces this timeline.'}
+        {describeEffect(workflow, label)}
         {status === 'terminated' &&
           from === '' &&
           ' A step that the termination interrupted keeps its key. The provider may have forgotten that key.'}

@@ -10,7 +10,7 @@ import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { CancelWarning } from './cancel-warning.js';
 import { ATTRIBUTE, StateBadge, TONES, WorkflowLink } from './labels.js';
-import { MarkDoneAction } from './mark-done-action.js';
+import { StuckSteps } from './stuck-steps.js';
 import { Timeline } from './timeline.js';
 import { DroppedStarts, ForkPoint, PauseAction } from './repair-controls.js';
 import { RetryAction } from './retry-dialog.js';
@@ -25,7 +25,7 @@ const USUAL_TRIGGER_LAG_MS = 60_000;
 
 const HEADLINES: Partial<Record<WorkflowView['status'], string>> = {
   failed: 'The workflow failed',
-  stuck: 'A step or compensation failed. Fix the cause, then resume the workflow.',
+  stuck: 'The workflow waits for an operator',
   blocked: 'The workflow is blocked until you deploy a fix',
 };
 
@@ -54,6 +54,7 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
               </Notice>
             )}
             {workflow.status === 'running' && related?.queue && <QueueNotice {...related.queue} />}
+            {workflow.stuck && <StuckSteps key={workflow.createdMs} name={name} id={id} stuck={workflow.stuck} />}
             <div class="workflow-layout">
               <Timeline key={workflow.createdMs} workflow={workflow} query={query} />
               <div class="columns">
@@ -188,9 +189,6 @@ function Actions({ workflow, hasChildren }: Props & { readonly hasChildren: bool
   return (
     <>
       {workflow.canRetry && <RetryAction workflow={workflow} />}
-      {workflow.stuckCompensations?.map((compensation) => (
-        <MarkDoneAction key={`${workflow.run}/${compensation.stepNumber}`} workflow={workflow} {...compensation} />
-      ))}
       {workflow.endedMs === undefined && <RunningActions workflow={workflow} />}
       {workflow.status === 'terminated' && hasChildren && <StopChildrenAction workflow={workflow} />}
       <RecordActions workflow={workflow} />

@@ -39,7 +39,7 @@ const WORDING_BY_BULK_ACTION = {
     none: 'No workflows to resume.',
   },
   retry: {
-    description: 'Restart the failed workflows of a type. For stuck ones, use resume-all.',
+    description: 'Restart the failed workflows of a type, and go forward from its waiting rollbacks.',
     verb: 'Retry',
     past: 'Retried',
     none: 'No workflows to retry.',

@@ -4,17 +4,21 @@ import { ignoreDamagedOrUnreadable, ignoreOutOfReach } from '../../core/records/
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import { describeErrorOrWait } from '../../operations/workflows/descriptions.js';
 import { describeFailingStep } from '../../operations/workflows/failing-steps.js';
+import { MARKS, summarizeStuckStep } from '../../operations/workflows/marks.js';
 import { startMessageOf } from '../../operations/workflows/start-message.js';
 import type { WorkflowOperations, WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { hasOpenPause } from '../../workflow/pauses/pauses.js';
-import { stuckCompensationsOf } from '../../workflow/records/stuck-commands.js';
+import { acceptsMark, stuckStepsOf } from '../../workflow/records/stuck-commands.js';
+import { canRetryStuckRun } from '../../workflow/rerun/stuck-retry.js';
 import { postRoute, type Route } from '../route.js';
 import { previewText } from '../value-preview.js';
 import { parseJsonValue } from './workflow-changes.js';
 import { workflowRow, type RunFacts, type WorkflowList, type WorkflowRow } from './workflow-views.js';
 
 const MAX_SCANNED_PER_REQUEST = 5_000;
+/** An outage can hold every item of a map. */
+const MAX_STUCK_STEPS_SHOWN = 20;
 const QUERY_TIMEOUT_MS = seconds(10);
 
 export async function listWorkflowRows(operations: WorkflowOperations, search: WorkflowSearch): Promise<WorkflowList> {
@@ -37,21 +41,27 @@ export async function runFactsOf(operations: WorkflowOperations, record: Workflo
     isPaused: hasOpenPause(inbox ?? []),
     queries: operations.queryNamesOf(record),
     startMessage: startMessageOf(record),
-    stuckCompensations: await readStuckCompensations(operations, record).catch(ignoreOutOfReach),
+    stuck: await readStuckFacts(operations, record).catch(ignoreOutOfReach),
   };
 }
 
-async function readStuckCompensations(
+async function readStuckFacts(
   operations: WorkflowOperations,
   { name, id, status }: WorkflowRecord,
-): Promise<RunFacts['stuckCompensations']> {
+): Promise<RunFacts['stuck']> {
   if (status !== 'stuck') return undefined;
-  const { journal } = await operations.clientFor(name).history(name, id);
-  return stuckCompensationsOf(journal).map(({ stepName, stepNumber, hasUnansweredRequest }) => ({
-    stepName: previewText(stepName, operations.redactRuleFor(name)),
-    stepNumber,
-    hasUnansweredRequest,
-  }));
+  const history = await operations.clientFor(name).history(name, id);
+  const steps = stuckStepsOf(history);
+  return {
+    steps: steps.slice(0, MAX_STUCK_STEPS_SHOWN).map((step) => ({
+      ...summarizeStuckStep(step, operations.redactRuleFor(name)),
+      marks: MARKS.filter((mark) => acceptsMark(step.kind, mark)),
+    })),
+    count: steps.length,
+    marks: MARKS.filter((mark) => steps.some(({ kind }) => acceptsMark(kind, mark))),
+    canResume: steps.length === 0 || steps.some(({ kind }) => kind !== 'unknown-effect'),
+    canGoForward: canRetryStuckRun(history),
+  };
 }
 
 /** A query runs the application's code, whose answer may contain a callback token. It is therefore treated as a change. */

@@ -3,15 +3,20 @@ import { toError } from '../../core/base/errors.js';
 import {
   parseWorkflowValue,
   performAction,
+  type MarkAction,
   type WorkflowAction,
   type WorkflowTarget,
 } from '../../operations/workflows/actions.js';
-import { BULK_ACTIONS, performBulkAction } from '../../operations/workflows/bulk-actions.js';
+import { BULK_ACTIONS, performBulkAction, type BulkResult } from '../../operations/workflows/bulk-actions.js';
 import { withoutChildrenOfTargets } from '../../operations/workflows/bulk-selection.js';
+import { markWorkflows } from '../../operations/workflows/bulk-marks.js';
+import { MARKS, type MarkRequest } from '../../operations/workflows/marks.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import { isStringMap } from '../../workflow/events/event-message.js';
 import { createParameterReaders } from '../http/parameters.js';
 import { HttpError, postRoute, type Route, type RouteRequest } from '../route.js';
+
+type ParameterReaders = ReturnType<typeof createParameterReaders>;
 
 /** Keeps a request short and its log line readable. The browser sends a larger selection in parts. */
 const MAX_WORKFLOWS_PER_REQUEST = 100;
@@ -35,11 +40,8 @@ const ACTION_PARSER_BY_KIND: Readonly<Record<WorkflowAction['kind'], (request: R
     request.addLogFields({ forkId: id });
     return { kind: 'fork', id, ...parseForkPoint(request) };
   },
-  'mark-done': (request) => {
-    const step = parseStep(request, 'step');
-    if (step === undefined) throw new HttpError(400, '"step" must be the name or number of a step');
-    return { kind: 'mark-done', step, run: request.optionalNumber('run') };
-  },
+  'mark-done': (request) => ({ kind: 'mark-done', ...parseMarkedSteps(request) }),
+  'mark-failed': (request) => ({ kind: 'mark-failed', ...parseMarkedSteps(request) }),
   cancel: () => ({ kind: 'cancel' }),
   pause: () => ({ kind: 'pause' }),
   resume: () => ({ kind: 'resume' }),
@@ -61,13 +63,23 @@ export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
   );
   const bulk = BULK_ACTIONS.map((action) =>
     postRoute(`workflows/${action}-all`, `${action} workflows`, async (request) => {
-      const targets = parseTargets(request);
-      const keys = (list: readonly WorkflowTarget[]): string[] => list.map(({ name, id }) => `${name}/${id}`);
-      request.addLogFields({ workflows: keys(targets) });
-      const changed = action === 'retry' ? await withoutChildrenOfTargets(operations, targets) : targets;
-      const result = await performBulkAction(operations, action, changed, (done) => request.addLogFields({ done }));
-      request.addLogFields({ skipped: keys(result.skipped) });
-      return result;
+      const targets = parseTargets(request, parseTarget);
+      return logBulkChange(request, targets, async (onProgress) => {
+        const changed = action === 'retry' ? await withoutChildrenOfTargets(operations, targets) : targets;
+        return performBulkAction(operations, action, changed, onProgress);
+      });
+    }),
+  );
+  const marks = MARKS.map((mark) =>
+    postRoute(`workflows/mark-${mark}-all`, `mark-${mark} workflows`, (request) => {
+      const step = parseStepChoice(request);
+      const targets = parseTargets(request, (each) => ({
+        ...parseTarget(each),
+        fingerprint: each.text('fingerprint'),
+      }));
+      return logBulkChange(request, targets, (onProgress) =>
+        markWorkflows(operations, { mark, step }, targets, onProgress),
+      );
     }),
   );
   const types = (['pause', 'resume'] as const).map((verb) =>
@@ -75,22 +87,33 @@ export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
       operations.clientFor(text('name'))[`${verb}Type`](text('name')),
     ),
   );
-  return [...single, ...bulk, ...types];
+  return [...single, ...bulk, ...marks, ...types];
 }
 
-function parseTarget({
-  text,
-  optionalText,
-  optionalNumber,
-}: ReturnType<typeof createParameterReaders>): WorkflowTarget {
+async function logBulkChange(
+  request: RouteRequest,
+  targets: readonly WorkflowTarget[],
+  perform: (onProgress: (done: number) => void) => Promise<BulkResult>,
+): Promise<BulkResult> {
+  const keys = (list: readonly WorkflowTarget[]): string[] => list.map(({ name, id }) => `${name}/${id}`);
+  request.addLogFields({ workflows: keys(targets) });
+  const result = await perform((done) => request.addLogFields({ done }));
+  request.addLogFields({ skipped: keys(result.skipped) });
+  return result;
+}
+
+function parseTarget({ text, optionalText, optionalNumber }: ParameterReaders): WorkflowTarget {
   return { name: text('name'), id: text('id'), status: optionalText('status'), createdMs: optionalNumber('createdMs') };
 }
 
-function parseTargets({ params: { workflows } }: RouteRequest): WorkflowTarget[] {
+function parseTargets<Target>(
+  { params: { workflows } }: RouteRequest,
+  parse: (each: ParameterReaders) => Target,
+): Target[] {
   if (!Array.isArray(workflows) || workflows.length > MAX_WORKFLOWS_PER_REQUEST) {
     throw new HttpError(400, `"workflows" must be an array of at most ${MAX_WORKFLOWS_PER_REQUEST} workflows`);
   }
-  return workflows.map((each: RouteRequest['params'] | null) => parseTarget(createParameterReaders(each ?? {})));
+  return workflows.map((each: RouteRequest['params'] | null) => parse(createParameterReaders(each ?? {})));
 }
 
 /** A form sends a checked box as `on`. */
@@ -100,6 +123,20 @@ function isChecked({ params }: RouteRequest, name: string): boolean {
 
 export function parseForkPoint(request: RouteRequest): { from: string | number | undefined; withSignals: boolean } {
   return { from: parseStep(request, 'from'), withSignals: isChecked(request, 'withSignals') };
+}
+
+function parseMarkedSteps(request: RouteRequest): Omit<MarkAction, 'kind'> {
+  return { step: parseStepChoice(request), run: request.optionalNumber('run') };
+}
+
+export function parseStepChoice(request: RouteRequest): MarkRequest['step'] {
+  const step = parseStep(request, 'step');
+  const allSteps = isChecked(request, 'allSteps');
+  if (allSteps === (step !== undefined)) {
+    throw new HttpError(400, '"step" must be the name or number of a step, unless "allSteps" replaces it');
+  }
+  if (allSteps) request.addLogFields({ allSteps });
+  return step ?? { all: true };
 }
 
 /** Reads the name or number of a step. */

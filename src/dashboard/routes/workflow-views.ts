@@ -14,12 +14,12 @@ import type { Span, SpanAttempt } from '../../operations/workflows/spans.js';
 import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { containsNonJsonType, fromStoredValue } from '../../workflow/define/plain-value.js';
-import type { StuckCompensation } from '../../workflow/records/stuck-commands.js';
 import { waitsForSignal } from '../../workflow/replay/command.js';
 import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { previewText, renderValue, type ValuePreview } from '../value-preview.js';
 import type { RouteRequest } from '../route.js';
+import type { Mark, StuckStepSummary } from '../../operations/workflows/marks.js';
 import type { StartMessage } from '../../operations/workflows/start-message.js';
 import type { WorkflowPage } from '../../operations/workflows/workflow-operations.js';
 
@@ -44,7 +44,18 @@ export interface RunFacts {
   readonly queries: readonly string[];
   readonly startMessage: StartMessage | undefined;
   /** Absent unless the workflow is stuck. */
-  readonly stuckCompensations?: readonly Omit<StuckCompensation, 'at' | 'error'>[] | undefined;
+  readonly stuck?: StuckFacts | undefined;
+}
+
+export interface StuckFacts {
+  /** The first steps that wait for an operator, each with the marks that it accepts. */
+  readonly steps: readonly (StuckStepSummary & { readonly marks: readonly Mark[] })[];
+  readonly count: number;
+  /** The marks that any step accepts. */
+  readonly marks: readonly Mark[];
+  readonly canResume: boolean;
+  /** Whether a retry replaces the waiting rollback. */
+  readonly canGoForward: boolean;
 }
 
 interface ValuePreviews {

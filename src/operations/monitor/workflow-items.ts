@@ -37,12 +37,13 @@ export function buildWorkflowStallItems(
 }
 
 function describeProblem({ name, problem, idHashes }: AffectedWorkflows, waits: readonly WaitRow[]): string {
+  const bound = idHashes.length >= MAX_AFFECTED_WORKFLOWS ? 'at least ' : '';
   switch (problem) {
     case 'failing':
-    case 'hanging': {
-      const bound = idHashes.length >= MAX_AFFECTED_WORKFLOWS ? 'at least ' : '';
+    case 'hanging':
       return `${bound}${pluralizeCount(idHashes.length, 'workflow')} with a ${problem} step`;
-    }
+    case 'child':
+      return `${bound}${pluralizeCount(idHashes.length, 'stopped workflow waits', 'stopped workflows wait')} for a child`;
     case 'queue': {
       const queued = waits.find((row) => row.name === name && row.reason === 'limit')?.count;
       return queued === undefined ? 'queued workflows' : pluralizeCount(queued, 'queued workflow');

@@ -20,7 +20,7 @@ import {
   findResumeObstacle,
   isHandledByParent,
   latestRequestMsOf,
-  wasCancelled,
+  retryRevivesCancelled,
   type ResumeObstacle,
 } from './bulk-eligibility.js';
 import { findForks, type ForkSearch } from './fork-search.js';
@@ -84,7 +84,7 @@ export interface WorkflowSelection {
   readonly hasMore: boolean;
   /** Set if there are too many later workflows to find every fork of the selected ones. */
   readonly mayMissForks?: true | undefined;
-  /** The failed workflows that a retry leaves out, because they were cancelled. Absent if there are none. */
+  /** The workflows that a retry leaves out, because they were cancelled. Absent if there are none. */
   readonly leftOutCancelled?: readonly WorkflowKey[] | undefined;
   /** The selected workflows whose cleanup another cancellation can abort. Absent if there are none. */
   readonly alreadyCancelled?: readonly WorkflowKey[] | undefined;
@@ -211,8 +211,8 @@ async function toCandidate(
   }
   const candidate = { name, id, status, createdMs, parent, detail: redactDetail(operations, name, detail) };
   if (action === 'resume' && isBlockedForCrashes(record)) return { ...candidate, crashesWorkers: true };
-  if (status !== 'failed') return candidate;
-  const isCancelled = await wasCancelled(operations, record).catch(
+  if (action !== 'retry') return candidate;
+  const isCancelled = await retryRevivesCancelled(operations, record).catch(
     (cause: unknown) => void skipReasonOf(record, cause),
   );
   return isCancelled === true ? { ...candidate, wasCancelled: true } : candidate;

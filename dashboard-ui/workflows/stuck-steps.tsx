@@ -1,0 +1,75 @@
+// The questions that a stuck workflow has for an operator, each with its answers.
+import type { VNode } from 'preact';
+import type { StuckFacts } from '../../src/dashboard/routes/workflow-views.js';
+import { nameStuckStep } from '../../src/operations/workflows/mark-texts.js';
+import type { StuckStepSummary } from '../../src/operations/workflows/marks.js';
+import { formatCount } from '../frame/format.js';
+import { Card } from '../frame/layout.js';
+import { Table } from '../frame/table.js';
+import { MarkAction } from './mark-action.js';
+
+const QUESTION_BY_KIND: Readonly<Record<StuckStepSummary['kind'], string>> = {
+  'held-step': 'Did it have its effect? Resume runs it again with the same key.',
+  'unknown-effect': 'Did it have its effect? The earlier steps are not undone until you answer.',
+  'completed-child': 'It has completed, and nothing undoes it. Has somebody undone it by hand?',
+  'failed-compensation': 'Has somebody done its work by hand? If not, fix the cause and resume.',
+};
+
+interface Props {
+  readonly name: string;
+  readonly id: string;
+  readonly stuck: StuckFacts;
+}
+
+export function StuckSteps({ name, id, stuck: { steps, count, marks } }: Props): VNode {
+  const searches = [{ name, id }];
+  // A rollback shows one such step at a time, although more may follow.
+  const mayHaveMore = count > 1 || steps.some(({ kind }) => kind === 'completed-child' || kind === 'unknown-effect');
+  return (
+    <Card
+      title="Waiting for an operator"
+      flush
+      note={count > steps.length && `${formatCount(steps.length)} of ${formatCount(count)} steps`}
+      actions={
+        mayHaveMore &&
+        marks.map((mark) => (
+          <MarkAction key={mark} label={`Mark all steps as ${mark}`} mark={mark} searches={searches} />
+        ))
+      }
+    >
+      <Table
+        label="Stuck steps"
+        rows={steps}
+        rowKey={({ stepNumber }) => String(stepNumber)}
+        columns={[
+          {
+            header: 'Step',
+            cell: (step) => (
+              <>
+                {nameStuckStep(step)}
+                <div class="muted">{QUESTION_BY_KIND[step.kind]}</div>
+              </>
+            ),
+          },
+          { header: 'Idempotency key', cell: ({ idempotencyKey }) => <span class="mono">{idempotencyKey}</span> },
+          {
+            header: 'Answer',
+            cell: (step) => (
+              <div class="row">
+                {step.marks.map((mark) => (
+                  <MarkAction
+                    key={mark}
+                    label={`Mark as ${mark}`}
+                    mark={mark}
+                    searches={searches}
+                    stepNumber={step.stepNumber}
+                  />
+                ))}
+              </div>
+            ),
+          },
+        ]}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,49 @@
+// Previews `mark-done` and `mark-failed`, so that an operator answers only for the steps that they have seen.
+import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { selectStuckSteps } from '../../workflow/client/mark-steps.js';
+import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
+import type { StuckStep } from '../../workflow/records/stuck-commands.js';
+import { shortHash } from '../../workflow/values/run-values.js';
+
+export const MARKS = ['done', 'failed'] as const;
+export type Mark = (typeof MARKS)[number];
+
+export interface MarkRequest {
+  readonly mark: Mark;
+  /** A name or a number, or all steps that accept the mark. */
+  readonly step: string | number | { readonly all: true };
+}
+
+export type StuckStepSummary = Omit<StuckStep, 'at' | 'error'>;
+
+export interface MarkPreview extends Pick<WorkflowRecord, 'name' | 'id' | 'createdMs' | 'run'> {
+  readonly steps: readonly StuckStepSummary[];
+  /** Identifies the run and the steps. The action is rejected if it would mark others. */
+  readonly fingerprint: string;
+}
+
+/** @throws WorkflowError ILLEGAL_STATE, as the action would */
+export function previewMark(history: WorkflowHistory, { mark, step }: MarkRequest, redact?: Redact): MarkPreview {
+  const { name, id, createdMs, run } = history.record;
+  const steps = selectStuckSteps(history, mark, step);
+  return {
+    name,
+    id,
+    createdMs,
+    run,
+    steps: steps.map((each) => summarizeStuckStep(each, redact)),
+    fingerprint: shortHash(JSON.stringify([run, steps.map(({ kind, stepNumber }) => [kind, stepNumber])])),
+  };
+}
+
+export function summarizeStuckStep(step: StuckStep, redact: Redact | undefined): StuckStepSummary {
+  const { kind, stepName, stepNumber, idempotencyKey, hasUnansweredRequest } = step;
+  return {
+    kind,
+    stepName: redactText(stepName, redact),
+    stepNumber,
+    idempotencyKey: idempotencyKey && redactText(idempotencyKey, redact),
+    hasUnansweredRequest,
+  };
+}

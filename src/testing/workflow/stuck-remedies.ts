@@ -1,0 +1,47 @@
+// Tells the author of a test how to get a stuck workflow to its end. The run's own error names only terminal commands.
+import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import { describeKey } from '../../workflow/define/workflow-errors.js';
+import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
+import { stuckStepsOf, type StuckStep } from '../../workflow/records/stuck-commands.js';
+
+const MAX_CHECKED_WORKFLOWS = 1_000;
+
+/** @returns undefined unless the workflow or one of its descendants is stuck */
+export async function describeStuckRemedy(store: WorkflowStore, record: WorkflowRecord): Promise<string | undefined> {
+  const stuck = record.status === 'stuck' ? record : await findStuckDescendant(store, record);
+  const snapshot = stuck && (await store.read(stuck));
+  const [step] = snapshot === undefined ? [] : stuckStepsOf(snapshot);
+  if (stuck === undefined || step === undefined) return undefined;
+  const remedy = `In a test, ${remedyFor(stuck, step)}.`;
+  return stuck === record
+    ? remedy
+    : `Its descendant ${describeKey(stuck)} is stuck: ${stuck.error?.message}\n${remedy}`;
+}
+
+async function findStuckDescendant(store: WorkflowStore, ancestor: WorkflowKey): Promise<WorkflowRecord | undefined> {
+  for (const stuck of await store.list({ status: 'stuck', limit: MAX_CHECKED_WORKFLOWS })) {
+    // Reused ids can form a cycle.
+    const visited = new Set<string>();
+    let link = stuck.parent;
+    while (link !== undefined && !visited.has(workflowKeyString(link))) {
+      if (workflowKeyString(link) === workflowKeyString(ancestor)) return stuck;
+      visited.add(workflowKeyString(link));
+      link = (await store.get(link))?.parent;
+    }
+  }
+  return undefined;
+}
+
+function remedyFor({ name, id }: WorkflowKey, { kind, stepName }: StuckStep): string {
+  const run = `${JSON.stringify(name)}, ${JSON.stringify(id)}`;
+  const step = JSON.stringify(stepName);
+  switch (kind) {
+    case 'held-step':
+    case 'unknown-effect':
+      return `let ${step} return poison() instead of throwing if it has had no effect, or call workflows.markFailed(${run}, ${step})`;
+    case 'completed-child':
+      return `give flow.child a "compensate" that undoes ${step}, or call workflows.markDone(${run}, ${step})`;
+    case 'failed-compensation':
+      return `let the compensation of ${step} succeed and call workflows.resume(${run}), or call workflows.markDone(${run}, ${step})`;
+  }
+}
