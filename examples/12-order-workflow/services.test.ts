@@ -60,7 +60,7 @@ it("a cancelled order is refunded although the bank's answers were lost", async 
   const stock: Stock = { reserve: async () => {}, release: async () => {} };
   await using test = await testWorkflow(FulfilOrder, { resolve: () => new FulfilOrder(payments, stock) });
   const order = await test.start(FulfilOrder, START);
-  await test.advanceBy(hours(1));
+  await test.advanceBy(hours(2));
   expect(await order.describe()).toMatchObject({ status: 'stuck' });
   expect(charges.size).toBe(1);
 

@@ -40,10 +40,6 @@ export class FulfilOrder {
 
     const charge = await flow.step('charge', ({ idempotencyKey }) => this.#payments.charge(order, idempotencyKey), {
       compensate: (done, { idempotencyKey }) => this.#payments.refund(done.id, idempotencyKey),
-      redelivery: { maxDeliveries: 5 },
-      // The bank may have charged although its answer was lost, so the step never ends without an answer.
-      onExhausted: 'hold',
-      onCancel: 'rerun',
     });
     await flow.step('reserve', () => this.#stock.reserve(order), { compensate: () => this.#stock.release(order.id) });
 

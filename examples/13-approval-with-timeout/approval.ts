@@ -18,9 +18,6 @@ export interface Office {
   reclaim(expense: Expense, idempotencyKey: string): Promise<void>;
 }
 
-/** Money may have moved although the answer was lost, so such a step never ends without an answer. */
-const UNTIL_ANSWERED = { onExhausted: 'hold', onCancel: 'rerun' } as const;
-
 /** Approvers in escalation order. */
 const PEOPLE = ['manager', 'director'];
 
@@ -35,14 +32,12 @@ export function expenseApproval(office: Office, remindAfterMs: number) {
     async run(flow, expense) {
       await flow.step('hold', ({ idempotencyKey }) => office.hold(expense, idempotencyKey), {
         compensate: () => office.release(expense),
-        ...UNTIL_ANSWERED,
       });
       const decision = await decisionOf(flow, expense, office, remindAfterMs);
       if (decision === undefined) throw flow.failure('nobody decided');
       if (!decision.approved) throw flow.failure(`rejected by ${decision.by}`); // releases the money
       await flow.step('pay out', ({ idempotencyKey }) => office.payOut(expense, idempotencyKey), {
         compensate: (_, { idempotencyKey }) => office.reclaim(expense, idempotencyKey),
-        ...UNTIL_ANSWERED,
       });
       return decision;
     },

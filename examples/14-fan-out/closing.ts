@@ -28,7 +28,11 @@ export function monthClosing(books: Books) {
     input: Statement,
     result: z.number(),
     async run(flow, { month, account }) {
-      const balance = await flow.step('add', () => books.add(month, account), { redelivery: { maxDeliveries: 3 } });
+      // This step only reads, so its failure leaves nothing for an operator to check.
+      const balance = await flow.step('add', () => books.add(month, account), {
+        redelivery: { maxDeliveries: 3 },
+        onExhausted: 'fail',
+      });
       await flow.step('write', () => books.write(month, account, balance), {
         compensate: () => books.discard(month, account),
       });
@@ -45,14 +49,16 @@ export function monthClosing(books: Books) {
       await flow.step('lock', () => books.lock(month), { compensate: () => books.unlock(month) });
       const failed: string[] = [];
       const balances = await flow.all(
-        accounts.map((account) =>
-          flow.child(statement, { month, account }, { id: `${month}/${account}` }).catch((error: unknown) => {
+        accounts.map((account) => {
+          // A completed child no longer runs its own compensations, so the parent must undo it.
+          const options = { id: `${month}/${account}`, compensate: () => books.discard(month, account) };
+          return flow.child(statement, { month, account }, options).catch((error: unknown) => {
             // Any other error, such as the cancellation of the parent, is not a failure of this account.
             if (!(error instanceof PulseworkError) || error.code !== 'WORKFLOW_FAILED') throw error;
             failed.push(account);
             return 0;
-          }),
-        ),
+          });
+        }),
       );
       if (failed.length * 2 > accounts.length) throw flow.failure('most accounts cannot be closed'); // unlocks the month
       const closed = { month, total: balances.reduce((sum, balance) => sum + balance, 0), failed };

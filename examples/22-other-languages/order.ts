@@ -26,8 +26,6 @@ export function orderWorkflow({ chargeTimeoutMs = minutes(1), coolingOffMs = min
       {
         timeoutMs: chargeTimeoutMs,
         compensate: { topic: payments, input: (id) => ({ refund: id }) },
-        onExhausted: 'hold',
-        onCancel: 'rerun',
       },
     );
     const { parcel } = await flow.signal('packed');

@@ -23,8 +23,6 @@ export class Checkout {
   async run(flow: ExtendedFlow<Checkout>, { id, cents }: z.infer<typeof Order>): Promise<void> {
     await flow.step('charge', (step) => this.#payments.charge(id, cents, step.idempotencyKey), {
       compensate: (paymentId) => this.#payments.refund(paymentId),
-      onExhausted: 'hold',
-      onCancel: 'rerun',
       // Short, so that the example ends quickly. Leave it out in a real service.
       redelivery: { maxDeliveries: 2, backoff: fixedBackoff(50) },
     });

@@ -43,8 +43,6 @@ export const fulfilment = defineWorkflow({
       {
         redelivery,
         compensate: { run: (_, { idempotencyKey }) => call('refund', orderId, 400, idempotencyKey), redelivery },
-        onExhausted: 'hold',
-        onCancel: 'rerun',
       },
     );
     await flow.sleep('cancellation-window', seconds(1));

@@ -22,9 +22,9 @@ A workflow's code is replayed from its history, and the replay skips finished st
 - Await each \`flow\` operation. Use \`flow.map\` or \`for...of\`, not \`forEach(async ...)\`.
 - Inside a step, call nothing on \`flow\` apart from \`flow.log\`.
 - A step can run more than once. Pass its \`idempotencyKey\` to the service that it calls.
-- A payment, or another effect that may need undoing, needs the
-  \`idempotencyKey\`, \`compensate\`, a hold (\`onExhausted\` on the step or \`onStepExhausted\` on
-  the workflow) and \`onCancel: 'rerun'\`. Copy the step \`ship\` in \`src/shipping.ts\`, and its test.
+- A payment, or another effect that may need undoing, needs the \`idempotencyKey\` and
+  \`compensate\`. Copy the step \`ship\` in \`src/shipping.ts\`, and its test.
+- For a decline, return \`poison()\`. A thrown error says that the effect is unknown.
 - A \`catch\` block must rethrow every error that it does not expect, because
   cancellations and deadlines are errors too.
 - To add, remove, rename or reorder the steps of a deployed workflow, use \`flow.patched\`

@@ -25,7 +25,11 @@ groups:
       - alert: PulseworkWorkerStalled
         expr: max by (${SERVICE}, pulsework_stall_kind) (pulsework_stalls) > 0
         for: 5m
-        annotations: { summary: A worker is stalled }
+        annotations:
+          summary: A worker is stalled
+          description: >-
+            Run "pulsework status" for the cause. The kind "workflow" includes a step that hangs or keeps failing, and a
+            stopped parent that waits for a child which no worker runs.
       - alert: PulseworkSubscriptionDegraded
         expr: max by (${SERVICE}, pulsework_handler) (pulsework_subscription_degraded) > 0
         for: 5m
@@ -61,7 +65,13 @@ groups:
       - alert: PulseworkWorkflowStuck
         expr: max by (${SERVICE}, pulsework_workflow_name) (pulsework_workflows_open{pulsework_workflow_status!="running"}) > 0
         for: 5m
-        annotations: { summary: 'A workflow is stuck, is blocked, or keeps crashing its workers' }
+        annotations:
+          summary: A workflow is stuck, is blocked, or keeps crashing its workers
+          description: >-
+            A stuck run asks whether a step had its effect, or whether its work was undone by hand. Answer with
+            "pulsework workflows" resume, retry, mark-failed or mark-done. For each run's question, idempotency key and
+            commands, run "pulsework workflows list {{ $labels.pulsework_workflow_name }} --status stuck", and then "show".
+            For the other runs, use "--status blocked".
       - alert: PulseworkWorkflowFailed
         expr: increase(pulsework_workflows_ended_total{pulsework_workflow_status="failed"}[10m]) > 0 or pulsework_workflows_ended_total{pulsework_workflow_status="failed"} unless pulsework_workflows_ended_total offset 10m
         annotations: { summary: A workflow failed }
