@@ -1,10 +1,10 @@
 // `resume-all`, `mark-done`, and what the commands say about a run that was cancelled or has a remote step.
-import { PassThrough } from 'node:stream';
 import { minutes, retry, seconds } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { running, startFleet } from '../stories/support/story.js';
-import { runCli, startCli, type CliSetup } from '../support/fixtures/run-cli.js';
+import { runAndConfirm } from '../support/fixtures/run-and-confirm.js';
+import { runCli, type CliSetup } from '../support/fixtures/run-cli.js';
 import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
 import { define } from '../support/workflow/fleet-tools.js';
 import { storeWith } from '../support/workflow/store-with.js';
@@ -17,16 +17,6 @@ beforeAll(async () => {
   dev = await startDevBroker();
 });
 afterAll(() => dev.close());
-
-/** Makes `change` while the command's question is open, and then agrees. */
-async function runAndConfirm(args: string[], setup: CliSetup, change: () => Promise<unknown>) {
-  const stdin = new PassThrough();
-  const command = startCli(args, { ...setup, tty: true, stdin });
-  await expect.poll(() => command.output.stderr, { timeout: 30_000 }).toContain('[y/N]');
-  await change();
-  stdin.end('y\n');
-  return command.done;
-}
 
 /** No handler answers the remote requests. The refunds work again when this returns. */
 async function withOrders(...ids: readonly string[]) {

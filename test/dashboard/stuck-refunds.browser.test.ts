@@ -58,7 +58,7 @@ it('Mark as done skips the refund, and the timeline says so', async (context) =>
   const { board, ledger } = await withStuckOrders(['plain']);
   const page = await browser.open(context, board, '/workflows/order/plain');
   await page.getByRole('button', { name: 'Mark as done' }).click();
-  await page.getByRole('dialog').getByText('Mark the compensation of charge as done?').waitFor();
+  await page.getByRole('dialog').getByText('Mark the compensation of "charge" as done?').waitFor();
   await expectAccessible(page);
   await screenshots(page, 'mark-done');
   await page.keyboard.press('Escape');
@@ -73,7 +73,7 @@ it('Mark as done skips the refund, and the timeline says so', async (context) =>
   });
 });
 
-it('a held step cannot be marked, and a second cancellation has a warning', async (context) => {
+it('a held step cannot be marked as done, and a second cancellation has a warning', async (context) => {
   const { board, workflows } = await withStuckOrders(['held']);
   const loan = await workflows.start('order', { id: 'loan', input: null });
   await expect.poll(() => loan.describe(), WAIT).toMatchObject({ waits: [{ name: 'due' }] });

@@ -71,8 +71,10 @@ async function markOne(cli: Cli, key: WorkflowKey, request: MarkRequest, { dryRu
   const [only] = steps.length === 1 ? steps : [];
   const what = only === undefined ? `${steps.length} steps` : nameStuckStep(only);
   const subject = `${what} in workflow ${describeKey(key)} as ${mark}`;
-  const about = { ...key, step: only?.stepName, steps, dryRun };
-  if (!cli.isJsonOutput && steps.some(({ kind: each }) => each !== 'failed-compensation' || only === undefined)) {
+  // The name of a single compensation says everything.
+  const listsSteps = only?.kind !== 'failed-compensation';
+  const about = { ...key, step: only?.stepName, ...(listsSteps && { steps }), dryRun };
+  if (listsSteps && !cli.isJsonOutput) {
     const rows = steps.map((each) => [String(each.stepNumber), nameStuckStep(each), each.idempotencyKey]);
     cli.out.printTable(['NUMBER', 'STEP', 'IDEMPOTENCY KEY'], rows);
   }

@@ -3,6 +3,7 @@ import type { PageDrills } from '../drill.js';
 import { hangingShipment, lingeringRuns, remotePayment } from './repair-steps/cancelled-runs.js';
 import { hangingStep, unansweredRequest } from './repair-steps/hanging-steps.js';
 import { earlyReturns, markedAsDone } from './repair-steps/refunds-by-hand.js';
+import { completedChildren, unknownShipments } from './repair-steps/waiting-rollbacks.js';
 import { troubledImport, wrongImport } from './repair-steps/wrong-starts.js';
 
 export const repairSteps: PageDrills = {
@@ -11,6 +12,8 @@ export const repairSteps: PageDrills = {
     troubledImport,
     hangingStep,
     unansweredRequest,
+    unknownShipments,
+    completedChildren,
     markedAsDone,
     ...earlyReturns,
     hangingShipment,

@@ -5,8 +5,10 @@ export type Patience = 'gives-up' | 'retries';
 
 export interface Order {
   readonly id: string;
-  /** A shipment that gives up fails its run, unless it is `held`. @default 'gives-up' */
-  readonly shipment?: Patience | 'held';
+  /** A shipment that gives up fails its run, unless it is `held` or its effect counts as `unknown`. @default 'gives-up' */
+  readonly shipment?: Patience | 'held' | 'unknown';
+  /** The number of children that pack the order, which only their own steps can undo. */
+  readonly boxes?: number;
   /** A refund that gives up leaves its run stuck. @default 'gives-up' */
   readonly refund?: Patience;
   /** The shipment first calls `connect` for the id `courier`, so it can hang before it has an effect. */

@@ -26,6 +26,13 @@ async function audit(id: string): Promise<void> {
   await sleep(50);
 }
 
+const box = defineWorkflow({
+  name: 'box',
+  version: 1,
+  input: z.string(),
+  run: (flow, id) => flow.step('pack', () => call('pack', id), { compensate: () => call('unpack', id) }),
+});
+
 async function checkout(flow: ExtendedFlow, order: Order): Promise<void> {
   const { id } = order;
   await flow.step('reserve', () => call('reserve', id), { compensate: () => call('release', id) });
@@ -35,6 +42,9 @@ async function checkout(flow: ExtendedFlow, order: Order): Promise<void> {
       redelivery: order.refund === 'retries' ? RETRIES : GIVES_UP,
     },
   });
+  for (let count = 0; count < (order.boxes ?? 0); count++) {
+    await flow.child(box, id, RELEASE === 'undoes-children' ? { compensate: () => call('unpack', id) } : {});
+  }
   if (RELEASE === 'first' && order.bug === 'type-error') throw new TypeError('the order has no address');
   if (RELEASE === 'first' && order.bug === 'call-outside-step') await audit(id);
   try {
@@ -58,7 +68,7 @@ function ship(flow: ExtendedFlow, { id, shipment, connectsFirst, onCancel }: Ord
   }
   return flow.step('ship', callCourier, {
     redelivery: shipment === 'retries' ? RETRIES : GIVES_UP,
-    onExhausted: shipment === 'held' ? 'hold' : 'fail',
+    ...(shipment !== 'unknown' && { onExhausted: shipment === 'held' ? 'hold' : 'fail' }),
     ...(onCancel === 'reruns' && { onCancel: 'rerun', compensate: () => call('recall', id) }),
   });
 }
@@ -85,5 +95,5 @@ const definition = defineWorkflow({
 
 export default defineConfig({
   ...SITE_CONFIG,
-  workflows: { store: postgresWorkflowStore({ pool }), definitions: [definition], scanIntervalMs: 500 },
+  workflows: { store: postgresWorkflowStore({ pool }), definitions: [definition, box], scanIntervalMs: 500 },
 });
