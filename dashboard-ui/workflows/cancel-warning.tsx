@@ -24,8 +24,7 @@ export function StepsAtRisk({ workflows }: Pick<WorkflowSelection, 'workflows'>)
   if (stepByKey.size === 0) return null;
   return (
     <Notice tone="warn" title={`${plural(stepByKey.size, 'failing step')} may have moved money or had another effect`}>
-      Without <code>onCancel: 'rerun'</code>, a cancellation may not undo that. Ask the provider about each idempotency
-      key.
+      A cancellation may not undo that. Ask the provider about each idempotency key.
       <ul class="steps-at-risk" tabIndex={0}>
         {[...stepByKey].map(([key, step]) => (
           <li key={key}>

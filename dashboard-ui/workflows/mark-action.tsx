@@ -8,7 +8,7 @@ import {
   UNANSWERED_REQUEST_WARNING,
   nameStuckStep,
 } from '../../src/operations/workflows/mark-texts.js';
-import type { Mark } from '../../src/operations/workflows/marks.js';
+import type { Mark } from '../../src/workflow/records/stuck-commands.js';
 import { Action, Dialog } from '../frame/actions.js';
 import { get } from '../frame/api.js';
 import { formatCount, plural } from '../frame/format.js';

@@ -176,7 +176,7 @@ describe('`retry` of a waiting rollback', () => {
     await fleet.workflows.cancel('order', 'plain-2');
     await settle();
 
-    expect((await run('retry order plain-2 --dry-run')).stdout).toContain('It was cancelled');
+    expect((await run('retry order plain-2 --dry-run')).stdout).toContain('the retry revives it');
     const { code, stderr } = await run('retry-all order --status stuck --yes');
 
     await settle();

@@ -43,6 +43,6 @@ function warningOf(steps: readonly StepAtRisk[]): string[] {
   const keys =
     steps.length === 1 ? `the idempotency key ${first.idempotencyKey}` : 'the idempotency keys that --json lists';
   return [
-    `warning: ${pluralizeCount(steps.length, 'failing step')} (${names}) may have moved money or had another effect. Without onCancel: 'rerun', a cancellation may not undo that. Ask the provider about ${keys}.`,
+    `warning: ${pluralizeCount(steps.length, 'failing step')} (${names}) may have moved money or had another effect. A cancellation may not undo that. Ask the provider about ${keys}.`,
   ];
 }

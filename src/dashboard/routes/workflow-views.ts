@@ -19,7 +19,8 @@ import type { ScheduleDescription } from '../../workflow/schedules/schedules.js'
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { previewText, renderValue, type ValuePreview } from '../value-preview.js';
 import type { RouteRequest } from '../route.js';
-import type { Mark, StuckStepSummary } from '../../operations/workflows/marks.js';
+import type { StuckStepSummary } from '../../operations/workflows/marks.js';
+import type { Mark } from '../../workflow/records/stuck-commands.js';
 import type { StartMessage } from '../../operations/workflows/start-message.js';
 import type { WorkflowPage } from '../../operations/workflows/workflow-operations.js';
 

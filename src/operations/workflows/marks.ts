@@ -1,21 +1,27 @@
 // Previews `mark-done` and `mark-failed`, so that an operator answers only for the steps that they have seen.
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { selectStuckSteps } from '../../workflow/client/mark-steps.js';
+import { selectStuckSteps, type StepSelector } from '../../workflow/client/mark-steps.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
-import type { StuckStep } from '../../workflow/records/stuck-commands.js';
+import type { Mark, StuckStep } from '../../workflow/records/stuck-commands.js';
 import { shortHash } from '../../workflow/values/run-values.js';
 
-export const MARKS = ['done', 'failed'] as const;
-export type Mark = (typeof MARKS)[number];
+export const MARKS: readonly Mark[] = ['done', 'failed'];
 
 export interface MarkRequest {
   readonly mark: Mark;
-  /** A name or a number, or all steps that accept the mark. */
-  readonly step: string | number | { readonly all: true };
+  readonly step: StepSelector;
 }
 
-export type StuckStepSummary = Omit<StuckStep, 'at' | 'error'>;
+export interface StuckStepSummary extends Pick<
+  StuckStep,
+  'kind' | 'stepName' | 'stepNumber' | 'idempotencyKey' | 'hasUnansweredRequest'
+> {
+  /** Set if this is about a child. */
+  readonly childId: string | undefined;
+  /** The step inside that child, or one of its descendants, that has the key. */
+  readonly innerStep: string | undefined;
+}
 
 export interface MarkPreview extends Pick<WorkflowRecord, 'name' | 'id' | 'createdMs' | 'run'> {
   readonly steps: readonly StuckStepSummary[];
@@ -38,12 +44,14 @@ export function previewMark(history: WorkflowHistory, { mark, step }: MarkReques
 }
 
 export function summarizeStuckStep(step: StuckStep, redact: Redact | undefined): StuckStepSummary {
-  const { kind, stepName, stepNumber, idempotencyKey, hasUnansweredRequest } = step;
+  const { kind, stepName, stepNumber, idempotencyKey, hasUnansweredRequest, child, effect } = step;
   return {
     kind,
     stepName: redactText(stepName, redact),
     stepNumber,
     idempotencyKey: idempotencyKey && redactText(idempotencyKey, redact),
     hasUnansweredRequest,
+    childId: child?.id,
+    innerStep: effect?.workflow && redactText(effect.step, redact),
   };
 }

@@ -84,6 +84,8 @@ class SpanBuilder {
   readonly #spans: Span[] = [];
   /** By command number or update id. */
   readonly #spanByCommandOrUpdateId: Map<number | string, Span> = new Map();
+  /** The name of the step or child that each question of a rollback is about. A question runs no code, so it has no span. */
+  readonly #subjectByQuestion: Map<number, string> = new Map();
   /** When the workflow code next ran after each span began. */
   readonly #resumedAtMsBySpanIndex: number[] = [];
 
@@ -99,14 +101,16 @@ class SpanBuilder {
     else if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined) {
       this.#addEvent(entry.graceMs === undefined ? 'timed out' : 'grace period over', entry.atMs);
     } else if (entry.kind === 'cancelled' || entry.kind === 'resumed') this.#addEvent(entry.kind, entry.atMs);
-    else if (entry.kind !== 'ended') {
-      const span = this.#spanByCommandOrUpdateId.get(entry.at);
-      if (span === undefined) return;
-      applyEntryToSpan(span, entry);
-      if (entry.kind === 'completed' && entry.isDoneByHand === true && entry.keptMs === undefined) {
-        this.#addEvent(`compensation of ${span.name} done by hand`, entry.atMs);
-      }
-    }
+    else if (entry.kind !== 'ended') this.#addProgress(entry);
+  }
+
+  #addProgress(entry: CommandProgressEntry): void {
+    const span = this.#spanByCommandOrUpdateId.get(entry.at);
+    if (span !== undefined) applyEntryToSpan(span, entry);
+    const name = span?.name ?? this.#subjectByQuestion.get(entry.at);
+    if (name === undefined || ('keptMs' in entry && entry.keptMs !== undefined)) return;
+    if ('isDoneByHand' in entry) this.#addEvent(`compensation of ${name} done by hand`, entry.atMs);
+    if ('isFailedByHand' in entry) this.#addEvent(`${name} marked as failed`, entry.atMs);
   }
 
   finish(): readonly Span[] {
@@ -141,6 +145,10 @@ class SpanBuilder {
     if (format !== undefined && turn === undefined) return;
     // Whoever sees a token can answer its callback.
     if (awaits === 'token') return;
+    if (entry.question !== undefined) {
+      this.#subjectByQuestion.set(at, name);
+      return this.#addEvent(`rollback waits at ${name}`, atMs);
+    }
     const kind = awaits === 'condition' || awaits === 'callback' ? awaits : command;
     const state = kind === 'child' ? 'running' : 'waiting';
     if (kind === 'patched') this.#addEvent(name, atMs, { kind });

@@ -1,5 +1,6 @@
 // Tells the author of a test how to get a stuck workflow to its end. The run's own error names only terminal commands.
 import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { stuckStepsOf, type StuckStep } from '../../workflow/records/stuck-commands.js';
@@ -7,15 +8,19 @@ import { stuckStepsOf, type StuckStep } from '../../workflow/records/stuck-comma
 const MAX_CHECKED_WORKFLOWS = 1_000;
 
 /** @returns undefined unless the workflow or one of its descendants is stuck */
-export async function describeStuckRemedy(store: WorkflowStore, record: WorkflowRecord): Promise<string | undefined> {
+export async function describeStuckRemedy(
+  store: WorkflowStore,
+  record: WorkflowRecord,
+  readHistory: (key: WorkflowKey) => Promise<WorkflowHistory>,
+): Promise<string | undefined> {
   const stuck = record.status === 'stuck' ? record : await findStuckDescendant(store, record);
-  const snapshot = stuck && (await store.read(stuck));
-  const [step] = snapshot === undefined ? [] : stuckStepsOf(snapshot);
-  if (stuck === undefined || step === undefined) return undefined;
+  if (stuck === undefined) return undefined;
+  const history = await readHistory(stuck);
+  const [step] = stuckStepsOf(history);
+  if (step === undefined) return undefined;
   const remedy = `In a test, ${remedyFor(stuck, step)}.`;
-  return stuck === record
-    ? remedy
-    : `Its descendant ${describeKey(stuck)} is stuck: ${stuck.error?.message}\n${remedy}`;
+  if (stuck === record) return remedy;
+  return `Its descendant ${describeKey(stuck)} is stuck: ${history.record.error?.message}\n${remedy}`;
 }
 
 async function findStuckDescendant(store: WorkflowStore, ancestor: WorkflowKey): Promise<WorkflowRecord | undefined> {
@@ -32,16 +37,16 @@ async function findStuckDescendant(store: WorkflowStore, ancestor: WorkflowKey):
   return undefined;
 }
 
-function remedyFor({ name, id }: WorkflowKey, { kind, stepName }: StuckStep): string {
+function remedyFor({ name, id }: WorkflowKey, { kind, stepName, stepNumber, effect }: StuckStep): string {
   const run = `${JSON.stringify(name)}, ${JSON.stringify(id)}`;
-  const step = JSON.stringify(stepName);
+  const step = JSON.stringify(effect?.step ?? stepName);
   switch (kind) {
     case 'held-step':
     case 'unknown-effect':
-      return `let ${step} return poison() instead of throwing if it has had no effect, or call workflows.markFailed(${run}, ${step})`;
+      return `let ${step} return poison() instead of throwing if it has had no effect, or call workflows.markFailed(${run}, ${stepNumber})`;
     case 'completed-child':
-      return `give flow.child a "compensate" that undoes ${step}, or call workflows.markDone(${run}, ${step})`;
+      return `give flow.child a "compensate" that undoes ${step}, or call workflows.markDone(${run}, ${stepNumber})`;
     case 'failed-compensation':
-      return `let the compensation of ${step} succeed and call workflows.resume(${run}), or call workflows.markDone(${run}, ${step})`;
+      return `let the compensation of ${step} succeed and call workflows.resume(${run}), or call workflows.markDone(${run}, ${stepNumber})`;
   }
 }
