@@ -1,0 +1,213 @@
+// A rollback waits at a step that may have had its effect, and a retry goes forward from there with the step's key.
+import { minutes, poison, seconds } from 'pulsework';
+import type { ExtendedFlow, StepOptions } from 'pulsework/workflow';
+import { describe, expect, it } from 'vitest';
+import { running } from '../../stories/support/story.js';
+import { Shop, startOrder, workflow } from './saga-kit.js';
+
+type Body = (flow: ExtendedFlow, shop: Shop) => Promise<unknown>;
+
+const ship = (flow: ExtendedFlow, shop: Shop, options?: StepOptions<string>) =>
+  flow.step('ship', shop.call('ship'), options);
+
+function orderOf(shop: Shop, body: Body, options?: Parameters<typeof workflow>[2]) {
+  return workflow('order', (flow) => shop.book(flow, 'charge').then(() => body(flow, shop)), options);
+}
+
+/** Charges, and then runs `body` while the courier's answers are lost. */
+async function startShipping(body: Body, options?: Parameters<typeof workflow>[2]) {
+  const shop = new Shop();
+  shop.silent.add('ship');
+  const shipping = workflow('shipping', (flow) => ship(flow, shop));
+  const fulfilment = workflow('fulfilment', (flow) => flow.child(shipping, null));
+  return { shop, ...(await startOrder(orderOf(shop, body, options), shipping, fulfilment)) };
+}
+
+const TIMEOUT = { timeoutMs: minutes(2) };
+const CASES: readonly { name: string; body: Body; options?: typeof TIMEOUT; end: string }[] = [
+  { name: 'uses up its attempts', body: ship, end: 'failed' },
+  { name: 'does so in a child', body: (flow) => flow.child('shipping', null), end: 'failed' },
+  { name: 'does so in a grandchild', body: (flow) => flow.child('fulfilment', null), end: 'failed' },
+  { name: 'does so in a scope', body: (flow, shop) => flow.scope('send', () => ship(flow, shop)), end: 'failed' },
+  {
+    name: 'does so before a cleanup',
+    body: (flow, shop) => ship(flow, shop).finally(() => flow.step('unlock', () => null)),
+    end: 'failed',
+  },
+  { name: 'is stopped by the timeout', body: ship, options: TIMEOUT, end: 'cancelled' },
+  {
+    name: 'is stopped by the timeout in a child',
+    body: (flow) => flow.child('shipping', null),
+    options: TIMEOUT,
+    end: 'cancelled',
+  },
+  {
+    name: "is stopped by a scope's deadline",
+    body: (flow, shop) => flow.scope('send', () => ship(flow, shop), TIMEOUT),
+    end: 'failed',
+  },
+];
+
+describe.each(CASES)('a step that $name', ({ body, options, end }) => {
+  it('keeps the rollback waiting, and a retry goes forward with its key', async () => {
+    const { shop, handle, statusAfter, question, format, replay } = await startShipping(body, options);
+    expect(await statusAfter(minutes(15))).toBe('stuck');
+    expect(await question()).toContain(`idempotency key ${shop.keyOf('ship')}.`);
+    expect(await question()).toContain('"pulsework workflows retry order A"');
+    expect(await format()).toBe(8);
+    await replay();
+    shop.silent.clear();
+
+    await handle().retry();
+
+    expect(await statusAfter(minutes(1))).toBe('completed');
+    expect(shop.effects).toEqual(['charge', 'ship']);
+  });
+
+  it('lets the rollback continue after `markFailed`, but not after a resume', async () => {
+    const { shop, fleet, handle, statusAfter, replay } = await startShipping(body, options);
+    await statusAfter(minutes(15));
+    await handle().resume();
+    expect(await statusAfter(seconds(5))).toBe('stuck');
+
+    await fleet.workflows.markFailed('order', 'A', { all: true });
+
+    expect(await statusAfter(seconds(5))).toBe(end);
+    expect(shop.effects).toEqual(['charge', 'ship', 'undo charge']);
+    await replay();
+  });
+});
+
+describe('a rollback does not wait', () => {
+  it.each<{ name: string; body: Body }>([
+    { name: 'a step that returns `poison()`', body: (flow) => flow.step('ship', () => poison('no such street')) },
+    { name: "a step with `onExhausted: 'fail'`", body: (flow, shop) => ship(flow, shop, { onExhausted: 'fail' }) },
+  ])('at $name', async ({ body }) => {
+    const { shop, statusAfter, format } = await startShipping(body);
+
+    expect(await statusAfter(minutes(15))).toBe('failed');
+    expect(shop.effects).toContain('undo charge');
+    expect(await format()).toBe(7);
+  });
+
+  it.each<{ name: string; body: Body }>([
+    { name: 'a step', body: ship },
+    { name: "a child's step", body: (flow) => flow.child('shipping', null) },
+  ])('at $name that a cancellation stops, because the order is undone in any case', async ({ body }) => {
+    const { shop, handle, statusAfter } = await startShipping(body);
+
+    await handle().cancel();
+
+    expect(await statusAfter(seconds(5))).toBe('cancelled');
+    expect(shop.effects).toContain('undo charge');
+  });
+
+  it('if it undoes only work that followed the failure', async () => {
+    const shop = new Shop();
+    shop.silent.add('lookup');
+    const { statusAfter } = await startOrder(
+      workflow('order', async (flow) => {
+        await flow.step('lookup', shop.call('lookup')).catch(() => undefined);
+        await shop.book(flow, 'charge');
+        throw flow.failure('sold out');
+      }),
+    );
+
+    expect(await statusAfter(minutes(15))).toBe('failed');
+    expect(shop.effects).toEqual(['lookup', 'charge', 'undo charge']);
+  });
+});
+
+it('a parallel step that completes after the failure is not undone before the answer', async () => {
+  const { shop, statusAfter } = await startShipping((flow, each) => {
+    each.silent.add('insure');
+    return flow.all([ship(flow, each), each.book(flow, 'insure')]);
+  });
+  await statusAfter(minutes(10));
+  shop.silent.delete('insure');
+
+  expect(await statusAfter()).toBe('stuck');
+  expect(shop.effects).toEqual(['charge', 'ship', 'insure']);
+});
+
+it("a deploy that adds `onExhausted: 'fail'` answers the question at the next resume", async () => {
+  const { shop, fleet, handle, statusAfter } = await startShipping(ship);
+  await statusAfter(minutes(15));
+
+  await fleet.deploy(running(orderOf(shop, ship, { onStepExhausted: 'fail' })));
+  expect(await statusAfter(minutes(1))).toBe('stuck');
+  await handle().resume();
+
+  expect(await statusAfter(seconds(5))).toBe('failed');
+  expect(shop.effects).toEqual(['charge', 'ship', 'undo charge']);
+});
+
+describe('a retry that goes forward', () => {
+  it("leaves a scope's rollback, and keeps the key through a second round", async () => {
+    const shop = new Shop();
+    shop.silent.add('ship');
+    const { handle, statusAfter } = await startOrder(
+      workflow('order', (flow) => flow.scope('all', () => shop.book(flow, 'charge').then(() => ship(flow, shop)))),
+    );
+    expect(await statusAfter(minutes(15))).toBe('stuck');
+    await handle().retry();
+    expect(await statusAfter(minutes(15))).toBe('stuck');
+    shop.silent.clear();
+
+    await handle().retry();
+
+    expect(await statusAfter(seconds(5))).toBe('completed');
+    expect(shop.effects).toEqual(['charge', 'ship']);
+  });
+
+  it('does not end the wait of a parent or of a caller', async () => {
+    const shop = new Shop();
+    shop.silent.add('ship');
+    const part = workflow('part', (flow) => shop.book(flow, 'pack').then(() => ship(flow, shop)));
+    const order = orderOf(shop, (flow) => flow.child(part, null, { id: 'P' }));
+    const { fleet, statusAfter } = await startOrder(order, part);
+    const result = fleet.workflows.handle(part, 'P').result();
+    expect(await statusAfter(minutes(15))).toBe('running');
+    shop.silent.clear();
+
+    await fleet.workflows.retry(part, 'P');
+
+    expect(await statusAfter(minutes(1))).toBe('completed');
+    expect(await result).toBe('ship');
+    expect(shop.effects).toEqual(['charge', 'pack', 'ship']);
+  });
+
+  it('keeps the place of the run in its limit', async () => {
+    const { shop, fleet, handle, statusAfter } = await startShipping(ship, { limits: { concurrency: 1 } });
+    await statusAfter(minutes(15));
+    const next = await fleet.workflows.start('order', { id: 'B', input: null });
+    await statusAfter(seconds(5));
+    shop.silent.clear();
+
+    await handle().retry();
+
+    expect(await statusAfter(seconds(10))).toBe('completed');
+    expect(await next.describe()).toMatchObject({ status: 'completed' });
+    expect(shop.effects).toEqual(['charge', 'ship', 'charge', 'ship']);
+  });
+
+  it('is refused with `from`, which would change the key', async () => {
+    const { handle, statusAfter } = await startShipping(ship);
+    await statusAfter(minutes(15));
+
+    await expect(handle().retry({ from: 'ship' })).rejects.toThrow('retry it without "from"');
+    expect(await statusAfter(seconds(5))).toBe('stuck');
+  });
+
+  it('is refused once the rollback has undone a step', async () => {
+    const { shop, handle, statusAfter, question } = await startShipping(async (flow, each) => {
+      await ship(flow, each).catch(() => each.book(flow, 'taxi'));
+      throw flow.failure('too late');
+    });
+    expect(await statusAfter(minutes(15))).toBe('stuck');
+    expect(shop.effects).toEqual(['charge', 'ship', 'taxi', 'undo taxi']);
+
+    expect(await question()).not.toContain('workflows retry');
+    await expect(handle().retry()).rejects.toThrow('has begun to undo its steps');
+  });
+});
