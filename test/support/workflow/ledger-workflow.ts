@@ -10,7 +10,7 @@ import { z } from 'zod';
 import { NO_SCANS } from './fleet-tools.js';
 import type { VirtualFleet } from './virtual-fleet.js';
 
-/** A step that takes `ms`, ignores its abort signal, has a compensation and returns its name. */
+/** A step that takes `ms`, ignores its abort signal, has a compensation and returns its name. A stop aborts it at once. */
 export type Work = (name: string, ms?: number) => Promise<string>;
 
 interface Setup extends Partial<Pick<WorkflowOptions, 'timeoutMs' | 'limits' | 'signals' | 'updates'>> {
@@ -29,7 +29,7 @@ export async function startWithLedger(
       ledger.push(signal.aborted ? `aborted ${name}` : name);
       return name;
     };
-    return flow.step(name, attempt, { compensate: () => void ledger.push(`undo ${name}`) });
+    return flow.step(name, attempt, { onCancel: 'stop', compensate: () => void ledger.push(`undo ${name}`) });
   };
   const main = defineWorkflow({
     ...options,

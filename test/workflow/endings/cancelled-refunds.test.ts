@@ -47,7 +47,7 @@ describe('the late result of a last attempt', () => {
   });
 
   it('leaves a rerun stuck, so that a resume compensates the result of a whole attempt', async () => {
-    const run = await play(charge({ onCancel: 'rerun', redelivery: { maxDeliveries: 1 } }), { 0.5: cancel });
+    const run = await play(charge({ onCancel: 'rerun' }), { 0.5: cancel });
     expect(await run.endingAt(5)).toBe('stuck');
     await resume(run);
 

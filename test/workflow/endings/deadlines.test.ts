@@ -170,7 +170,7 @@ it('the end of a grace period does not interrupt a step that the timeout has mad
     flow.sleep('first', 1).then(() => flow.step('charge', charging, { compensate: ignore, onCancel: 'rerun' }));
   await using run = await startInKit([main(code, BOUND)]);
 
-  expect(await run.endAfter(minutes(20))).toMatchObject({ afterMs: minutes(8) });
+  expect(await run.endAfter(minutes(20))).toMatchObject({ afterMs: minutes(9) });
   expect(run.test.steps).toEqual(['charge', 'charge', 'undo charge']);
 });
 

@@ -115,7 +115,12 @@ it('a retry loop in an ended scope halts after 1,000 rejected calls', async () =
 });
 
 it('an attempt that returns after twice its timeout is not compensated', async () => {
-  const options = { timeoutMs: seconds(5), redelivery: { maxDeliveries: 1 }, compensate: ignore };
+  const options = {
+    timeoutMs: seconds(5),
+    redelivery: { maxDeliveries: 1 },
+    onExhausted: 'fail',
+    compensate: ignore,
+  } as const;
   const code = main(async (flow) => {
     await flow.sleep('first', 1);
     const outcome = await flow.step('charge', () => run.pause(seconds(11)), options).catch(codeOf);

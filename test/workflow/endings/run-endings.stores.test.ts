@@ -18,7 +18,7 @@ async function started(
         await fleet.pause(ms);
         ledger.push(signal.aborted ? `aborted ${name}` : name);
       };
-      return flow.step(name, attempt, { compensate: () => void ledger.push(`undo ${name}`) });
+      return flow.step(name, attempt, { onCancel: 'stop', compensate: () => void ledger.push(`undo ${name}`) });
     }),
   );
   const workflows = await fleet.worker([main], NO_SCANS);

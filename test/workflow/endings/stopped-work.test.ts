@@ -41,11 +41,11 @@ async function remoteCharge(
   return Object.assign(run, { requests, refunds });
 }
 
-const ONE_SHORT_ATTEMPT = { timeoutMs: seconds(10), redelivery: { maxDeliveries: 1 } };
+const ONE_SHORT_ATTEMPT = { timeoutMs: seconds(10), redelivery: { maxDeliveries: 1 }, onExhausted: 'fail' } as const;
 const lateWarnings = (logs: readonly string[]) => logs.filter((line) => line.includes('late result'));
 
-it('a remote step is not retried after a cancellation', async () => {
-  await using run = await remoteCharge(seconds(10), 'failure', {});
+it("a remote step with `onCancel: 'stop'` is not retried after a cancellation", async () => {
+  await using run = await remoteCharge(seconds(10), 'failure', { onCancel: 'stop' });
   await run.test.advanceBy(seconds(2));
   await run.test.cancel('main', 'A');
 

@@ -202,7 +202,10 @@ it('a workflow is "stuck" if a remote compensation\'s input function throws, and
   const handlers = [charger((delivery) => stepResult(delivery, { id: 'ch-1' })), refund];
   await using test = await testWorkflow(broken, { handlers });
   await test.start(broken, START);
-  expect(await test.describe(broken, 'A-1')).toMatchObject({ status: 'stuck', error: { message: 'no such field' } });
+  expect(await test.describe(broken, 'A-1')).toMatchObject({
+    status: 'stuck',
+    error: { message: expect.stringMatching(/^no such field\. Has step "charge" been undone/) },
+  });
   const mended = version(({ id }) => ({ id }));
   await test.restart(mended);
   void test.workflows.resume(mended, 'A-1');

@@ -14,6 +14,7 @@ async function startShop(onCancel: 'stop' | 'finish' = 'stop') {
   const options = {
     timeoutMs: minutes(1),
     redelivery: { maxDeliveries: 5, backoff: fixedBackoff(seconds(30)) },
+    ...(onCancel === 'stop' && { onCancel }),
     compensate: (key: unknown) => void refunded.add(key),
   };
   const order = define('order', (flow) =>

@@ -18,8 +18,11 @@ import {
 const EXPIRED = { isExpired: true, error: { name: 'Expired', message: 'the request has expired' } };
 const FAILURE = { error: { name: 'Error', message: 'declined' }, retry: true };
 
+/** Without these options, a step with `compensate` goes on until it has a result. */
+const GIVES_UP = { compensate: ignore, onCancel: 'stop', onExhausted: 'fail' };
+
 /** Each attempt has two minutes. */
-function charge(maxDeliveries: number, backoffMinutes: number, options: object = { compensate: ignore }): Code {
+function charge(maxDeliveries: number, backoffMinutes: number, options: object = GIVES_UP): Code {
   const redelivery = { maxDeliveries, backoff: fixedBackoff(minutes(backoffMinutes)) };
   return (flow) =>
     flow.step('charge', { topic: charges, input: 'a' }, { timeoutMs: minutes(2), redelivery, ...options });
@@ -84,7 +87,7 @@ describe('the renewal of an expired request', () => {
 it.each<[string, Code, Agenda, string, number]>([
   [
     'waits one more timeout after the last attempt of cleanup',
-    charge(1, 1, { compensate: ignore, onCancel: 'finish' }),
+    charge(1, 1, { ...GIVES_UP, onCancel: 'finish' }),
     {},
     'failed in minute 4',
     1,
@@ -147,6 +150,19 @@ it.each<[string, Code, Agenda, string, number]>([
   ],
 ])('a remote step with a compensation %s', async (_, run, agenda, ending, requestCount) => {
   const { endingAt, requests } = await play(run, agenda);
+
+  expect([await endingAt(14), requests().length]).toEqual([ending, requestCount]);
+});
+
+it.each<[string, Agenda, string, number]>([
+  ['holds the run after its last timeout', {}, 'stuck', 2],
+  ['asks again after a cancellation, and is held without an answer', { 1: cancel }, 'stuck', 2],
+  ['asks again after a cancellation and a failure reply', { 1: cancel, 1.5: reply(FAILURE) }, 'stuck', 2],
+  ['ends with a result that follows its last timeout', { 8: reply({ value: 'paid' }) }, 'completed in minute 8', 2],
+  ['ends at a refusal', { 0.5: cancel, 1: reply({ ...FAILURE, retry: false }) }, 'cancelled in minute 1', 1],
+  ['ends with the result of its rerun', { 1: cancel, 4: reply({ value: 'paid' }, 1) }, 'cancelled in minute 4', 2],
+])('a remote step with only `compensate` %s', async (_, agenda, ending, requestCount) => {
+  const { endingAt, requests } = await play(charge(2, 1, { compensate: ignore }), agenda);
 
   expect([await endingAt(14), requests().length]).toEqual([ending, requestCount]);
 });

@@ -191,7 +191,7 @@ describe.each([-5, NaN, Infinity])('stepFailure() with a delay of %d', (delayMs)
   it("names the invalid delay in the dead letter after the handler's last attempt", async () => {
     const { handle, deadLetters } = await startOrder(3, failWithDelay);
 
-    expect(await handle.describe()).toMatchObject({ status: 'failed' });
+    expect(await handle.describe()).toMatchObject({ status: 'stuck' });
     expect(deadLetters()).toHaveLength(1);
     expect(JSON.stringify(deadLetters())).toContain('must be true, false or milliseconds');
   });

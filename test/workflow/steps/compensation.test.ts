@@ -1,5 +1,5 @@
 // Compensation after a failure, cancellation or termination.
-import { fixedBackoff, hours, minutes, seconds } from 'pulsework';
+import { fixedBackoff, hours, minutes, poison, seconds } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
@@ -35,10 +35,7 @@ it('a permanently failed step is not compensated, but earlier steps are', async 
   const undone: string[] = [];
   const Job = workflow(async (flow) => {
     await flow.step('a', () => 1, { compensate: () => void undone.push('a') });
-    await flow.step('b', () => Promise.reject(new Error('no')), {
-      compensate: () => void undone.push('b'),
-      redelivery: { maxDeliveries: 1 },
-    });
+    await flow.step('b', () => poison('no'), { compensate: () => void undone.push('b') });
   });
   await using test = await testWorkflow(Job);
   await test.start(Job, START);
@@ -67,7 +64,10 @@ it('a permanently failed compensation sets the status to "stuck", and resume() r
   await test.start(Job, START);
   expect(await test.ended(Job, '1')).toBeUndefined();
   const stuck = await test.describe(Job, '1');
-  expect(stuck).toMatchObject({ status: 'stuck', error: { message: 'the bank is closed' } });
+  expect(stuck).toMatchObject({
+    status: 'stuck',
+    error: { message: expect.stringMatching(/^the bank is closed\. Has step "second" been undone/) },
+  });
   expect(stuck?.wakeMs).toBeUndefined();
   expect(undone).toEqual(['second', 'second']);
   test.kill();

@@ -42,6 +42,7 @@ interface Setting {
 
 const oneStep: Code = (flow, charge, options) => flow.step('charge', charge, options);
 const HOLD = { onExhausted: 'hold' };
+const FAIL = { onExhausted: 'fail' };
 
 /** Runs an order for 70 s, which ends in the first backoff. The last of the `attempts` is repeated. */
 async function startOrder(attempts: readonly Attempt[], { options, code = oneStep, workflowCodec }: Setting = {}) {
@@ -75,6 +76,7 @@ async function startOrder(attempts: readonly Attempt[], { options, code = oneSte
     attemptCount: () => attemptCount,
     act: (action: 'cancel' | 'resume' | 'retry' | 'terminate') =>
       during(seconds(1), application.workflows!.handle('order', 'a')[action]()),
+    markFailed: () => during(seconds(1), application.workflows!.markFailed('order', 'a', { all: true })),
     fork: () => during(seconds(1), application.workflows!.fork('order', 'a', { id: 'b', from: 'charge' })),
     async restart(changedOptions: object = {}) {
       await stop();
@@ -90,9 +92,9 @@ async function startOrder(attempts: readonly Attempt[], { options, code = oneSte
 
 describe('the late result of a stalled attempt', () => {
   it.each([
-    { name: 'use up the step', next: throws, options: {} },
+    { name: 'use up the step', next: throws, options: FAIL },
     { name: 'are declined', next: declines, options: {} },
-    { name: 'use up a cleanup step', next: throws, options: { onCancel: 'finish' } },
+    { name: 'use up a cleanup step', next: throws, options: { ...FAIL, onCancel: 'finish' } },
   ])('is refunded if the next attempts $name', async ({ next, options }) => {
     const order = await startOrder([stalls('payment'), next], { options });
 
@@ -100,7 +102,7 @@ describe('the late result of a stalled attempt', () => {
   });
 
   it('is refunded if it comes from the last attempt', async () => {
-    const order = await startOrder([stalls('payment')], { options: { redelivery: { maxDeliveries: 1 } } });
+    const order = await startOrder([stalls('payment')], { options: { ...FAIL, redelivery: { maxDeliveries: 1 } } });
 
     expect(await order.outcome()).toEqual({ status: 'failed', refunds: ['payment'] });
   });
@@ -135,7 +137,7 @@ describe('the late result of a stalled attempt', () => {
 
   it('stays encrypted, and is refunded after a restart', async () => {
     const payment = { card: 'secret-card', paidAt: new Date(0) };
-    const order = await startOrder([stalls(payment), throws], { workflowCodec: testCodec() });
+    const order = await startOrder([stalls(payment), throws], { options: FAIL, workflowCodec: testCodec() });
     await order.restart();
 
     expect(await order.outcome()).toEqual({ status: 'failed', refunds: [payment] });
@@ -143,49 +145,62 @@ describe('the late result of a stalled attempt', () => {
   });
 });
 
-describe('a cancellation after an attempt has caught its abort', () => {
+describe('a stop after an attempt has caught its abort', () => {
   const inMap: Code = (flow, charge, options) => flow.map('charge', ['item'], (_, step) => charge(step), options);
   const inScope: Code = (flow, charge, options) => flow.scope('pay', () => oneStep(flow, charge, options));
 
   it.each([
-    { name: 'a step', code: oneStep },
-    { name: 'a map', code: inMap },
-    { name: 'a scope', code: inScope },
-  ])("refunds the attempt's result in $name", async ({ code }) => {
-    const order = await startOrder([catchesAbort('payment'), throws], { options: HOLD, code });
+    { name: 'a step', code: oneStep, options: HOLD },
+    { name: 'a map', code: inMap, options: HOLD },
+    { name: 'a scope', code: inScope, options: HOLD },
+    { name: 'a step that does not hold', code: oneStep, options: {} },
+    { name: 'a step without onCancel', code: oneStep, options: { onCancel: undefined } },
+  ])('refunds the result of the rerun in $name', async ({ code, options }) => {
+    const order = await startOrder([catchesAbort('no answer'), returns('payment')], { options, code });
 
     await order.act('cancel');
 
     expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
   });
 
-  it('refunds that result if the step is held by then', async () => {
-    const order = await startOrder([catchesAbort('payment'), throws], { options: HOLD });
+  it('does so if the step is held by then', async () => {
+    const order = await startOrder([catchesAbort('no answer'), throws, throws, returns('payment')], { options: HOLD });
     expect(await order.outcome()).toEqual({ status: 'stuck', refunds: [] });
 
     await order.act('cancel');
 
     expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
   });
-});
 
-it('the failure of another branch refunds the result of an attempt that has caught its abort', async () => {
-  const code: Code = (flow, charge, options) =>
-    flow.all([
-      oneStep(flow, charge, options),
-      flow.sleep('stock', seconds(30)).then(() => flow.step('reserve', declines)),
-    ]);
-  const order = await startOrder([catchesAbort('payment'), throws], { options: HOLD, code });
+  it('does so if a deploy has removed onCancel since the attempt', async () => {
+    const order = await startOrder([catchesAbort('no answer'), returns('payment')], { options: HOLD });
+    await order.restart({ onCancel: undefined });
 
-  expect(await order.outcome()).toEqual({ status: 'failed', refunds: ['payment'] });
+    await order.act('cancel');
+
+    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
+  });
+
+  it("refunds the attempt's value only once an operator has given up on the rerun", async () => {
+    const code: Code = (flow, charge, options) =>
+      flow.all([
+        oneStep(flow, charge, options),
+        flow.sleep('stock', seconds(30)).then(() => flow.step('reserve', declines)),
+      ]);
+    const order = await startOrder([catchesAbort('payment'), throws], { options: HOLD, code });
+    expect(await order.outcome()).toEqual({ status: 'stuck', refunds: [] });
+
+    await order.markFailed();
+
+    expect(await order.outcome()).toEqual({ status: 'failed', refunds: ['payment'] });
+  });
 });
 
 describe('a cancellation refunds a late result without a rerun', () => {
   it.each([
     { name: 'has not read its signal', attempt: ignoresAbort('payment'), options: HOLD },
-    { name: 'has read its signal', attempt: catchesAbort('payment'), options: HOLD },
-    { name: 'does not hold', attempt: catchesAbort('payment'), options: {} },
-    { name: 'has no onCancel', attempt: catchesAbort('payment'), options: { ...HOLD, onCancel: undefined } },
+    { name: 'has neither read it nor onCancel', attempt: ignoresAbort('payment'), options: { onCancel: undefined } },
+    { name: "has `onCancel: 'stop'`", attempt: catchesAbort('payment'), options: { onCancel: 'stop' } },
   ])('if the step $name', async ({ attempt, options }) => {
     const order = await startOrder([attempt, throws], { options });
 
@@ -195,18 +210,8 @@ describe('a cancellation refunds a late result without a rerun', () => {
     expect(order.attemptCount()).toBe(1);
   });
 
-  it('if a deploy has removed onCancel since the attempt', async () => {
-    const order = await startOrder([catchesAbort('payment'), throws], { options: HOLD });
-    await order.restart({ onCancel: undefined });
-
-    await order.act('cancel');
-
-    expect(await order.outcome()).toEqual({ status: 'cancelled', refunds: ['payment'] });
-    expect(order.attemptCount()).toBe(1);
-  });
-
-  it('and takes the latest if an earlier one has ruled out the rerun', async () => {
-    const order = await startOrder([ignoresAbort('pending'), catchesAbort('payment'), throws], { options: HOLD });
+  it('and prefers it to the value of a later attempt that was aborted', async () => {
+    const order = await startOrder([ignoresAbort('payment'), catchesAbort('no answer'), throws], { options: HOLD });
     expect(await order.outcome()).toEqual({ status: 'stuck', refunds: [] });
 
     await order.act('cancel');

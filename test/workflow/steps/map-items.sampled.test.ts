@@ -60,7 +60,8 @@ it.each([
   const fleet = await startFleet(running(define('job', (flow) => flow.map('send', [...items], send, options))));
   const job = await fleet.workflows.start('job', START);
   await fleet.advanceBy(seconds(1));
-  expect((await job.describe())?.error?.message).toBe(message);
+  const [withoutQuestion] = (await job.describe())?.error?.message.split('. Did step') ?? [];
+  expect(withoutQuestion).toBe(message);
 });
 
 it.each([
