@@ -71,16 +71,16 @@ const INVARIANTS: Readonly<Record<string, Invariant>> = {
   'a scope never times out early, and rejects only after its compensations': ({ first }) => first.state?.problems ?? [],
 
   'no step starts after the deadline of its scope': withoutFaults(({ first }) =>
-    first.ledger.attempts.filter(({ startedMs, deadlineMs, isCleanup }) => !isCleanup && startedMs > deadlineMs),
+    first.ledger.attempts.filter(({ startedMs, deadlineMs, outlivesStop }) => !outlivesStop && startedMs > deadlineMs),
   ),
 
   'a cancellation reaches the code in and after a scope': withoutFaults(({ first }) =>
-    first.ledger.attempts.filter(({ wasCancelled, isCleanup }) => wasCancelled && !isCleanup),
+    first.ledger.attempts.filter(({ wasCancelled, outlivesStop }) => wasCancelled && !outlivesStop),
   ),
 
   'no step starts after the timeout of the workflow': withoutFaults(({ first: { ledger, record }, program }) => {
     const deadlineMs = (record?.createdMs ?? 0) + (program.timeoutMs ?? Infinity);
-    return ledger.attempts.filter(({ startedMs, isCleanup }) => !isCleanup && startedMs > deadlineMs);
+    return ledger.attempts.filter(({ startedMs, outlivesStop }) => !outlivesStop && startedMs > deadlineMs);
   }),
 
   'a workflow is cancelled only by a call or after its timeout': (report) => {

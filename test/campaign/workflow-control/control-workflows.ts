@@ -28,7 +28,8 @@ export interface ControlAttempt extends Work {
   readonly startedMs: number;
   /** The earliest deadline of its scopes. */
   readonly deadlineMs: number;
-  readonly isCleanup: boolean;
+  /** Cleanup, and the further attempts of a step with a compensation, run in spite of a stop. */
+  readonly outlivesStop: boolean;
   readonly wasCancelled: boolean;
 }
 
@@ -196,7 +197,8 @@ class ControlRun {
     const attempt = (context: RunningStep): Promise<unknown> => {
       const { id: workflowId, cancelled } = this.#flow;
       const facts = { startedMs: this.#clock.now(), deadlineMs: position.deadlineMs, wasCancelled: cancelled.aborted };
-      this.#ledger.attempts.push({ ...work, ...facts, workflowId, isCleanup });
+      const outlivesStop = isCleanup || (step.hasCompensation && context.attempt > 1);
+      this.#ledger.attempts.push({ ...work, ...facts, workflowId, outlivesStop });
       return this.#attempt(step, work, context);
     };
     const compensate = step.hasCompensation ? (key: unknown) => void this.#ledger.undone.add(String(key)) : undefined;
