@@ -55,6 +55,34 @@ describe.each(Object.entries(SCHEMAS))('with a %s schema', (_, payload) => {
     expect(await countRows()).toBe(2);
   });
 
+  test("add accepts a query method that returns bare rows, as TypeORM's does", async ({ postgres }) => {
+    const { outbox, countRows } = await openOutbox(postgres);
+    const withBareRows = (querier: PostgresQuerier): PostgresQuerier => ({
+      query: async (text, values) => (await querier.query(text, values)).rows as never,
+    });
+
+    await inTransaction(postgres.pool, (client) => outbox.add(withBareRows(client), debit));
+    await expect(outbox.add(withBareRows(postgres.pool), debit)).rejects.toMatchObject(REFUSAL);
+
+    expect(await countRows()).toBe(1);
+  });
+
+  test('add never drops a message silently if it cannot read the result', async ({ postgres }) => {
+    const { outbox, countRows } = await openOutbox(postgres);
+    // Sequelize's `query` resolves with such a pair.
+    const withPairs = (querier: PostgresQuerier): PostgresQuerier => ({
+      query: (text, values) => querier.query(text, values).then((result) => [result.rows, result] as never),
+    });
+
+    await expect(outbox.add(withPairs(postgres.pool), debit)).rejects.toThrow('transaction');
+    const adding = inTransaction(postgres.pool, (client) => outbox.add(withPairs(client), debit));
+
+    // With an asynchronous schema, `add` must read the id of the transaction.
+    const isStored = payload === SCHEMAS.synchronous;
+    await (isStored ? adding : expect(adding).rejects.toMatchObject({ code: 'ILLEGAL_STATE' }));
+    expect(await countRows()).toBe(isStored ? 1 : 0);
+  });
+
   test.for(Object.entries(QUERY_LIBRARIES))(
     'add works in a %s transaction, and stores nothing after its rollback',
     async ([, open], { postgres }) => {
