@@ -1,6 +1,6 @@
 // Orders whose providers do the work, but lose their answers. The first word of an order's id chooses its code.
 import { fixedBackoff } from 'pulsework';
-import { defineWorkflow, type ExtendedStep } from 'pulsework/workflow';
+import { defineWorkflow, type RunningStep } from 'pulsework/workflow';
 import { z } from 'zod';
 
 /** Stands for the providers, which recognise a repeated idempotency key. */
@@ -20,7 +20,7 @@ export class Providers {
     return [...this.#effectByKey].filter(([, each]) => each.service === service && each.id === id).map(([key]) => key);
   }
 
-  call(service: string, id: string, { idempotencyKey }: Pick<ExtendedStep, 'idempotencyKey'>): void {
+  call(service: string, id: string, { idempotencyKey }: Pick<RunningStep, 'idempotencyKey'>): void {
     if (this.down.has(service)) throw new Error('connection refused');
     this.#effectByKey.set(idempotencyKey, { service, id });
     if (this.silent.has(service)) throw new Error('connection reset');
@@ -38,7 +38,7 @@ export function lostAnswers() {
     async run(flow, { orderId, service }): Promise<void> {
       await flow.step(service, (step) => providers.call(service, orderId, step), {
         redelivery,
-        ...(service === 'pack' && { compensate: (_, step) => providers.call('unpack', orderId, step) }),
+        ...(service === 'pack' && { compensate: (_: unknown, step: RunningStep) => providers.call('unpack', orderId, step) }),
       });
     },
   });
@@ -48,12 +48,12 @@ export function lostAnswers() {
     input: z.null(),
     async run(flow): Promise<void> {
       const { id } = flow;
-      const call = (service: string) => (step: ExtendedStep) => providers.call(service, id, step);
+      const call = (service: string) => (step: RunningStep) => providers.call(service, id, step);
       const undoWith = (service: string) => ({
         redelivery,
         compensate: {
           redelivery,
-          run: (_: unknown, step: ExtendedStep) => providers.call(service, id, step),
+          run: (_: unknown, step: RunningStep) => providers.call(service, id, step),
         },
       });
       const ship = () => flow.step('ship', call('ship'), { redelivery });
