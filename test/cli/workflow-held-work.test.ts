@@ -40,7 +40,7 @@ describe('a cancellation', () => {
     const { stderr } = await run(`cancel order ${id} --dry-run`);
     await cancel(id);
 
-    expect(stderr).toMatch(/^warning: 1 failing step \("take-payment"\) may have moved money.*onCancel: 'rerun'.*\n$/);
+    expect(stderr).toMatch(/^warning: 1 failing step \("take-payment"\) may have moved money.*may not undo that.*\n$/);
     expect(stderr).toContain(`the idempotency key ${idempotencyKey}.`);
     expect(warnings()).toMatchObject([
       { level: 'warn', message: expect.stringContaining("onCancel: 'rerun'"), fields: { idempotencyKey } },
@@ -49,6 +49,7 @@ describe('a cancellation', () => {
 
   it.each([
     { id: 'rerun', subject: 'a step that is rerun' },
+    { id: 'default', subject: 'a failing step that has only a compensation' },
     { id: 'deferred', subject: 'a deferred step' },
     { id: 'waiting', subject: 'a wait for a signal' },
   ])('does not warn of $subject, and leaves no charge', async ({ id }) => {

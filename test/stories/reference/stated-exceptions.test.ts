@@ -144,7 +144,7 @@ it('a TypeError inside a step is retried, and fails the workflow after the tenth
 });
 
 it.each(['fail', 'hold'] as const)(
-  'the compensation receives the value that an aborted step returns, with onExhausted: %s',
+  "with onCancel: 'stop', the compensation receives the value that an aborted step returns, with onExhausted: %s",
   async (onExhausted) => {
     const refunded: string[] = [];
     const untilAborted = (signal: AbortSignal) =>
@@ -152,6 +152,7 @@ it.each(['fail', 'hold'] as const)(
     const order = orderWith(async (flow) => {
       await flow.step('charge', ({ signal }) => untilAborted(signal), {
         onExhausted,
+        onCancel: 'stop',
         compensate: (payment) => void refunded.push(payment),
       });
       await flow.signal('delivered');

@@ -36,9 +36,9 @@ async function startFailedRefund(answerRefund: () => unknown = () => Promise.rej
 }
 
 it.each([
-  { state: 'stuck', afterMs: minutes(15), pauses: false },
+  { state: 'stuck', afterMs: minutes(90), pauses: false },
   { state: 'running', afterMs: seconds(5), pauses: true },
-  { state: 'stuck', afterMs: minutes(15), pauses: true },
+  { state: 'stuck', afterMs: minutes(90), pauses: true },
 ])('a $state run skips the refund that was made by hand (paused: $pauses)', async ({ state, afterMs, pauses }) => {
   const { fleet, done, fix } = await startFailedRefund();
   await fleet.advanceBy(afterMs);
@@ -54,7 +54,7 @@ it.each([
 
 it('a terminated run leaves its remaining compensations to the operator', async () => {
   const { fleet, done } = await startFailedRefund();
-  await fleet.advanceBy(minutes(15));
+  await fleet.advanceBy(minutes(90));
 
   await fleet.workflows.terminate('checkout', 'A-1');
   await fleet.advanceBy(minutes(1));
@@ -69,7 +69,7 @@ it('a compensation that reports an outage waits for the provider', async () => {
   expect(await statuses(fleet, 'checkout')).toEqual(['running']);
 
   isDown = false;
-  await fleet.advanceBy(minutes(15));
+  await fleet.advanceBy(minutes(90));
 
   expect([await statuses(fleet, 'checkout'), done]).toEqual([['failed'], ['reserve', 'charge', 'release']]);
 });

@@ -11,7 +11,8 @@ export function heldOrders() {
     return idempotencyKey;
   };
   const once = { redelivery: { maxDeliveries: 1 } };
-  const refundable = { ...once, compensate: (key: string) => void bank.chargedKeys.delete(key) };
+  const compensate = (key: string): void => void bank.chargedKeys.delete(key);
+  const refundable = { ...once, compensate, onCancel: 'stop' } as const;
   const order = defineWorkflow({
     name: 'order',
     version: 1,
@@ -23,6 +24,7 @@ export function heldOrders() {
       if (plan === 'held') await flow.step('take-payment', charge, refundable);
       if (plan === 'plain') await flow.step('take-payment', charge, once);
       if (plan === 'rerun') await flow.step('take-payment', charge, { ...refundable, onCancel: 'rerun' });
+      if (plan === 'default') await flow.step('take-payment', charge, { compensate });
       if (plan === 'cleanup') await flow.step('take-payment', charge, { ...once, onCancel: 'finish' });
       if (plan === 'deferred') await flow.step('take-payment', () => defer(hours(1)), patient);
       if (plan === 'failing') {
