@@ -3,11 +3,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { MarkSelection } from '../../src/operations/workflows/bulk-marks.js';
-import {
-  CONSEQUENCE_BY_MARK,
-  UNANSWERED_REQUEST_WARNING,
-  nameStuckStep,
-} from '../../src/operations/workflows/mark-texts.js';
+import { CONSEQUENCE_BY_MARK, nameStuckStep, warningsAboutMark } from '../../src/operations/workflows/mark-texts.js';
 import type { Mark } from '../../src/workflow/records/stuck-commands.js';
 import { Action, Dialog } from '../frame/actions.js';
 import { get } from '../frame/api.js';
@@ -86,9 +82,9 @@ function Confirmation({ mark, pending, onDone, onClose }: ConfirmationProps): VN
         <Notice tone="warn">More workflows match than are listed here. Repeat the action for the others.</Notice>
       )}
       {skipped[0] && <Notice tone="warn">{`Left out ${formatCount(skipped.length)}: ${skipped[0].reason}`}</Notice>}
-      {rows.some(({ hasUnansweredRequest }) => hasUnansweredRequest) && (
-        <Notice tone="warn">{UNANSWERED_REQUEST_WARNING}</Notice>
-      )}
+      {warningsAboutMark(rows).map((warning) => (
+        <Notice tone="warn">{warning}</Notice>
+      ))}
       {rows.length > 0 && (
         <div class="workflow-selection">
           <Table

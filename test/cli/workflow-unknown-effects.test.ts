@@ -67,6 +67,12 @@ describe('`mark-failed`', () => {
     for (const key of providers.keysOf('ship', 'map')) expect(stdout).toContain(key);
   });
 
+  it('warns that a step has returned a value after its timeout', async () => {
+    const { run } = await withOrders('silent', 'late');
+
+    expect((await run('mark-failed order late ship --dry-run')).stderr).toContain('returned a value after its abort');
+  });
+
   it('marks all items of a map with --all-steps', async () => {
     const { run, settle, stateOf } = await withOrders('down', 'map');
 

@@ -3,11 +3,7 @@ import type { Command } from 'commander';
 import { pluralizeCount } from '../../core/base/pluralize.js';
 import { performAction } from '../../operations/workflows/actions.js';
 import { markWorkflows, selectWorkflowsToMark } from '../../operations/workflows/bulk-marks.js';
-import {
-  CONSEQUENCE_BY_MARK,
-  UNANSWERED_REQUEST_WARNING,
-  nameStuckStep,
-} from '../../operations/workflows/mark-texts.js';
+import { CONSEQUENCE_BY_MARK, nameStuckStep, warningsAboutMark } from '../../operations/workflows/mark-texts.js';
 import { MARKS, previewMark, type MarkRequest, type StuckStepSummary } from '../../operations/workflows/marks.js';
 import { listSome } from '../../operations/workflows/rerun-warnings.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
@@ -113,7 +109,5 @@ async function markMany(cli: Cli, name: string, request: MarkRequest, flags: Fla
 }
 
 function warningsAbout(steps: readonly StuckStepSummary[]): string[] {
-  return steps.some(({ hasUnansweredRequest }) => hasUnansweredRequest)
-    ? [`warning: ${UNANSWERED_REQUEST_WARNING}`]
-    : [];
+  return warningsAboutMark(steps).map((warning) => `warning: ${warning}`);
 }

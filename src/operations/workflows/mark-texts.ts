@@ -7,8 +7,17 @@ export const CONSEQUENCE_BY_MARK: Readonly<Record<Mark, string>> = {
   failed: 'Confirm only if the provider has no record of this work, because nothing will undo it.',
 };
 
-export const UNANSWERED_REQUEST_WARNING =
-  'A remote step or compensation has a request without a reply, and its handler can still run it. Check with its service first.';
+export function warningsAboutMark(steps: readonly StuckStepSummary[]): string[] {
+  const warnings = [
+    steps.some(({ hasUnansweredRequest }) => hasUnansweredRequest) &&
+      'A remote step or compensation has a request without a reply, and its handler can still run it. Check with its service first.',
+    steps.some(({ hasLateResult }) => hasLateResult) &&
+      'A step has returned a value after its abort, so it probably had its effect. Its compensation will receive that value.',
+    steps.some(({ otherInnerSteps }) => otherInnerSteps > 0) &&
+      'A child has more steps with an unknown effect than are listed, and the mark covers them too. Read its history first.',
+  ];
+  return warnings.filter((warning) => warning !== false);
+}
 
 export function nameStuckStep({ kind, stepName, childId, innerStep }: StuckStepSummary): string {
   const name = JSON.stringify(stepName);

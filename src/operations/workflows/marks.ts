@@ -21,6 +21,10 @@ export interface StuckStepSummary extends Pick<
   readonly childId: string | undefined;
   /** The step inside that child, or one of its descendants, that has the key. */
   readonly innerStep: string | undefined;
+  /** The number of further steps inside that child whose effect is unknown. */
+  readonly otherInnerSteps: number;
+  /** An attempt of a held step has returned a value after its abort. */
+  readonly hasLateResult: boolean;
 }
 
 export interface MarkPreview extends Pick<WorkflowRecord, 'name' | 'id' | 'createdMs' | 'run'> {
@@ -44,13 +48,15 @@ export function previewMark(history: WorkflowHistory, { mark, step }: MarkReques
 }
 
 export function summarizeStuckStep(step: StuckStep, redact: Redact | undefined): StuckStepSummary {
-  const { kind, stepName, stepNumber, idempotencyKey, hasUnansweredRequest, child, effect } = step;
+  const { kind, stepName, stepNumber, idempotencyKey, hasUnansweredRequest, child, effect, late } = step;
   return {
     kind,
     stepName: redactText(stepName, redact),
     stepNumber,
     idempotencyKey: idempotencyKey && redactText(idempotencyKey, redact),
     hasUnansweredRequest,
+    hasLateResult: late !== undefined,
+    otherInnerSteps: effect?.otherCount ?? 0,
     childId: child?.id,
     innerStep: effect?.workflow && redactText(effect.step, redact),
   };

@@ -38,7 +38,9 @@ export function lostAnswers() {
     async run(flow, { orderId, service }): Promise<void> {
       await flow.step(service, (step) => providers.call(service, orderId, step), {
         redelivery,
-        ...(service === 'pack' && { compensate: (_: unknown, step: RunningStep) => providers.call('unpack', orderId, step) }),
+        ...(service === 'pack' && {
+          compensate: (_: unknown, step: RunningStep) => providers.call('unpack', orderId, step),
+        }),
       });
     },
   });
@@ -64,6 +66,12 @@ export function lostAnswers() {
         case 'map':
           await flow.map('ship', [1, 2, 3], (_, step) => call('ship')(step), undoWith('recall'));
           return;
+        case 'late': {
+          const untilAborted = ({ signal }: RunningStep) =>
+            new Promise((resolve) => signal.addEventListener('abort', () => resolve('parcel')));
+          await flow.step('ship', untilAborted, { ...undoWith('recall'), timeoutMs: 100 });
+          return;
+        }
         case 'nested':
           return flow.child(part, { orderId: id, service: 'ship' });
         case 'parent':
