@@ -82,7 +82,7 @@ test("the tutorial project's tests fail if its step would keep a cancelled order
   const path = join(project, 'src/shipping.ts');
   const correct = DEFAULT_TEMPLATE.sourceFiles['src/shipping.ts']!;
   onTestFinished(() => writeFileSync(path, correct));
-  writeFileSync(path, correct.replace("onCancel: 'rerun',", ''));
+  writeFileSync(path, correct.replace('compensate:', "onCancel: 'stop', compensate:"));
 
   await expect(run(project, 'npm', 'run', 'deploy')).rejects.toThrow(/parcel is recalled.*1 !== 0/s);
 });
