@@ -1,6 +1,6 @@
 // Events reach their workflow in time, and callers see their own writes, despite outages and lost messages.
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { PulseworkError, defineHandler, success, topic } from 'pulsework';
+import { PulseworkError, defineHandler, poison, success, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect } from 'vitest';
@@ -122,12 +122,29 @@ for (const deadLetter of [undefined, 'skip'] as const) {
     });
     const { workflows } = await fleet.worker([order], { handlers: [bank] });
 
-    await expect((await workflows.start(order, { id: 'a', input: 0 })).result()).rejects.toThrow(
-      'card [redacted] declined',
-    );
+    const run = await workflows.start(order, { id: 'a', input: 0 });
+    await eventually(async () => (await run.describe())?.status).toBe('stuck');
+    expect(isReleased).toBe(false);
+    await workflows.markFailed(order, 'a', 'charge');
+
+    await expect(run.result()).rejects.toThrow('card [redacted] declined');
     expect(isReleased).toBe(true);
   });
 }
+
+onEveryStore('a request that its handler poisons had no effect, so the rollback does not wait', async (fleet) => {
+  const charges = topic('charges', { payload: z.any() });
+  const bank = defineHandler({ name: 'bank', source: charges, subscription: 'bank', handle: () => poison('declined') });
+  const undone: string[] = [];
+  const order = define('order', async (flow) => {
+    await flow.step('reserve', () => 1, { compensate: () => void undone.push('reserve') });
+    await flow.step('charge', { topic: charges, input: {} }, { compensate: () => void undone.push('charge') });
+  });
+  const { workflows } = await fleet.worker([order], { handlers: [bank] });
+
+  await expect((await workflows.start(order, { id: 'a', input: 0 })).result()).rejects.toThrow('declined');
+  expect(undone).toEqual(['reserve']);
+});
 
 onEveryStore('starts and child results survive the loss of an in-memory broker', async (fleet) => {
   const work = gate();
