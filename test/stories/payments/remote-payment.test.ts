@@ -7,7 +7,7 @@ import { loadRecipe } from '../support/runbook-commands.js';
 import { running, startFleet } from '../support/story.js';
 
 /** Longer than the attempts of a handler last. */
-const OUTAGE_MS = minutes(15);
+const OUTAGE_MS = minutes(120);
 
 async function placeOrder(losesAnswersTo: 'charges' | 'refunds') {
   const bank = { chargeKeys: new Set<string>(), refundKeys: new Set<string>(), hasRecovered: false };

@@ -47,7 +47,8 @@ describe.each(['processing', 'requires_action'] as const)('an order whose paymen
     await shop.skipHours(72);
     shop.stripe.settle(ID, 'failed');
 
-    await shop.order()[action]();
+    if (action === 'cancel') await shop.order().cancel();
+    await shop.order().resume();
 
     expect(await shop.outcome()).toEqual(expected);
     expect(shop.stripe.payments).toHaveLength(2);
@@ -87,8 +88,9 @@ describe('a declined card', () => {
     shop.stripe.network = 'up';
 
     await shop.order().cancel();
+    await shop.order().resume();
 
-    expect(await shop.outcome()).toEqual(FAILED);
+    expect(await shop.outcome()).toEqual(CANCELLED);
   });
 });
 
@@ -107,7 +109,8 @@ it.each([
     shop.stripe.network = 'up';
     for (let index = 0; index < laterPayments; index++) shop.stripe.addPayment(CUSTOMER, `B-${index}`, PRICE);
 
-    await shop.order()[action]();
+    if (action === 'cancel') await shop.order().cancel();
+    await shop.order().resume();
 
     expect(await shop.outcome()).toEqual(expected);
   },

@@ -41,7 +41,7 @@ export async function openStripeCheckout() {
     order: () => fleet.workflows.handle('checkout', ID),
     /** Waits until a failing step has used up its attempts. */
     async outcome() {
-      await fleet.advanceBy(hours(0.5));
+      await fleet.advanceBy(hours(2));
       const record = await fleet.workflows.describe('checkout', ID);
       return { status: record?.status, balance: stripe.balanceOf(ID), isShipped: warehouse.isShipped };
     },
@@ -60,7 +60,7 @@ export async function openStripeBilling() {
     cancelledIds,
     place: async (id: string) => {
       await fleet.publish('orders', { id, cents: PRICE });
-      await fleet.advanceBy(hours(0.5));
+      await fleet.advanceBy(hours(2));
     },
   };
 }

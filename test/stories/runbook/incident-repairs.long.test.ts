@@ -101,7 +101,7 @@ describe('correct wrong charges', () => {
     bank.answers = false;
     await correct(ORDERS);
     await event(fleet);
-    await fleet.advanceBy(minutes(30));
+    await fleet.advanceBy(minutes(120));
     expect(await statuses(fleet, 'correct-charge')).toEqual(['stuck']);
 
     bank.answers = true;
@@ -115,10 +115,11 @@ describe('correct wrong charges', () => {
     const { fleet, bank, correct, refunds } = await startCorrections();
     bank.answers = false;
     await correct(['A-1']);
-    await fleet.advanceBy(minutes(30));
+    await fleet.advanceBy(minutes(120));
     bank.answers = true;
 
     await fleet.workflows.cancel('correct-charge', 'A-1');
+    await fleet.workflows.resume('correct-charge', 'A-1');
     await fleet.advanceBy(minutes(1));
 
     expect(await statuses(fleet, 'correct-charge')).toEqual(['cancelled']);

@@ -60,7 +60,8 @@ export function lostAnswers() {
       });
       const ship = () => flow.step('ship', call('ship'), { redelivery });
       await flow.step('charge', call('charge'), undoWith('refund'));
-      switch (id.split('-')[0]) {
+      const [plan = ''] = id.split('-');
+      switch (plan) {
         case 'held':
           return flow.step('ship', call('ship'), undoWith('recall'));
         case 'map':
