@@ -51,6 +51,12 @@ export const SCHEDULE: Readonly<Record<CampaignName, readonly [Entry, ...Entry[]
     { place: 'weekly', args: '--service hiring --effects skip' },
   ],
   'retry-rules': [{ place: 'weekly', args: '--runs 8' }],
+  'saga-ledger': [
+    { place: 'weekly', args: '--runs 20' },
+    { place: 'release', args: '--runs 20 --rollout upgrade' },
+    { place: 'release', args: '--runs 20 --rollout mixed' },
+    { place: 'release', args: '--runs 20 --rollout rollback' },
+  ],
   soak: [{ place: 'weekly', args: '--minutes 1' }],
   'stopped-sagas': [{ place: 'weekly', args: '--runs 3' }],
   'transaction-kills': [{ place: 'weekly', args: '--runs 2' }],

@@ -1,0 +1,47 @@
+// Compares the ledger with the outcomes of the runs. It reads no history.
+import type { WorkflowRecord } from 'pulsework/workflow';
+import { hasEnded } from '../../../src/core/records/workflow-journal.js';
+import type { Ledger, Payment, Violation } from './ledger.js';
+import type { PaymentIds, SagaInput } from './workflows.js';
+
+export type Verdict = 'kept' | 'undone' | 'left to a stuck run' | 'leaked' | 'kept but refunded' | 'refunded twice';
+
+export const orderIdOf = (record: WorkflowRecord): string => (record.input as SagaInput).orderId;
+
+/** The runs that have not ended, although no run of their order is stuck. No alert tells the operator of them. */
+export function runsThatWaitUnseen(records: readonly WorkflowRecord[]): readonly WorkflowRecord[] {
+  const stuckOrders = ordersWithStuckRun(records);
+  return records.filter((record) => !hasEnded(record.status) && !stuckOrders.has(orderIdOf(record)));
+}
+
+export function judgePayments(ledger: Ledger, records: readonly WorkflowRecord[]): ReadonlyMap<Payment, Verdict> {
+  const kept = new Set(records.flatMap(paymentsKeptBy));
+  const stuckOrders = ordersWithStuckRun(records);
+
+  function judge({ key, orderId, refunds }: Payment): Verdict {
+    if (refunds.size > 1) return 'refunded twice';
+    if (refunds.size === 1) return kept.has(key) ? 'kept but refunded' : 'undone';
+    if (kept.has(key)) return 'kept';
+    return stuckOrders.has(orderId) ? 'left to a stuck run' : 'leaked';
+  }
+
+  return new Map([...ledger.payments.values()].map((payment) => [payment, judge(payment)]));
+}
+
+export function violationsOf(verdicts: ReadonlyMap<Payment, Verdict>): Violation[] {
+  return [...verdicts].flatMap(([{ orderId, step }, verdict]): Violation[] => {
+    const text = `the payment of ${step} is ${verdict}`;
+    if (verdict === 'leaked') return [{ orderId, kind: 'leak', text }];
+    return verdict === 'kept but refunded' || verdict === 'refunded twice' ? [{ orderId, kind: 'fault', text }] : [];
+  });
+}
+
+/** The parent of a completed child decides about that child's payments. A run that continued as new has completed. */
+function paymentsKeptBy({ status, parent, input, result }: WorkflowRecord): PaymentIds {
+  if (status === 'completed') return parent === undefined ? (result as PaymentIds) : [];
+  return hasEnded(status) ? (input as SagaInput).carried : [];
+}
+
+function ordersWithStuckRun(records: readonly WorkflowRecord[]): ReadonlySet<string> {
+  return new Set(records.filter(({ status }) => status === 'stuck').map(orderIdOf));
+}
