@@ -123,8 +123,8 @@ export class Fleet {
       plugins: [
         {
           name: 'blocked-runs',
-          onWorkflowStatus: ({ id, status, error }) => {
-            if (status === 'blocked') this.blockedRuns.set(id, String(error?.message));
+          onWorkflowStatus: ({ workflow, status, error }) => {
+            if (status === 'blocked') this.blockedRuns.set(workflow.id, String(error?.message));
           },
         },
       ],

@@ -3,8 +3,8 @@ import { PulseworkError } from 'pulsework';
 import type { WorkflowClient, WorkflowHistory, WorkflowRecord } from 'pulsework/workflow';
 import { stuckStepsOf, type StuckStep } from '../../../src/workflow/records/stuck-commands.js';
 import { scattered } from '../../support/seeded.js';
-import { CHILD_TYPE } from './payment-service.js';
 import { BY_HAND, type Ledger, type Parcel } from './ledger.js';
+import { CHILD_TYPE } from './story.js';
 import type { PaymentIds } from './workflows.js';
 
 type Command = 'resume' | 'retry' | 'mark-done' | 'mark-failed';

@@ -2,11 +2,10 @@
 import type { Delivery, RuntimeOptions } from 'pulsework';
 import type { Process } from './fleet.js';
 import { Declined, type Caller, type Provider, type Request } from './provider.js';
-import { ORDER_TYPES } from './story.js';
+import { WORKFLOW_TYPES } from './story.js';
 
 export const CHARGES = 'charges';
 export const REFUNDS = 'refunds';
-export const CHILD_TYPE = 'part';
 
 export interface RemoteRequest {
   readonly request: Request;
@@ -23,7 +22,7 @@ export function paymentHandlers({ release, clock }: Process, provider: Provider)
       source: release.topic<RemoteRequest>(name),
       subscription: 'payments',
       concurrency: 100,
-      publishes: [...ORDER_TYPES, CHILD_TYPE].map((type) => release.workflowEvents(type)),
+      publishes: WORKFLOW_TYPES.map((type) => release.workflowEvents(type)),
       async handle(delivery: Delivery<RemoteRequest>) {
         const { idempotencyKey } = release.remoteStep(delivery)!;
         try {

@@ -9,7 +9,7 @@ import { judgePayments, orderIdOf, runsThatWaitUnseen, violationsOf, type Verdic
 import { Fleet } from './fleet.js';
 import type { Violation } from './ledger.js';
 import { Operator, type Answer } from './operator.js';
-import type { FleetEvent, Order, Story } from './story.js';
+import { WORKFLOW_TYPES, type FleetEvent, type Order, type Story } from './story.js';
 import { sagaDefinitions, type SagaInput } from './workflows.js';
 
 /** The release of each worker: at the start, and after each `deploy` event. The last phase repeats. */
@@ -17,7 +17,7 @@ export type Rollout = readonly (readonly Release[])[];
 
 export interface Outcome {
   readonly violations: readonly Violation[];
-  /** The verdict on each payment before the operator arrives, and at the end. */
+  /** The verdict on each payment at the first audit, which leaves payments to stuck runs. */
   readonly verdicts: readonly Verdict[];
   readonly answers: readonly Answer[];
   readonly histories: readonly WorkflowHistory[];
@@ -51,7 +51,6 @@ class Performance {
   readonly #story: Story;
   readonly #rollout: Rollout;
   readonly #violations: Violation[] = [];
-  readonly #verdicts: Verdict[] = [];
   #phase = 0;
 
   constructor(fleet: Fleet, story: Story, rollout: Rollout) {
@@ -76,7 +75,7 @@ class Performance {
     }
 
     await this.#waitUntilQuiet();
-    await this.#audit();
+    const verdicts = await this.#audit();
     await this.#answerQuestions(operator, () => this.#waitUntilQuiet());
     await this.#audit();
 
@@ -87,7 +86,7 @@ class Performance {
       for (const answer of operator.answers) this.#checkQuestion(answer);
     }
     const violations = [...fleet.provider.ledger.violations, ...this.#violations];
-    return { violations, verdicts: this.#verdicts, answers: operator.answers, histories };
+    return { violations, verdicts, answers: operator.answers, histories };
   }
 
   async #meetFaults(client: WorkflowClient): Promise<void> {
@@ -145,14 +144,14 @@ class Performance {
     }
   }
 
-  async #audit(): Promise<void> {
+  async #audit(): Promise<readonly Verdict[]> {
     const records = await this.#records();
     for (const record of runsThatWaitUnseen(records)) {
       this.#addFault(record, `is ${record.status}, and no run of its order is stuck`);
     }
     const verdicts = judgePayments(this.#fleet.provider.ledger, records);
-    this.#verdicts.push(...verdicts.values());
     this.#violations.push(...violationsOf(verdicts));
+    return [...verdicts.values()];
   }
 
   async #checkEnd(history: WorkflowHistory): Promise<void> {
@@ -185,7 +184,8 @@ class Performance {
     this.#violations.push({ orderId: orderIdOf(record), kind: 'fault', text: `${record.id} ${text}` });
   }
 
-  #records(): Promise<readonly WorkflowRecord[]> {
-    return this.#fleet.store.list({ limit: 1_000 });
+  async #records(): Promise<readonly WorkflowRecord[]> {
+    const lists = await Promise.all(WORKFLOW_TYPES.map((name) => this.#fleet.store.list({ name, limit: 1_000 })));
+    return lists.flat();
   }
 }

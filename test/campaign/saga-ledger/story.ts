@@ -70,6 +70,8 @@ export type Block = readonly Statement[];
 export type Runs = readonly Block[];
 
 export const ORDER_TYPES = ['order', 'timed-order', 'timed-order-with-grace'] as const;
+export const CHILD_TYPE = 'part';
+export const WORKFLOW_TYPES = [...ORDER_TYPES, CHILD_TYPE] as const;
 
 export interface Outage {
   readonly fromMs: number;

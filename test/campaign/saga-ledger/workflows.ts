@@ -1,12 +1,21 @@
 // The workflows that interpret a story's programs. They set neither `onCancel` nor `onExhausted`, nor a retry policy.
 // Each block returns the ids of its payments, so the result of an order lists the payments that it means to keep.
 import { seconds } from 'pulsework';
-import type { ExtendedFlow, ExtendedStep, WorkflowsOptions } from 'pulsework/workflow';
+import type { ExtendedFlow, RunningStep, WorkflowsOptions } from 'pulsework/workflow';
 import { z } from 'zod';
 import type { Process } from './fleet.js';
-import { CHARGES, CHILD_TYPE, REFUNDS, type RemoteRequest } from './payment-service.js';
+import { CHARGES, REFUNDS, type RemoteRequest } from './payment-service.js';
 import { Declined, type Caller, type Provider, type Request } from './provider.js';
-import type { Block, Charge, Child, Runs, Scope, Ship, Statement } from './story.js';
+import {
+  CHILD_TYPE,
+  type Block,
+  type Charge,
+  type Child,
+  type Runs,
+  type Scope,
+  type Ship,
+  type Statement,
+} from './story.js';
 
 export type PaymentIds = readonly string[];
 
@@ -103,8 +112,8 @@ class SagaRun {
       return [await this.#chargeRemotely(charge, request, refundRequest)];
     }
 
-    const pay = (step: ExtendedStep) => this.#call(charge, step, (caller) => this.#provider.charge(request, caller));
-    const compensate = (paymentId: string, step: ExtendedStep): Promise<void> => {
+    const pay = (step: RunningStep) => this.#call(charge, step, (caller) => this.#provider.charge(request, caller));
+    const compensate = (paymentId: string, step: RunningStep): Promise<void> => {
       this.#provider.ledger.checkNothingShippedFor(paymentId);
       return this.#provider.refund(refundRequest, [paymentId], this.#caller(step));
     };
@@ -154,13 +163,13 @@ class SagaRun {
   async #child({ runs, isCompensated }: Child, paid: Paid): Promise<PaymentIds> {
     const { orderId } = this.#input;
     const input: SagaInput = { orderId, runs, carried: [], paidAbove: [...paid.above, ...paid.here] };
-    const compensate = (paymentIds: unknown, step: ExtendedStep): Promise<void> =>
+    const compensate = (paymentIds: unknown, step: RunningStep): Promise<void> =>
       this.#provider.refund(this.#request(CHILD_TYPE, {}), paymentIds as PaymentIds, this.#caller(step));
     return (await this.#flow.child(CHILD_TYPE, input, isCompensated ? { compensate } : {})) as PaymentIds;
   }
 
   /** The function of a local step. */
-  async #call<T>({ onAbort }: Charge | Ship, step: ExtendedStep, send: (caller: Caller) => Promise<T>) {
+  async #call<T>({ onAbort }: Charge | Ship, step: RunningStep, send: (caller: Caller) => Promise<T>) {
     const caller = this.#caller(step);
     try {
       return await send(onAbort === 'ignore' ? { ...caller, signal: undefined } : caller);
@@ -171,7 +180,7 @@ class SagaRun {
     }
   }
 
-  #caller({ idempotencyKey, signal }: ExtendedStep): Caller {
+  #caller({ idempotencyKey, signal }: RunningStep): Caller {
     return { idempotencyKey, signal, clock: this.#process.clock };
   }
 

@@ -51,7 +51,6 @@ test('a saga that meets no fault needs no more commits than on release 1.9.0', a
     for (const order of generateStory(seed, { hasFaults: false }).orders) {
       const oldCommits = await countCommits(old, order);
       const commits = await countCommits(current, order);
-      console.log(commits, oldCommits);
       expect(commits, `${order.id} of seed ${seed}`).toBeGreaterThan(0);
       expect(commits, `${order.id} of seed ${seed}`).toBeLessThanOrEqual(oldCommits);
     }
