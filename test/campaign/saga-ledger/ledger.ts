@@ -12,7 +12,6 @@ export interface Payment extends Effect {
 }
 
 export interface Parcel extends Effect {
-  readonly workflowId: string;
   /** The payments that no rollback may refund while nobody knows whether this parcel is on its way. */
   readonly paidBy: readonly string[];
   /** `'unknown'` once its step has used up its attempts, until an answer arrives or the operator recalls it. */

@@ -167,10 +167,12 @@ class Performance {
     );
   }
 
-  #checkQuestion({ record, question }: Answer): void {
+  #checkQuestion({ record, openQuestions, question }: Answer): void {
     const { kind, stepName, idempotencyKey: key } = question;
+    const subjects = openQuestions.map(({ idempotencyKey, child }) => idempotencyKey ?? child?.id);
+    const namesOne = subjects.some((subject) => subject !== undefined && record.error?.message.includes(subject));
+    if (!namesOne) this.#addFault(record, `has an error that names no key or child: ${record.error?.message}`);
     if (key === undefined) return;
-    if (!record.error?.message.includes(key)) this.#addFault(record, `does not name the key of ${stepName}`);
 
     const triedForMs = this.#fleet.provider.triedForMs(key);
     // The handler's own policy decides when a remote request becomes a dead letter.

@@ -59,10 +59,10 @@ export class Provider {
   }
 
   /** @throws Declined */
-  async ship(request: Request, workflowId: string, paidBy: readonly string[], caller: Caller): Promise<void> {
+  async ship(request: Request, paidBy: readonly string[], caller: Caller): Promise<void> {
     const { orderId, step } = request;
     const key = caller.idempotencyKey;
-    await this.#serve(request, caller, () => this.ledger.ship({ key, orderId, step, workflowId, paidBy }));
+    await this.#serve(request, caller, () => this.ledger.ship({ key, orderId, step, paidBy }));
     this.ledger.confirmParcel(key);
   }
 

@@ -135,8 +135,7 @@ class SagaRun {
   async #ship(ship: Ship, paid: Paid): Promise<void> {
     const request = this.#request(ship.name, ship.answers);
     const paidBy = ship.isCaught ? paid.here : [...paid.above, ...paid.here];
-    const workflowId = this.#flow.id;
-    const send = (caller: Caller) => this.#provider.ship(request, workflowId, paidBy, caller);
+    const send = (caller: Caller) => this.#provider.ship(request, paidBy, caller);
     try {
       await this.#flow.step(ship.name, (step) => this.#call(ship, step, send));
     } catch (error) {
