@@ -15,7 +15,8 @@ export function runsThatWaitUnseen(records: readonly WorkflowRecord[]): readonly
 }
 
 export function judgePayments(ledger: Ledger, records: readonly WorkflowRecord[]): ReadonlyMap<Payment, Verdict> {
-  const kept = new Set(records.flatMap(paymentsKeptBy));
+  // The payments of a child are kept only if its parent passes them on.
+  const kept = new Set(records.filter(({ parent }) => parent === undefined).flatMap(paymentsLeftBy));
   const stuckOrders = ordersWithStuckRun(records);
 
   function judge({ key, orderId, refunds }: Payment): Verdict {
@@ -36,10 +37,13 @@ export function violationsOf(verdicts: ReadonlyMap<Payment, Verdict>): Violation
   });
 }
 
-/** The parent of a completed child decides about that child's payments. A run that continued as new has completed. */
-function paymentsKeptBy({ status, parent, input, result }: WorkflowRecord): PaymentIds {
-  if (status === 'completed') return parent === undefined ? (result as PaymentIds) : [];
-  return hasEnded(status) ? (input as SagaInput).carried : [];
+/** The payments that a workflow no longer undoes itself. A run that has continued as new counts as completed. */
+export function paymentsLeftBy({
+  status,
+  input,
+  result,
+}: Pick<WorkflowRecord, 'status' | 'input' | 'result'>): PaymentIds {
+  return status === 'completed' ? (result as PaymentIds) : (input as SagaInput).carried;
 }
 
 function ordersWithStuckRun(records: readonly WorkflowRecord[]): ReadonlySet<string> {

@@ -2,8 +2,8 @@
 import type { WorkflowClient, WorkflowRecord } from 'pulsework/workflow';
 import { stuckStepsOf, type StuckStep } from '../../../src/workflow/records/stuck-commands.js';
 import { scattered } from '../../support/seeded.js';
+import { paymentsLeftBy } from './audit.js';
 import { BY_HAND, type Ledger } from './ledger.js';
-import type { PaymentIds } from './workflows.js';
 
 type Command = 'resume' | 'retry' | 'mark-done' | 'mark-failed';
 
@@ -46,8 +46,8 @@ export class Operator {
       case 'failed-compensation':
         return send(this.#ledger.hasRefund(key) ? this.#either('mark-done', 'resume') : 'resume');
       case 'completed-child': {
-        const child = await this.#client.describe(question.child!.name, question.child!.id);
-        this.#ledger.refund(child!.result as PaymentIds, BY_HAND);
+        const child = await this.#client.history(question.child!.name, question.child!.id);
+        this.#ledger.refund(paymentsLeftBy(child.record), BY_HAND);
         return send('mark-done');
       }
       case 'unknown-effect': {
