@@ -35,8 +35,8 @@ export const encodingBenchmark: Benchmark = {
       measure: measureShapes(async () => {
         const { avroCodec } = await loadEntryPoint('avro', build);
         return ({ definition, value }) => {
-          const { encode } = avroCodec(definition);
-          return () => encode(value);
+          const codec = avroCodec(definition);
+          return () => codec.encode(value);
         };
       }),
     })),

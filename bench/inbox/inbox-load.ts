@@ -33,7 +33,7 @@ export function afterSetUp(setUp: () => Promise<Round>): Round {
 
 export async function startHandler(
   build: Build,
-  handlerFor: (payments: Topic<Payment>) => HandlerDefinition,
+  handlerFor: (payments: Topic<Payment, Payment>) => HandlerDefinition,
   { count, meter }: { readonly count: number; readonly meter: Meter },
 ): Promise<Round> {
   const { Runtime, consoleLogger, topic } = await loadEntryPoint('index', build);

@@ -75,7 +75,7 @@ async function startOwnInbox(): Promise<Round> {
     tx.release();
     return success();
   };
-  const handlerFor = (source: Topic<Payment>) =>
+  const handlerFor = (source: Topic<Payment, Payment>) =>
     defineHandler({ name: 'book', source, subscription: SUBSCRIPTION, concurrency: CONCURRENCY, handle });
   return startHandler('this build', handlerFor, { count: MESSAGES, meter });
 }
@@ -90,7 +90,7 @@ async function startEffects(build: Build): Promise<Round> {
     await book(inbox.transaction(delivery), schema, delivery.payload);
     return success();
   };
-  const handlerFor = (source: Topic<Payment>) =>
+  const handlerFor = (source: Topic<Payment, Payment>) =>
     defineHandler({
       name: 'book',
       source,
@@ -114,7 +114,7 @@ async function startBatches(build: Build, isIdempotent: boolean): Promise<Round>
     await pool.query(`INSERT INTO ${schema}.ledger SELECT * FROM unnest($1::text[], $2::integer[])`, columns);
     return success();
   };
-  const handlerFor = (source: Topic<Payment>) =>
+  const handlerFor = (source: Topic<Payment, Payment>) =>
     defineHandler({ name: 'book', source, subscription: SUBSCRIPTION, batch: BATCH, idempotent: once, handle });
   return startHandler(build, handlerFor, { count: MESSAGES, meter });
 }

@@ -75,7 +75,7 @@ async function startOwnInbox(place: Place): Promise<Round> {
     database.exec('COMMIT');
     return success();
   };
-  const handlerFor = (source: Topic<Payment>) =>
+  const handlerFor = (source: Topic<Payment, Payment>) =>
     defineHandler({ name: 'book', source, subscription: SUBSCRIPTION, handle });
   return startHandler('this build', handlerFor, { count: MESSAGES, meter });
 }
@@ -89,7 +89,7 @@ async function startEffects(build: Build, place: Place): Promise<Round> {
     book(inbox.transaction(delivery), delivery.payload);
     return success();
   };
-  const handlerFor = (source: Topic<Payment>) =>
+  const handlerFor = (source: Topic<Payment, Payment>) =>
     defineHandler({ name: 'book', source, subscription: SUBSCRIPTION, effects: inbox, handle });
   return startHandler(build, handlerFor, { count: MESSAGES, meter });
 }

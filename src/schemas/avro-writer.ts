@@ -200,7 +200,12 @@ function scalarWriter(type: AvroType): Write {
       return (value, output) => output.writeFixed(convert(value) as Buffer);
     case 'enum':
       return (value, output) => output.writeInt(type.symbols.indexOf(convert(value) as string));
-    default:
+    case 'null':
+    case 'array':
+    case 'map':
+    case 'record':
+    case 'union':
+      // Only `null` gets here, and it has no bytes.
       return (value) => void convert(value);
   }
 }

@@ -2,7 +2,8 @@
 import { callbackify } from 'node:util';
 
 // An import of `node:process` would open the three standard streams, which takes milliseconds.
-const { nextTick }: { readonly nextTick: (run: () => void) => void } = process;
+// oxlint-disable-next-line typescript/unbound-method -- it does not use `this`, and binding would hide its `clock`
+const nextTick: (run: () => void) => void = process.nextTick;
 
 /** Jest may have faked `nextTick` already, which adds a `clock` to it. `callbackify` still reaches the real one. */
 const realNextTick: (run: () => void) => void = 'clock' in nextTick ? callbackify(() => Promise.resolve()) : nextTick;

@@ -19,7 +19,7 @@ async function openLedger({ schema, pool: own }: PostgresPlace, pool: PostgresPo
   return {
     store,
     /** Writes one row, unless the key is recorded. */
-    async book(key: string, more?: (tx: PostgresQuerier) => Promise<unknown>): Promise<void> {
+    book: async (key: string, more?: (tx: PostgresQuerier) => Promise<unknown>): Promise<void> => {
       const answer = await store.begin(key, TIMES);
       if (answer.kind !== 'begun') return;
       await answer.transaction.tx.query(`INSERT INTO ${schema}.line VALUES ($1)`, [key]);
@@ -134,8 +134,9 @@ test.for(['new', 'expired'])(
   "a handler whose key is %s has the user's lock timeout and the store's limits",
   async (kind, { postgres }) => {
     const { book } = await openLedger(postgres, postgres.newPool({ options: '-c lock_timeout=7s' }));
-    if (kind === 'expired')
+    if (kind === 'expired') {
       await postgres.pool.query(`INSERT INTO ${postgres.schema}.idempotency VALUES ('a', '', '{}', now())`);
+    }
     const sql = `SELECT current_setting('lock_timeout') AS lock, current_setting('idle_in_transaction_session_timeout') AS idle`;
     let settings: unknown;
     await book('a', async (tx) => (settings = (await tx.query(sql)).rows));

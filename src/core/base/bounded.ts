@@ -1,8 +1,10 @@
 // Keeps caches and collections within a size limit.
 import { LRUCache } from 'lru-cache';
 
+type CachedValue = object | string | number | bigint | boolean;
+
 /** A cache that evicts the least recently used entry beyond `maxEntries`. */
-export function countedCache<Value extends NonNullable<unknown>>(maxEntries: number): LRUCache<string, Value> {
+export function countedCache<Value extends CachedValue>(maxEntries: number): LRUCache<string, Value> {
   // The option `max` would allocate room for every entry at once, and most of these caches stay nearly empty.
   return new LRUCache({ maxSize: maxEntries, sizeCalculation: () => 1 });
 }
@@ -11,7 +13,7 @@ export function countedCache<Value extends NonNullable<unknown>>(maxEntries: num
  * A cache that evicts the least recently used entries beyond `maxBytes`. Each `set` needs a `size` of at least 1, and
  * a value above the limit only removes the key's earlier one.
  */
-export function sizedCache<Value extends NonNullable<unknown>>(maxBytes: number): LRUCache<string, Value> {
+export function sizedCache<Value extends CachedValue>(maxBytes: number): LRUCache<string, Value> {
   return new LRUCache({ maxSize: Math.ceil(maxBytes) });
 }
 

@@ -35,8 +35,7 @@ export class ParallelOpening {
     const results: (T | undefined)[] = plans.map(() => undefined);
     const errorByPlan = new Map<HandlerPlan, Promise<Error | undefined>>();
     const openInTurn = async (plan: HandlerPlan, index: number): Promise<undefined> => {
-      const prerequisites = prerequisitesOf(plan, plans.slice(0, index));
-      if (prerequisites.length > 0) await Promise.all(prerequisites.map((earlier) => errorByPlan.get(earlier)));
+      for (const earlier of prerequisitesOf(plan, plans.slice(0, index))) await errorByPlan.get(earlier);
       results[index] = await this.#slots.run(() => this.#open(plan, index, open));
     };
     for (const [index, plan] of plans.entries()) errorByPlan.set(plan, openInTurn(plan, index).catch(toError));

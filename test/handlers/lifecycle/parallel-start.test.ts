@@ -22,7 +22,7 @@ function gatedBroker() {
   const inner = embedded({ broker: world.broker });
   const waiting: { readonly name: string; readonly open: () => void }[] = [];
   const transport = transportWith(inner, {
-    supportsSchema: (schema) => inner.supportsSchema?.(schema) === true,
+    supportsSchema: () => inner.supportsSchema(),
     async subscribe(spec) {
       const gate = deferred();
       waiting.push({ name: spec.subscription, open: gate.resolve });
@@ -33,10 +33,12 @@ function gatedBroker() {
   /** Opens all waiting subscriptions, last first, until none is left. @returns the names of each round */
   const openInRounds = async (): Promise<string[][]> => {
     const rounds: string[][] = [];
-    for (await world.clock.advanceBy(0); waiting.length > 0; await world.clock.advanceBy(0)) {
+    await world.clock.advanceBy(0);
+    while (waiting.length > 0) {
       const round = waiting.splice(0);
       rounds.push(round.map(({ name }) => name));
       for (const { open } of round.toReversed()) open();
+      await world.clock.advanceBy(0);
     }
     return rounds;
   };
@@ -84,8 +86,9 @@ it('a failed start names the first handler that failed, closes the others, and b
 
   expect(await failure).toMatchObject({ code: 'START_FAILED', message: expect.stringMatching(/^handler "h1" /) });
   expect(waiting).toEqual([]);
-  for (const name of ['h0', 'h3', 'h99'])
+  for (const name of ['h0', 'h3', 'h99']) {
     expect(world.broker.stats(name).subscriptions.get(name)?.consumers).toEqual([]);
+  }
 });
 
 it('a failed start does not wait for a later subscription that hangs', async () => {

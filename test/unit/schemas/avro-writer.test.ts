@@ -22,7 +22,7 @@ const ODD_VALUES: readonly unknown[] = [
 
 function resultOf(encode: (value: unknown) => Uint8Array, value: unknown): string {
   try {
-    return Buffer.from(encode(value)).toString('hex');
+    return Buffer.from(codec.encode(value)).toString('hex');
   } catch (error) {
     return `${String(error)}, refused: ${findRefusedValue(error) !== undefined}`;
   }
@@ -55,8 +55,8 @@ it('valid and damaged values of random definitions give the same bytes or error'
     const union = new RandomDefinitions(seed).union(2);
     const definition = record('Root', { part: union.definition });
     const original = avsc.Type.forSchema(definition as avsc.Schema, { wrapUnions: true });
-    const { decode } = avroCodec(definition, { namedUnions: seed % 2 === 0 });
-    const valid = Array.from({ length: 5 }, () => decode(original.toBuffer({ part: union.sample() })));
+    const codec = avroCodec(definition, { namedUnions: seed % 2 === 0 });
+    const valid = Array.from({ length: 5 }, () => codec.decode(original.toBuffer({ part: union.sample() })));
     const random = scattered(seed);
     const values = [...valid, ...valid.map((value) => damage(value, random))];
     // Alone or beside null, a branch needs no choice.
@@ -110,17 +110,17 @@ it.each(['int', 'long', 'float', 'double', 'string', 'bytes'])('a %s has the sam
 });
 
 it('a payload is not changed by a later one, a rejected one, or one that a getter encodes', () => {
-  const { encode, decode } = avroCodec(record('Pair', { a: 'string', b: 'string' }));
-  const first = encode({ a: 'one', b: 'two' });
-  expect(() => encode({ a: 'three', b: 4 })).toThrow('b must be a string');
-  const nested = encode({
+  const codec = avroCodec(record('Pair', { a: 'string', b: 'string' }));
+  const first = codec.encode({ a: 'one', b: 'two' });
+  expect(() => codec.encode({ a: 'three', b: 4 })).toThrow('b must be a string');
+  const nested = codec.encode({
     a: 'five',
     get b() {
-      return String(encode({ a: 'six', b: 'seven' }).length);
+      return String(codec.encode({ a: 'six', b: 'seven' }).length);
     },
   });
 
-  expect([first, nested].map((bytes) => decode(bytes))).toEqual([
+  expect([first, nested].map((bytes) => codec.decode(bytes))).toEqual([
     { a: 'one', b: 'two' },
     { a: 'five', b: '10' },
   ]);
@@ -130,8 +130,8 @@ it('a value without a choice or a default of a validator is not converted first'
   const convert = vi.spyOn(AvroBinarySerializer.prototype, 'encode');
   onTestFinished(() => convert.mockRestore());
   const next = ['null', 'Node'];
-  const { encode } = avroCodec(record('Node', { id: 'long', tags: { type: 'map', values: 'string' }, next }));
+  const codec = avroCodec(record('Node', { id: 'long', tags: { type: 'map', values: 'string' }, next }));
 
-  expect(encode({ id: 1, tags: { a: 'b' }, next: { id: 2n, tags: {} } })).toHaveLength(11);
+  expect(codec.encode({ id: 1, tags: { a: 'b' }, next: { id: 2n, tags: {} } })).toHaveLength(11);
   expect(convert).not.toHaveBeenCalled();
 });

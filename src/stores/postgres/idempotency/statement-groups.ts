@@ -44,11 +44,16 @@ async function runGroup(database: PostgresDatabase, sql: string, calls: readonly
   const [first, second] = calls;
   // The statement for one key is cheaper to plan.
   if (first === undefined || second === undefined) return [];
-  const columns = VALUE_POSITIONS.map((position) => calls.map(({ values }) => String(values[position] ?? '')));
+  const columns = VALUE_POSITIONS.map((position) => calls.map(({ values }) => textOf(values[position])));
   const { rows } = await database.query(first.doing, sql, columns);
   const rowByKey = new Map(rows.map((row) => [row['key'], row]));
   return calls.map(({ key }) => {
     const row = rowByKey.get(key);
     return row === undefined ? { rows: [], rowCount: 0 } : { rows: [row], rowCount: 1 };
   });
+}
+
+/** The values of these statements are texts and numbers. A missing one is sent as an empty text. */
+function textOf(value: unknown): string {
+  return String((value as string | number | null | undefined) ?? '');
 }
