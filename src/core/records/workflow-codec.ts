@@ -68,12 +68,17 @@ export function ignoreUnreadableData(error: unknown): undefined {
 /** The format of an event that release 1.1 would carry out without its start options. That release leaves it on the topic. */
 export const START_OPTIONS_EVENT_FORMAT = 3;
 
+/** The format of a child's start that release 1.9.0 would carry out with new idempotency keys. It leaves it on the topic. */
+export const KEPT_KEYS_EVENT_FORMAT = 4;
+
+export type PlainEventFormat = 1 | typeof START_OPTIONS_EVENT_FORMAT | typeof KEPT_KEYS_EVENT_FORMAT;
+
 export function isPlainEventFormat(v: unknown): boolean {
-  return v === 1 || v === START_OPTIONS_EVENT_FORMAT;
+  return v === 1 || v === START_OPTIONS_EVENT_FORMAT || v === KEPT_KEYS_EVENT_FORMAT;
 }
 
 interface UnencodedEvent {
-  readonly v: 1 | typeof START_OPTIONS_EVENT_FORMAT;
+  readonly v: PlainEventFormat;
   readonly id: string;
   readonly kind: string;
 }

@@ -1,5 +1,6 @@
 // Builds the outgoing messages of publishes and children.
 import { toError } from '../../../core/base/errors.js';
+import { KEPT_KEYS_EVENT_FORMAT } from '../../../core/records/workflow-codec.js';
 import { toRedactedJournalError, type JournalEntry } from '../../../core/records/workflow-journal.js';
 import { findRefusedValue } from '../../../core/base/refused-value.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -161,6 +162,7 @@ async function buildOutboxRow(
       ...(isPartOfSaga && { parent: { ...parent.parent, isSaga: true } }),
       ...(version === undefined && { oldestVersion: child.version ?? 1 }),
       ...retryFieldsOf(execution, child),
+      ...(command.keptKey && { v: KEPT_KEYS_EVENT_FORMAT, goesForward: true }),
       ...(child.earlier && execution.resultsFromEarlierRun?.isAlone?.(command) === true && { keepsSleep: true }),
       idReuse: local?.idReuse,
       ...(child.awaits && { detached: true }),
@@ -178,7 +180,6 @@ function retryFieldsOf({ record, origin }: Execution, { earlier }: ChildWorkflow
   const firstRun = origin === undefined ? run : (origin.firstRun ?? 0);
   return {
     retry: resumes ? 'resume' : 'restart',
-    ...(resumes && origin?.goesForward === true && { goesForward: true }),
     ...(earlier?.hasSameInput === true && { hasSameInput: true }),
     ...(firstRun > runOffset + 1 && { finishedRuns: { first: runOffset + 1, last: firstRun - 1 } }),
   } as const;
