@@ -46,7 +46,9 @@ export async function markSteps(
   const { leased, checked: marked } = await leaseStuckRun(host, seen, (run) => selectStuckSteps(run, mark, step));
   const atMs = nextEntryMs(host, leased);
   const entries = marked.map((each) => toAnswerEntry(each, mark, atMs));
-  await writeAndRelease(host, leased, entries, stateWithout(host, leased, marked));
+  const others = stuckStepsOf(leased).filter(({ at }) => !marked.some((each) => each.at === at));
+  const change = stateAfter(host, leased, marked, others);
+  await writeAndRelease(host, leased, [...entries, ...nextQuestionEntries(others, atMs)], change);
   return marked;
 }
 
@@ -116,10 +118,19 @@ function toAnswerEntry({ kind, at, error, late }: StuckStep, mark: Mark, atMs: n
   };
 }
 
+/** A rollback asks its questions together. After an answer, its history ends with the question that is now first. */
+function nextQuestionEntries([next]: readonly StuckStep[], atMs: number): readonly JournalEntry[] {
+  const isQuestion = next?.kind === 'unknown-effect' || next?.kind === 'completed-child';
+  return isQuestion ? [{ kind: 'stuck', at: next.at, atMs, error: next.error }] : [];
+}
+
 /** Holds until a worker runs the code, which a pause delays. */
-function stateWithout({ redact }: ClientHost, run: Run, marked: readonly StuckStep[]): WorkflowChange {
-  const { record } = run;
-  const others = stuckStepsOf(run).filter(({ at }) => !marked.some((each) => each.at === at));
+function stateAfter(
+  { redact }: ClientHost,
+  { record }: Run,
+  marked: readonly StuckStep[],
+  others: readonly StuckStep[],
+): WorkflowChange {
   const [other] = others;
   const waits = [...record.waits];
   for (const { kind, stepName } of marked) {

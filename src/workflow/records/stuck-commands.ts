@@ -88,7 +88,8 @@ export function toStuckStep(
   const kind = question?.kind ?? (command.command === 'step' ? 'held-step' : 'failed-compensation');
   const stepNumber = stepNumberOf(command);
   const childId = commands[stepNumber]?.child;
-  const hasUndone = (): boolean => commands.some((each) => each.undoes !== undefined && each.at > stepNumber);
+  const hasUndone = (): boolean =>
+    commands.some((each) => each.command === 'compensate' && each.question === undefined && each.at > stepNumber);
   return {
     ...facts,
     kind,

@@ -95,7 +95,7 @@ export interface SendEventSpec {
 export interface StepWork {
   readonly command: 'step' | 'compensate';
   readonly step: StepSpec;
-  readonly undoes?: number;
+  readonly undoes?: number | undefined;
   readonly isScoped?: true;
   readonly question?: QuestionSpec;
 }

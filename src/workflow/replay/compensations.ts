@@ -136,10 +136,10 @@ export class Compensations {
 }
 
 function toQuestion(subject: Command, question: Omit<QuestionSpec, 'about'>): RollbackWork {
-  return {
-    subject,
-    work: { command: 'compensate', step: QUESTION_STEP, question: { ...question, about: subject.at } },
-  };
+  const about = subject.at;
+  // The operator's answer takes the place of the child's compensation.
+  const undoes = question.kind === 'completed-child' ? about : undefined;
+  return { subject, work: { command: 'compensate', step: QUESTION_STEP, undoes, question: { ...question, about } } };
 }
 
 export function toCompensationStepSpec(compensate: ResolvedCompensation, value: unknown): StepSpec {

@@ -14,10 +14,13 @@ export function commandContext(format = 4): CommandContext & { readonly turn: nu
     ...host,
     record: { seed: 'seed' },
     workflow: { options: {} },
-    settlingRule: new SettlingRule(host),
+    settlingRule: new SettlingRule(host, 'settlingAfterStop'),
+    sagaRule: new SettlingRule(host, 'sagaRules'),
+    isSaga: false,
     isMethodRunning: true,
     acceptsUpdates: true,
     redact: undefined,
+    idempotencyKeyOf: (at) => `key/${at}`,
   };
 }
 

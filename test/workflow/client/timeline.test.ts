@@ -54,7 +54,7 @@ const STORIES: readonly [
         () => {
           throw new Error('no such item');
         },
-        soon,
+        { ...soon, onExhausted: 'fail' },
       );
     },
     async (test) => {

@@ -82,8 +82,9 @@ onEveryStore(
       const options = {
         timeoutMs: 20,
         redelivery: { maxDeliveries: 1 },
+        onExhausted: 'fail',
         compensate: (id: number) => log.push(`refund ${id}`),
-      };
+      } as const;
       await flow
         .step('charge', (context) => aborted(context).then(() => 7), options)
         .catch(() => flow.step('invoice', () => log.push('invoice')));
@@ -98,6 +99,7 @@ onEveryStore('a cancellation during the last step before continueAsNew ends the 
   const log: string[] = [];
   const { job } = await start(fleet, async (flow) => {
     await flow.step('bill', (context) => (log.push('bill'), aborted(context).then(() => 1)), {
+      onCancel: 'stop',
       compensate: () => log.push('refund'),
     });
     return flow.continueAsNew(null);
@@ -110,14 +112,13 @@ onEveryStore('a cancellation during the last step before continueAsNew ends the 
 });
 
 for (const [title, onCancel, throws, expected] of [
-  ['that throws is not run again', undefined, true, ['send']],
-  ['that returns its progress is compensated', undefined, false, ['send', 'recall 10']],
-  ['runs again with onCancel: rerun', 'rerun', true, ['send', 'send', 'recall 100']],
+  ['that throws is not run again', 'stop', true, ['send']],
+  ['that returns its progress is compensated', 'stop', false, ['send', 'recall 10']],
 ] as const) {
-  onEveryStore(`a cancelled step ${title}`, async (fleet) => {
+  onEveryStore(`a cancelled step with onCancel: stop ${title}`, async (fleet) => {
     const log: string[] = [];
     const send = async (context: RunningStep): Promise<number> => {
-      if (log.push('send') > 1) return 100;
+      log.push('send');
       await aborted(context);
       if (throws) context.signal.throwIfAborted();
       return 10;

@@ -260,6 +260,7 @@ function importInto(rows: Set<number>, undone: number[], timer: (ms: number, run
             for (let row = 0; row < n; row++) rows.delete(row);
           },
           redelivery: { backoff: fixedBackoff(0) },
+          onCancel: 'stop',
         },
       );
       await flow.sleep('settle', minutes(1));

@@ -311,7 +311,12 @@ it('the late result of a stalled attempt is compensated if the next attempt fail
   clock.setTimer(seconds(1), () => clock.leap(seconds(45)));
 
   await runJobs((flow) =>
-    flow.step('book', book, { timeoutMs: seconds(10), redelivery: { maxDeliveries: 1 }, compensate }),
+    flow.step('book', book, {
+      timeoutMs: seconds(10),
+      redelivery: { maxDeliveries: 1 },
+      onExhausted: 'fail',
+      compensate,
+    }),
   );
 
   expect(undone).toEqual(['seat']);

@@ -244,6 +244,8 @@ it.each<{ name: string; stalls: boolean; charge: Charge }>([
   await Promise.all([start('0'), time.advanceBy(seconds(stalls ? 15 : 20))]);
 
   await Promise.all([workflows.cancel('job', '0'), time.advanceBy(seconds(300))]);
+  // This step returns only when it is aborted, so an operator must judge its value.
+  if (!stalls) await Promise.all([workflows.markFailed('job', '0', 'charge'), time.advanceBy(seconds(5))]);
 
   expect(await recordOf('0')).toMatchObject({ status: 'cancelled' });
   expect(refunded).toEqual([PAYMENT]);

@@ -43,6 +43,18 @@ describe('a completed child with compensations', () => {
     await replay();
   });
 
+  it('is asked about in turn if the operator answers one by one', async () => {
+    const shop = new Shop();
+    const { fleet, handle, statusAfter, question } = await startOrder(...ticketOrder(shop));
+
+    await fleet.workflows.markDone('order', 'A', 3);
+
+    expect(await statusAfter(seconds(5))).toBe('stuck');
+    expect(await question()).toContain('"pulsework workflows mark-done order A 1"');
+    expect(await handle().timeline()).toMatch(/done by hand\n.*waits, because child "ticket" is not undone/);
+    expect(undone(shop)).toEqual([]);
+  });
+
   it('runs again in a retry once an operator has undone it', async () => {
     const shop = new Shop();
     const { fleet, handle, statusAfter } = await startOrder(...ticketOrder(shop));
@@ -115,7 +127,7 @@ describe('a stopped child', () => {
     const order = chargeThen(shop, (flow) => flow.child('review', null, { id: 'R' }));
     const { fleet, handle, statusAfter } = await startOrder(order);
     const stalls = () =>
-      fleet.workers.flatMap(({ runtime }) => runtime.stalls()).filter(({ kind }) => kind === 'workflow');
+      fleet.workers.flatMap(({ runtime }) => runtime.stalls()).filter(({ subkind }) => subkind === 'workflow');
     await handle().cancel();
     await statusAfter(minutes(4));
     expect(stalls()).toEqual([]);

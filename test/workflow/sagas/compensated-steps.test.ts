@@ -1,6 +1,6 @@
 // A step with `compensate` goes on until it has a result, or waits for an operator.
 import { days, defer, minutes, poison, seconds } from 'pulsework';
-import type { ExtendedFlow, ExtendedStep } from 'pulsework/workflow';
+import type { ExtendedFlow, ExtendedStep, StepOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { withCleanup } from '../../support/workflow/fleet-tools.js';
 import { Shop, startOrder, workflow } from './saga-kit.js';
@@ -87,31 +87,34 @@ describe('a stop between two attempts', () => {
 });
 
 describe('a stop during an attempt', () => {
-  function hangingOrder(shop: Shop, maxDeliveries?: number) {
+  function hangingOrder(shop: Shop, given: StepOptions<unknown>) {
     const undone: unknown[] = [];
     const charge = async (step: ExtendedStep) => {
       shop.call('charge')(step);
       return step.attempt > 1 ? 'paid' : aborted(step).then(() => 'aborted');
     };
-    const options = { compensate: (done: unknown) => void undone.push(done), redelivery: { maxDeliveries } };
+    const options = { compensate: (done: unknown) => void undone.push(done), ...given };
     return { undone, order: workflow('order', (flow) => flow.step('charge', charge, options)) };
   }
 
-  it('aborts it after a minute, and does not take its value for a result', async () => {
-    const shop = new Shop();
-    const { order, undone } = hangingOrder(shop);
-    const { handle, statusAfter } = await startOrder(order);
-    await handle().cancel();
+  it.each([{}, { onCancel: 'rerun' }] as const)(
+    'aborts it after a minute, and takes its value for no result: %j',
+    async (options) => {
+      const shop = new Shop();
+      const { order, undone } = hangingOrder(shop, options);
+      const { handle, statusAfter } = await startOrder(order);
+      await handle().cancel();
 
-    expect(await statusAfter(seconds(55))).toBe('running');
-    expect(shop.callsOf('charge')).toBe(1);
-    expect(await statusAfter(seconds(15))).toBe('cancelled');
-    expect(undone).toEqual(['paid']);
-  });
+      expect(await statusAfter(seconds(55))).toBe('running');
+      expect(shop.callsOf('charge')).toBe(1);
+      expect(await statusAfter(seconds(15))).toBe('cancelled');
+      expect(undone).toEqual(['paid']);
+    },
+  );
 
   it('gives no attempt beyond `maxDeliveries`, and leaves the aborted value to the operator', async () => {
     const shop = new Shop();
-    const { order, undone } = hangingOrder(shop, 1);
+    const { order, undone } = hangingOrder(shop, { redelivery: { maxDeliveries: 1 } });
     const { fleet, handle, statusAfter, question } = await startOrder(order);
     await handle().cancel();
 

@@ -114,7 +114,9 @@ it('the test kit reports why a workflow cannot finish when it awaits a non-workf
     await flow.step('charge', () => 1, { compensate: () => poison('the bank is closed') });
     throw flow.failure('no');
   };
-  expect(await toldOf(stuck)).toBe('the workflow is stuck and cannot finish: the bank is closed');
+  expect(await toldOf(stuck)).toMatch(
+    /^the workflow is stuck and cannot finish: the bank is closed\. Has step "charge" been undone\?/,
+  );
 });
 
 it('the test kit reports that a workflow was never started', async () => {

@@ -1,5 +1,5 @@
 // Step stubs in the workflow test kit, and its errors for common mistakes.
-import { consoleLogger, minutes } from 'pulsework';
+import { consoleLogger, minutes, poison } from 'pulsework';
 import { replayHistory, testWorkflow, workflowCrashes } from 'pulsework/testing';
 import { defineWorkflow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
@@ -51,7 +51,7 @@ describe('step stubs passed to testWorkflow', () => {
   it('replace a compensation under the name `undo NAME`', async () => {
     const undone: string[] = [];
     const steps = {
-      'charge-card': () => Promise.reject(new Error('stolen')),
+      'charge-card': () => poison('stolen'),
       'undo book-hotel': () => void undone.push('undone'),
     };
     await using test = await testWorkflow(booking(), { steps });

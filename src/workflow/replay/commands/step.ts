@@ -99,9 +99,10 @@ export class StepCommand extends Command {
   entryFields(): Partial<CommandEntry> | undefined {
     if (this.kind === 'step') return undefined;
     const { undoes, isScoped, question } = this.#work;
-    if (question === undefined) return { undoes, ...(isScoped && { isScoped }) };
+    const fields = { ...(undoes !== undefined && { undoes }), ...(isScoped && { isScoped }) };
+    if (question === undefined) return fields;
     const { error: _error, isAnsweredByCode: _isAnsweredByCode, ...recorded } = question;
-    return { question: recorded, ...(isScoped && { isScoped }) };
+    return { ...fields, question: recorded };
   }
 
   /** Set on a `compensate` command that runs no code, and waits for an operator. */

@@ -17,7 +17,7 @@ import {
 } from '../../../support/workflow/built-commands.js';
 import { DECLINED, attempted, completed, issued, marker, retried } from '../../../support/workflow/built-runs.js';
 
-const RERUN: BuiltStep = { ...COMPENSATED, rerunsOnCancel: true };
+const RERUN: BuiltStep = { ...COMPENSATED, onCancel: 'rerun', rerunsOnCancel: true };
 
 function running(options: BuiltStep = {}): StepCommand {
   const step = builtStep(options);
@@ -31,12 +31,12 @@ function backingOff(options: BuiltStep): StepCommand {
   return step;
 }
 
-function child(spec: object = {}, isStartDeferred = false): Command {
+function child(spec: object = {}, isStartDeferred = false, isSaga = false): Command {
   const command = new ChildCommand(
     0,
     'part',
     { name: 'part', id: 'p', input: 1, attributes: {}, ...spec },
-    commandContext(),
+    { ...commandContext(), isSaga },
   );
   return Object.assign(command, { isStartDeferred });
 }
@@ -47,7 +47,10 @@ it.each<[string, string, () => Command]>([
   ['a step that has not begun', 'reject reject withdraw', () => builtStep(COMPENSATED)],
   ['a running step', 'await abandon await', () => running()],
   ['a running step with a compensation', 'await await await', () => running(COMPENSATED)],
-  ['a step in its backoff', 'reject reject withdraw', () => backingOff(COMPENSATED)],
+  ['a step in its backoff', 'reject reject withdraw', () => backingOff({})],
+  ['a step with a compensation in its backoff', 'await await await', () => backingOff(COMPENSATED)],
+  ["the same with onCancel: 'stop'", 'reject reject withdraw', () => backingOff({ ...COMPENSATED, onCancel: 'stop' })],
+  ['the same with a transaction', 'reject reject withdraw', () => backingOff({ ...COMPENSATED, effects: {} as never })],
   ['a rerun in its backoff', 'await await await', () => backingOff(RERUN)],
   ['a rerun without a compensation', 'await await await', () => backingOff({ rerunsOnCancel: true })],
   ['a rerun that has not begun', 'reject reject withdraw', () => builtStep(RERUN)],
@@ -60,6 +63,7 @@ it.each<[string, string, () => Command]>([
   ['a publish', 'await abandon await', publish],
   ['a child', 'reject reject withdraw', () => child()],
   ['a child with a compensation', 'await await cancel', () => child(COMPENSATED)],
+  ['the child of a saga', 'await await cancel', () => child({}, false, true)],
   ['a child whose start has not been sent', 'reject reject withdraw', () => child(COMPENSATED, true)],
 ])('for %s, a cancellation, a stopped scope and a failure mean "%s"', (_, expected, create) => {
   const actions = [
@@ -105,7 +109,7 @@ it.each([
   ['any other step that holds the run', COMPENSATED, undefined, 'stuck'],
 ])('a stop retries a stuck step only if it is a rerun that is safe to repeat: %s', (_, options, code, state) => {
   const step = running(options);
-  step.onStuck({ ...DECLINED, code });
+  step.onStuck({ kind: 'stuck', at: 0, atMs: 0, error: { ...DECLINED, code } });
   step.onStopped();
 
   expect(step.attempt.kind).toBe(state);
@@ -116,6 +120,10 @@ it.each<[string, BuiltStep, boolean, string]>([
   ['a step that holds', { onExhausted: 'hold' }, false, 'stuck'],
   ['a stopped step that holds', { onExhausted: 'hold' }, true, 'failed'],
   ['a stopped rerun', RERUN, true, 'stuck'],
+  ['a step with a compensation', COMPENSATED, false, 'stuck'],
+  ['a stopped step with a compensation', COMPENSATED, true, 'stuck'],
+  ["the same with onExhausted: 'fail'", { ...COMPENSATED, onExhausted: 'fail' }, true, 'failed'],
+  ['a transactional step with a compensation', { ...COMPENSATED, effects: {} as never }, false, 'failed'],
 ])('the last attempt of %s fails or holds the run', (_, options, isStopped, kind) => {
   const step = Object.assign(running(options), { failures: 2 });
   if (isStopped) step.onStopped();
@@ -135,8 +143,8 @@ it('a step is marked as refused, but a compensation that refuses needs manual in
 
 describe('the rule that lets stopped work finish', () => {
   function ruleIn(turn: number, journal: JournalEntry[] = [marker()]) {
-    const rule = new SettlingRule({ ...commandContext(), turn });
-    rule.expect(journal);
+    const rule = new SettlingRule({ ...commandContext(), turn }, 'settlingAfterStop');
+    rule.expect(journal, true);
     return rule;
   }
 

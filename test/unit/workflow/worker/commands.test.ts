@@ -112,12 +112,13 @@ describe('a remote step', () => {
   });
 
   it.each([
-    ['its handler has refused the request', {}, true],
-    ['its request was dead-lettered', { isAbandoned: true }, false],
-  ])('fails as refused only if it cannot have had an effect: %s', async (_, fields, isRefusal) => {
+    ['its handler has refused the request', {}, 'failed', true],
+    ['its handler has returned poison()', { isAbandoned: true, isRefusal: true }, 'failed', true],
+    ['its request was dead-lettered', { isAbandoned: true }, 'stuck', false],
+  ])('fails as refused only if it cannot have had an effect: %s', async (_, fields, kind, isRefusal) => {
     const { entry } = await (await sent()).reply({ error, retry: false, ...fields });
 
-    expect([entry?.kind, 'isRefusal' in entry!]).toEqual(['failed', isRefusal]);
+    expect([entry?.kind, 'isRefusal' in entry!]).toEqual([kind, isRefusal]);
   });
 
   it.each([
