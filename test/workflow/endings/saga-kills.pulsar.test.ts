@@ -144,10 +144,14 @@ test('through kill -9 and a race of mark-failed against resume, each order ships
   expect(await markFailed(markedFirst)).toBe(true);
   await resume(markedFirst);
   expect(await resume(resumedFirst)).toBe(true);
+  await expect.poll(() => provider.actionsOf(resumedFirst)).toContain('charge');
   expect(await markFailed(resumedFirst)).toBe(false);
   const marked = new Set([markedFirst]);
-  const races = raced.map(async (id) => {
-    const [isMarked, isResumed] = await Promise.all([markFailed(id), resume(id)]);
+  const races = raced.map(async (id, index) => {
+    // A resume only leaves a request for a worker. With a head start, that worker and the mark compete for the run.
+    const resuming = resume(id);
+    if (index % 2 === 0) await resuming;
+    const [isMarked, isResumed] = await Promise.all([markFailed(id), resuming]);
     expect(isMarked || isResumed).toBe(true);
     if (isMarked) marked.add(id);
   });
