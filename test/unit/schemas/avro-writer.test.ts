@@ -22,7 +22,7 @@ const ODD_VALUES: readonly unknown[] = [
 
 function resultOf(encode: (value: unknown) => Uint8Array, value: unknown): string {
   try {
-    return Buffer.from(codec.encode(value)).toString('hex');
+    return Buffer.from(encode(value)).toString('hex');
   } catch (error) {
     return `${String(error)}, refused: ${findRefusedValue(error) !== undefined}`;
   }
