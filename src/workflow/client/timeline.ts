@@ -66,21 +66,11 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
       subject,
       detail,
     });
-    const markerLines = describeMarker(entry, record, commands);
+    const markerLines = describeMarker(entry, record, commands) ?? describeOperatorEntry(entry, commands);
     if (markerLines !== undefined) return markerLines.map(line);
     if (entry.kind === 'cancelled' && entry.timeoutMs !== undefined) {
       return [line(['timed out', describeTimeout(entry.timeoutMs, entry.graceMs)])];
     }
-    if (entry.kind === 'completed' && entry.isDoneByHand === true && entry.keptMs === undefined) {
-      return [line([describeWait({ command: 'compensate', name: commands[entry.at]?.name ?? '' }), 'done by hand'])];
-    }
-    if ('isFailedByHand' in entry && !('keptMs' in entry)) {
-      return [
-        line([describeWait({ command: 'step', name: commands[entry.at]?.name ?? '' }), 'marked as failed by hand']),
-      ];
-    }
-    const question = 'at' in entry ? commands[entry.at]?.question : undefined;
-    if (question !== undefined) return entry.kind === 'stuck' ? [line(describeQuestionLine(question, commands))] : [];
     const entryAwaits = 'at' in entry ? awaits.get(entry.at) : undefined;
     if (entryAwaits === 'token') return [];
     const flag = waitFlagsOf(entryAwaits);
@@ -123,6 +113,22 @@ function describeMarker(
     return [['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`]];
   }
   return undefined;
+}
+
+/** Like `describeMarker`, for the questions of a rollback and the answers of an operator. */
+function describeOperatorEntry(
+  entry: WorkflowHistory['journal'][number],
+  commands: readonly CommandEntry[],
+): readonly (readonly [string, string])[] | undefined {
+  const command = 'at' in entry ? commands[entry.at] : undefined;
+  if (command === undefined) return undefined;
+  const { name, question } = command;
+  const isNew = !('keptMs' in entry);
+  if (isNew && 'isDoneByHand' in entry) return [[describeWait({ command: 'compensate', name }), 'done by hand']];
+  if (isNew && 'isFailedByHand' in entry)
+    return [[describeWait({ command: 'step', name }), 'marked as failed by hand']];
+  if (question === undefined) return undefined;
+  return entry.kind === 'stuck' ? [describeQuestionLine(question, commands)] : [];
 }
 
 function describeQuestionLine({ kind, about }: RollbackQuestion, commands: readonly CommandEntry[]): [string, string] {

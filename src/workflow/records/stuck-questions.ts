@@ -44,7 +44,8 @@ export function describeQuestion(key: WorkflowKey, step: StuckStep): string {
 }
 
 function describeSubject({ stepName, child, effect }: StuckStep): string {
-  if (effect?.workflow !== undefined)
+  if (effect?.workflow !== undefined) {
     return `step ${JSON.stringify(effect.step)} of child ${describeKey(effect.workflow)}`;
+  }
   return child === undefined ? `step ${JSON.stringify(stepName)}` : `child ${describeKey(child)}`;
 }

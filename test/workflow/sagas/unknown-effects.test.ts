@@ -3,6 +3,7 @@ import { minutes, poison, seconds } from 'pulsework';
 import type { ExtendedFlow, StepOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { running } from '../../stories/support/story.js';
+import { withCleanup } from '../../support/workflow/fleet-tools.js';
 import { Shop, startOrder, workflow } from './saga-kit.js';
 
 type Body = (flow: ExtendedFlow, shop: Shop) => Promise<unknown>;
@@ -31,7 +32,7 @@ const CASES: readonly { name: string; body: Body; options?: typeof TIMEOUT; end:
   { name: 'does so in a scope', body: (flow, shop) => flow.scope('send', () => ship(flow, shop)), end: 'failed' },
   {
     name: 'does so before a cleanup',
-    body: (flow, shop) => ship(flow, shop).finally(() => flow.step('unlock', () => null)),
+    body: (flow, shop) => withCleanup(ship(flow, shop), () => flow.step('unlock', () => null)),
     end: 'failed',
   },
   { name: 'is stopped by the timeout', body: ship, options: TIMEOUT, end: 'cancelled' },

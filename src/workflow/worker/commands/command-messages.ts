@@ -154,21 +154,27 @@ async function buildOutboxRow(
   // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
   const version = local && 'value' in (await validateStoredValue(local.input, input)) ? local.version : undefined;
   const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, ...parent } as const;
-  const isPartOfSaga = execution.isSaga && child.awaits === undefined;
   return rows.buildEventRow(
     child.name,
     {
       ...start,
-      ...(isPartOfSaga && { parent: { ...parent.parent, isSaga: true } }),
+      ...sagaFieldsOf(execution, command, parent),
       ...(version === undefined && { oldestVersion: child.version ?? 1 }),
       ...retryFieldsOf(execution, child),
-      ...(command.keptKey && { v: KEPT_KEYS_EVENT_FORMAT, goesForward: true }),
       ...(child.earlier && execution.resultsFromEarlierRun?.isAlone?.(command) === true && { keepsSleep: true }),
       idReuse: local?.idReuse,
       ...(child.awaits && { detached: true }),
     },
     messageId,
   );
+}
+
+/** Tells an attached child that its failure could undo something, and whether its steps must keep their keys. */
+function sagaFieldsOf({ isSaga }: Execution, { awaits, keptKey }: ChildCommand, { parent }: ParentCommand) {
+  return {
+    ...(isSaga && awaits === undefined && { parent: { ...parent, isSaga: true as const } }),
+    ...(keptKey && ({ v: KEPT_KEYS_EVENT_FORMAT, goesForward: true } as const)),
+  };
 }
 
 /** Says what happens if an earlier run of this workflow has started a child with the same id. */

@@ -31,7 +31,9 @@ export async function checkStoppedChildren(
     const key: WorkflowKey = { name: child.name, id: child.id };
     const record = await lease.records.runs.getWithoutValues(key);
     const isOverdue = record?.status === 'running' && (record.wakeMs ?? Infinity) < nowMs - OVERDUE_THRESHOLD_MS;
-    if (record === undefined || isOverdue) return trouble.onChildMissing(lease.key, key);
+    if (record !== undefined && !isOverdue) continue;
+    trouble.onChildMissing(lease.key, key);
+    return;
   }
 }
 
