@@ -140,6 +140,6 @@ export class Fleet {
     if (clock.hasCrashed) return;
     clock.crash();
     this.#database.disconnect(clock);
-    transport.destroy?.();
+    transport.destroy();
   }
 }

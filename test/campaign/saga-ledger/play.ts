@@ -138,7 +138,7 @@ class Performance {
       for (const record of stuck) {
         await this.#fleet
           .run(operator.answer(record))
-          .catch((error: Error) => this.#addFault(record, `rejects a truthful answer: ${error.message}`));
+          .catch((error: unknown) => this.#addFault(record, `rejects a truthful answer: ${String(error)}`));
       }
       await wait();
     }
@@ -162,8 +162,8 @@ class Performance {
 
     const definitions = sagaDefinitions({ release: current, clock: this.#fleet.clock }, this.#fleet.provider);
     const definition = definitions.find(({ name }) => name === record.name)!;
-    await replayHistory(definition, history).catch((error: Error) =>
-      this.#addFault(record, `does not replay: ${error.message}`),
+    await replayHistory(definition, history).catch((error: unknown) =>
+      this.#addFault(record, `does not replay: ${String(error)}`),
     );
   }
 

@@ -66,7 +66,8 @@ export class Provider {
     this.ledger.confirmParcel(key);
   }
 
-  async #serve({ orderId, answers }: Request, caller: Caller, applyEffect: () => void): Promise<void> {
+  async #serve(request: Request, caller: Caller, applyEffect: () => void): Promise<void> {
+    const { orderId, answers } = request;
     const key = caller.idempotencyKey;
     const earlierTimes = this.#requestTimesByKey.get(key) ?? [];
     if (!this.#isRepaired) this.#requestTimesByKey.set(key, [...earlierTimes, this.#clock.now()]);
@@ -81,9 +82,14 @@ export class Provider {
       caller.signal?.throwIfAborted();
     }
 
-    const isLost = answers.lost === 'all' || count <= (answers.lost ?? 0) || this.#currentOutage(orderId) !== undefined;
-    if (isLost && !this.#isRepaired) throw new Error('socket hang up');
+    if (this.#losesAnswer(request, count)) throw new Error('socket hang up');
     if (answers.isDeclined) throw new Declined('declined');
+  }
+
+  /** @param count the requests with this key so far */
+  #losesAnswer({ orderId, answers: { lost = 0 } }: Request, count: number): boolean {
+    if (this.#isRepaired) return false;
+    return lost === 'all' || count <= lost || this.#currentOutage(orderId) !== undefined;
   }
 
   #currentOutage(orderId: string): Outage | undefined {

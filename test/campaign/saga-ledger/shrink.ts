@@ -1,5 +1,14 @@
 // The stories that are one step simpler than a given one.
-import { isSaga, type Answers, type Block, type Order, type Runs, type Statement, type Story } from './story.js';
+import {
+  isSaga,
+  type Answers,
+  type Block,
+  type Charge,
+  type Order,
+  type Runs,
+  type Statement,
+  type Story,
+} from './story.js';
 
 export function* simplerStories(story: Story): Generator<Story> {
   if (story.orders.length > 1) {
@@ -34,13 +43,9 @@ function* simplerBlocks(block: Block): Generator<Block> {
 function* replacementsOf(statement: Statement): Generator<Block> {
   switch (statement.kind) {
     case 'charge':
-      if (statement.route !== 'local') yield [{ ...statement, route: 'local' }];
-      for (const simpler of withoutOneField(statement, ['timeoutMs', 'onAbort'])) yield [simpler];
-      for (const answers of simplerAnswers(statement.answers)) yield [{ ...statement, answers }];
-      for (const refundAnswers of simplerAnswers(statement.refundAnswers)) yield [{ ...statement, refundAnswers }];
+      for (const simpler of simplerCharges(statement)) yield [simpler];
       return;
     case 'ship':
-      for (const simpler of withoutOneField(statement, ['onAbort'])) yield [simpler];
       for (const answers of simplerAnswers(statement.answers)) yield [{ ...statement, answers }];
       return;
     case 'parallel':
@@ -60,6 +65,13 @@ function* replacementsOf(statement: Statement): Generator<Block> {
     case 'fail':
       return;
   }
+}
+
+function* simplerCharges(charge: Charge): Generator<Charge> {
+  if (charge.route !== 'local') yield { ...charge, route: 'local' };
+  yield* withoutOneField(charge, ['timeoutMs', 'onAbort']);
+  for (const answers of simplerAnswers(charge.answers)) yield { ...charge, answers };
+  for (const refundAnswers of simplerAnswers(charge.refundAnswers)) yield { ...charge, refundAnswers };
 }
 
 function simplerAnswers(answers: Answers): Iterable<Answers> {
