@@ -48,7 +48,7 @@ export async function markSteps(
   const entries = marked.map((each) => toAnswerEntry(each, mark, atMs));
   const others = stuckStepsOf(leased).filter(({ at }) => !marked.some((each) => each.at === at));
   const change = stateAfter(host, leased, marked, others);
-  await writeAndRelease(host, leased, [...entries, ...nextQuestionEntries(others, atMs)], change);
+  await writeAndRelease(host, leased, entries, change);
   return marked;
 }
 
@@ -116,12 +116,6 @@ function toAnswerEntry({ kind, at, error, late }: StuckStep, mark: Mark, atMs: n
     isUnseen: true,
     isFailedByHand: true,
   };
-}
-
-/** A rollback asks its questions together. After an answer, its history ends with the question that is now first. */
-function nextQuestionEntries([next]: readonly StuckStep[], atMs: number): readonly JournalEntry[] {
-  const isQuestion = next?.kind === 'unknown-effect' || next?.kind === 'completed-child';
-  return isQuestion ? [{ kind: 'stuck', at: next.at, atMs, error: next.error }] : [];
 }
 
 /** Holds until a worker runs the code, which a pause delays. */

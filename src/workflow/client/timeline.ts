@@ -125,8 +125,9 @@ function describeOperatorEntry(
   const { name, question } = command;
   const isNew = !('keptMs' in entry);
   if (isNew && 'isDoneByHand' in entry) return [[describeWait({ command: 'compensate', name }), 'done by hand']];
-  if (isNew && 'isFailedByHand' in entry)
+  if (isNew && 'isFailedByHand' in entry) {
     return [[describeWait({ command: 'step', name }), 'marked as failed by hand']];
+  }
   if (question === undefined) return undefined;
   return entry.kind === 'stuck' ? [describeQuestionLine(question, commands)] : [];
 }

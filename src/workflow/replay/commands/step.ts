@@ -74,6 +74,8 @@ export class StepCommand extends Command {
   stoppedAttempt: number | undefined;
   /** An operator has done the work, so no code does. */
   isDoneByHand = false;
+  /** Another question has been answered since this one was recorded as stuck. */
+  isNextQuestion = false;
   #isDeferred = false;
   #recordedUntilMs: number | undefined;
   readonly #work: StepWork;
@@ -262,6 +264,7 @@ export class StepCommand extends Command {
   onStuck({ error, late }: Extract<JournalEntry, { kind: 'stuck' }>): void {
     this.attempt = { kind: 'stuck', error };
     this.lastError = error;
+    this.isNextQuestion = false;
     // See `lateResultBeforeHold` for all other steps.
     if (this.isAwaitedBySaga) this.late = late ?? this.late;
   }

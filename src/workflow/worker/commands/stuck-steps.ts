@@ -1,5 +1,5 @@
 // Describes the commands of a running execution that wait for an operator.
-import type { JournalError, LateResult } from '../../../core/records/workflow-journal.js';
+import type { JournalEntry, JournalError, LateResult } from '../../../core/records/workflow-journal.js';
 import { toStuckStep, type StuckStep } from '../../records/stuck-commands.js';
 import { stuckRunError } from '../../records/stuck-questions.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
@@ -14,6 +14,12 @@ export function describeStuckStep(
   const commands = execution.commands.flatMap((command) => command.recorded ?? []);
   const facts = { error, late, idempotencyKey: execution.idempotencyKeyOf(at), hasUnansweredRequest: isUnanswered };
   return recorded && toStuckStep(recorded, commands, facts);
+}
+
+/** A rollback asks its questions together. After an answer, it repeats the first open one for the log and the history. */
+export function nextQuestionEntry({ open }: Execution, atMs: number): JournalEntry | undefined {
+  const next = open.filter(isStep).find(({ isNextQuestion }) => isNextQuestion);
+  return next?.attempt.kind === 'stuck' ? { kind: 'stuck', at: next.at, atMs, error: next.attempt.error } : undefined;
 }
 
 /** Returns the error of the run, if it is stuck. */
