@@ -30,21 +30,22 @@ describe('a payment whose result is unknown', () => {
   });
 
   it.each([
-    { action: 'resume', heldHours: 1, expected: PAID },
-    { action: 'cancel', heldHours: 1, expected: REFUNDED },
-    { action: 'resume', heldHours: 60, expected: PAID },
-    { action: 'cancel', heldHours: 60, expected: REFUNDED },
-  ] as const)(
-    'has the right balance after a hold of $heldHours h and $action',
-    async ({ action, heldHours, expected }) => {
+    { isCancelled: false, heldHours: 1, expected: PAID },
+    { isCancelled: true, heldHours: 1, expected: REFUNDED },
+    { isCancelled: false, heldHours: 60, expected: PAID },
+    { isCancelled: true, heldHours: 60, expected: REFUNDED },
+  ])(
+    'has the right balance after a hold of $heldHours h and a resume (cancelled: $isCancelled)',
+    async ({ isCancelled, heldHours, expected }) => {
       const shop = await openShop();
       shop.bank.faults = { failsAfter: 'charge' };
-      await shop.place(minutes(20));
+      await shop.place(hours(2));
       await stayDown(shop.fleet, hours(heldHours));
-      expect(await shop.outcome()).toEqual({ status: 'stuck', balance: PRICE });
       shop.bank.recover();
+      if (isCancelled) await shop.order().cancel();
+      expect(await shop.outcome()).toEqual({ status: 'stuck', balance: PRICE });
 
-      await shop.order()[action]();
+      await shop.order().resume();
 
       expect(await shop.outcome()).toEqual(expected);
     },

@@ -367,7 +367,7 @@ describe('a remote charge', () => {
 
     it.each([
       ['completes if the handler answers every request', undefined, 'paid'],
-      ["fails, although it is paid, if effects skip the step's key", keyOf, 'failed'],
+      ["is stuck, although it is paid, if effects skip the step's key", keyOf, 'stuck'],
     ])('in the retry of a terminated run, %s', async (_, key, expected) => {
       const { fleet, payments } = await beginCharge(key);
       await fleet.workflows.terminate('order', 'A-1');

@@ -28,11 +28,17 @@ const charges = topic<string>('charges');
 const refunds = topic('refunds');
 const publishes = [workflowEvents('order')];
 const compensate = { topic: refunds, input: (key: unknown) => key };
+const GRACE = { timeoutMs: seconds(30), graceMs: seconds(10) };
 
 function charge(flow: ExtendedFlow, options: object = {}) {
   const redelivery = { maxDeliveries: 4, backoff: fixedBackoff(seconds(10)) };
   const request = { topic: charges, input: flow.id };
   return flow.step('charge', request, { timeoutMs: minutes(1), redelivery, compensate, ...options });
+}
+
+/** Such a charge is repeated only if its request has a receipt, and no operator is asked about it. */
+function stoppingCharge(flow: ExtendedFlow, options: object = {}) {
+  return charge(flow, { onCancel: 'stop', onExhausted: 'fail', ...options });
 }
 
 interface Shop {
@@ -46,7 +52,7 @@ interface Shop {
 }
 
 /** Starts an order, and lets the service begin its charge. */
-async function shop({ run = charge, limits, kind = 'plain', firstReplyAfterMs, declines, bank }: Shop = {}) {
+async function shop({ run = stoppingCharge, limits, kind = 'plain', firstReplyAfterMs, declines, bank }: Shop = {}) {
   const attempts = [] as number[];
   const charged = new Set<string>();
   const refunded = [] as unknown[];
@@ -94,9 +100,12 @@ async function shop({ run = charge, limits, kind = 'plain', firstReplyAfterMs, d
   };
 }
 
-describe('a stopped run whose remote charge has begun', () => {
+describe.each([
+  ['the default options', charge],
+  ["onCancel: 'stop'", stoppingCharge],
+])('a stopped run whose remote charge has begun, with %s', (_options, pay) => {
   it.each(['plain', 'batch', 'transactional'] as const)('refunds it after a %s handler has crashed', async (kind) => {
-    const { fleet, service, order, outcome, abandonedKeys } = await shop({ kind });
+    const { fleet, service, order, outcome, abandonedKeys } = await shop({ run: pay, kind });
     await order.cancel();
     await fleet.advanceBy(minutes(4));
     await service.restart();
@@ -106,7 +115,7 @@ describe('a stopped run whose remote charge has begun', () => {
   });
 
   it('refunds it after a late reply, a restart of the workers and a second cancellation', async () => {
-    const { fleet, order, outcome } = await shop({ firstReplyAfterMs: minutes(5) });
+    const { fleet, order, outcome } = await shop({ run: pay, firstReplyAfterMs: minutes(5) });
     await order.cancel();
     await fleet.advanceBy(seconds(180));
     await fleet.workers[0]!.restart();
@@ -117,8 +126,8 @@ describe('a stopped run whose remote charge has begun', () => {
   });
 
   it.each<[string, string, NonNullable<Shop['run']>]>([
-    ['its scope times out', 'failed', (flow) => flow.scope('pay', () => charge(flow), { timeoutMs: seconds(30) })],
-    ['another branch fails', 'failed', (flow) => Promise.all([charge(flow), flow.step('label', () => poison('no'))])],
+    ['its scope times out', 'failed', (flow) => flow.scope('pay', () => pay(flow), { timeoutMs: seconds(30) })],
+    ['another branch fails', 'failed', (flow) => Promise.all([pay(flow), flow.step('label', () => poison('no'))])],
   ])('refunds it if %s', async (_, status, run) => {
     const { fleet, service, outcome } = await shop({ run });
     await fleet.advanceBy(minutes(4));
@@ -130,7 +139,7 @@ describe('a stopped run whose remote charge has begun', () => {
 
   it('keeps to the backoff of the step, and says what it waits for', async () => {
     const redelivery = { maxDeliveries: 2, backoff: fixedBackoff(minutes(30)) };
-    const { fleet, service, order, outcome, history } = await shop({ run: (flow) => charge(flow, { redelivery }) });
+    const { fleet, service, order, outcome, history } = await shop({ run: (flow) => pay(flow, { redelivery }) });
     await fleet.advanceBy(minutes(1));
     await order.cancel();
     await fleet.advanceBy(minutes(20));
@@ -143,26 +152,94 @@ describe('a stopped run whose remote charge has begun', () => {
     expect(await outcome()).toEqual(['cancelled', 1, 1]);
   });
 
-  it.each(['fail', 'hold'])('ends after the last attempt, and names the key (onExhausted: %s)', async (onExhausted) => {
-    const { fleet, order, outcome, abandonedKeys, charged } = await shop({ run: (f) => charge(f, { onExhausted }) });
-    await order.cancel();
-    await fleet.advanceBy(minutes(6));
-    expect(await outcome()).toEqual(['running', 1, 0]);
+  it.each([0, 10])('refunds it if a retry of the terminated run is cancelled after %i s', async (second) => {
+    const { fleet, service, order, outcome } = await shop({ run: pay });
+    await order.terminate();
+    await fleet.advanceBy(minutes(5));
+    await fleet.workflows.retry('order', 'a');
+    if (second > 0) await fleet.advanceBy(seconds(second));
+    await fleet.workflows.cancel('order', 'a');
+    await fleet.advanceBy(minutes(3));
+    await service.restart();
     await fleet.advanceBy(minutes(1));
 
-    expect([await outcome(), abandonedKeys()]).toEqual([['cancelled', 1, 0], [...charged]]);
+    expect(await outcome()).toEqual(['cancelled', 1, 1]);
   });
 
-  it('has named the key if the step was held before the cancellation', async () => {
-    const { fleet, order, outcome, charged } = await shop({ run: (flow) => charge(flow, { onExhausted: 'hold' }) });
-    await fleet.advanceBy(minutes(6));
-    expect(await outcome()).toEqual(['stuck', 1, 0]);
+  it('ends at terminate()', async () => {
+    const { fleet, order, outcome } = await shop({ run: pay });
     await order.cancel();
+    await fleet.advanceBy(minutes(3));
+    await order.terminate();
+    await fleet.advanceBy(seconds(1));
+
+    expect(await outcome()).toEqual(['terminated', 1, 0]);
+  });
+});
+
+describe('a stopped run whose remote charge has no result', () => {
+  it.each([
+    ['before', 0],
+    ['after', 6],
+  ])('names the key and is stuck until a resume, if it is cancelled %s the last attempt', async (_, minute) => {
+    const { fleet, service, order, outcome, charged } = await shop({ run: charge });
+    await fleet.advanceBy(minutes(minute));
+    await order.cancel();
+    await fleet.advanceBy(minutes(7));
+    await service.restart();
+    await fleet.advanceBy(minutes(10));
+    expect(await outcome()).toEqual(['stuck', 1, 0]);
+    expect((await order.describe())?.error?.message).toContain([...charged][0]);
+    await order.resume();
     await fleet.advanceBy(minutes(1));
 
-    const loggedKeys = fleet.logs.flatMap(({ fields }) => fields['idempotencyKey'] ?? []);
-    expect([await outcome(), loggedKeys]).toEqual([['cancelled', 1, 0], [...charged]]);
-    expect(fleet.logs.flatMap(({ message }) => /onCancel: '\w+'/.exec(message) ?? [])).toEqual(["onCancel: 'rerun'"]);
+    expect(await outcome()).toEqual(['cancelled', 1, 1]);
+  });
+
+  it('is stuck after a failure reply to each request, and ends when the step is marked as failed', async () => {
+    const { fleet, order, outcome, attempts } = await shop({ run: charge, firstReplyAfterMs: 0, declines: () => true });
+    await order.cancel();
+    await fleet.advanceBy(minutes(5));
+    expect([await outcome(), attempts]).toEqual([
+      ['stuck', 1, 0],
+      [1, 2, 3, 4],
+    ]);
+    await fleet.workflows.markFailed('order', 'a', 'charge');
+    await fleet.advanceBy(seconds(1));
+
+    expect(await outcome()).toEqual(['cancelled', 1, 0]);
+  });
+
+  it('delivers the cancellation and runs a finally block once it has the result', async () => {
+    const cleaned: string[] = [];
+    async function run(flow: ExtendedFlow) {
+      try {
+        await charge(flow);
+      } finally {
+        await flow.step('clean up', () => cleaned.push(flow.id));
+      }
+    }
+    const { fleet, service, order, outcome } = await shop({ run });
+    await order.cancel();
+    await fleet.advanceBy(seconds(130));
+    expect([await outcome(), cleaned]).toEqual([['running', 1, 0], []]);
+    await service.restart();
+    await fleet.advanceBy(minutes(1));
+
+    expect([await outcome(), cleaned]).toEqual([['cancelled', 1, 1], ['a']]);
+  });
+
+  it.each<[string, string, Shop]>([
+    ['workflow', 'cancelled', { run: charge, limits: GRACE }],
+    ['scope', 'failed', { run: (flow) => flow.scope('pay', () => charge(flow), GRACE) }],
+  ])('outlasts the grace period of a %s, and refunds the charge', async (_, status, options) => {
+    const { fleet, service, outcome, abandonedKeys } = await shop(options);
+    await fleet.advanceBy(minutes(4));
+    expect(await outcome()).toEqual(['running', 1, 0]);
+    await service.restart();
+    await fleet.advanceBy(minutes(1));
+
+    expect([await outcome(), abandonedKeys()]).toEqual([[status, 1, 1], []]);
   });
 
   it('refunds it if the held step reruns on a cancellation', async () => {
@@ -175,10 +252,38 @@ describe('a stopped run whose remote charge has begun', () => {
 
     expect(await outcome()).toEqual(['cancelled', 1, 1]);
   });
+});
+
+describe("a stopped run whose remote charge has begun, and has onCancel: 'stop'", () => {
+  it.each(['fail', 'hold'])('ends after the last attempt, and names the key (onExhausted: %s)', async (onExhausted) => {
+    const { fleet, order, outcome, abandonedKeys, charged } = await shop({
+      run: (f) => stoppingCharge(f, { onExhausted }),
+    });
+    await order.cancel();
+    await fleet.advanceBy(minutes(6));
+    expect(await outcome()).toEqual(['running', 1, 0]);
+    await fleet.advanceBy(minutes(1));
+
+    expect([await outcome(), abandonedKeys()]).toEqual([['cancelled', 1, 0], [...charged]]);
+  });
+
+  it('has named the key if the step was held before the cancellation', async () => {
+    const { fleet, order, outcome, charged } = await shop({
+      run: (flow) => stoppingCharge(flow, { onExhausted: 'hold' }),
+    });
+    await fleet.advanceBy(minutes(6));
+    expect(await outcome()).toEqual(['stuck', 1, 0]);
+    await order.cancel();
+    await fleet.advanceBy(minutes(1));
+
+    const loggedKeys = fleet.logs.flatMap(({ fields }) => fields['idempotencyKey'] ?? []);
+    expect([await outcome(), loggedKeys]).toEqual([['cancelled', 1, 0], [...charged]]);
+    expect(fleet.logs.flatMap(({ message }) => /onCancel: '\w+'/.exec(message) ?? [])).toEqual(["onCancel: 'rerun'"]);
+  });
 
   it.each([2, 4])('stops asking at a failure reply, and names the key (%i attempts)', async (maxDeliveries) => {
     const redelivery = { maxDeliveries, backoff: fixedBackoff(seconds(10)) };
-    const options = { run: (flow: ExtendedFlow) => charge(flow, { redelivery }), declines: () => true };
+    const options = { run: (flow: ExtendedFlow) => stoppingCharge(flow, { redelivery }), declines: () => true };
     const { fleet, service, order, outcome, abandonedKeys, charged } = await shop(options);
     await order.cancel();
     await fleet.advanceBy(seconds(130));
@@ -199,9 +304,11 @@ describe('a stopped run whose remote charge has begun', () => {
     expect([await outcome(), abandonedKeys()]).toEqual([['cancelled', 1, 0], [...charged]]);
   });
 
-  it("ends after two and a half hours with the guide's settings, if the service stays down", async () => {
+  it('ends after two and a half hours with three attempts of 30 minutes, if the service stays down', async () => {
     const options = { timeoutMs: minutes(30), redelivery: { maxDeliveries: 3 } };
-    const { fleet, order, outcome, abandonedKeys, charged } = await shop({ run: (flow) => charge(flow, options) });
+    const { fleet, order, outcome, abandonedKeys, charged } = await shop({
+      run: (flow) => stoppingCharge(flow, options),
+    });
     await order.cancel();
     await fleet.advanceBy(minutes(151));
 
@@ -216,7 +323,7 @@ describe('a stopped run whose remote charge has begun', () => {
     const redelivery = { maxDeliveries: 2, backoff: fixedBackoff(seconds(10)) };
     async function run(flow: ExtendedFlow) {
       try {
-        await charge(flow, { redelivery });
+        await stoppingCharge(flow, { redelivery });
       } finally {
         await flow.step('clean up', () => cleaned.push(flow.id));
       }
@@ -228,30 +335,6 @@ describe('a stopped run whose remote charge has begun', () => {
     await fleet.advanceBy(seconds(5));
 
     expect([await outcome(), cleaned]).toEqual([['cancelled', 1, refundCount], ['a']]);
-  });
-
-  it.each([0, 10])('refunds it if a retry of the terminated run is cancelled after %i s', async (second) => {
-    const { fleet, service, order, outcome } = await shop();
-    await order.terminate();
-    await fleet.advanceBy(minutes(5));
-    await fleet.workflows.retry('order', 'a');
-    if (second > 0) await fleet.advanceBy(seconds(second));
-    await fleet.workflows.cancel('order', 'a');
-    await fleet.advanceBy(minutes(3));
-    await service.restart();
-    await fleet.advanceBy(minutes(1));
-
-    expect(await outcome()).toEqual(['cancelled', 1, 1]);
-  });
-
-  it('ends at terminate()', async () => {
-    const { fleet, order, outcome } = await shop();
-    await order.cancel();
-    await fleet.advanceBy(minutes(3));
-    await order.terminate();
-    await fleet.advanceBy(seconds(1));
-
-    expect(await outcome()).toEqual(['terminated', 1, 0]);
   });
 
   describe.each<[string, string, (graceMs: number) => Shop]>([
@@ -289,10 +372,10 @@ describe('a stopped run whose remote charge has begun', () => {
 });
 
 function boundedCharge(flow: ExtendedFlow, graceMs: number) {
-  return flow.scope('pay', () => charge(flow), { timeoutMs: seconds(30), graceMs });
+  return flow.scope('pay', () => stoppingCharge(flow), { timeoutMs: seconds(30), graceMs });
 }
 
-describe('a stopped run that needs no further request', () => {
+describe("a stopped run that needs no further request, with onCancel: 'stop'", () => {
   it.each<[string, Shop, number]>([
     ['a result within two timeouts', { firstReplyAfterMs: seconds(110) }, 1],
     ['a result after the grace period', { firstReplyAfterMs: seconds(110), limits: { timeoutMs: 9e3, graceMs: 1 } }, 1],
@@ -335,7 +418,7 @@ describe('a stopped run that needs no further request', () => {
       name: 'order',
       version: 1,
       input: z.null(),
-      run: (f: ExtendedFlow) => charge(f),
+      run: (f: ExtendedFlow) => stoppingCharge(f),
     });
     const observers = [{ name: 'audit' }, { name: 'metrics', publishes: [] }].map((options) =>
       defineHandler({ ...options, subscription: options.name, source: charges, handle: () => success() }),

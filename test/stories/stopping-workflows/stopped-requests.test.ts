@@ -9,7 +9,7 @@ describe('an order whose payment service is down', () => {
   const charges = topic<string>('charges');
   const refunds = topic('refunds');
 
-  async function shop({ listsTopic = true, firstTimeoutMs = minutes(3), reruns = false } = {}) {
+  async function shop({ listsTopic = true, firstTimeoutMs = minutes(3), reruns = false, holds = false } = {}) {
     const charged = new Set<unknown>();
     const refunded = [] as unknown[];
     const audited = [] as string[];
@@ -26,6 +26,7 @@ describe('an order whose payment service is down', () => {
             {
               timeoutMs,
               onCancel: reruns ? 'rerun' : 'stop',
+              ...(!holds && { onExhausted: 'fail' }),
               redelivery: { maxDeliveries: 5 },
               compensate: { topic: refunds, input: (key) => key },
             },
@@ -101,6 +102,26 @@ describe('an order whose payment service is down', () => {
     expect([state?.status, charged.size, refunded]).toEqual([status, 1, [...charged]]);
   });
 
+  it('keeps one charge if it is held after a deploy has shortened its timeout, and resumed', async () => {
+    const { fleet, service, order, start, charged, refunded } = await shop({
+      firstTimeoutMs: minutes(20),
+      holds: true,
+    });
+    await service.stop();
+    const held = await start('a');
+    await fleet.advanceBy(seconds(1));
+    await fleet.deploy(running(order(seconds(10))));
+    await fleet.workflows.signal('order', 'a', 'wake');
+    await fleet.advanceBy(minutes(15));
+    await service.restart();
+    await fleet.advanceBy(minutes(1));
+    expect([(await held.describe())?.status, charged.size]).toEqual(['stuck', 1]);
+    await held.resume();
+    await fleet.advanceBy(minutes(1));
+
+    expect([(await held.describe())?.status, charged.size, refunded]).toEqual(['completed', 1, []]);
+  });
+
   it('says why its cancellation waits, and until when', async () => {
     const { fleet, service, start } = await shop();
     await service.stop();
@@ -150,7 +171,7 @@ describe('an order whose payment service is down', () => {
   });
 
   it.each([true, false])('refunds a late charge if the step reruns (expiry observed: %s)', async (listsTopic) => {
-    const { fleet, service, start, charged, refunded } = await shop({ listsTopic, reruns: true });
+    const { fleet, service, start, charged, refunded } = await shop({ listsTopic, reruns: true, holds: true });
     await service.stop();
     const order = await start('a');
     await fleet.advanceBy(seconds(1));
@@ -163,7 +184,7 @@ describe('an order whose payment service is down', () => {
   });
 
   it('is skipped after its expiry by a handler without "publishes" that has replied before', async () => {
-    const { fleet, service, start, charged, audited } = await shop({ listsTopic: false });
+    const { fleet, service, start, charged, audited } = await shop({ listsTopic: false, holds: true });
     await start('a');
     await fleet.advanceBy(seconds(1));
     const subscriptions = ['payments', 'audit'].map((name) => service.runtime.subscription(name, 'charges'));
@@ -173,7 +194,7 @@ describe('an order whose payment service is down', () => {
     for (const subscription of subscriptions) subscription.resume();
     await fleet.advanceBy(minutes(1));
 
-    expect([(await late.describe())?.status, charged.size, audited.join('')]).toEqual(['failed', 1, 'abbbbb']);
+    expect([(await late.describe())?.status, charged.size, audited.join('')]).toEqual(['stuck', 1, 'abbbbb']);
   });
 });
 

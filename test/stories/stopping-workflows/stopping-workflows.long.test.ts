@@ -62,7 +62,7 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
   type Kind = 'local step' | 'remote step and its handler' | 'child' | 'wait' | 'compensation';
 
   /** Stops a job that books 100 seats, when it has booked about ten. */
-  async function book(kind: Kind, reason: keyof typeof STOPS) {
+  async function book(kind: Kind, reason: keyof typeof STOPS, options: { readonly onCancel?: 'stop' } = {}) {
     const worked: number[] = [];
     const released: unknown[] = [];
     const fleet = await startFleet((process) => {
@@ -77,8 +77,9 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
       }
       const undo = { compensate: (seats: unknown) => void released.push(seats) };
       const runs: Record<Kind, (flow: ExtendedFlow) => Promise<unknown>> = {
-        'local step': (flow) => flow.step('book', work, undo),
-        'remote step and its handler': (flow) => flow.step('book', { topic: requests, input: null }, undo),
+        'local step': (flow) => flow.step('book', work, { ...undo, ...options }),
+        'remote step and its handler': (flow) =>
+          flow.step('book', { topic: requests, input: null }, { ...undo, ...options }),
         child: (flow) => flow.child('booking', null, undo),
         wait: (flow) => flow.sleep('book', seconds(100)).then(() => 100),
         async compensation(flow) {
@@ -115,13 +116,23 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
       expect(await book(kind, reason)).toMatchObject({ status: 'completed', result: 100, released: [] });
     });
 
-    it.each(['cancellation', 'timeout'] as const)('is compensated as far as it got after a %s', async (reason) => {
-      expect(await book(kind, reason)).toMatchObject({
-        status: 'cancelled',
-        worked: whenCancelled,
-        released: whenCancelled,
-      });
+    it.each(['cancellation', 'timeout'] as const)('is finished and then compensated after a %s', async (reason) => {
+      const { status, worked, released } = await book(kind, reason);
+
+      const whole = kind === 'wait' ? [] : [100];
+      expect([status, worked.slice(-1), released]).toEqual(['cancelled', whole, whole]);
     });
+
+    it.each(['cancellation', 'timeout'] as const)(
+      "is compensated as far as it got after a %s, with onCancel: 'stop'",
+      async (reason) => {
+        expect(await book(kind, reason, { onCancel: 'stop' })).toMatchObject({
+          status: 'cancelled',
+          worked: whenCancelled,
+          released: whenCancelled,
+        });
+      },
+    );
 
     it('is neither repeated nor compensated after a termination', async () => {
       expect(await book(kind, 'termination')).toMatchObject({
