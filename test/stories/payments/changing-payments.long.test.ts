@@ -116,6 +116,7 @@ it.each([
     });
     bank.faults = { failsAfter: 'charge' };
     await place('held', 1);
+    await fleet.advanceBy(minutes(90));
     expect(await outcomes()).toEqual([`stuck ${PRICE}`]);
     await stayDown(fleet, hours(60));
     bank.recover();
