@@ -13,8 +13,13 @@ import { running, startFleet } from '../support/story.js';
 
 const { stepErrors } = loadRecipe('workflow-steps', 'step-errors.ts') as { stepErrors: Plugin };
 
+type ChargeOptions = { readonly timeoutMs?: number; readonly onExhausted?: 'fail' };
+
 /** Three workers with a checkout that reserves and then charges. The charge has two attempts. */
-async function openShop(charge: (idempotencyKey: string, clock: Clock) => Promise<unknown>, timeoutMs?: number) {
+async function openShop(
+  charge: (idempotencyKey: string, clock: Clock) => Promise<unknown>,
+  options: ChargeOptions = {},
+) {
   const released: string[] = [];
   const checkout = defineWorkflow({
     name: 'checkout',
@@ -24,7 +29,7 @@ async function openShop(charge: (idempotencyKey: string, clock: Clock) => Promis
       await flow.step('reserve', () => id, { compensate: () => void released.push(id) });
       await flow.step('charge', async ({ idempotencyKey }) => void (await charge(idempotencyKey, fleet.clock)), {
         redelivery: { maxDeliveries: 2 },
-        timeoutMs,
+        ...options,
       });
     },
   });
@@ -64,27 +69,30 @@ it('a step charges once after its server was stopped for over 20 minutes', async
   expect(shop.released).toEqual([]);
 });
 
-it('a declined card fails its workflow', async () => {
+it.each<[string, string, ChargeOptions, string[]]>([
+  ['stuck', 'the default options', {}, []],
+  ['failed', "onExhausted: 'fail'", { onExhausted: 'fail' }, ['A-1']],
+])('a workflow whose step throws a decline is %s with %s', async (status, _, options, released) => {
   await using service = await HttpService.start();
   service.behaviour = 402;
   service.responseBody = CARD_DECLINED;
-  const shop = await openShop(chargeAt(service));
+  const shop = await openShop(chargeAt(service), options);
 
-  await expect.poll(() => shop.statusAfter(minutes(1))).toBe('failed');
+  await expect.poll(() => shop.statusAfter(minutes(1))).toBe(status);
   expect(service.requestCount).toBe(2);
-  expect(shop.released).toEqual(['A-1']);
+  expect(shop.released).toEqual(released);
 });
 
 it.each([
   { timeoutMs: seconds(40), status: 'running' },
-  { timeoutMs: seconds(20), status: 'failed' },
+  { timeoutMs: seconds(20), status: 'stuck' },
 ])(
   'a step with a timeout of $timeoutMs ms is $status if its client reports the outage after 30 s',
   async ({ timeoutMs, status }) => {
     const refusal = await errorOf(chargeAt(await stoppedService())('key'));
     const failLate = (_key: string, clock: Clock): Promise<never> =>
       new Promise((_resolve, reject) => void clock.setTimer(seconds(30), () => reject(refusal)));
-    const shop = await openShop(failLate, timeoutMs);
+    const shop = await openShop(failLate, { timeoutMs });
 
     expect(await shop.statusAfter(minutes(20))).toBe(status);
   },

@@ -102,7 +102,7 @@ describe('an order whose payment service is down', () => {
     expect([state?.status, charged.size, refunded]).toEqual([status, 1, [...charged]]);
   });
 
-  it('keeps one charge if it is held after a deploy has shortened its timeout, and resumed', async () => {
+  it('is held after a deploy has shortened its timeout, and completes at the late reply', async () => {
     const { fleet, service, order, start, charged, refunded } = await shop({
       firstTimeoutMs: minutes(20),
       holds: true,
@@ -113,10 +113,8 @@ describe('an order whose payment service is down', () => {
     await fleet.deploy(running(order(seconds(10))));
     await fleet.workflows.signal('order', 'a', 'wake');
     await fleet.advanceBy(minutes(15));
+    expect([(await held.describe())?.status, charged.size]).toEqual(['stuck', 0]);
     await service.restart();
-    await fleet.advanceBy(minutes(1));
-    expect([(await held.describe())?.status, charged.size]).toEqual(['stuck', 1]);
-    await held.resume();
     await fleet.advanceBy(minutes(1));
 
     expect([(await held.describe())?.status, charged.size, refunded]).toEqual(['completed', 1, []]);

@@ -1,5 +1,5 @@
 // docs/guides/workflow-schedules.md: the runs of a schedule hang, are retried, or meet a rollback.
-import { minutes, poison, seconds } from 'pulsework';
+import { hours, minutes, poison, seconds } from 'pulsework';
 import type { FleetProcess } from 'pulsework/testing';
 import {
   defineWorkflow,
@@ -15,7 +15,7 @@ import { running, startFleet } from '../support/story.js';
 function release(
   run: (flow: ExtendedFlow, process: FleetProcess) => Promise<unknown>,
   schedule: Omit<ScheduleOptions, 'input'>,
-  options: Pick<WorkflowOptions, 'timeoutMs' | 'graceMs' | 'limits'> = {},
+  options: Pick<WorkflowOptions, 'timeoutMs' | 'graceMs' | 'limits' | 'onStepExhausted'> = {},
 ) {
   return (process: FleetProcess) => {
     const job = defineWorkflow({
@@ -30,23 +30,53 @@ function release(
   };
 }
 
-it.each([
-  ['without a compensation', {}],
-  ['with a compensation and its own timeout', { compensate: (): void => undefined, timeoutMs: minutes(4) }],
-])('timeoutMs and graceMs let the schedule continue after a step %s hangs', async (_, stepOptions) => {
+const COMPENSATED = { compensate: (): void => undefined, timeoutMs: minutes(4) };
+
+/** Each attempt of the first tick's step hangs. */
+async function startWithHangingTick(stepOptions: object, options: Pick<WorkflowOptions, 'onStepExhausted'> = {}) {
   const ticks = new Set<string>();
   function sync(id: string) {
     ticks.add(id);
-    return ticks.size === 1 ? new Promise<void>(() => undefined) : undefined;
+    return id === [...ticks][0] ? new Promise<void>(() => undefined) : undefined;
   }
   const fleet = await startFleet(
     release(
       (flow) => flow.step('sync', () => sync(flow.id), stepOptions),
       { everyMs: minutes(5), overlap: 'skip' },
-      { timeoutMs: minutes(10), graceMs: minutes(1) },
+      { timeoutMs: minutes(10), graceMs: minutes(1), ...options },
     ),
   );
+  return { fleet, ticks };
+}
+
+it.each([
+  ['without a compensation', {}],
+  ["with a compensation, its own timeout and onCancel: 'stop'", { ...COMPENSATED, onCancel: 'stop' }],
+])('timeoutMs and graceMs let the schedule continue after a step %s hangs', async (_, stepOptions) => {
+  const { fleet, ticks } = await startWithHangingTick(stepOptions);
   await fleet.advanceBy(minutes(41));
+
+  expect(await fleet.workflows.list({ status: 'cancelled' })).toHaveLength(1);
+  expect(ticks.size).toBeGreaterThanOrEqual(5);
+});
+
+const FOUR_ATTEMPTS = { ...COMPENSATED, redelivery: { maxDeliveries: 4 } };
+
+it('a step with a compensation that hangs stops the schedule until it is marked as failed', async () => {
+  const { fleet, ticks } = await startWithHangingTick(FOUR_ATTEMPTS);
+  await fleet.advanceBy(hours(1));
+  const stuck = await fleet.workflows.list({ status: 'stuck' });
+  expect([stuck.length, ticks.size]).toEqual([1, 1]);
+  await fleet.workflows.markFailed('job', stuck[0]!.id, 'sync');
+  await fleet.advanceBy(minutes(11));
+
+  expect(await fleet.workflows.list({ status: 'cancelled' })).toHaveLength(1);
+  expect(ticks.size).toBe(3);
+});
+
+it("onStepExhausted: 'fail' lets the schedule continue after the last attempt of such a step", async () => {
+  const { fleet, ticks } = await startWithHangingTick(FOUR_ATTEMPTS, { onStepExhausted: 'fail' });
+  await fleet.advanceBy(hours(1));
 
   expect(await fleet.workflows.list({ status: 'cancelled' })).toHaveLength(1);
   expect(ticks.size).toBeGreaterThanOrEqual(5);
