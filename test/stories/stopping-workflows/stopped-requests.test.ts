@@ -108,16 +108,20 @@ describe('an order whose payment service is down', () => {
       holds: true,
     });
     await service.stop();
-    const held = await start('a');
+    await start('a');
     await fleet.advanceBy(seconds(1));
     await fleet.deploy(running(order(seconds(10))));
     await fleet.workflows.signal('order', 'a', 'wake');
     await fleet.advanceBy(minutes(15));
-    expect([(await held.describe())?.status, charged.size]).toEqual(['stuck', 0]);
+    expect([(await fleet.workflows.describe('order', 'a'))?.status, charged.size]).toEqual(['stuck', 0]);
     await service.restart();
     await fleet.advanceBy(minutes(1));
 
-    expect([(await held.describe())?.status, charged.size, refunded]).toEqual(['completed', 1, []]);
+    expect([(await fleet.workflows.describe('order', 'a'))?.status, charged.size, refunded]).toEqual([
+      'completed',
+      1,
+      [],
+    ]);
   });
 
   it('says why its cancellation waits, and until when', async () => {
