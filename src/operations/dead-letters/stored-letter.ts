@@ -225,12 +225,13 @@ export class StoredLetter {
   /** The original properties and the trace context, with the redrive count raised and no attempt count. */
   redriveProperties(): MessageProperties {
     const properties = copyProperties(undefined);
-    for (const [name, value] of Object.entries(readRetryLetter(this.message).properties)) {
+    const { letter, properties: originals } = readRetryLetter(this.message);
+    for (const [name, value] of Object.entries(originals)) {
       if (!PROPERTIES_DROPPED_ON_REDRIVE.has(name)) properties[name] = value;
     }
     properties[REDRIVE_COUNT_PROPERTY] = String(readRedriveCount(properties) + 1);
-    if (properties[FIRST_PUBLISH_TIME_PROPERTY] === undefined) {
-      properties[FIRST_PUBLISH_TIME_PROPERTY] = String(this.message.publishTimeMs);
+    if (letter.isTimeEstimated || properties[FIRST_PUBLISH_TIME_PROPERTY] === undefined) {
+      properties[FIRST_PUBLISH_TIME_PROPERTY] ??= String(this.message.publishTimeMs);
       properties[ESTIMATED_TIME_PROPERTY] = 'true';
     }
     return properties;
