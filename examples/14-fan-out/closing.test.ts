@@ -1,6 +1,8 @@
 // Tests the month-end closing in virtual time, without an external broker.
+import { once } from 'node:events';
 import { minutes, poison } from 'pulsework';
 import { testWorkflow, workflowCrashes, type CrashScenario } from 'pulsework/testing';
+import type { ExtendedStep } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { monthClosing, type Books } from './closing.js';
 
@@ -41,18 +43,20 @@ it('the month-end closing workflow lists the failed accounts in its result', asy
   expect(await test.result(closing, 'm')).toEqual({ month: 'm', total: 10, failed: ['acc-1', 'acc-4'] });
 });
 
-it('the month-end closing workflow fails and unlocks the month when most accounts cannot be closed', async () => {
+it('the month-end closing workflow fails, discards its statements and unlocks the month when most accounts cannot be closed', async () => {
   const { log, statement, closing } = books(['acc-0', 'acc-1']);
   await using test = await testWorkflow([closing, statement]);
   await test.start(closing, started(accountsOf(3)));
 
   await expect(test.result(closing, 'm')).rejects.toThrow(/most accounts cannot be closed/);
-  expect(log).toEqual(['lock m', 'write acc-2', 'unlock m']);
+  expect(log).toEqual(['lock m', 'write acc-2', 'discard acc-2', 'unlock m']);
 });
 
 it('cancelling the month-end closing workflow unlocks the month, and its result rejects with WORKFLOW_CANCELLED', async () => {
   const { log, statement, closing } = books();
-  await using test = await testWorkflow([closing, statement], { steps: { add: () => new Promise(() => undefined) } });
+  // The parent waits for its children, so their steps must end when they are aborted.
+  const add = ({ signal }: ExtendedStep) => once(signal, 'abort').then(() => signal.throwIfAborted());
+  await using test = await testWorkflow([closing, statement], { steps: { add } });
   await test.start(closing, started(accountsOf(3)));
   await test.cancel(closing, 'm');
 

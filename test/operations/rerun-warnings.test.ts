@@ -1,9 +1,9 @@
 // The sentences that warn an operator before a retry or fork.
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import type { WorkflowStatus } from '../../src/core/records/workflow-journal.js';
 import { describeRerun } from '../../src/operations/workflows/rerun-warnings.js';
 import type { RerunPreview } from '../../src/workflow/client/rerun-preview.js';
-import type { WorkflowClient } from '../../src/workflow/client/workflow-client.js';
+import type { WorkflowHistory } from '../../src/workflow/client/workflow-handle.js';
 import type { RerunRequest } from '../../src/workflow/rerun/repeated-work.js';
 
 const NO_RISK: RerunPreview = {
@@ -33,7 +33,7 @@ function warningOf(
 ) {
   const client = {
     previewRerun: async () => ({ ...NO_RISK, ...risks }),
-    history: vi.fn<WorkflowClient['history']>(),
+    history: async () => ({ record: { status }, journal: [] }) as unknown as WorkflowHistory,
     describeOrOutline: async () => undefined,
   };
   return describeRerun(client, { name: 'order', id: 'a', status }, request, foundFork);

@@ -28,7 +28,7 @@ const good = define('good', async (flow) => {
 });
 const bad = define('bad', async (flow) => {
   await flow.step('charge', () => 1, { compensate: { run: fail, redelivery: { maxDeliveries: 1 } } });
-  await flow.step('ship', fail, { redelivery: { maxDeliveries: 1 } });
+  await flow.step('ship', fail, { redelivery: { maxDeliveries: 1 }, onExhausted: 'fail' });
 });
 const broken = define('broken', async () => (undefined as unknown as () => void)());
 

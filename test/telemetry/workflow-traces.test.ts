@@ -50,7 +50,7 @@ const SCENARIOS: readonly Scenario[] = [
         ({ attempt }) => {
           throw new Error(`no stock ${attempt}`);
         },
-        soon,
+        { ...soon, onExhausted: 'fail' },
       );
     },
     async (test) => {
