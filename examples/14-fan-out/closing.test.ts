@@ -1,5 +1,5 @@
 // Tests the month-end closing in virtual time, without an external broker.
-import { minutes, poison } from 'pulsework';
+import { defer, minutes, poison } from 'pulsework';
 import { testWorkflow, workflowCrashes, type CrashScenario } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import { monthClosing, type Books } from './closing.js';
@@ -47,12 +47,12 @@ it('the month-end closing workflow fails and unlocks the month when most account
   await test.start(closing, started(accountsOf(3)));
 
   await expect(test.result(closing, 'm')).rejects.toThrow(/most accounts cannot be closed/);
-  expect(log).toEqual(['lock m', 'write acc-2', 'unlock m']);
+  expect(log).toEqual(['lock m', 'write acc-2', 'discard acc-2', 'unlock m']);
 });
 
 it('cancelling the month-end closing workflow unlocks the month, and its result rejects with WORKFLOW_CANCELLED', async () => {
   const { log, statement, closing } = books();
-  await using test = await testWorkflow([closing, statement], { steps: { add: () => new Promise(() => undefined) } });
+  await using test = await testWorkflow([closing, statement], { steps: { add: () => defer(minutes(1)) } });
   await test.start(closing, started(accountsOf(3)));
   await test.cancel(closing, 'm');
 
