@@ -3,6 +3,7 @@ import { minutes, poison, seconds } from 'pulsework';
 import type { ExtendedFlow, StepOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { running } from '../../stories/support/story.js';
+import { withCleanup } from '../../support/workflow/fleet-tools.js';
 import { Shop, startOrder, workflow } from './saga-kit.js';
 
 type Body = (flow: ExtendedFlow, shop: Shop) => Promise<unknown>;
@@ -31,7 +32,7 @@ const CASES: readonly { name: string; body: Body; options?: typeof TIMEOUT; end:
   { name: 'does so in a scope', body: (flow, shop) => flow.scope('send', () => ship(flow, shop)), end: 'failed' },
   {
     name: 'does so before a cleanup',
-    body: (flow, shop) => ship(flow, shop).finally(() => flow.step('unlock', () => null)),
+    body: (flow, shop) => withCleanup(ship(flow, shop), () => flow.step('unlock', () => null)),
     end: 'failed',
   },
   { name: 'is stopped by the timeout', body: ship, options: TIMEOUT, end: 'cancelled' },
@@ -189,6 +190,19 @@ describe('a retry that goes forward', () => {
     expect(await statusAfter(seconds(10))).toBe('completed');
     expect(await next.describe()).toMatchObject({ status: 'completed' });
     expect(shop.effects).toEqual(['charge', 'ship', 'charge', 'ship']);
+  });
+
+  it.each<{ name: string; body: Body; format: number }>([
+    { name: 'a step', body: ship, format: 7 },
+    { name: "a child's step", body: (flow) => flow.child('shipping', null), format: 8 },
+  ])('from $name has format $format, because release 1.9.0 keeps only the keys of a run itself', async (each) => {
+    const { shop, handle, statusAfter, format } = await startShipping(each.body);
+    await statusAfter(minutes(15));
+    shop.silent.clear();
+
+    await handle().retry();
+
+    expect(await format()).toBe(each.format);
   });
 
   it('is refused with `from`, which would change the key', async () => {

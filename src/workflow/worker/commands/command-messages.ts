@@ -1,5 +1,6 @@
 // Builds the outgoing messages of publishes and children.
 import { toError } from '../../../core/base/errors.js';
+import { KEPT_KEYS_EVENT_FORMAT } from '../../../core/records/workflow-codec.js';
 import { toRedactedJournalError, type JournalEntry } from '../../../core/records/workflow-journal.js';
 import { findRefusedValue } from '../../../core/base/refused-value.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -153,12 +154,11 @@ async function buildOutboxRow(
   // Any worker may store a start that has a version. Invalid input must reach a worker that can reject it.
   const version = local && 'value' in (await validateStoredValue(local.input, input)) ? local.version : undefined;
   const start = { v: 1, id: child.id, kind: 'start', version, input, attributes, ...parent } as const;
-  const isPartOfSaga = execution.isSaga && child.awaits === undefined;
   return rows.buildEventRow(
     child.name,
     {
       ...start,
-      ...(isPartOfSaga && { parent: { ...parent.parent, isSaga: true } }),
+      ...sagaFieldsOf(execution, command, parent),
       ...(version === undefined && { oldestVersion: child.version ?? 1 }),
       ...retryFieldsOf(execution, child),
       ...(child.earlier && execution.resultsFromEarlierRun?.isAlone?.(command) === true && { keepsSleep: true }),
@@ -167,6 +167,14 @@ async function buildOutboxRow(
     },
     messageId,
   );
+}
+
+/** Tells an attached child that its failure could undo something, and whether its steps must keep their keys. */
+function sagaFieldsOf({ isSaga }: Execution, { awaits, keptKey }: ChildCommand, { parent }: ParentCommand) {
+  return {
+    ...(isSaga && awaits === undefined && { parent: { ...parent, isSaga: true as const } }),
+    ...(keptKey && ({ v: KEPT_KEYS_EVENT_FORMAT, goesForward: true } as const)),
+  };
 }
 
 /** Says what happens if an earlier run of this workflow has started a child with the same id. */
@@ -178,7 +186,6 @@ function retryFieldsOf({ record, origin }: Execution, { earlier }: ChildWorkflow
   const firstRun = origin === undefined ? run : (origin.firstRun ?? 0);
   return {
     retry: resumes ? 'resume' : 'restart',
-    ...(resumes && origin?.goesForward === true && { goesForward: true }),
     ...(earlier?.hasSameInput === true && { hasSameInput: true }),
     ...(firstRun > runOffset + 1 && { finishedRuns: { first: runOffset + 1, last: firstRun - 1 } }),
   } as const;
