@@ -8,6 +8,7 @@ import type { HistoryLimits } from '../../records/history-limits.js';
 import { childrenLeftBy, isChildOf } from '../../records/left-children.js';
 import type { TimeoutExtension } from '../../records/timeout-extension.js';
 import { isChild } from '../../replay/commands/child.js';
+import { hasOpenEffectQuestion } from '../../rerun/stuck-retry.js';
 import { workflowDeadlineMs } from '../commands/workflow-timeout.js';
 import { storedExtension } from '../inbox/timeout-extensions.js';
 import type { AdmittedRun } from '../leased/admitted-run.js';
@@ -73,9 +74,10 @@ export class HaltedChildren {
   }
 }
 
-/** Infinity unless the run is paused or held. A stuck compensation is not a hold. */
+/** Infinity unless the run is paused, is held, or asks about an unknown effect. A stuck compensation is not a hold. */
 function haltedSinceMs({ record, journal }: WorkflowSnapshot): number {
   const lastEntryMs = Math.max(record.runStartedMs, journal.at(-1)?.atMs ?? 0);
-  if (record.status === 'stuck' && record.waits.some(({ command }) => command === 'step')) return lastEntryMs;
+  const isHeld = record.waits.some(({ command }) => command === 'step');
+  if (record.status === 'stuck' && (isHeld || hasOpenEffectQuestion(journal))) return lastEntryMs;
   return isParkedByPause(record) ? Math.max(lastEntryMs, pausedSinceMs(record) ?? 0) : Infinity;
 }
