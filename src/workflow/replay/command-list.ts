@@ -17,6 +17,7 @@ import { CollectCommand } from './commands/collect.js';
 import { PublishCommand } from './commands/publish.js';
 import { StepCommand } from './commands/step.js';
 import { PatchCommand, SignalCommand, SleepCommand } from './commands/waits.js';
+import { withRecordedRerun } from './step-defaults.js';
 import { endsBlockedRun } from './turns.js';
 
 interface CommandListHost extends CommandContext {
@@ -91,9 +92,7 @@ export class CommandList {
 
   add(name: string, work: WorkflowCommandSpec): Command {
     const recorded = this.recorded[this.all.length];
-    const id = recorded?.child;
-    const isRecordedChild = work.command === 'child' && id !== undefined;
-    const command = this.create(name, isRecordedChild ? { ...work, child: { ...work.child, id } } : work);
+    const command = this.create(name, recorded === undefined ? work : withRecordedFacts(work, recorded));
     if (recorded !== undefined) this.#compare(command, recorded);
     if (work.command === 'signal' && work.condition !== undefined) this.hasConditions = true;
     if (command.compensate !== undefined) this.hasCompensate = true;
@@ -133,4 +132,11 @@ export class CommandList {
       ),
     );
   }
+}
+
+/** The journal decides what a deploy cannot change about a command that has begun. */
+function withRecordedFacts(work: WorkflowCommandSpec, recorded: CommandEntry): WorkflowCommandSpec {
+  if (work.command === 'step') return { ...work, step: withRecordedRerun(work.step, recorded) };
+  const id = recorded.child;
+  return work.command === 'child' && id !== undefined ? { ...work, child: { ...work.child, id } } : work;
 }

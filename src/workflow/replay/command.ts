@@ -10,6 +10,7 @@ import type {
   KeptKey,
   WorkflowWait,
 } from '../../core/records/workflow-journal.js';
+import type { AwaitedChildren } from './awaited-children.js';
 import type { CancellationScope } from './cancellation-scope.js';
 import type { ResolvedCompensation } from './command-specs.js';
 import type { JournalFormat } from './journal-format.js';
@@ -22,6 +23,7 @@ export interface CommandContext extends Pick<JournalFormat, 'has'> {
   readonly workflow: { readonly options: StepDefaults };
   readonly settlingRule: SettlingRule;
   readonly sagaRule: SettlingRule;
+  readonly awaitedChildren: AwaitedChildren;
   /** Whether a failure could undo something: the code has used `compensate`, or an ancestor has. */
   readonly isSaga: boolean;
   /** False once the run is ending. */

@@ -1,4 +1,5 @@
 // What a step does unless its options say otherwise.
+import type { CommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowOptions } from '../define/definition.js';
 import type { StepSpec, StepWork } from './command-specs.js';
 
@@ -26,6 +27,11 @@ export function needsResultToUndo({ compensate, effects }: StepSpec): boolean {
 
 export function rerunsByDefault(step: StepSpec): boolean {
   return step.onCancel === undefined && needsResultToUndo(step);
+}
+
+/** A step keeps the `onCancel: 'rerun'` that it began with, so that a deploy can leave that option to `compensate`. */
+export function withRecordedRerun(step: StepSpec, { rerunsOnCancel }: CommandEntry): StepSpec {
+  return rerunsOnCancel === true && rerunsByDefault(step) ? { ...step, onCancel: 'rerun', rerunsOnCancel } : step;
 }
 
 /** A remote step gets no default, because its timeout also covers the time in a backlog. */

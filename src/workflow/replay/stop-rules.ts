@@ -67,15 +67,19 @@ function needsResult(command: Command): boolean {
 
 /** A child can complete before its cancellation arrives, so a saga undoes nothing until it knows the child's end. */
 function awaitChildOfSaga(child: ChildCommand): boolean {
-  const { awaits, context, scope } = child;
+  const { at, awaits, compensate, context, scope } = child;
+  if (child.isAwaitedBySaga) return true;
+  if (compensate !== undefined && !context.awaitedChildren.isRecorded(at)) return false;
   const isGracePeriodOver = scope?.acceptsCleanup === false;
-  child.isAwaitedBySaga ||= awaits === undefined && context.isSaga && !isGracePeriodOver && context.sagaRule.adopt();
-  return child.isAwaitedBySaga;
+  if (awaits !== undefined || !context.isSaga || isGracePeriodOver || !context.sagaRule.adopt()) return false;
+  child.isAwaitedBySaga = true;
+  context.awaitedChildren.add(at);
+  return true;
 }
 
 /** Whether the command may have had an effect, and stays open to learn it: from its attempt, a rerun or a late reply. */
 function awaitsEffect(command: Command): boolean {
-  if (isChild(command)) return command.hasStartedChild && (needsResult(command) || awaitChildOfSaga(command));
+  if (isChild(command)) return command.hasStartedChild && (awaitChildOfSaga(command) || needsResult(command));
   if (!needsResult(command)) return false;
   return isStep(command) && (command.inDoubt || command.expectRerun() || command.expectLateReply());
 }

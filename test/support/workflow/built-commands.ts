@@ -3,6 +3,7 @@ import type { StepSpec } from '../../../src/workflow/replay/command-specs.js';
 import type { CommandContext } from '../../../src/workflow/replay/command.js';
 import { StepCommand } from '../../../src/workflow/replay/commands/step.js';
 import { JournalFormat } from '../../../src/workflow/replay/journal-format.js';
+import { AwaitedChildren } from '../../../src/workflow/replay/awaited-children.js';
 import { SettlingRule } from '../../../src/workflow/replay/settling-rule.js';
 import { createStepSpec } from '../../../src/workflow/replay/step-command.js';
 import { marker } from './built-runs.js';
@@ -16,6 +17,7 @@ export function commandContext(format = 4): CommandContext & { readonly turn: nu
     workflow: { options: {} },
     settlingRule: new SettlingRule(host, 'settlingAfterStop'),
     sagaRule: new SettlingRule(host, 'sagaRules'),
+    awaitedChildren: new AwaitedChildren(),
     isSaga: false,
     isMethodRunning: true,
     acceptsUpdates: true,

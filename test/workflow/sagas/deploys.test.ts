@@ -1,0 +1,97 @@
+// The deploys that the manual advises for sagas must not block a run that a stop has reached before them.
+import { days, hours, minutes, seconds } from 'pulsework';
+import type { ExtendedFlow } from 'pulsework/workflow';
+import { describe, expect, it } from 'vitest';
+import { running } from '../../stories/support/story.js';
+import { Shop, startOrder, workflow } from './saga-kit.js';
+
+describe("a deploy that removes onCancel: 'rerun' from a step with `compensate`", () => {
+  const charge = (shop: Shop, flow: ExtendedFlow, hasOption: boolean) =>
+    flow.step('charge', shop.call('charge'), { ...shop.undo('charge'), ...(hasOption && { onCancel: 'rerun' }) });
+
+  it('lets a run go on whose scope had timed out at that step', async () => {
+    const shop = new Shop();
+    const order = (hasOption: boolean) =>
+      workflow('order', async (flow) => {
+        await flow
+          .scope('pay', () => charge(shop, flow, hasOption), { timeoutMs: seconds(10) })
+          .catch(() => flow.step('invoice', shop.call('invoice')));
+        await flow.sleep('deliver', days(1));
+      });
+    shop.silent.add('charge');
+    const { fleet, statusAfter } = await startOrder(order(true));
+    await statusAfter(seconds(20));
+    shop.silent.clear();
+    await statusAfter(hours(1));
+
+    await fleet.deploy(running(order(false)));
+
+    expect(await statusAfter(days(1))).toBe('completed');
+    expect(shop.effects).toEqual(['charge', 'undo charge', 'invoice']);
+  });
+
+  it('refunds a cancelled run that waits for the result of that step', async () => {
+    const shop = new Shop();
+    const order = (hasOption: boolean) => workflow('order', (flow) => charge(shop, flow, hasOption));
+    shop.silent.add('charge');
+    const { fleet, handle, statusAfter } = await startOrder(order(true));
+    await handle().cancel();
+    await statusAfter(minutes(1));
+
+    await fleet.deploy(running(order(false)));
+    shop.silent.clear();
+
+    expect(await statusAfter()).toBe('cancelled');
+    expect(shop.effects).toEqual(['charge', 'undo charge']);
+  });
+});
+
+describe('a deploy that adds `compensate` to `flow.child`', () => {
+  it('undoes a child that had completed in spite of the cancellation', async () => {
+    const shop = new Shop();
+    const ticket = workflow('ticket', async (flow) => {
+      await shop.book(flow, 'ticket');
+      await flow.sleep('confirm', hours(1)).catch(() => undefined);
+    });
+    const order = (hasCompensate: boolean) =>
+      workflow('order', async (flow) => {
+        await shop.book(flow, 'charge');
+        await flow.child(ticket, null, hasCompensate ? shop.undo('child') : {});
+        await flow.step('mail', shop.call('mail'));
+      });
+    const { fleet, handle, statusAfter } = await startOrder(order(false), ticket);
+    await handle().cancel();
+    expect(await statusAfter(minutes(1))).toBe('stuck');
+
+    await fleet.deploy(running(order(true), ticket));
+    await handle().resume();
+
+    expect(await statusAfter(minutes(1))).toBe('cancelled');
+    expect(shop.effects).toEqual(['charge', 'ticket', 'undo child', 'undo charge']);
+  });
+
+  it('does not wait again for a child that the grace period has dropped', async () => {
+    const shop = new Shop();
+    const ticket = workflow('ticket', async (flow, name) => {
+      await shop.book(flow, `ticket ${String(name)}`);
+      if (name === 'bob') await flow.sleep('confirm', hours(1)).catch(() => flow.sleep('linger', days(1)));
+    });
+    const order = (hasCompensate: boolean) =>
+      workflow(
+        'order',
+        async (flow) => {
+          await shop.book(flow, 'charge');
+          for (const name of ['ann', 'bob']) await flow.child(ticket, name, hasCompensate ? shop.undo(name) : {});
+        },
+        { timeoutMs: minutes(1), graceMs: minutes(1) },
+      );
+    const { fleet, handle, statusAfter } = await startOrder(order(false), ticket);
+    expect(await statusAfter(minutes(5))).toBe('stuck');
+
+    await fleet.deploy(running(order(true), ticket));
+    await handle().resume();
+
+    expect(await statusAfter(minutes(1))).toBe('cancelled');
+    expect(shop.effects.slice(-2)).toEqual(['undo ann', 'undo charge']);
+  });
+});
