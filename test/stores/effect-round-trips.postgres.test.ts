@@ -118,7 +118,40 @@ const WRAPPERS: Readonly<Record<string, (query: Query) => Query>> = {
     }),
 };
 
+const STRICT_WRAPPERS: typeof WRAPPERS = {
+  'builds a config': (query) => (text, values) => query({ text, values }),
+  'rejects anything but text': (query) => (text, values) =>
+    typeof text === 'string' ? query(text, values) : Promise.reject(new Error('pass SQL text')),
+};
+
 test.for(Object.entries(WRAPPERS))(
+  'transactions commit through a wrapper of query that is added after the start and %s',
+  async ([, wrap], { postgres }) => {
+    const pool = postgres.newPool({ max: 1 });
+    const { book, lines } = await openLedger(postgres, pool);
+    pool.once('acquire', (client) => Object.assign(client, { query: wrap(client.query.bind(client) as Query) }));
+    for (const key of ['a', 'b', 'a']) await book(key);
+
+    expect(await lines()).toEqual(['a', 'b']);
+  },
+);
+
+test('a wrapper of query sees each BEGIN, and can add a setting to the transaction', async ({ postgres }) => {
+  const pool = postgres.newPool({ max: 1 });
+  pool.on('connect', (client) => {
+    const query = client.query.bind(client) as Query;
+    const withTenant = (text: unknown): unknown =>
+      typeof text === 'string' && text.startsWith('BEGIN') ? `${text}; SET LOCAL app.tenant = 'north'` : text;
+    Object.assign(client, { query: (text: unknown, values: unknown) => query(withTenant(text), values) });
+  });
+  const { book } = await openLedger(postgres, pool);
+  let rows: unknown;
+  await book('a', async (tx) => ({ rows } = await tx.query(`SELECT current_setting('app.tenant', true) AS tenant`)));
+
+  expect(rows).toEqual([{ tenant: 'north' }]);
+});
+
+test.for(Object.entries({ ...WRAPPERS, ...STRICT_WRAPPERS }))(
   'transactions commit through a wrapper of query that %s',
   async ([, wrap], { postgres }) => {
     const pool = postgres.newPool({ max: 1 });

@@ -184,11 +184,12 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   /** Lets `preparedQuery` prepare statements, unless the driver or a pooler rules that out. */
-  enablePreparedStatements(): Promise<void> {
+  enablePreparedStatements(options?: { readonly alwaysProbes: boolean }): Promise<void> {
     return this.preparedStatements.enableIfSupported(
       this.#options.pool,
       () => this.isBehindSessionSharingPooler(),
       () => this.#withConnection(probePipeline),
+      options?.alwaysProbes,
     );
   }
 

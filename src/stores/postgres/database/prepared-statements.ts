@@ -47,16 +47,18 @@ export class PreparedStatements {
     return this.#acceptsPipelines && canPipeline(client, values);
   }
 
+  /** @param alwaysProbes for a store whose users may have a wrapper that needs SQL text on a direct connection too */
   async enableIfSupported(
     pool: PostgresPool,
     sharesSessions: () => Promise<boolean>,
     probePipeline: () => Promise<boolean>,
+    alwaysProbes = false,
   ): Promise<void> {
     // Only a pool from `pg` has this member. Other implementations accept nothing but SQL text.
     if (!('Client' in pool)) return;
     this.#isEnabled = !(await sharesSessions().catch(() => true));
     // Behind a pooler, releases before 1.6 sent only SQL text, and a wrapper around the clients may rely on that.
-    this.#acceptsPipelines = this.#isEnabled || (await probePipeline().catch(() => false));
+    this.#acceptsPipelines = (this.#isEnabled && !alwaysProbes) || (await probePipeline().catch(() => false));
   }
 
   /** Stops preparing if `error` shows that sessions do not keep statements. @returns whether to retry the call */

@@ -51,7 +51,8 @@ export class PostgresEffectStore implements EffectStore<PostgresClient> {
 
   async open(): Promise<void> {
     await this.#database.ensureMigrated();
-    this.#preparing ??= this.#database.enablePreparedStatements();
+    // A wrapper of `client.query` may accept only SQL text, or add its own settings to each BEGIN.
+    this.#preparing ??= this.#database.enablePreparedStatements({ alwaysProbes: true });
     await this.#preparing;
   }
 
