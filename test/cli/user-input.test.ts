@@ -69,6 +69,17 @@ describe('a .env file', () => {
     },
   );
 
+  it('keeps the setting after a name that ends its line with a colon', async () => {
+    const text = 'Pulsar:\nBroker:\nA=1\nB="Pulsar:\nPulsar:\n  url: x"\n';
+
+    expect(await readEnvFile(saved('.env', text), failOnWarning)).toEqual({
+      Pulsar: '',
+      Broker: '',
+      A: '1',
+      B: 'Pulsar:\nPulsar:\n  url: x',
+    });
+  });
+
   it('may contain a key that spans lines', async () => {
     const key = '-----BEGIN KEY-----\nab+/\ncd==\n-----END KEY-----';
 
