@@ -9,12 +9,21 @@ export function prerequisitesOf(plan: HandlerPlan, earlier: readonly HandlerPlan
   // Two workers that start together could otherwise each get some of these subscriptions, and both would fail.
   const firstExclusive = isExclusive(plan) ? earlier.find(isExclusive) : undefined;
   return earlier.filter(
-    (other) => other === firstExclusive || declaresOtherSchema(plan, other) || declaresOtherSchema(other, plan),
+    (other) =>
+      other === firstExclusive ||
+      matchesSourceOf(plan, other) ||
+      declaresOtherSchema(plan, other) ||
+      declaresOtherSchema(other, plan),
   );
 }
 
 function isExclusive({ spec, isBroadcast }: HandlerPlan): boolean {
   return spec.type === 'exclusive' && !isBroadcast;
+}
+
+/** A subscription creates its topic. A pattern that opens before it may take a minute to find that topic. */
+function matchesSourceOf({ spec }: HandlerPlan, other: HandlerPlan): boolean {
+  return spec.pattern !== undefined && other.spec.topics.some((topic) => subscribesTo(spec, topic));
 }
 
 /** The first client of a topic decides its schema. A consumer without one keeps others from registering theirs. */

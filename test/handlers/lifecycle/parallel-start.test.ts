@@ -125,3 +125,12 @@ it('a handler without a schema waits for an earlier one that registers the schem
   expect(await openInRounds()).toEqual([['typed', 'unrelated'], ['untyped']]);
   await starting;
 });
+
+it('a handler with a pattern waits for an earlier one that may create a matching topic', async () => {
+  const { transport, openInRounds } = gatedBroker();
+  const audit = handler('audit', { source: { pattern: /orders-.+/ } });
+  const starting = world.start({ transport, handlers: [handler('orders-eu'), handler('unrelated'), audit] });
+
+  expect(await openInRounds()).toEqual([['orders-eu', 'unrelated'], ['audit']]);
+  await starting;
+});
