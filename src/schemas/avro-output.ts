@@ -8,6 +8,8 @@ const MAX_DOUBLE_MAGNITUDE = 2 ** 51;
 const MAX_COPIED_TEXT_LENGTH = 48;
 
 export class AvroOutput {
+  /** How many records are being written, each inside the one before. */
+  recordDepth = 0;
   #buffer: Buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   #view: DataView = new DataView(this.#buffer.buffer);
   #length = 0;

@@ -24,6 +24,8 @@ interface FieldWriter {
 type AvroUnion = Extract<AvroType, { type: 'union' }>;
 type AvroCollection = Extract<AvroType, { type: 'array' | 'map' }>;
 
+/** This writer needs less stack than the reader. The general conversion rejects a value before it is too deep to read. */
+const MAX_RECORD_DEPTH = 64;
 /** A larger buffer is not kept for the next value. */
 const MAX_SPARE_BYTES = 1024 * 1024;
 /** Undefined while it is in use, because a getter or a default may encode another value. */
@@ -57,13 +59,17 @@ class WriterFactory {
 
   #recordWriter(type: AvroRecord): Write {
     const writers: FieldWriter[] = [];
+    const writeInGeneral = generalWriter(type);
     const writeRecord: Write = (value, output) => {
+      if (output.recordDepth === MAX_RECORD_DEPTH) return writeInGeneral(value, output);
       const fields = asFields(value);
+      output.recordDepth += 1;
       for (const { name, write, writeMissing } of writers) {
         const part = fields[name];
         if (part === undefined || typeof part === 'function') writeMissing(fields, output);
         else writePart(name, part, write, output);
       }
+      output.recordDepth -= 1;
     };
     // A field may have the type of its own record.
     this.#writerByRecord.set(type, writeRecord);

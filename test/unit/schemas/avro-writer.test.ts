@@ -135,3 +135,17 @@ it('a value without a choice or a default of a validator is not converted first'
   expect(encode({ id: 1, tags: { a: 'b' }, next: { id: 2n, tags: {} } })).toHaveLength(11);
   expect(convert).not.toHaveBeenCalled();
 });
+
+it('a deep value ends in the general conversion, which rejects it before it is too deep to read', () => {
+  const schema = buildRecordSchema('avro', record('Node', { next: { type: 'array', items: 'Node' } }), undefined);
+  const nest = (levels: number): unknown => ({ next: levels === 0 ? [] : [nest(levels - 1)] });
+  const expected = new AvroBinarySerializer(schema).encode(nest(200));
+  const convert = vi.spyOn(AvroBinarySerializer.prototype, 'encode');
+  onTestFinished(() => convert.mockRestore());
+  const write = createAvroWriter(schema);
+  write({ next: Array.from({ length: 200 }, () => nest(10)) });
+  expect(convert).not.toHaveBeenCalled();
+
+  expect(write(nest(200))).toEqual(expected);
+  expect(convert).toHaveBeenCalledOnce();
+});
