@@ -1,5 +1,6 @@
 // Reads the CPU time and memory of this process. These readings are real even under a virtual clock.
 import v8 from 'node:v8';
+import { resourceLimits } from 'node:worker_threads';
 
 const MIB = 2 ** 20;
 /** When Node sizes the heap itself, the young generation takes less than the rest. */
@@ -32,8 +33,6 @@ export function readHeapUse(): HeapUse {
 function findOldGenerationLimit(): number {
   const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
   const flagMib = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
-  // Loaded here, so that importing the package does not pay for it.
-  const { resourceLimits } = process.getBuiltinModule('node:worker_threads');
   const givenMib = flagMib || resourceLimits.maxOldGenerationSizeMb || Infinity;
   return Math.min(givenMib * MIB, v8.getHeapStatistics().heap_size_limit * DEFAULT_OLD_GENERATION_RATIO);
 }
