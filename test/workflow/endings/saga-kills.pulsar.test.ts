@@ -170,5 +170,4 @@ test('through kill -9 and a race of mark-failed against resume, each order ships
     const shipped = { id, status: 'completed', actions: ['reserve', 'charge', 'ship'] };
     expect(await outcomeOf(id)).toEqual(marked.has(id) ? undone : shipped);
   }
-  console.log('marked', marked.size);
 });
