@@ -97,6 +97,8 @@ function operationsOf(flow: ExtendedFlow, clock: FakeClock, effects: string[]): 
     query: (name, answer) => flow.query(name, (input: unknown) => [input, answer()]),
     step: (plan) =>
       flow.step(plan.name, (context) => work(plan, context), {
+        // The reference aborts a step at once. The `saga-ledger` campaign covers the default.
+        onCancel: 'stop',
         compensate: ({ items }) => effects.push(`undo ${plan.name} ${items.join()}`),
       }),
     child: (plan) => flow.child(child, plan),

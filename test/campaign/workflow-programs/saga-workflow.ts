@@ -147,6 +147,8 @@ class SagaRun {
 
   #step(step: SagaStep, isMainLine: boolean): Promise<unknown> {
     return this.#flow.step(step.name, (context) => this.#attempt(step, isMainLine, context), {
+      // The invariants expect an abort at once. The `saga-ledger` campaign covers the default.
+      onCancel: 'stop',
       compensate: (key) => void this.#ledger.undone.push(key),
     });
   }
