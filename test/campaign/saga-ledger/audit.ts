@@ -17,12 +17,13 @@ export function runsThatWaitUnseen(records: readonly WorkflowRecord[]): readonly
 export function judgePayments(ledger: Ledger, records: readonly WorkflowRecord[]): ReadonlyMap<Payment, Verdict> {
   // The payments of a child are kept only if its parent passes them on.
   const kept = new Set(records.filter(({ parent }) => parent === undefined).flatMap(paymentsLeftBy));
+  const mayBeKept = new Set(records.filter(isAbandonedChild).flatMap(paymentsLeftBy));
   const stuckOrders = ordersWithStuckRun(records);
 
   function judge({ key, orderId, refunds }: Payment): Verdict {
     if (refunds.size > 1) return 'refunded twice';
     if (refunds.size === 1) return kept.has(key) ? 'kept but refunded' : 'undone';
-    if (kept.has(key)) return 'kept';
+    if (kept.has(key) || mayBeKept.has(key)) return 'kept';
     return stuckOrders.has(orderId) ? 'left to a stuck run' : 'leaked';
   }
 
@@ -44,6 +45,14 @@ export function paymentsLeftBy({
   result,
 }: Pick<WorkflowRecord, 'status' | 'input' | 'result'>): PaymentIds {
   return status === 'completed' ? (result as PaymentIds) : (input as SagaInput).carried;
+}
+
+/**
+ * An explicit `graceMs` ends the wait for a child without `compensate`. That child still undoes its current run, but
+ * nobody is asked about its runs that have continued as new.
+ */
+function isAbandonedChild({ status, input }: WorkflowRecord): boolean {
+  return status === 'cancelled' && (input as SagaInput).mayBeAbandoned === true;
 }
 
 function ordersWithStuckRun(records: readonly WorkflowRecord[]): ReadonlySet<string> {

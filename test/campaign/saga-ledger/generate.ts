@@ -148,6 +148,7 @@ class StoryGenerator {
       delayMs: this.#fault(0.2, () => this.#pick([seconds(25), seconds(90), minutes(20)])) ?? seconds(this.#below(5)),
       lost: this.#lostAnswers(shareOfSilence),
       isDeclined: this.#fault(0.05, () => true),
+      isUnreachable: this.#fault(shareOfSilence / 2, () => true),
     };
   }
 

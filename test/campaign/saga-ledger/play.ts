@@ -42,7 +42,8 @@ export async function play(story: Story, rollout: Rollout): Promise<Outcome> {
 }
 
 export async function startOrder(client: WorkflowClient, { id, type, runs }: Order): Promise<void> {
-  const input: SagaInput = { orderId: id, runs, carried: [], paidAbove: [] };
+  const hasGracePeriod = type === 'timed-order-with-grace';
+  const input: SagaInput = { orderId: id, runs, carried: [], paidAbove: [], hasGracePeriod };
   await client.start(type, { id, input });
 }
 

@@ -67,12 +67,12 @@ export class Provider {
   }
 
   async #serve(request: Request, caller: Caller, applyEffect: () => void): Promise<void> {
-    const { orderId, answers } = request;
+    const { answers } = request;
     const key = caller.idempotencyKey;
     const earlierTimes = this.#requestTimesByKey.get(key) ?? [];
     if (!this.#isRepaired) this.#requestTimesByKey.set(key, [...earlierTimes, this.#clock.now()]);
     caller.signal?.throwIfAborted();
-    if (this.#currentOutage(orderId)?.hasEffects === false) throw new Error('connection refused');
+    if (this.#losesRequest(request)) throw new Error('connection refused');
 
     const count = (this.#receivedCountByKey.get(key) ?? 0) + 1;
     this.#receivedCountByKey.set(key, count);
@@ -84,6 +84,11 @@ export class Provider {
 
     if (this.#losesAnswer(request, count)) throw new Error('socket hang up');
     if (answers.isDeclined) throw new Declined('declined');
+  }
+
+  #losesRequest({ orderId, answers }: Request): boolean {
+    if (this.#isRepaired) return false;
+    return answers.isUnreachable === true || this.#currentOutage(orderId)?.hasEffects === false;
   }
 
   /** @param count the requests with this key so far */

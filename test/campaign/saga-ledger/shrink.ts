@@ -75,7 +75,7 @@ function* simplerCharges(charge: Charge): Generator<Charge> {
 }
 
 function simplerAnswers(answers: Answers): Iterable<Answers> {
-  return withoutOneField(answers, ['delayMs', 'lost', 'isDeclined']);
+  return withoutOneField(answers, ['delayMs', 'lost', 'isDeclined', 'isUnreachable']);
 }
 
 function* withoutOneField<T extends object>(value: T, fields: readonly (keyof T)[]): Generator<T> {

@@ -7,6 +7,8 @@ export interface Answers {
   /** So many answers are lost after the effect. `'all'` lasts until the provider is repaired. */
   readonly lost?: number | 'all' | undefined;
   readonly isDeclined?: boolean | undefined;
+  /** No request arrives until the provider is repaired. */
+  readonly isUnreachable?: boolean | undefined;
 }
 
 interface ProviderCall {

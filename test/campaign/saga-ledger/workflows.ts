@@ -26,13 +26,19 @@ export interface SagaInput {
   readonly carried: PaymentIds;
   /** The ancestors' payments whose rollback a failure of this run causes. */
   readonly paidAbove: PaymentIds;
+  /** Whether the workflow's own definition has `graceMs`. */
+  readonly hasGracePeriod?: boolean | undefined;
+  /** Set for a child without `compensate` that its parent awaits only until a `graceMs` is over. */
+  readonly mayBeAbandoned?: boolean | undefined;
 }
 
-/** The payments that come before a statement, in the blocks that enclose it. */
-interface Paid {
-  readonly here: PaymentIds;
-  /** Empty where the run catches a failure, because a run that completes has accepted the loss. */
-  readonly above: PaymentIds;
+/** The blocks that enclose a statement. */
+interface Enclosure {
+  /** The payments of this run that come before the statement. */
+  readonly paidHere: PaymentIds;
+  /** Those of its ancestors. Empty where the run catches a failure, because a run that completes has accepted the loss. */
+  readonly paidAbove: PaymentIds;
+  readonly hasGracePeriod: boolean;
 }
 
 const MAP_ITEMS = ['a', 'b', 'c'];
@@ -70,25 +76,26 @@ class SagaRun {
 
   async run(): Promise<PaymentIds> {
     const [block = [], ...runs] = this.#input.runs;
-    const own = await this.#block(block, { here: [], above: this.#input.paidAbove });
+    const { hasGracePeriod = false } = this.#input;
+    const own = await this.#block(block, { paidHere: [], paidAbove: this.#input.paidAbove, hasGracePeriod });
     const carried = [...this.#input.carried, ...own];
     return runs.length === 0 ? carried : this.#flow.continueAsNew({ ...this.#input, runs, carried });
   }
 
-  async #block(block: Block, paid: Paid): Promise<PaymentIds> {
+  async #block(block: Block, enclosure: Enclosure): Promise<PaymentIds> {
     const own: string[] = [];
     for (const statement of block) {
-      own.push(...(await this.#statement(statement, { ...paid, here: [...paid.here, ...own] })));
+      own.push(...(await this.#statement(statement, { ...enclosure, paidHere: [...enclosure.paidHere, ...own] })));
     }
     return own;
   }
 
-  async #statement(statement: Statement, paid: Paid): Promise<PaymentIds> {
+  async #statement(statement: Statement, enclosure: Enclosure): Promise<PaymentIds> {
     switch (statement.kind) {
       case 'charge':
         return this.#charge(statement);
       case 'ship':
-        await this.#ship(statement, paid);
+        await this.#ship(statement, enclosure);
         return [];
       case 'sleep':
         await this.#flow.sleep(statement.name, statement.ms);
@@ -96,11 +103,11 @@ class SagaRun {
       case 'fail':
         throw new Error('sold out');
       case 'parallel':
-        return (await this.#flow.all(statement.branches.map((branch) => this.#block(branch, paid)))).flat();
+        return (await this.#flow.all(statement.branches.map((branch) => this.#block(branch, enclosure)))).flat();
       case 'scope':
-        return this.#scope(statement, paid);
+        return this.#scope(statement, enclosure);
       case 'child':
-        return this.#child(statement, paid);
+        return this.#child(statement, enclosure);
     }
   }
 
@@ -132,9 +139,9 @@ class SagaRun {
     return this.#flow.step(name, remote, { compensate, timeoutMs });
   }
 
-  async #ship(ship: Ship, paid: Paid): Promise<void> {
+  async #ship(ship: Ship, enclosure: Enclosure): Promise<void> {
     const request = this.#request(ship.name, ship.answers);
-    const paidBy = ship.isCaught ? paid.here : [...paid.above, ...paid.here];
+    const paidBy = ship.isCaught ? enclosure.paidHere : [...enclosure.paidAbove, ...enclosure.paidHere];
     const send = (caller: Caller) => this.#provider.ship(request, paidBy, caller);
     try {
       await this.#flow.step(ship.name, (step) => this.#call(ship, step, send));
@@ -145,9 +152,10 @@ class SagaRun {
     }
   }
 
-  async #scope({ name, body, isCaught, timeoutMs, graceMs, raceMs }: Scope, paid: Paid): Promise<PaymentIds> {
-    const paidInside = isCaught ? { ...paid, above: [] } : paid;
-    const work = this.#flow.scope(name, () => this.#block(body, paidInside), { timeoutMs, graceMs });
+  async #scope({ name, body, isCaught, timeoutMs, graceMs, raceMs }: Scope, enclosure: Enclosure): Promise<PaymentIds> {
+    const hasGracePeriod = enclosure.hasGracePeriod || graceMs !== undefined;
+    const inner = { ...enclosure, paidAbove: isCaught ? [] : enclosure.paidAbove, hasGracePeriod };
+    const work = this.#flow.scope(name, () => this.#block(body, inner), { timeoutMs, graceMs });
     try {
       if (raceMs !== undefined) await this.#flow.race({ work, timer: this.#flow.sleep(`${name} timer`, raceMs) });
       return await work;
@@ -159,9 +167,16 @@ class SagaRun {
     }
   }
 
-  async #child({ runs, isCompensated }: Child, paid: Paid): Promise<PaymentIds> {
+  async #child({ runs, isCompensated }: Child, enclosure: Enclosure): Promise<PaymentIds> {
     const { orderId } = this.#input;
-    const input: SagaInput = { orderId, runs, carried: [], paidAbove: [...paid.above, ...paid.here] };
+    const mayBeAbandoned = enclosure.hasGracePeriod && !isCompensated;
+    const input: SagaInput = {
+      orderId,
+      runs,
+      carried: [],
+      paidAbove: [...enclosure.paidAbove, ...enclosure.paidHere],
+      mayBeAbandoned,
+    };
     const compensate = (paymentIds: unknown, step: RunningStep): Promise<void> =>
       this.#provider.refund(this.#request(CHILD_TYPE, {}), paymentIds as PaymentIds, this.#caller(step));
     return (await this.#flow.child(CHILD_TYPE, input, isCompensated ? { compensate } : {})) as PaymentIds;
