@@ -1,6 +1,6 @@
 // How an operator answers a saga's question with `mark-failed`, `mark-done` and `retry`.
 import { minutes } from 'pulsework';
-import { memoryWorkflowStore } from 'pulsework/workflow';
+import { memoryWorkflowStore, type WorkflowClient } from 'pulsework/workflow';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { running, startFleet } from '../stories/support/story.js';
 import { runAndConfirm } from '../support/fixtures/run-and-confirm.js';
@@ -39,6 +39,11 @@ async function withOrders(courier: 'down' | 'silent', ...ids: readonly string[])
     ...providers.effectsOf(id),
   ];
   return { fleet, providers, run, confirmAfter, settle, stateOf };
+}
+
+async function childIdOf(workflows: WorkflowClient): Promise<string> {
+  const { journal } = await workflows.handle('order', 'nested').history();
+  return journal.flatMap((entry) => (entry.kind === 'command' ? (entry.child ?? []) : []))[0] ?? '';
 }
 
 describe('`mark-failed`', () => {
@@ -165,6 +170,59 @@ describe('`retry` of a waiting rollback', () => {
 
     await settle();
     expect(await stateOf(id)).toEqual(['completed', 'charge', 'ship']);
+  });
+
+  it('rejects a retry of the failed child alone, which would ship again under a new key', async () => {
+    const { fleet, run, settle, stateOf } = await withOrders('silent', 'nested');
+    const childId = await childIdOf(fleet.workflows);
+    const remedy = 'the rollback of "order" "nested" waits for it; retry that workflow instead';
+
+    await expect(fleet.workflows.handle('part', childId).retry()).rejects.toThrow(remedy);
+    expect((await run(`retry part ${childId} --dry-run`)).stderr).toContain(remedy);
+    expect((await run('retry-all part --status failed --yes')).stderr).toContain(remedy);
+    await run('retry order nested');
+
+    await settle();
+    expect(await stateOf('nested')).toEqual(['completed', 'charge', 'ship']);
+  });
+
+  it('rejects a retry after the failed child was deleted with its key', async () => {
+    const { fleet, run, settle, stateOf } = await withOrders('silent', 'nested');
+    expect(await run(`delete part ${await childIdOf(fleet.workflows)} --yes`)).toMatchObject({ code: 0 });
+
+    await expect(fleet.workflows.handle('order', 'nested').retry()).rejects.toThrow('is gone');
+    expect(await run('retry order nested --dry-run')).toMatchObject({ code: 1 });
+
+    await settle();
+    expect(await stateOf('nested')).toEqual(['stuck', 'charge', 'ship']);
+  });
+
+  it('lets the child run again once the question has an answer', async () => {
+    const { run, settle, stateOf } = await withOrders('down', 'nested');
+    await run('mark-failed order nested part --yes');
+    await settle();
+
+    expect(await run('retry-all part --status failed --yes')).toMatchObject({ code: 0 });
+
+    await settle();
+    expect(await stateOf('nested')).toEqual(['failed', 'charge', 'refund', 'ship']);
+  });
+
+  it('says that it does not repeat a step whose failure the code has caught', async () => {
+    const { run } = await withOrders('silent', 'caught');
+
+    const { stdout } = await run('retry order caught --dry-run');
+
+    expect(stdout).toContain('It keeps the failure of "ship"');
+    expect(stdout).not.toContain('same idempotency key');
+  });
+
+  it('names the remedies for a completed child, which a resume alone does not settle', async () => {
+    const { fleet } = await withOrders('down', 'parent');
+    const remedy = 'give flow.child() a "compensate" and resume';
+
+    await expect(fleet.workflows.handle('order', 'parent').retry()).rejects.toThrow(remedy);
+    await expect(fleet.workflows.markFailed('order', 'parent', { all: true })).rejects.toThrow(remedy);
   });
 
   it('fails, also in a dry run, once the rollback has undone a step', async () => {

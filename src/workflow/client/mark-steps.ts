@@ -8,7 +8,7 @@ import type { WorkflowChange, WorkflowKey, WorkflowSnapshot } from '../../ports/
 import { wrongStateError } from '../define/workflow-errors.js';
 import { isParkedByPause } from '../pauses/pauses.js';
 import { acceptsMark, stepNumberOf, stuckStepsOf, type Mark, type StuckStep } from '../records/stuck-commands.js';
-import { stuckRunError } from '../records/stuck-questions.js';
+import { COMPLETED_CHILD_REMEDY, stuckRunError } from '../records/stuck-questions.js';
 import type { ClientHost } from './client-host.js';
 import { readWorkflow } from './rerun.js';
 import { leaseStuckRun, nextEntryMs, runChangedError, writeAndRelease } from './stuck-lease.js';
@@ -100,6 +100,7 @@ function describeOtherRemedy({ kind }: StuckStep, subject: string): string {
   if (kind === 'held-step') {
     return `is held at ${subject}, which is no compensation; fix the cause and resume the workflow, or mark the step as failed if it had no effect`;
   }
+  if (kind === 'completed-child') return `waits until ${subject} is undone; ${COMPLETED_CHILD_REMEDY}`;
   return `waits until ${subject} is undone; resume the workflow, or undo it by hand and mark it as done`;
 }
 

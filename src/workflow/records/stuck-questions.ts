@@ -6,6 +6,9 @@ import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
 import type { StuckStep } from './stuck-commands.js';
 
+export const COMPLETED_CHILD_REMEDY: string =
+  'undo the child by hand and mark it as done, or give flow.child() a "compensate" and resume the workflow';
+
 /** The error of a stuck run: that of its first stuck step, with the question. */
 export function stuckRunError(key: WorkflowKey, first: StuckStep, count: number, redact?: Redact): JournalError {
   const others =

@@ -78,6 +78,10 @@ export function lostAnswers() {
         case 'parent':
           for (let count = 0; count < 3; count++) await flow.child(part, { orderId: id, service: 'pack' });
           throw flow.failure('out of stock');
+        case 'caught':
+          await ship().catch(() => undefined);
+          await flow.step('apologise', call('apologise'));
+          throw flow.failure('cannot ship');
         case 'undone':
           await ship().catch(() => undefined);
           await flow.step('insure', call('insure'), undoWith('uninsure'));

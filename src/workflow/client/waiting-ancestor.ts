@@ -1,0 +1,30 @@
+// A rollback can wait at a step of a child that has ended. Only the retry of the waiting run keeps that step's idempotency
+// key, so a retry of the child alone would repeat the step's effect.
+import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { describeKey, wrongStateError } from '../define/workflow-errors.js';
+import { stuckStepsOf } from '../records/stuck-commands.js';
+import type { ClientHost } from './client-host.js';
+
+/** @throws WorkflowError ILLEGAL_STATE if the rollback of an ancestor asks whether this run has had an effect */
+export async function requireNoWaitingAncestor(host: ClientHost, record: WorkflowRecord): Promise<void> {
+  const ancestor = await findWaitingAncestor(host, record);
+  if (ancestor === undefined) return;
+  throw wrongStateError(
+    { name: record.name, id: record.id },
+    `has a step that may have had its effect, and the rollback of ${describeKey(ancestor)} waits for it; retry that workflow instead, which keeps the step's idempotency key, or answer its question first`,
+  );
+}
+
+async function findWaitingAncestor(host: ClientHost, child: WorkflowRecord): Promise<WorkflowRecord | undefined> {
+  if (child.parent === undefined || !hasEnded(child.status)) return undefined;
+  const { name, id } = child.parent;
+  // The parent may belong to another service.
+  const parent = await host.records.quiet.runs.read({ name, id }).catch(ignoreOutOfReach);
+  if (parent === undefined || parent.record.seed !== child.parentSeed) return undefined;
+  const isWaiting = stuckStepsOf(parent).some(
+    (step) => step.kind === 'unknown-effect' && step.child?.name === child.name && step.child.id === child.id,
+  );
+  return isWaiting ? parent.record : findWaitingAncestor(host, parent.record);
+}
