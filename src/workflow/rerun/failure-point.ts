@@ -50,7 +50,9 @@ function pointOfError({ record, journal }: Run): FailurePoint {
     .filter((entry) => commands[entry.at]?.command !== 'compensate' && !wasCancelledByScope(entry));
   const question = findEffectQuestions(journal).find(({ isAnswered }) => !isAnswered);
   const recordedCauses = journal.find((entry) => entry.kind === 'ended')?.causes ?? question?.causes;
-  const causes = recordedCauses ?? findQuotedFailures(record.error, journal);
+  // The error of a waiting rollback is its question, which the code has not thrown.
+  const thrown = question === undefined ? record.error : undefined;
+  const causes = recordedCauses ?? findQuotedFailures(thrown, journal);
   const last = results.findLast(({ at }) => causes.includes(at)) ?? results.at(-1);
   // A run that was stuck in its compensations had already failed.
   const wasCompensating =
