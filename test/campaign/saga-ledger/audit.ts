@@ -2,7 +2,7 @@
 import type { WorkflowRecord } from 'pulsework/workflow';
 import { hasEnded } from '../../../src/core/records/workflow-journal.js';
 import type { Ledger, Payment, Violation } from './ledger.js';
-import type { PaymentIds, SagaInput } from './workflows.js';
+import type { EffectIds, SagaInput } from './workflows.js';
 
 export type Verdict = 'kept' | 'undone' | 'left to a stuck run' | 'leaked' | 'kept but refunded' | 'refunded twice';
 
@@ -16,8 +16,8 @@ export function runsThatWaitUnseen(records: readonly WorkflowRecord[]): readonly
 
 export function judgePayments(ledger: Ledger, records: readonly WorkflowRecord[]): ReadonlyMap<Payment, Verdict> {
   // The payments of a child are kept only if its parent passes them on.
-  const kept = new Set(records.filter(({ parent }) => parent === undefined).flatMap(paymentsLeftBy));
-  const mayBeKept = new Set(records.filter(isAbandonedChild).flatMap(paymentsLeftBy));
+  const kept = new Set(records.filter(({ parent }) => parent === undefined).flatMap(effectsLeftBy));
+  const mayBeKept = new Set(records.filter(isAbandonedChild).flatMap(effectsLeftBy));
   const stuckOrders = ordersWithStuckRun(records);
 
   function judge({ key, orderId, refunds }: Payment): Verdict {
@@ -38,13 +38,13 @@ export function violationsOf(verdicts: ReadonlyMap<Payment, Verdict>): Violation
   });
 }
 
-/** The payments that a workflow no longer undoes itself. A run that has continued as new counts as completed. */
-export function paymentsLeftBy({
+/** The effects that a workflow no longer undoes itself. A run that has continued as new counts as completed. */
+export function effectsLeftBy({
   status,
   input,
   result,
-}: Pick<WorkflowRecord, 'status' | 'input' | 'result'>): PaymentIds {
-  return status === 'completed' ? (result as PaymentIds) : (input as SagaInput).carried;
+}: Pick<WorkflowRecord, 'status' | 'input' | 'result'>): EffectIds {
+  return status === 'completed' ? (result as EffectIds) : (input as SagaInput).carried;
 }
 
 /**

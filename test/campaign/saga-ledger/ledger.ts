@@ -37,9 +37,16 @@ export class Ledger {
     if (!this.payments.has(effect.key)) this.payments.set(effect.key, { ...effect, refunds: new Set() });
   }
 
-  /** An id that names no payment refunds nothing, so the audit finds the real payment unrefunded. */
-  refund(paymentIds: readonly string[], refundKey: string): void {
-    for (const id of paymentIds) this.payments.get(id)?.refunds.add(refundKey);
+  /**
+   * An id that names no effect undoes nothing, so the audit finds the real payment unrefunded.
+   * @param effectIds the keys of payments. To undo a child, also the names of its ship steps, whose parcels come back.
+   */
+  refund(effectIds: readonly string[], refundKey: string): void {
+    for (const id of effectIds) {
+      this.payments.get(id)?.refunds.add(refundKey);
+      const parcel = this.#parcelOf(id);
+      if (parcel !== undefined) parcel.state = 'recalled';
+    }
   }
 
   hasRefund(refundKey: string): boolean {

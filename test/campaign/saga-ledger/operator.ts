@@ -2,7 +2,7 @@
 import type { WorkflowClient, WorkflowRecord } from 'pulsework/workflow';
 import { stuckStepsOf, type StuckStep } from '../../../src/workflow/records/stuck-commands.js';
 import { scattered } from '../../support/seeded.js';
-import { paymentsLeftBy } from './audit.js';
+import { effectsLeftBy } from './audit.js';
 import { BY_HAND, type Ledger } from './ledger.js';
 
 type Command = 'resume' | 'retry' | 'mark-done' | 'mark-failed';
@@ -47,7 +47,7 @@ export class Operator {
         return send(this.#ledger.hasRefund(key) ? this.#either('mark-done', 'resume') : 'resume');
       case 'completed-child': {
         const child = await this.#client.history(question.child!.name, question.child!.id);
-        this.#ledger.refund(paymentsLeftBy(child.record), BY_HAND);
+        this.#ledger.refund(effectsLeftBy(child.record), BY_HAND);
         return send('mark-done');
       }
       case 'unknown-effect': {

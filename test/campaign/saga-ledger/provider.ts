@@ -54,8 +54,8 @@ export class Provider {
     return key;
   }
 
-  async refund(request: Request, paymentIds: readonly string[], caller: Caller): Promise<void> {
-    await this.#serve(request, caller, () => this.ledger.refund(paymentIds, caller.idempotencyKey));
+  async refund(request: Request, effectIds: readonly string[], caller: Caller): Promise<void> {
+    await this.#serve(request, caller, () => this.ledger.refund(effectIds, caller.idempotencyKey));
   }
 
   /** @throws Declined */

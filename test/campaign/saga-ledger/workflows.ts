@@ -1,5 +1,5 @@
 // The workflows that interpret a story's programs. They set neither `onCancel` nor `onExhausted`, nor a retry policy.
-// Each block returns the ids of its payments, so the result of an order lists the payments that it means to keep.
+// Each block returns the ids of its effects, so the result of an order lists the effects that it means to keep.
 import { seconds } from 'pulsework';
 import type { ExtendedFlow, RunningStep, WorkflowsOptions } from 'pulsework/workflow';
 import { z } from 'zod';
@@ -17,15 +17,15 @@ import {
   type Statement,
 } from './story.js';
 
-export type PaymentIds = readonly string[];
+export type EffectIds = readonly string[];
 
 export interface SagaInput {
   readonly orderId: string;
   readonly runs: Runs;
   /** The payments of the runs that have continued as new. Their compensations are gone. */
-  readonly carried: PaymentIds;
+  readonly carried: EffectIds;
   /** The ancestors' payments whose rollback a failure of this run causes. */
-  readonly paidAbove: PaymentIds;
+  readonly paidAbove: EffectIds;
   /** Whether the workflow's own definition has `graceMs`. */
   readonly hasGracePeriod?: boolean | undefined;
   /** Set for a child without `compensate` that its parent awaits only until a `graceMs` is over. */
@@ -35,9 +35,9 @@ export interface SagaInput {
 /** The blocks that enclose a statement. */
 interface Enclosure {
   /** The payments of this run that come before the statement. */
-  readonly paidHere: PaymentIds;
+  readonly paidHere: EffectIds;
   /** Those of its ancestors. Empty where the run catches a failure, because a run that completes has accepted the loss. */
-  readonly paidAbove: PaymentIds;
+  readonly paidAbove: EffectIds;
   readonly hasGracePeriod: boolean;
 }
 
@@ -74,7 +74,7 @@ class SagaRun {
     this.#input = input;
   }
 
-  async run(): Promise<PaymentIds> {
+  async run(): Promise<EffectIds> {
     const [block = [], ...runs] = this.#input.runs;
     const { hasGracePeriod = false } = this.#input;
     const own = await this.#block(block, { paidHere: [], paidAbove: this.#input.paidAbove, hasGracePeriod });
@@ -82,7 +82,7 @@ class SagaRun {
     return runs.length === 0 ? carried : this.#flow.continueAsNew({ ...this.#input, runs, carried });
   }
 
-  async #block(block: Block, enclosure: Enclosure): Promise<PaymentIds> {
+  async #block(block: Block, enclosure: Enclosure): Promise<EffectIds> {
     const own: string[] = [];
     for (const statement of block) {
       own.push(...(await this.#statement(statement, { ...enclosure, paidHere: [...enclosure.paidHere, ...own] })));
@@ -90,13 +90,13 @@ class SagaRun {
     return own;
   }
 
-  async #statement(statement: Statement, enclosure: Enclosure): Promise<PaymentIds> {
+  async #statement(statement: Statement, enclosure: Enclosure): Promise<EffectIds> {
     switch (statement.kind) {
       case 'charge':
         return this.#charge(statement);
       case 'ship':
         await this.#ship(statement, enclosure);
-        return [];
+        return [statement.name];
       case 'sleep':
         await this.#flow.sleep(statement.name, statement.ms);
         return [];
@@ -111,7 +111,7 @@ class SagaRun {
     }
   }
 
-  async #charge(charge: Charge): Promise<PaymentIds> {
+  async #charge(charge: Charge): Promise<EffectIds> {
     const { name, route, timeoutMs } = charge;
     const request = this.#request(name, charge.answers);
     const refundRequest = this.#request(name, charge.refundAnswers);
@@ -152,7 +152,7 @@ class SagaRun {
     }
   }
 
-  async #scope({ name, body, isCaught, timeoutMs, graceMs, raceMs }: Scope, enclosure: Enclosure): Promise<PaymentIds> {
+  async #scope({ name, body, isCaught, timeoutMs, graceMs, raceMs }: Scope, enclosure: Enclosure): Promise<EffectIds> {
     const hasGracePeriod = enclosure.hasGracePeriod || graceMs !== undefined;
     const inner = { ...enclosure, paidAbove: isCaught ? [] : enclosure.paidAbove, hasGracePeriod };
     const work = this.#flow.scope(name, () => this.#block(body, inner), { timeoutMs, graceMs });
@@ -167,7 +167,7 @@ class SagaRun {
     }
   }
 
-  async #child({ runs, isCompensated }: Child, enclosure: Enclosure): Promise<PaymentIds> {
+  async #child({ runs, isCompensated }: Child, enclosure: Enclosure): Promise<EffectIds> {
     const { orderId } = this.#input;
     const mayBeAbandoned = enclosure.hasGracePeriod && !isCompensated;
     const input: SagaInput = {
@@ -177,9 +177,9 @@ class SagaRun {
       paidAbove: [...enclosure.paidAbove, ...enclosure.paidHere],
       mayBeAbandoned,
     };
-    const compensate = (paymentIds: unknown, step: RunningStep): Promise<void> =>
-      this.#provider.refund(this.#request(CHILD_TYPE, {}), paymentIds as PaymentIds, this.#caller(step));
-    return (await this.#flow.child(CHILD_TYPE, input, isCompensated ? { compensate } : {})) as PaymentIds;
+    const compensate = (effectIds: unknown, step: RunningStep): Promise<void> =>
+      this.#provider.refund(this.#request(CHILD_TYPE, {}), effectIds as EffectIds, this.#caller(step));
+    return (await this.#flow.child(CHILD_TYPE, input, isCompensated ? { compensate } : {})) as EffectIds;
   }
 
   /** The function of a local step. */
