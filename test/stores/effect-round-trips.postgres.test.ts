@@ -129,7 +129,9 @@ test.for(Object.entries(WRAPPERS))(
   async ([, wrap], { postgres }) => {
     const pool = postgres.newPool({ max: 1 });
     const { book, lines } = await openLedger(postgres, pool);
-    pool.once('acquire', (client) => Object.assign(client, { query: wrap(client.query.bind(client) as Query) }));
+    pool.once('acquire', (client: pg.PoolClient) =>
+      Object.assign(client, { query: wrap(client.query.bind(client) as Query) }),
+    );
     for (const key of ['a', 'b', 'a']) await book(key);
 
     expect(await lines()).toEqual(['a', 'b']);

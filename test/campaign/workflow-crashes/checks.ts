@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { hasEnded, type JournalEntry } from '../../../src/core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../../src/ports/workflow-store.js';
-import { completedOf, endedCommands, inOrder } from '../../support/workflow/journal-ends.js';
+import { completedOf, endedCommands, inOrder, undoingsOf } from '../../support/workflow/journal-ends.js';
 import type { Seen } from './office.js';
 import { happeningsOf, type CrashProgram } from './program.js';
 import type { Story } from './story.js';
@@ -49,15 +49,13 @@ function withLateResultAsCompleted(entry: JournalEntry): JournalEntry {
 /** In a failed or cancelled workflow each result that can be undone was, in the reverse order; in another one nothing was. */
 function undoneProblems(story: Story, { record, journal }: WorkflowSnapshot, { effects }: Seen): readonly string[] {
   const { name, id, status } = record;
-  const done = completedOf(journal.map(withLateResultAsCompleted), 'step').filter((command) =>
-    Object.hasOwn(story.undoing, command.name),
-  );
-  const expected = status === 'completed' ? [] : done.toReversed().map((command) => command.name);
+  const undoings = status === 'completed' ? [] : undoingsOf(journal.map(withLateResultAsCompleted), story.undoing, id);
+  const expected = undoings.map((command) => command.name);
   const recorded = completedOf(journal, 'compensate').map((command) => command.name);
   const verbs = new Set(Object.values(story.undoing));
-  const own = effects.map(({ what }) => what).filter((what) => what.split(' ')[1] === id);
+  const own = effects.filter(({ key }) => key?.startsWith(`${name}/${id}/`)).map(({ what }) => what);
   const seen = [...new Set(own.filter((what) => verbs.has(what.split(' ')[0] ?? '')))];
-  const right = expected.map((step) => `${story.undoing[step]} ${id}`);
+  const right = undoings.map(({ line }) => line);
   const problems: string[] = [];
   if (!isDeepStrictEqual(recorded, expected)) {
     problems.push(

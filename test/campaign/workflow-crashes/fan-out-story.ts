@@ -30,7 +30,7 @@ export const fanOutStory: Story = {
     });
     return { definitions: [closing, statement] };
   },
-  undoing: { lock: 'unlock', write: 'discard' },
+  undoing: { lock: 'unlock', write: 'discard', statement: 'discard' },
   topic: 'closings',
   ends: (program, workflow, id) => (workflow === 'statement' ? endsOfChild(program, id) : endsOfParent(program, id)),
   refusable: (ids) => ['lock', ...ids.flatMap((id) => ACCOUNTS.flatMap((account) => refusalsOf(`${id}/${account}`)))],

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { hasEnded } from '../../../src/core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../../src/workflow.js';
-import { completedOf, endedCommands, inOrder } from '../../support/workflow/journal-ends.js';
+import { completedOf, endedCommands, inOrder, undoingsOf } from '../../support/workflow/journal-ends.js';
 import { UNDOING, plannedStatements, plannedWorkflows, type Effect } from './kills-plan.js';
 import type { LedgerLines } from './ledger.js';
 
@@ -60,15 +60,14 @@ function repeatProblems({ record, journal }: EndedWorkflow): readonly string[] {
 /** In one that failed or was cancelled each result that can be undone was, in reverse order; in others nothing was. */
 function undoneProblems({ record, journal }: EndedWorkflow, effects: readonly Effect[]): readonly string[] {
   const { name, id, status } = record;
-  const undoing = UNDOING[name] ?? {};
-  const done = completedOf(journal, 'step').filter(({ name: step }) => Object.hasOwn(undoing, step));
-  const expected = status === 'completed' ? [] : done.toReversed().map(({ name: step }) => step);
+  const undoings = status === 'completed' ? [] : undoingsOf(journal, UNDOING[name] ?? {}, id);
+  const expected = undoings.map(({ name: step }) => step);
   const undone = completedOf(journal, 'compensate');
   const recorded = undone.map(({ name: step }) => step);
   const words = undone.map(({ at }) => [
     ...new Set(effects.filter(({ key }) => key === keyOf(record, at)).map(({ what }) => what)),
   ]);
-  const right = undone.map(({ name: step }) => [`${undoing[step] ?? '?'} ${id}`]);
+  const right = undoings.map(({ line }) => [line]);
   const problems: string[] = [];
   if (!isDeepStrictEqual(recorded, expected)) {
     problems.push(`${name} ${id}, ${status}, has undone ${recorded.join(', ')}; right is ${expected.join(', ')}`);

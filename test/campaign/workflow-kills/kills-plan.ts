@@ -61,11 +61,11 @@ export function plannedWorkflows(count: number): readonly PlannedWorkflow[] {
   });
 }
 
-/** By the name of the workflow: the steps that can be undone, and the first word of what undoes each. */
+/** By the name of the workflow: the steps and children that can be undone, and the first word of what undoes each. */
 export const UNDOING: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'fulfil-order': { charge: 'refund', reserve: 'release' },
   'expense-approval': { hold: 'give-back', 'pay out': 'reclaim' },
-  'month-closing': { lock: 'unlock' },
+  'month-closing': { lock: 'unlock', statement: 'discard' },
   statement: { write: 'discard' },
   'remote-order': { 'charge there': 'refund-there', pack: 'unpack' },
 };

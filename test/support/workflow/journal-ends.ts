@@ -37,6 +37,25 @@ export function completedOf(
   });
 }
 
+/**
+ * Returns what a rollback must undo, in its order, with the ledger's line for each.
+ * @param undoing by the name of a step or child, the first word of that line. The second is the id of the run or child.
+ */
+export function undoingsOf(
+  journal: readonly JournalEntry[],
+  undoing: Readonly<Record<string, string>>,
+  id: string,
+): readonly { readonly name: string; readonly line: string }[] {
+  const commands = journal.flatMap((entry) =>
+    entry.kind === 'command' && (entry.command === 'step' || entry.command === 'child') ? entry : [],
+  );
+  return journal.toReversed().flatMap((entry) => {
+    const command = entry.kind === 'completed' ? commands.find(({ at }) => at === entry.at) : undefined;
+    if (command === undefined || !Object.hasOwn(undoing, command.name)) return [];
+    return { name: command.name, line: `${undoing[command.name]} ${command.child ?? id}` };
+  });
+}
+
 /** Sorts all arrays in a value, so that a comparison ignores their order. */
 export function inOrder(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(inOrder).toSorted();
