@@ -7,7 +7,7 @@ import { skipWithoutCommit } from '../../support/git-history.js';
 beforeEach((context) => skipWithoutCommit(context, LEAKING_RELEASE));
 
 test('the ledger finds the leaks of release 1.9.0', async () => {
-  const { verdicts } = await playThrough(generateStory(1), 'old');
+  const { verdicts } = await playThrough(generateStory(3), 'old');
 
   expect(verdicts).toContain('leaked');
 });
