@@ -2,14 +2,19 @@
 // key, so a retry of the child alone would repeat the step's effect.
 import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeKey, wrongStateError } from '../define/workflow-errors.js';
 import { stuckStepsOf } from '../records/stuck-commands.js';
 import type { ClientHost } from './client-host.js';
+import type { ReadMemo } from './read-memo.js';
 
 /** @throws WorkflowError ILLEGAL_STATE if the rollback of an ancestor asks whether this run has had an effect */
-export async function requireNoWaitingAncestor(host: ClientHost, record: WorkflowRecord): Promise<void> {
-  const ancestor = await findWaitingAncestor(host, record);
+export async function requireNoWaitingAncestor(
+  host: ClientHost,
+  record: WorkflowRecord,
+  memo: ReadMemo,
+): Promise<void> {
+  const ancestor = await findWaitingAncestor(host, record, memo);
   if (ancestor === undefined) return;
   throw wrongStateError(
     { name: record.name, id: record.id },
@@ -17,7 +22,11 @@ export async function requireNoWaitingAncestor(host: ClientHost, record: Workflo
   );
 }
 
-async function findWaitingAncestor(host: ClientHost, child: WorkflowRecord): Promise<WorkflowRecord | undefined> {
+async function findWaitingAncestor(
+  host: ClientHost,
+  child: WorkflowRecord,
+  memo: ReadMemo,
+): Promise<WorkflowKey | undefined> {
   if (child.parent === undefined || !hasEnded(child.status)) return undefined;
   const { name, id } = child.parent;
   // The parent may belong to another service.
@@ -26,5 +35,7 @@ async function findWaitingAncestor(host: ClientHost, child: WorkflowRecord): Pro
   const isWaiting = stuckStepsOf(parent).some(
     (step) => step.kind === 'unknown-effect' && step.child?.name === child.name && step.child.id === child.id,
   );
-  return isWaiting ? parent.record : findWaitingAncestor(host, parent.record);
+  if (isWaiting) return { name, id };
+  const { record } = parent;
+  return memo.once('waiting ancestor', record, () => findWaitingAncestor(host, record, memo));
 }

@@ -60,14 +60,14 @@ function repeatProblems({ record, journal }: EndedWorkflow): readonly string[] {
 /** In one that failed or was cancelled each result that can be undone was, in reverse order; in others nothing was. */
 function undoneProblems({ record, journal }: EndedWorkflow, effects: readonly Effect[]): readonly string[] {
   const { name, id, status } = record;
-  const undoings = status === 'completed' ? [] : undoingsOf(journal, UNDOING[name] ?? {}, id);
-  const expected = undoings.map(({ name: step }) => step);
+  const undoings = undoingsOf(journal, UNDOING[name] ?? {}, id);
+  const expected = status === 'completed' ? [] : undoings.map(({ name: step }) => step);
   const undone = completedOf(journal, 'compensate');
   const recorded = undone.map(({ name: step }) => step);
   const words = undone.map(({ at }) => [
     ...new Set(effects.filter(({ key }) => key === keyOf(record, at)).map(({ what }) => what)),
   ]);
-  const right = undoings.map(({ line }) => [line]);
+  const right = undone.map((_, index) => [undoings[index]?.line]);
   const problems: string[] = [];
   if (!isDeepStrictEqual(recorded, expected)) {
     problems.push(`${name} ${id}, ${status}, has undone ${recorded.join(', ')}; right is ${expected.join(', ')}`);
