@@ -11,7 +11,13 @@ export function emptyProperties(): Record<string, string> {
 /** A copy of `source` (own enumerable entries only) that later writers may extend. */
 export function copyProperties(source: Readonly<Record<string, string>> | undefined): Record<string, string> {
   const copy = emptyProperties();
-  if (source !== undefined) for (const key of Object.keys(source)) copy[key] = source[key] ?? '';
+  if (source === undefined) return copy;
+  const names = Object.keys(source);
+  // An iterator would allocate for each property of each message.
+  for (let at = 0; at < names.length; at++) {
+    const name = names[at] as string;
+    copy[name] = source[name] ?? '';
+  }
   return copy;
 }
 

@@ -37,14 +37,18 @@ function findAfterToJson(value: unknown): Conversions {
     return Number.isFinite(value) ? undefined : lost(`is ${value}, which JSON stores as null; send null or a string`);
   }
   if (typeof value !== 'object' || value === null) return undefined;
-  if (Array.isArray(value)) return findInParts(value, value.keys());
+  if (Array.isArray(value)) return findInParts(value);
   if (isPromiseLike(value)) return lost('is a promise, whose result JSON does not store; await it');
   return hasNoClass(value) ? findInParts(value, Object.keys(value)) : findInInstance(value);
 }
 
-function findInParts(value: object, keys: Iterable<string | number>): Conversions {
+/** @param names @default the indexes of a list */
+function findInParts(value: object, names?: readonly string[]): Conversions {
   let changes: Conversions;
-  for (const key of keys) {
+  const { length } = names ?? (value as ArrayLike<unknown>);
+  // An iterator would allocate for each part of each message.
+  for (let index = 0; index < length; index++) {
+    const key = names?.[index] ?? index;
     const inner = findLossyConversions((value as Record<string, unknown>)[key], key);
     if (inner === undefined) continue;
     for (const one of inner) {
@@ -70,7 +74,7 @@ function findInInstance(value: object): Conversions {
     case 'Float16Array':
     case 'Float32Array':
     case 'Float64Array':
-      return findInParts(value, (value as Float64Array).keys()) ?? converted(BINARY_PROBLEM);
+      return findInParts(value) ?? converted(BINARY_PROBLEM);
   }
   if (ArrayBuffer.isView(value) && kind !== 'DataView') return converted(BINARY_PROBLEM);
   return inheritsHiddenContent(value)
