@@ -13,8 +13,6 @@ import type { ClientHost } from './client-host.js';
 import { readWorkflow } from './rerun.js';
 import { leaseStuckRun, nextEntryMs, runChangedError, writeAndRelease } from './stuck-lease.js';
 
-export { runChangedError };
-
 /** The name of a step or child, its number if several have that name, or all at which the run waits. */
 export type StepSelector = string | number | { readonly all: true };
 
