@@ -24,7 +24,7 @@ describe.each(Object.entries(LIBRARY_TRANSACTIONS))('a transaction of %s', (_, i
     expect(await shop.lines()).toEqual(['good']);
   });
 
-  test('that has failed keeps the attempt from committing, and the error names the remedy', async ({ postgres }) => {
+  test('a failed one keeps the attempt from committing, and the error names the remedy', async ({ postgres }) => {
     const shop = await openShop(postgres);
     const { transaction, tx } = await shop.begin();
     await shop.insert(tx, 'before');
@@ -47,7 +47,7 @@ describe.each(Object.entries(LIBRARY_TRANSACTIONS))('a transaction of %s', (_, i
     await transaction.rollback();
   });
 
-  test('that is late commits all of its writes or none', async ({ postgres }) => {
+  test('a late one commits all of its writes or none', async ({ postgres }) => {
     const shop = await openShop(postgres, { max: 1 });
     const { transaction, tx } = await shop.begin();
     await transaction.commit(DONE);

@@ -101,7 +101,7 @@ it('a failed start does not wait for a later subscription that hangs', async () 
   expect(await failure).toMatch(/handler "taken" cannot start/);
 });
 
-it('of two workers that start together with the same Exclusive subscriptions, one gets all', async () => {
+it('one worker gets all Exclusive subscriptions if two start together', async () => {
   const handlers = namesOf(3).map((name) => handler(name, { type: 'exclusive' }));
   const one = gatedBroker();
   const other = gatedBroker();
