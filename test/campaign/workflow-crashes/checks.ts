@@ -40,16 +40,10 @@ function endProblems(program: CrashProgram, story: Story, { record, journal }: W
   return [`the result of ${name} ${id} is ${JSON.stringify(result)}, right would be ${JSON.stringify(right.result)}`];
 }
 
-/** A cancelled step that gets its result by a rerun fails with that result, and is undone. */
-function withLateResultAsCompleted(entry: JournalEntry): JournalEntry {
-  const hasResult = entry.kind === 'failed' && entry.late !== undefined;
-  return hasResult ? { kind: 'completed', at: entry.at, atMs: entry.atMs } : entry;
-}
-
 /** In a failed or cancelled workflow each result that can be undone was, in the reverse order; in another one nothing was. */
 function undoneProblems(story: Story, { record, journal }: WorkflowSnapshot, { effects }: Seen): readonly string[] {
   const { name, id, status } = record;
-  const undoings = status === 'completed' ? [] : undoingsOf(journal.map(withLateResultAsCompleted), story.undoing, id);
+  const undoings = status === 'completed' ? [] : undoingsOf(journal, story.undoing, id);
   const expected = undoings.map((command) => command.name);
   const recorded = completedOf(journal, 'compensate').map((command) => command.name);
   const verbs = new Set(Object.values(story.undoing));

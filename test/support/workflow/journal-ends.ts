@@ -50,10 +50,15 @@ export function undoingsOf(
     entry.kind === 'command' && (entry.command === 'step' || entry.command === 'child') ? entry : [],
   );
   return journal.toReversed().flatMap((entry) => {
-    const command = entry.kind === 'completed' ? commands.find(({ at }) => at === entry.at) : undefined;
+    const command = hasResult(entry) ? commands.find(({ at }) => at === entry.at) : undefined;
     if (command === undefined || !Object.hasOwn(undoing, command.name)) return [];
     return { name: command.name, line: `${undoing[command.name]} ${command.child ?? id}` };
   });
+}
+
+/** A stopped step that gets its result by a rerun fails with that result, and is undone. */
+function hasResult(entry: JournalEntry): entry is Extract<JournalEntry, { kind: 'completed' | 'failed' }> {
+  return entry.kind === 'completed' || (entry.kind === 'failed' && entry.late !== undefined);
 }
 
 /** Sorts all arrays in a value, so that a comparison ignores their order. */

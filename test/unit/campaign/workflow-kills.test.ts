@@ -121,6 +121,22 @@ it('the workflow-kills check detects missing, misordered and unnecessary compens
   ]);
 });
 
+it('the workflow-kills check demands the compensation of a step that got its result after a cancellation', () => {
+  const error = { name: 'WorkflowError', message: 'cancelled' };
+  const stopped: JournalEntry[] = [
+    ...[command(0, 'step', 'charge'), attempt(0), { kind: 'cancelled', atMs: 0 } as const, attempt(0, 2)],
+    { kind: 'failed', at: 0, atMs: 0, error, late: { value: { id: 'ch-w0' } } },
+  ];
+  const problems = (journal: readonly JournalEntry[], effects: readonly Effect[]) =>
+    judged(journal, [...EFFECTS.slice(0, 2), ...effects], { status: 'cancelled' }, []).filter(
+      (problem) => !problem.includes('right is completed'),
+    );
+
+  const refunded = [...stopped, command(1, 'compensate', 'charge'), attempt(1), done(1)];
+  expect(problems(refunded, [effect(1, 'refund w0')])).toEqual([]);
+  expect(problems(stopped, [])).toEqual(['fulfil-order w0, cancelled, has undone ; right is charge']);
+});
+
 it('the workflow-kills check detects missing and unexpected outgoing messages', () => {
   expect(judged(JOURNAL, EFFECTS, {}, [])).toEqual([expect.stringContaining('receipts  came')]);
   expect(judged(JOURNAL, EFFECTS, {}, [`workflow/${KEY}/2@s`, `workflow/${KEY}/2@s`])).toEqual([]);
