@@ -218,10 +218,14 @@ const perSubscriptionTypeCases: readonly TransportCase[] = forSubscriptionTypes(
       await world.publish(topic, ...Array.from({ length: 10 }, (_, i) => String(i)));
       const subscription = await world.subscribe(topic, { type, prefetch: 4 });
       const counts = new Map<string, number>();
+      const deliveries = new Set<string>();
       // Each fails five times, so 60 deliveries settle all ten. The margin allows for duplicates.
       for (let left = 70; left > 0 && counts.size < 10; left -= 1) {
         const message = await subscription.takeOne();
-        if (counts.has(payloadText(message))) continue;
+        const delivery = `${payloadText(message)}/${message.redeliveryCount}`;
+        // A request for a duplicate would raise the count a second time.
+        if (deliveries.has(delivery) || counts.has(payloadText(message))) continue;
+        deliveries.add(delivery);
         if (message.redeliveryCount < 5) await subscription.redeliver(message);
         else {
           counts.set(payloadText(message), message.redeliveryCount);
