@@ -27,6 +27,8 @@ export interface StoredWorkflow {
   inbox: InboxEvent[];
   /** The `seq` of a batch is its index plus one. */
   streamBatches: StreamBatch[];
+  /** How many batches came before the first of `streamBatches`. */
+  trimmedBatchCount: number;
   /** Ids of unconsumed events and retained consumed events, in arrival order. */
   readonly seenEventIds: Set<string>;
   /** Infinity if only an event can wake the workflow. */
@@ -72,6 +74,7 @@ export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: numb
     journal: [],
     inbox: [],
     streamBatches: [],
+    trimmedBatchCount: 0,
     seenEventIds: new Set(),
     wakeMs: Infinity,
     leaseEpoch: 0,

@@ -7,10 +7,9 @@ import { normalizeResolver, type HandlerResolver } from '../../runtime/plan/hand
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { systemClock } from '../../system/system-clock.js';
-import { findMissingRelease } from '../../workflow/releases/handover.js';
+import { findMissingRelease, remedyForMissing } from '../../workflow/releases/handover.js';
 import { createDeterminismGuardFactory } from '../../workflow/define/determinism.js';
 import type { Execution } from '../../workflow/replay/execution.js';
-import { IGNORED_PATCH_WARNING } from '../../workflow/replay/patches.js';
 import { replaySnapshot } from '../../workflow/worker/dry-replay.js';
 import { immediateResultEntry } from '../../workflow/worker/commands/command-results.js';
 import { validateResult } from '../../workflow/worker/leased/workflow-end.js';
@@ -25,7 +24,6 @@ export interface ReplayHistoryOptions {
 
 /**
  * Resolves if the workflow code follows the recorded history and, if the workflow finished, reaches the same result.
- * Like a worker, it logs a warning for a recorded patch that the code does not ask for.
  * @param history The result of `workflows.history`, optionally after a JSON round trip.
  * @throws WorkflowError WORKFLOW_DIVERGED describing the difference; PulseworkError STORE_FORMAT_UNKNOWN;
  * ConfigurationError
@@ -67,13 +65,10 @@ export async function replayHistory(
     if (missing !== undefined) {
       throw new WorkflowError(
         'WORKFLOW_DIVERGED',
-        historyMismatchText(`${missing}, which the definition does not list in "patches"`),
+        historyMismatchText(`${missing}, which the definition lacks; ${remedyForMissing(missing)}`),
       );
     }
     await checkResultMatchesJournal(execution, journal);
-    for (const patch of execution.patches.ignored) {
-      deps.logger.warn(IGNORED_PATCH_WARNING, { workflow: record.name, id: record.id, patch });
-    }
   } finally {
     await bound.close();
   }

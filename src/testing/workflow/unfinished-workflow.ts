@@ -2,6 +2,7 @@
 import type { WorkflowWait } from '../../core/records/workflow-journal.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { remedyForHandover } from '../../workflow/releases/handover.js';
 import { describeWait } from '../../workflow/replay/command.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { isError } from '../../core/base/errors.js';
@@ -54,6 +55,8 @@ export function describeUnfinishedWorkflow(
   const { status, error, waits } = record;
   const state = `the workflow is ${status} and cannot finish`;
   if (error !== undefined) return `${state}: ${error.message}`;
+  const handover = waits.find((wait) => wait.handover !== undefined);
+  if (handover !== undefined) return `${state}: it waits for ${handover.name}; ${remedyForHandover(handover)}`;
   const what = waits.map((wait) => describePendingWait(wait, ranLocally)).join(', ');
   return `${state}${what === '' ? '' : `: it waits for ${what}`}${warned}`;
 }

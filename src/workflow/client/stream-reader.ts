@@ -189,7 +189,7 @@ class StreamReader {
   }
 
   #goneError(): WorkflowError {
-    const message = `workflow ${describeKey(this.#key)} does not have the stream that was being read: it was deleted or replaced, or the database was restored; discard the chunks, and read without "after"`;
+    const message = `workflow ${describeKey(this.#key)} does not have the stream that was being read: it has expired, the workflow was deleted or replaced, or the database was restored; discard the chunks, and read without "after"`;
     return new WorkflowError('WORKFLOW_NOT_FOUND', message, { workflow: this.#key });
   }
 

@@ -58,7 +58,7 @@ function invalidChunkError(message: string): WorkflowError {
 }
 
 /** @param id random, and shared by the batches of one write */
-export function toStreamBatches(items: readonly StreamItem[], record: WorkflowRecord, id: string): StreamBatch[] {
+export function toStreamBatches(items: readonly StreamItem[], record: WorkflowRecord, id: string, atMs: number): StreamBatch[] {
   const groups: StreamItem[][] = [];
   let bytes = Infinity;
   for (const item of items) {
@@ -69,7 +69,7 @@ export function toStreamBatches(items: readonly StreamItem[], record: WorkflowRe
     groups.at(-1)?.push(item);
     bytes += jsonBytesOf(item);
   }
-  return groups.map((group) => ({ id, start: startIdOf(record), run: record.run, items: group }));
+  return groups.map((group) => ({ id, start: startIdOf(record), run: record.run, atMs, items: group }));
 }
 
 /** @throws PulseworkError STORE_FORMAT_UNKNOWN if the codec cannot decode the batch */

@@ -1,15 +1,16 @@
 // A worker leaves a run alone if its history needs a patch or a journal format that the worker lacks, its input has
-// a field of a later release, or its limit needs a key function. The run stays due, so the next scan of a worker with
+// a field that the worker's schema drops, or its limit needs a key function. The run stays due, so the next scan of a worker with
 // that release takes it.
 //
 // A run of another workflow version needs no handover, because the store leases it only to workers with that version.
 import { seconds, minutes } from '../../core/base/options.js';
-import { hasEnded, unreadableFormatOf } from '../../core/records/workflow-journal.js';
+import { hasEnded, unreadableFormatOf, type WorkflowWait } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot, WorkflowRecord, WorkflowChange, WorkflowKey } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 import { Execution, type ExecutionDependencies } from '../replay/execution.js';
 import { unlistedPatches } from '../replay/patches.js';
+import { findDroppedField } from './dropped-fields.js';
 import { fieldsOfLaterReleases, findUnknownField } from './input-fields.js';
 import type { ReleasePresence } from './release-presence.js';
 import { fieldsOfSchema } from '../values/schema-shape.js';
@@ -19,10 +20,15 @@ const MIN_SKIP_MS = seconds(30);
 const MAX_SKIP_MS = minutes(5);
 const MAX_SKIPPED_RECORDS = 100_000;
 
+const PATCH_PREFIX = 'patch';
+const INPUT_FIELD_PREFIX = 'input field';
+const FORMAT_PREFIX = 'journal format';
+const HANDOVER_WAIT_PREFIX = 'a worker that knows ';
+
 type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
 
 export interface HandoverDependencies extends ExecutionDependencies {
-  /** Without it, only declared patches count. */
+  /** Without it, only the input fields that a run has received count. */
   presenceOf?(name: string): ReleasePresence | undefined;
 }
 
@@ -32,10 +38,21 @@ export async function findMissingRelease(
   run: Run,
   deps: HandoverDependencies,
 ): Promise<string | undefined> {
-  return (await findMissingForReplay(workflow, run, deps)) ?? findMissingInputField(workflow, run.record, deps);
+  const missing = await findMissingForReplay(workflow, run, deps);
+  if (missing !== undefined) return missing;
+  const field =
+    (await findDroppedField(workflow.options.input, run)) ?? (await findFieldOfLaterRelease(workflow, run.record, deps));
+  return field === undefined ? undefined : `${INPUT_FIELD_PREFIX} ${JSON.stringify(field)}`;
 }
 
-async function findMissingInputField(
+/** @param missing a result of `findMissingRelease` */
+export function remedyForMissing(missing: string): string {
+  if (missing.startsWith(PATCH_PREFIX)) return 'keep the name in "patches.current" or "patches.retired"';
+  if (missing.startsWith(INPUT_FIELD_PREFIX)) return 'keep the field in the input schema until these runs have ended';
+  return missing.startsWith(FORMAT_PREFIX) ? 'upgrade Pulsework' : 'deploy the release that has it';
+}
+
+async function findFieldOfLaterRelease(
   workflow: RunnableWorkflow,
   record: WorkflowRecord,
   deps: HandoverDependencies,
@@ -45,47 +62,36 @@ async function findMissingInputField(
   if (presence === undefined || findUnknownField(record.input, fields) === undefined) return undefined;
   // The release that started the run may be only a moment old, and a worker with no traits does not read in its scans.
   await presence.refresh();
-  const name = findUnknownField(record.input, fields, fieldsOfLaterReleases(workflow, presence.traits));
-  return name === undefined ? undefined : `input field ${JSON.stringify(name)}`;
+  return findUnknownField(record.input, fields, fieldsOfLaterReleases(workflow, presence.traits));
 }
 
-/** @returns what the worker lacks to replay the history. @throws store errors */
+/** @returns what the worker lacks to replay the history */
 export async function findMissingForReplay(
   workflow: RunnableWorkflow,
   { record, journal }: Run,
-  deps: HandoverDependencies,
+  deps: ExecutionDependencies,
 ): Promise<string | undefined> {
   if (journal.length === 0) return undefined;
   const format = unreadableFormatOf(journal);
-  if (format !== undefined) return `journal format ${format}`;
-  const { version } = record;
-  const presence = deps.presenceOf?.(record.name);
-  const unknown = unlistedPatches(workflow, journal).filter(
-    ({ name }) => presence?.isOwn({ kind: 'patch', version, name }) !== true,
+  if (format !== undefined) return `${FORMAT_PREFIX} ${format}`;
+  const hasPatchesOption = workflow.options.patches !== undefined;
+  // Releases up to 1.9.0 let a program do without the option. Its ended runs can take no wrong path any more.
+  let missing = unlistedPatches(workflow, journal).filter(
+    ({ declared }) => hasPatchesOption || declared !== undefined || !hasEnded(record.status),
   );
-  if (unknown.some(({ isCertain }) => !isCertain)) await presence?.refresh();
-  const isKnownToLiveWorker = (name: string): boolean =>
-    presence?.traits.some((each) => each.kind === 'patch' && each.version === version && each.name === name) === true;
-  let missing = unknown.filter(({ name, isCertain }) => isCertain || isKnownToLiveWorker(name)).map(({ name }) => name);
-  if (missing.length > 0 && workflow.options.patches === undefined) {
+  if (missing.length > 0 && !hasPatchesOption) {
     // Only a replay shows which patches such code asks for.
     const trial = new Execution(workflow, record, deps);
     await trial.replay(journal);
-    missing = missing.filter((name) => !trial.patches.answers.has(name));
+    missing = missing.filter(({ name }) => !trial.patches.answers.has(name));
   }
   const [first] = missing;
-  return first === undefined ? undefined : describeMissingPatch(first);
+  return first === undefined ? undefined : `${PATCH_PREFIX} ${JSON.stringify(first.name)}`;
 }
 
-const MISSING_PATCH_PREFIX = 'patch';
-
-function describeMissingPatch(name: string): string {
-  return `${MISSING_PATCH_PREFIX} ${JSON.stringify(name)}`;
-}
-
-/** @param missing a result of `findMissingRelease` */
-export function isMissingPatch(missing: string): boolean {
-  return missing.startsWith(MISSING_PATCH_PREFIX);
+/** @param wait the wait that `buildHandover` has added */
+export function remedyForHandover({ name }: Pick<WorkflowWait, 'name'>): string {
+  return remedyForMissing(name.slice(HANDOVER_WAIT_PREFIX.length));
 }
 
 /** Tells the other workers about the patches that the code has asked for, unless its definition declares them. */
@@ -103,7 +109,7 @@ export function buildHandover(
   nowMs: number,
 ): { readonly change: WorkflowChange; readonly sinceMs: number } {
   const { sinceMs } = waits.at(-1)?.handover ?? { sinceMs: nowMs };
-  const wait = { command: 'patched', name: `a worker that knows ${missing}`, handover: { sinceMs } } as const;
+  const wait = { command: 'patched', name: HANDOVER_WAIT_PREFIX + missing, handover: { sinceMs } } as const;
   const others = waits.filter(({ handover }) => handover === undefined);
   return { change: { status: hasEnded(status) ? 'running' : status, waits: [...others, wait], error }, sinceMs };
 }

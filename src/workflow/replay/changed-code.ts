@@ -10,17 +10,16 @@ import {
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
-import { findAddedFields, watchAbsentFields, type AddedField } from '../values/added-fields.js';
+import { findAddedFields, groupAddedFields, type AddedField } from '../values/added-fields.js';
 import { Execution, type ExecutionDependencies } from './execution.js';
 import { warnOnce } from '../values/field-warnings.js';
 import { findInputEntry, parseOnce } from '../values/parsed-values.js';
-import { lastFinishedTurn } from './turns.js';
 import { isContainer, withValueAt } from '../values/value-paths.js';
 
 /** Bounds the replays of a run that stays blocked. */
 const MAX_PATCH_TRIALS = 32;
 const ABSENT_FIELD_WARNING =
-  'workflow input lacks a field that its schema now fills in: the run may already depend on its absence, so it stays undefined; read the field only where it is needed, or give it a fallback in the code';
+  'workflow input lacks a field that its schema now fills in: the history shows that the run took the path without it, so it stays undefined; give it a fallback in the code';
 const CHANGED_CONSTANT_WARNING =
   'workflow receives a recorded copy of a constant that has changed, so "===" and Map keys no longer match it; compare one of its fields instead';
 
@@ -82,9 +81,14 @@ async function findForgottenPatches(run: Run, plain: ReplayedRun): Promise<Repla
 }
 
 /** Only a mismatch is evidence of another path. A bug on the unpatched path must not change the answer of a patch. */
-function extendPatches(names: readonly string[], { problem, patches }: Execution): (readonly string[])[] {
-  if (problem === undefined || !isHistoryMismatchText(problem.message)) return [];
-  return [...patches.answers].flatMap(([name, isPatched]) => (isPatched ? [] : [[...names, name]])).toReversed();
+function extendPatches(names: readonly string[], execution: Execution): (readonly string[])[] {
+  if (!isMismatched(execution)) return [];
+  const unpatched = [...execution.patches.answers].flatMap(([name, isPatched]) => (isPatched ? [] : name));
+  return unpatched.map((name) => [...names, name]).toReversed();
+}
+
+function isMismatched({ problem }: Execution): boolean {
+  return problem !== undefined && isHistoryMismatchText(problem.message);
 }
 
 async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<ReplayedRun> {
@@ -100,34 +104,40 @@ async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<Replaye
   const added = findAddedFields(recorded.value, output.value);
   if (added.length === 0) return replayed;
 
-  const unnoticed = await findUnnoticedFields(run, replayed, added);
-  const absentFields = added.filter((field) => !unnoticed.has(field)).map(({ path }) => path.join('.'));
-  for (const field of absentFields) warnOnce(run, run.deps.logger, ABSENT_FIELD_WARNING, field);
-  if (unnoticed.size === 0) return { ...replayed, absentFields };
-  const value = [...unnoticed].reduce<unknown>(
-    (filled, field) => withValueAt(filled, field.path, field.value),
-    recorded.value,
-  );
-  const parsed = { ...recorded, value, ...(output.hasInstances && { hasInstances: true as const }) };
-  const filled = await replayWith(run, [...replayed.amendments, createInputEntry(parsed, run.nowMs)]);
-  return { ...(filled.execution.problem === undefined ? filled : replayed), absentFields };
+  const replayWithFields = (fields: readonly AddedField[]): Promise<ReplayedRun> => {
+    const value = fields.reduce<unknown>((filled, field) => withValueAt(filled, field.path, field.value), recorded.value);
+    const parsed = { ...recorded, value, ...(output.hasInstances && { hasInstances: true as const }) };
+    return replayWith(run, [...replayed.amendments, createInputEntry(parsed, run.nowMs)]);
+  };
+  const withAll = await replayWithFields(added);
+  const filled = isMismatched(withAll.execution) ? await fillEachField(added, replayed, replayWithFields) : withAll;
+  // A blocked run records no default, so that the deploy which frees it may choose another.
+  if (filled.execution.problem !== undefined) return { execution: filled.execution, amendments: replayed.amendments };
+  for (const field of filled.absentFields ?? []) warnOnce(run, run.deps.logger, ABSENT_FIELD_WARNING, field);
+  return filled;
 }
 
-/** A field that no finished turn has looked for cannot change the past. */
-async function findUnnoticedFields(
-  { workflow, record, journal, deps }: Run,
-  { amendments }: ReplayedRun,
+/** Leaves out only the fields with which the code departs from the history. */
+async function fillEachField(
   added: readonly AddedField[],
-): Promise<ReadonlySet<AddedField>> {
-  const finishedTurn = lastFinishedTurn(journal, record.status === 'blocked');
-  const unnoticed = new Set(added);
-  const trial = new Execution(workflow, record, deps);
-  trial.values.observeInput = (input) =>
-    watchAbsentFields(input, added, (field) => {
-      if (trial.turn <= finishedTurn) unnoticed.delete(field);
-    });
-  await trial.replay([...journal, ...amendments]);
-  const hasSeenWholePast =
-    (trial.problem === undefined || trial.turn > finishedTurn) && trial.resultsFromEarlierRun?.isActive !== true;
-  return hasSeenWholePast ? unnoticed : new Set();
+  unfilled: ReplayedRun,
+  replayWithFields: (fields: readonly AddedField[]) => Promise<ReplayedRun>,
+): Promise<ReplayedRun> {
+  let best = unfilled;
+  let kept: readonly AddedField[] = [];
+  const absentFields: string[] = [];
+  for (const [name, fields] of groupAddedFields(added)) {
+    const trial = await replayWithFields([...kept, ...fields]);
+    if (isMismatched(trial.execution) && reachOf(trial.execution) < reachOf(best.execution)) absentFields.push(name);
+    else {
+      best = trial;
+      kept = [...kept, ...fields];
+    }
+  }
+  return { ...best, absentFields };
+}
+
+/** How many entries the code has followed. */
+function reachOf({ problem, entries }: Execution): number {
+  return problem === undefined ? Infinity : entries;
 }

@@ -56,18 +56,13 @@ export function recordedPatches(journal: readonly JournalEntry[]): readonly Pick
   return [...byName].map(([name, declared]) => ({ name, declared }));
 }
 
-/**
- * The recorded patches that a definition does not list. With `isCertain`, a declaration on either side shows that code
- * which does not ask for the patch is older than it.
- */
+/** The recorded patches that a definition does not list. */
 export function unlistedPatches(
   { options: { patches } }: DeclaredWorkflow,
   journal: readonly JournalEntry[],
-): readonly { readonly name: string; readonly isCertain: boolean }[] {
+): readonly Pick<CommandEntry, 'name' | 'declared'>[] {
   const listed = [LARGE_HISTORY_PATCH, ...(patches?.current ?? []), ...(patches?.retired ?? [])];
-  return recordedPatches(journal)
-    .filter(({ name, declared }) => declared !== 'retired' && !listed.includes(name))
-    .map(({ name, declared }) => ({ name, isCertain: patches !== undefined || declared !== undefined }));
+  return recordedPatches(journal).filter(({ name, declared }) => declared !== 'retired' && !listed.includes(name));
 }
 
 export class RecordedPatches implements Patches {
@@ -113,10 +108,8 @@ export class RecordedPatches implements Patches {
       return true;
     }
     const { patches } = this.#host.workflow.options;
-    if (name !== LARGE_HISTORY_PATCH && patches !== undefined && patches.current?.includes(name) !== true) {
-      this.#host.block(`flow.patched(${JSON.stringify(name)}) is not declared; add the name to "patches.current"`);
-    }
     const answer = recordedTurn === undefined ? this.#decide(name, turn) : recordedTurn <= turn;
+    this.#requireListed(name, answer && !this.#isRecorded(name));
     this.#answers.set(name, answer);
     if (answer) this.appliedCount += 1;
     if (answer && recordedTurn === undefined) this.#unrecorded.push({ name, turn, declared: patches && 'current' });
@@ -127,14 +120,25 @@ export class RecordedPatches implements Patches {
   shouldContinue(hasLargeHistory: boolean): boolean {
     const name = LARGE_HISTORY_PATCH;
     if (this.#answers.get(name) === true) return true;
-    const isRecorded = this.#turnByRecordedName.has(name) || this.#keptTurns?.patches.has(name) === true;
     this.#answers.delete(name);
-    return this.#host.isInWorkflowCode && (isRecorded || hasLargeHistory) && this.isPatched(name);
+    return this.#host.isInWorkflowCode && (this.#isRecorded(name) || hasLargeHistory) && this.isPatched(name);
   }
 
   takeNewEntries(atMs: number): readonly CommandEntry[] {
     if (this.#unrecorded.length === 0) return NO_ENTRIES;
     return this.#unrecorded.splice(0).map(({ name, turn, declared }) => createPatchEntry(name, turn, atMs, declared));
+  }
+
+  #isRecorded(name: string): boolean {
+    return this.#turnByRecordedName.has(name) || this.#keptTurns?.patches.has(name) === true;
+  }
+
+  /** Releases up to 1.9.0 let a program do without the `patches` option, so it may repeat the answers of its past. */
+  #requireListed(name: string, isNew: boolean): void {
+    const { patches } = this.#host.workflow.options;
+    if (name === LARGE_HISTORY_PATCH || patches?.current?.includes(name) === true) return;
+    if (patches === undefined && !isNew) return;
+    this.#host.block(`flow.patched(${JSON.stringify(name)}) is not declared; add the name to "patches.current"`);
   }
 
   #decide(name: string, turn: number): boolean {

@@ -8,7 +8,6 @@ import { CLAIM_PERIOD_MS, claimFor, isNewerClaim, announcedConfigOf } from './co
 import type { ConfiguredSchedule } from './schedule-definitions.js';
 import { scheduleStateOf, sendScheduleCommand, schedulesOf } from './schedule-record.js';
 import type { ConfigClaim, ScheduleState } from './schedule-state.js';
-import { warnOfMisleadingTiming } from './timing-warnings.js';
 
 type Dependencies = Pick<IntakeDependencies, 'records' | 'clock' | 'logger' | 'newSeed' | 'wake'>;
 
@@ -29,7 +28,6 @@ export class ConfigSchedules {
   /** Resolves after the first attempt to store the schedules. A failure is logged, and the next check repeats it. */
   async start(schedules: readonly ConfiguredSchedule[]): Promise<void> {
     if (schedules.length === 0) return;
-    for (const each of schedules) warnOfMisleadingTiming(each.options, this.#deps.logger, logFieldsOf(each));
     this.#schedules = schedules;
     this.#loop.start();
     await this.#checkAll();

@@ -4,7 +4,8 @@ import { describeValue, toError } from '../../core/base/errors.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker, seconds } from '../../core/base/options.js';
 import { isStringMap } from '../events/event-message.js';
-import { createNextTickFunction, type ScheduleTiming } from './ticks.js';
+import { findCronAmbiguity, findTimeZoneAmbiguity } from './ambiguous-timings.js';
+import { createNextTickFunction } from './ticks.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { copyArgument, toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, validateValue, type DeclaredWorkflow } from '../define/runnable-workflow.js';
@@ -78,22 +79,26 @@ function checkScheduleOptions(id: string, options: ScheduleOptions, nowMs: numbe
   }
   const tooLarge = isStringMap(attributes) ? describeAttributesLimitViolation(attributes) : undefined;
   if (tooLarge !== undefined) check.problem(tooLarge);
-  const isZoneValid = timeZone === undefined || isTimeZone(timeZone);
-  if (!isZoneValid) {
-    check.problem(`"timeZone" must be an IANA time zone such as "Europe/Berlin", got ${describeValue(timeZone)}`);
-  }
-  if (typeof cron === 'string') checkCron({ cron, timeZone: isZoneValid ? timeZone : undefined }, nowMs, check);
+  const zoneProblem = timeZone === undefined ? undefined : findTimeZoneProblem(timeZone);
+  if (zoneProblem !== undefined) check.problem(zoneProblem);
+  const validZone = zoneProblem === undefined ? timeZone : undefined;
+  const cronProblem = typeof cron === 'string' ? findCronProblem(cron, validZone, nowMs) : undefined;
+  if (cronProblem !== undefined) check.problem(cronProblem);
   check.throwIfAny();
 }
 
-function checkCron(timing: ScheduleTiming, nowMs: number, check: OptionChecker): void {
+function findCronProblem(cron: string, timeZone: string | undefined, nowMs: number): string | undefined {
   try {
-    if (createNextTickFunction(timing)(nowMs) === undefined) {
-      check.problem(`"cron" matches no future time: ${JSON.stringify(timing.cron)}`);
-    }
+    const hasTick = createNextTickFunction({ cron, timeZone })(nowMs) !== undefined;
+    return hasTick ? findCronAmbiguity(cron) : `"cron" matches no future time: ${JSON.stringify(cron)}`;
   } catch (error) {
-    check.problem(`"cron" is invalid: ${toError(error).message}`);
+    return `"cron" is invalid: ${toError(error).message}`;
   }
+}
+
+function findTimeZoneProblem(timeZone: string): string | undefined {
+  if (isTimeZone(timeZone)) return findTimeZoneAmbiguity(timeZone);
+  return `"timeZone" must be an IANA time zone such as "Europe/Berlin", got ${describeValue(timeZone)}`;
 }
 
 function isTimeZone(timeZone: string): boolean {

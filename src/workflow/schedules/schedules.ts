@@ -14,7 +14,6 @@ import { announcedConfigOf } from './config-claim.js';
 import { describeSchedule, toStoredScheduleOptions } from './schedule-options.js';
 import { scheduleStateOf, sendScheduleCommand, schedulesOf, type ScheduleSnapshot } from './schedule-record.js';
 import { workflowIdForTick, type ScheduleAction } from './schedule-state.js';
-import { warnOfMisleadingTiming } from './timing-warnings.js';
 
 const REMOVED_ERROR = 'no running worker has this schedule in its config';
 
@@ -73,7 +72,6 @@ export class Schedules {
       () => this.#deps.newest(workflow, id),
       this.#deps.now(),
     );
-    warnOfMisleadingTiming(stored, this.#deps.logger, { workflow: schedule.name, schedule: id });
     const isInConfig = await this.#isInLiveConfig(key);
     await this.#sendCommand(key, { kind: 'set', options: stored, ...(!isInConfig && { overridesConfig: true }) });
     if (isInConfig) {

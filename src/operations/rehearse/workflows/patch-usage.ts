@@ -4,7 +4,7 @@ import { entriesOfKind } from '../../../core/records/decoded-entry.js';
 import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import type { Execution } from '../../../workflow/replay/execution.js';
 import { LARGE_HISTORY_PATCH, recordedPatches } from '../../../workflow/replay/patches.js';
-import { lastFinishedTurn } from '../../../workflow/replay/turns.js';
+import { lastPassedTurn } from '../../../workflow/replay/turns.js';
 import { MAX_EXAMPLES } from '../base/tally.js';
 import type { RehearsalFinding } from '../base/types.js';
 
@@ -50,7 +50,7 @@ export function patchUsesOf({ workflow, patches }: Execution, { record, journal 
   );
   const ofRetired = retired.flatMap((name): PatchUse[] => {
     if (!recorded.has(name)) {
-      return [{ name, use: 'unrecorded', turn: lastFinishedTurn(journal, record.status === 'blocked') }];
+      return [{ name, use: 'unrecorded', turn: lastPassedTurn({ record, journal }) }];
     }
     const turn = turnOfPatch(journal, name);
     return [turn === undefined ? { name, use: 'retired' } : { name, use: 'recorded', turn }];

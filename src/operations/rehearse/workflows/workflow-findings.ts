@@ -1,7 +1,7 @@
 // Words the result of a workflow scan.
 import { pluralizeCount } from '../../../core/base/pluralize.js';
 import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
-import { isMissingPatch } from '../../../workflow/releases/handover.js';
+import { remedyForMissing } from '../../../workflow/releases/handover.js';
 import { normalizeReason } from '../../dead-letters/fingerprint.js';
 import { patchFindings } from './patch-usage.js';
 import type { Group } from '../base/tally.js';
@@ -60,8 +60,8 @@ const WORDING_BY_KIND: Readonly<Record<RunSubject['kind'], (words: Words) => Wor
   'lacks-input-field': ({ runs, workflow, cause }) => [
     'workflows',
     'warning',
-    `${runs} of ${workflow} would not receive the default of the input field ${cause}, because their finished part reads it`,
-    'read the field only where it is needed, or give it a fallback in the code',
+    `${runs} of ${workflow} would not receive the default of the input field ${cause}, because their history does not match the path that it selects`,
+    'give the field a fallback in the code',
   ],
   'has-invalid-value': ({ runs, workflow, cause }) => [
     'workflows',
@@ -103,13 +103,7 @@ const WORDING_BY_KIND: Readonly<Record<RunSubject['kind'], (words: Words) => Wor
     'versions',
     'error',
     `${runs} of ${workflow} would wait for a release that knows ${cause}`,
-    isMissingPatch(cause) ? 'keep the name in "patches.current" or "patches.retired"' : 'upgrade Pulsework',
-  ],
-  'ignores-patch': ({ runs, workflow, cause }) => [
-    'versions',
-    'warning',
-    `${runs} of ${workflow} took patch ${cause}, which the code no longer asks for`,
-    'if you removed the condition, list the name in "patches.retired"; after a rollback, the runs would switch to the unpatched code',
+    remedyForMissing(cause),
   ],
   'unknown-type': ({ runs, workflow }) => [
     'versions',

@@ -38,7 +38,6 @@ const MAX_TRIGGER_TOPICS = 20;
 const MINOR_PROBLEMS: readonly RunProblemKind[] = [
   'unblocks',
   'drops-signal',
-  'ignores-patch',
   'lacks-input-field',
   'has-invalid-value',
 ];

@@ -91,6 +91,12 @@ export function deleteStatement(schema: string, key: WorkflowKey): Statement {
   return { text, values: [toWorkflowIndexKey(key)] };
 }
 
+export function trimStreamStatement(schema: string, key: WorkflowKey, beforeSeq: number): Statement {
+  const table = `${quoteIdentifier(schema)}.workflow`;
+  const text = `DELETE FROM ${table}_stream WHERE workflow = (SELECT number FROM ${table} WHERE key = $1) AND seq < $2`;
+  return { text, values: [toWorkflowIndexKey(key), beforeSeq] };
+}
+
 function deleteWorkflowRowsSql(table: string): string {
   return `DELETE FROM ${table} WHERE workflow = (SELECT number FROM target)`;
 }

@@ -221,8 +221,8 @@ export class WorkflowStatements {
     return readStreamPage(seqs, (seq) => String(select.get(seq)?.['batch']), range.maxBytes);
   }
 
-  removeStreamBatches(number: number): void {
-    this.#prepareCached('DELETE FROM pulsework_workflow_stream WHERE workflow = ?').run(number);
+  removeStreamBatches(number: number, beforeSeq: number = Number.MAX_SAFE_INTEGER): void {
+    this.#prepareCached('DELETE FROM pulsework_workflow_stream WHERE workflow = ? AND seq < ?').run(number, beforeSeq);
   }
 
   hasEvent(number: number, eventId: string): boolean {

@@ -1,0 +1,43 @@
+// Finds an input field that a run's code has received, and that this release's schema does not know. After a rollback,
+// the old code would ignore such a field, and charge an order in yen in euros.
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { hasEnded, isCommandEntry } from '../../core/records/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { JournalFormat } from '../replay/journal-format.js';
+import { findInputEntry, parseOnce } from '../values/parsed-values.js';
+import { fieldsOfSchema } from '../values/schema-shape.js';
+import { findStrippedFields } from '../values/stripped-fields.js';
+import { isContainer } from '../values/value-paths.js';
+import { findUnknownField, withKnownFields } from './input-fields.js';
+
+type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
+
+/** A default does not count, because the caller has not chosen it. @returns the path of the field */
+export async function findDroppedField(schema: StandardSchemaV1, run: Run): Promise<string | undefined> {
+  const { input: sent, status } = run.record;
+  const received = isContainer(sent) && !hasEnded(status) ? receivedInputOf(run) : undefined;
+  if (received === undefined) return undefined;
+  const current = await parseLeniently(schema, sent);
+  if (current === undefined) return undefined;
+  const neverReceived = findStrippedFields(schema, sent, received);
+  return findStrippedFields(schema, sent, current).find((path) => !neverReceived.includes(path));
+}
+
+/** Returns undefined if the code has yet to receive its input, or the journal does not say in which form it did. */
+function receivedInputOf({ record, journal }: Run): unknown {
+  const entry = findInputEntry(journal);
+  const hasReceived = entry !== undefined || journal.some(isCommandEntry);
+  if (!hasReceived || !new JournalFormat(journal).has('recordsDecisions')) return undefined;
+  if (entry?.parsed === undefined) return record.input;
+  return entry.parsed.isUnrecorded === true ? undefined : entry.parsed.value;
+}
+
+/** Returns the stored output, or undefined if it is the input itself or unknown. A strict schema drops what it rejects. */
+async function parseLeniently(schema: StandardSchemaV1, sent: unknown): Promise<unknown> {
+  const checked = await parseOnce(schema, sent);
+  if (!('problem' in checked)) return checked.parsed?.value;
+  const { fields } = fieldsOfSchema(schema);
+  if (findUnknownField(sent, fields) === undefined) return undefined;
+  const known = withKnownFields(sent, [fields]);
+  return 'problem' in (await parseOnce(schema, known)) ? undefined : known;
+}
