@@ -91,6 +91,7 @@ function changed(approval: WorkflowDefinition, isPatched: boolean): WorkflowDefi
   return defineWorkflow({
     name,
     ...options,
+    ...(isPatched && { patches: { current: ['budget'] } }),
     async run(flow, input) {
       if (!isPatched || flow.patched('budget')) await flow.step('check budget', () => 'enough');
       return run(flow, input as never);

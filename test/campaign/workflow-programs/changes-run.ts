@@ -27,8 +27,6 @@ class ChangesWorld {
   readonly #seed: number;
   readonly #program: ChangesProgram;
   readonly #violations: string[] = [];
-  /** The patches that a warning has named. */
-  readonly #reportedPatches = new Set<string>();
   readonly #signals: number[] = [];
   readonly #answers = new Map<number, 'confirmed' | 'refused' | 'rejected'>();
   #signalsToSend: number;
@@ -43,9 +41,7 @@ class ChangesWorld {
 
   async run(): Promise<readonly string[]> {
     const clock = this.#clock;
-    const warn = (_message: string, fields?: Readonly<Record<string, unknown>>): void =>
-      void this.#reportedPatches.add(`patch ${String(fields?.['patch'])}`);
-    const logger = { debug: ignore, info: ignore, warn, error: ignore };
+    const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
     const transport = embedded({ broker: this.#broker });
     for (const topic of ['out', 'reports']) this.#broker.createSubscription(topic, 'keep');
     const runtime = await this.#settled(
@@ -153,15 +149,7 @@ class ChangesWorld {
   async #checkPast({ facts, signals, updates }: Outcome): Promise<void> {
     const ledger = this.#ledger;
     ledger.expose(facts);
-    // A rollback cannot be told from the removal of a patch, so it is only reported.
-    const rolledBack = this.#program.lanes
-      .flat()
-      .flatMap((line) => ('change' in line && line.change === 'price' ? `patch ${line.id}` : []));
-    for (const fact of new Set(ledger.contradictions)) {
-      if (!rolledBack.includes(fact) || !this.#reportedPatches.has(fact)) {
-        this.#violate(`${kindOf(fact)} changed`, fact);
-      }
-    }
+    for (const fact of new Set(ledger.contradictions)) this.#violate(`${kindOf(fact)} changed`, fact);
     if (String(signals.toSorted((a, b) => a - b)) !== String(this.#signals)) {
       this.#violate('signal lost or repeated', signals);
     }

@@ -47,7 +47,7 @@ class Money {
 }
 
 function isPatchedIn(deploy: number, { id, change }: Extract<Line, { kind: 'patch' }>, flow: ExtendedFlow): boolean {
-  const asks = { initial: deploy === 0, step: deploy > 0, price: deploy % 2 === 1 }[change];
+  const asks = { initial: deploy === 0, step: deploy > 0, price: deploy > 0 }[change];
   return asks ? flow.patched(id) : change === 'initial';
 }
 
@@ -196,6 +196,7 @@ export function changingWorkflows(program: ChangesProgram, ledger: ChangesLedger
 
   const main = defineWorkflow({
     name: 'main',
+    patches: { current: ['fix', ...program.lanes.flat().map(({ id }) => id)] },
     version: 1,
     input: z.object({
       round: z.number(),

@@ -1,4 +1,4 @@
-// A habit from RxJS, AWS, Prisma or Inversify 6 causes a warning, and changes no result.
+// A habit from RxJS, AWS, Prisma or Inversify 6 causes a warning or an error, and changes no result.
 import 'reflect-metadata';
 import { EventEmitter } from 'node:events';
 import { Container, inject, injectFromBase, injectable } from 'inversify';
@@ -143,23 +143,41 @@ describe('a discarded Observable', () => {
 });
 
 describe.each(['the config', 'schedules.set'])('a schedule from %s', (source) => {
-  it.each([
-    { cron: '0 3 * * ? *', warning: 'remove the year' },
-    { cron: ' 0  3 ? * 2 *', warning: 'remove the year' },
-    { cron: '0 3 * * *', timeZone: 'BST', warning: 'Asia/Dhaka' },
-    { cron: '0 3 * * *', timeZone: 'est', warning: 'abbreviation' },
-    { cron: '0 0 3 * * ?', timeZone: 'UTC' },
-    { cron: '0 0 3 ? * MON', timeZone: 'CET' },
-    { cron: '0 3 * * ?', timeZone: 'Europe/London' },
-    { cron: '0 3 * * * *', timeZone: 'GMT' },
-  ])('with $cron in $timeZone is stored unchanged, with the warning $warning', async ({ warning, ...timing }) => {
+  async function setSchedule(timing: { cron: string; timeZone?: string }) {
     const options = { ...timing, input: null };
     const schedules = source === 'the config' ? [{ workflow: 'order', id: 'nightly', ...options }] : [];
-    const { kit, warnings } = await start({ workflows: { ...workflowsWith(async () => 1), schedules } });
+    const { kit } = await start({ workflows: { ...workflowsWith(async () => 1), schedules } });
     if (schedules.length === 0) await kit.workflows.schedules.set('order', 'nightly', options);
+    return kit.workflows.schedules.describe('order', 'nightly');
+  }
 
-    expect(await kit.workflows.schedules.describe('order', 'nightly')).toMatchObject(timing);
-    expect(warnings('nightly')).toEqual(warning === undefined ? [] : [expect.stringContaining(warning)]);
+  it.each([
+    { cron: '0 3 * * ? *', remedy: 'remove the year' },
+    { cron: ' 0  3 ? * 2 *', remedy: 'remove the year' },
+    { cron: '0 3 ? * 2', remedy: 'a name such as MON' },
+    { cron: '0 0 3 ? * 2-6', remedy: 'a name such as MON' },
+    { cron: '0 14 */10 * 1-5', remedy: 'put "+" before the day of the week' },
+    { cron: '0 0 14 1 * */2', remedy: 'put "+" before the day of the week' },
+    { cron: '0 3 * * *', timeZone: 'BST', remedy: 'Asia/Dhaka' },
+    { cron: '0 3 * * *', timeZone: 'est', remedy: 'abbreviation' },
+  ])('with $cron in $timeZone is refused with $remedy', async ({ remedy, ...timing }) => {
+    await expect(setSchedule(timing)).rejects.toThrow(remedy);
+  });
+
+  it.each([
+    { cron: '0 0 3 * * ?', timeZone: 'UTC' },
+    { cron: '0 0 3 ? * MON#2', timeZone: 'CET' },
+    { cron: '0 3 * * ?', timeZone: 'Europe/London' },
+    { cron: '0 3 * * * *', timeZone: 'GMT' },
+    { cron: '0 14 */10 * *' },
+    { cron: '0 14 1-31/10 * 1-5' },
+  ])('with $cron in $timeZone is stored unchanged', async (timing) => {
+    expect(await setSchedule(timing)).toMatchObject(timing);
+  });
+
+  it('with "+" ticks only on a day that matches both day fields', async () => {
+    const { nextMs = 0 } = (await setSchedule({ cron: '0 14 */10 * +SAT' })) ?? {};
+    expect([new Date(nextMs).getUTCDate() % 10, new Date(nextMs).getUTCDay()]).toEqual([1, 6]);
   });
 });
 

@@ -49,7 +49,7 @@ test('an accepted input leaves the queue of a limit after its check has expired'
   expect(await resultOf(fleet, 'b')).toBe(2031);
 });
 
-test('an added default is filled in only where the run has not looked for it', async () => {
+test('an added default is filled in, and a changed default is not', async () => {
   const release = (input: z.ZodType<{ cents: number; fee?: number | undefined; currency?: string }>) =>
     running(
       defineWorkflow({
@@ -68,8 +68,8 @@ test('an added default is filled in only where the run has not looked for it', a
       z.object({ cents: z.number().default(9), fee: z.number().default(1), currency: z.string().default('EUR') }),
     ),
   );
-  expect(await resultOf(fleet)).toEqual({ cents: 5, currency: 'EUR', hadFee: false });
-  expect(fleet.logs.map(({ fields }) => fields)).toMatchObject([{ field: 'fee' }]);
+  expect(await resultOf(fleet)).toEqual({ cents: 5, fee: 1, currency: 'EUR', hadFee: true });
+  expect(fleet.logs).toEqual([]);
 });
 
 test('a schema hands over constants and services, and keeps the fields of a service out of the history', async () => {

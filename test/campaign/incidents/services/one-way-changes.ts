@@ -10,7 +10,6 @@ import { call, pool, SITE_CONFIG } from './outside.js';
 export type Change =
   | 'result'
   | 'listed-patch'
-  | 'unlisted-patch'
   | 'step'
   | 'update'
   | 'field'
@@ -19,6 +18,7 @@ export type Change =
   | 'plugin'
   | 'key';
 
+const isFixed = process.env['RELEASE'] === 'fixed';
 const has = (change: Change): boolean => (process.env['CHANGES'] ?? '').split(',').includes(change);
 const Order = z.object({ id: z.string() });
 type Order = z.infer<typeof Order> & { currency?: string };
@@ -53,14 +53,14 @@ const definitions = [
     },
     has('listed-patch') ? { patches: { current: ['listed'] } } : {},
   ),
-  approvalWorkflow('unlisted-patch', async (flow) => {
-    if (has('unlisted-patch') && flow.patched('unlisted')) await check(flow);
-    await chargeOnApproval(flow);
-  }),
-  approvalWorkflow('step', async (flow) => {
-    if (has('step') && (process.env['RELEASE'] !== 'fixed' || flow.patched('check'))) await check(flow);
-    await chargeOnApproval(flow);
-  }),
+  approvalWorkflow(
+    'step',
+    async (flow) => {
+      if (has('step') && (!isFixed || flow.patched('check'))) await check(flow);
+      await chargeOnApproval(flow);
+    },
+    isFixed ? { patches: { current: ['check'] } } : {},
+  ),
   approvalWorkflow(
     'update',
     async (flow) => {

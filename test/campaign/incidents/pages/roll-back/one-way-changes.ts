@@ -36,7 +36,7 @@ export const changedWorkflows: Drill = {
   sections: [SECTION],
   service,
   async run(site) {
-    const changes: Change[] = ['result', 'listed-patch', 'unlisted-patch', 'step', 'update', 'field'];
+    const changes: Change[] = ['result', 'listed-patch', 'step', 'update', 'field'];
     await deploy(site, 'bad', changes);
     keepBooking(site);
     for (const change of changes) await order(site, change, 'early', change === 'field' ? { currency: 'JPY' } : {});
@@ -46,14 +46,13 @@ export const changedWorkflows: Drill = {
     await site.publish('amendments', 'update-early');
     const waiting = {
       'listed-patch-early': ['check', 'ask'],
-      'unlisted-patch-early': ['check', 'ask'],
       'step-early': ['check', 'ask'],
       'update-early': ['ask', 'amend'],
     };
     await site.expectEffects({ ...waiting, 'result-late': ['ask'], 'field-late': ['ask'] });
 
     const report = await site.run('CHANGES= pulsework rehearse', { mayFail: true });
-    for (const name of ['listed-patch', 'unlisted-patch', 'step', 'update']) assert.match(report, RegExp(`"${name}"`));
+    for (const name of ['listed-patch', 'step', 'update', 'field']) assert.match(report, RegExp(`"${name}"`));
     await deploy(site, 'previous', []);
     for (const change of changes) await approve(site, change, 'early');
     await site.untilStatus('step', 'step-early', 'blocked');
@@ -61,14 +60,13 @@ export const changedWorkflows: Drill = {
     await site.expectEffects({
       ...waiting,
       'result-early': ['ask', 'charge NaN'],
-      'field-early': ['ask', 'charge 30 EUR'],
+      'field-early': ['ask'],
     });
     requireRows(site, {
       "Changed the form of a step's result": 'Deploy a fix',
-      'Added a patch without listing it': 'Do not roll back',
       'Added a step without a patch': 'Do not roll back',
       'Added an update': 'Deploy a fix',
-      'Added an input field': 'Deploy a fix',
+      'Added an input field': 'Roll back',
     });
 
     await deploy(site, 'fixed', changes);
@@ -77,6 +75,7 @@ export const changedWorkflows: Drill = {
     await site.expectEffects({
       ...Object.fromEntries(Object.entries(waiting).map(([id, effects]) => [id, [...effects, 'charge 30']])),
       'result-late': ['ask', 'charge 30'],
+      'field-early': ['ask', 'charge 30 JPY'],
       'field-late': ['ask', 'charge 30 JPY'],
     });
   },
