@@ -156,7 +156,7 @@ test('doctor reports whether the cluster supports transactions', async ({ pulsar
 
 test('doctor only warns of the deleted topic of a trigger that the newest version has dropped', async ({ pulsar }) => {
   const { namespace, env } = await namespaceWith(pulsar, { autoTopicCreation: { allowAutoTopicCreation: false } });
-  const onFax = signalOn('faxes', { signal: 'paid', id: ({ key }) => key });
+  const onFax = signalOn('faxes', { signal: 'paid', id: ({ key }) => key! });
   const findingsOfFaxes = async (...triggersByVersion: WorkflowTrigger<never>[][]) => {
     const definitions = triggersByVersion.map((triggers, index) =>
       defineWorkflow({ name: 'order', version: index + 1, input: z.null(), triggers, run: async () => null }),

@@ -7,6 +7,7 @@ import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js'
 import { DecodeFailure, decodePayload } from '../../runtime/base/payload.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import type { WorkflowTrigger } from '../../workflow/define/triggers.js';
+import { isSkip } from '../../workflow/intake/trigger-address.js';
 import type { Inspection } from './inspection.js';
 import type { FoundMessage } from './message-search.js';
 import type { MessageStory } from './types.js';
@@ -73,7 +74,7 @@ async function triggeredIdOf(
   );
   if (payload instanceof DecodeFailure) throw payload.error;
   const { id, key, orderingKey, properties, publishTimeMs, eventTimeMs } = message;
-  return trigger.id({
+  const workflowId = trigger.id({
     id,
     originId,
     topic,
@@ -92,4 +93,5 @@ async function triggeredIdOf(
     position: formatSortablePosition(id),
     correlationId: properties[CORRELATION_ID_PROPERTY],
   });
+  return isSkip(workflowId) ? undefined : workflowId;
 }

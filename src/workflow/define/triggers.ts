@@ -6,13 +6,14 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
 import type { InitialPosition } from '../../core/message/subscription-spec.js';
 import { isTopic, topic, type Topic } from '../../core/message/topic.js';
+import type { Skip } from '../../core/outcome/outcome.js';
 
 /** The search attribute that holds the topic whose message started a workflow. */
 export const TRIGGER_TOPIC_SEARCH_ATTRIBUTE = 'pulsework.topic';
 
 interface TriggerOptions<P> {
-  /** Returns the workflow id, or undefined to ignore the message. */
-  readonly id: (message: Delivery<P>) => string | undefined;
+  /** Returns the workflow id, or `skip()` to ignore the message. Any other result makes it a dead letter. */
+  readonly id: (message: Delivery<P>) => string | Skip;
   /** @default `pulsework-workflow-<workflow name>` */
   readonly subscription?: string | undefined;
   /** Where a new subscription starts. @default as for handlers */
@@ -38,8 +39,8 @@ export interface SignalOnOptions<P> extends TriggerOptions<P> {
 export interface ResolveOnOptions<P> {
   /** The name that the workflow gives to `flow.callback`. */
   readonly callback: string;
-  /** Returns the `key` of the callback, or undefined to ignore the message. */
-  readonly key: (message: Delivery<P>) => string | undefined;
+  /** Returns the `key` of the callback, or `skip()` to ignore the message. Any other result makes it a dead letter. */
+  readonly key: (message: Delivery<P>) => string | Skip;
   /** @default `pulsework-callback-<workflow name>-<callback name>` */
   readonly subscription?: string | undefined;
   /** Where a new subscription starts. @default as for handlers */

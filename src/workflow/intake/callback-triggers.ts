@@ -2,6 +2,7 @@
 // so a worker that lacks the trigger never receives its messages.
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
+import type { Skip } from '../../core/outcome/outcome.js';
 import { replaySuffix } from '../../runtime/base/replay-marks.js';
 import { toStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
@@ -18,7 +19,8 @@ import {
 import { isChangedBySecondParse } from '../values/parsed-values.js';
 import { shortHash } from '../values/run-values.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
-import { messageIdentityOf, requireString } from './trigger-events.js';
+import { isSkip, requireAddress } from './trigger-address.js';
+import { messageIdentityOf } from './trigger-events.js';
 import { readByVersion, type TriggerSubscription } from './trigger-versions.js';
 
 export interface KeyedEvent {
@@ -58,22 +60,22 @@ export async function keyedEventOf(
   message: Delivery,
   encoded: () => EncodedPayload,
   publishedMs: number,
-): Promise<KeyedEvent | undefined> {
+): Promise<KeyedEvent | Skip> {
   const keyIds = new Set<string>();
+  let skipped: Skip | undefined;
   const results = await readByVersion(subscription, message, encoded, async ({ workflow, triggers }, own) => {
     for (const trigger of triggers) {
       try {
-        const key = trigger.key(own);
-        if (key === undefined) continue;
-        requireString('key', key);
-        keyIds.add(keyIdOf(trigger.callback, key));
+        const key = requireAddress('key', trigger.key(own));
+        if (isSkip(key)) skipped ??= key;
+        else keyIds.add(keyIdOf(trigger.callback, key));
       } catch (error) {
         if (trigger === subscription.first) throw error;
       }
     }
     return triggers[0] && { version: workflow.options.version, trigger: triggers[0], own };
   });
-  if (keyIds.size === 0) return undefined;
+  if (skipped !== undefined && keyIds.size === 0) return skipped;
   const newest = await answerOf(subscription.first, message);
   const olderValues: (KeyEventValue & { version: number })[] = [];
   for (const { version, trigger, own } of results.flatMap((each) => each ?? [])) {
@@ -110,7 +112,7 @@ export async function storeKeyedEvent(
     const added = await deps.records.callbackKeys.addEvent(name, keyId, { ...event, ...(audience && { audience }) });
     if (added === 'full') {
       return new Error(
-        `${MAX_BUFFERED_EVENTS} events with this key are already waiting for a callback; return undefined from "key" for events that no workflow needs`,
+        `${MAX_BUFFERED_EVENTS} events with this key are already waiting for a callback; return skip() from "key" for events that no workflow needs`,
       );
     }
     for (const id of added.notifiedIds) deps.wake({ name, id }, false);

@@ -3,6 +3,7 @@ import { describeValue } from '../../core/base/errors.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { MESSAGE_ID_PROPERTY } from '../../core/message/id-properties.js';
 import { FIRST_PUBLISH_TIME_PROPERTY } from '../../core/message/origin.js';
+import type { Skip } from '../../core/outcome/outcome.js';
 import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
 import { replaySuffix, reportSuppressed } from '../../runtime/base/replay-marks.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
@@ -13,6 +14,7 @@ import { anyVersionPermitsIdReuse } from './id-reuse.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import type { IntakeResult } from './intake-result.js';
 import { toStoredTriggerValue } from './rounded-values.js';
+import { isSkip, requireAddress } from './trigger-address.js';
 
 /** Stores the events of one message. @returns why one of them was rejected. @throws store errors */
 export async function storeTriggerEvents(
@@ -90,10 +92,9 @@ export async function eventOf(
   trigger: TriggerById,
   message: Delivery,
   { options }: DeclaredWorkflow,
-): Promise<EventMessage | undefined> {
-  const id = trigger.id(message);
-  if (id === undefined) return undefined;
-  requireString('id', id);
+): Promise<EventMessage | Skip> {
+  const id = requireAddress('id', trigger.id(message));
+  if (isSkip(id)) return id;
   if (trigger.kind === 'signal') {
     const eventId = (trigger.eventId ?? messageIdentityOf)(message);
     requireString('eventId', eventId);
@@ -139,7 +140,7 @@ function causeOf(message: Delivery): string | undefined {
   return `${messageIdentityOf(message)}/${properties[FIRST_PUBLISH_TIME_PROPERTY] ?? publishTimeMs}`;
 }
 
-export function requireString(name: string, value: unknown): void {
+function requireString(name: string, value: unknown): void {
   if (typeof value !== 'string' || value === '') {
     throw new TypeError(
       `the "${name}" function of a trigger must return a non-empty string, got ${describeValue(value)}`,

@@ -24,6 +24,7 @@ import {
 } from './callback-triggers.js';
 import type { CopySummary, ForwardingBacklogs } from './forwarding-backlog.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
+import { isSkip } from './trigger-address.js';
 import { messageIdentityOf, applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import { hashOfSchema } from './trigger-schemas.js';
 import {
@@ -325,7 +326,8 @@ async function applyCopyOfAnswer(
   const keyed = await decodeForTrigger(subscription.first, encoded)
     .then((payload) => keyedEventOf(subscription, withPayload(message, payload), () => encoded, copy.publishedMs))
     .catch(toError);
-  if (keyed === undefined || !('keyIds' in keyed)) return keyed;
+  if (isSkip(keyed)) return undefined;
+  if (!('keyIds' in keyed)) return keyed;
   return storeKeyedEvent(name, keyed, copy.isUnread ? undefined : { only: version }, deps);
 }
 

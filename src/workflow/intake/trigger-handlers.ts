@@ -4,7 +4,7 @@ import { shareReads } from '../../core/base/share-reads.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
 import type { TriggerTraits } from '../../core/handler/trigger-traits.js';
-import { poison, skip, success, defer, type Outcome } from '../../core/outcome/outcome.js';
+import { poison, skip, success, defer, type Outcome, type Skip } from '../../core/outcome/outcome.js';
 import type { Redact } from '../../core/outcome/redaction.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
@@ -20,6 +20,7 @@ import {
 import { outcomeOfStoreError } from './event-intake.js';
 import { ForwardingBacklogs } from './forwarding-backlog.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
+import { isSkip } from './trigger-address.js';
 import { applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import { guardAddedFields, withAddedInputFields } from './trigger-fields.js';
 import { planForwarding, forwardMessage, triggerRecordKey, type ForwardingPlan } from './trigger-forwarding.js';
@@ -118,7 +119,8 @@ async function handle(
     const reason = await storeTriggerEvents(name, events, message, deps);
     return reason === undefined ? { events } : poison(reason);
   };
-  return storeAndForward(name, readPlan, message, { ids, store }, deps);
+  const skipped = versions.find((each) => each.skipped !== undefined)?.skipped;
+  return storeAndForward(name, readPlan, message, { ids, skipped, store }, deps);
 }
 
 async function handleAnswer(
@@ -129,7 +131,7 @@ async function handleAnswer(
   deps: IntakeDependencies,
 ): Promise<Outcome> {
   const encoded = (): ArrivedMessage => encodedOf(message);
-  let keyed: KeyedEvent | undefined;
+  let keyed: KeyedEvent | Skip;
   try {
     // The producer's clock may be ahead.
     keyed = await keyedEventOf(subscription, message, encoded, Math.min(publishedMsOf(message), deps.clock.now()));
@@ -137,18 +139,21 @@ async function handleAnswer(
     return forwardUnread(name, readPlan, message, poison(toError(error)), deps);
   }
   const store: OwnVersions['store'] = async (targets) => {
-    if (keyed === undefined) return undefined;
+    if (isSkip(keyed)) return undefined;
     await guardAddedFields({ subscription, message, encoded }, [], targets.length > 0, deps);
     const reason = await storeKeyedEvent(name, keyed, targets.length > 0 ? { except: targets } : undefined, deps);
     return reason === undefined ? { events: [] } : poison(reason);
   };
-  return storeAndForward(name, readPlan, message, { ids: undefined, store }, deps);
+  const skipped = isSkip(keyed) ? keyed : undefined;
+  return storeAndForward(name, readPlan, message, { ids: undefined, skipped, store }, deps);
 }
 
 /** What a message means for the versions that this worker has. */
 interface OwnVersions {
   /** The workflows that the message addresses. Undefined for an answer, which has only a key. */
   readonly ids: readonly string[] | undefined;
+  /** Set if a trigger has ignored the message. */
+  readonly skipped: Skip | undefined;
   /**
    * @param targets the versions that receive a copy of the message
    * @returns an outcome if the message must go no further, and undefined if there is nothing to store
@@ -162,7 +167,7 @@ async function storeAndForward(
   name: string,
   readPlan: () => Promise<ForwardingPlan>,
   message: Delivery,
-  { ids, store }: OwnVersions,
+  { ids, skipped, store }: OwnVersions,
   deps: IntakeDependencies,
 ): Promise<Outcome> {
   try {
@@ -185,7 +190,7 @@ async function storeAndForward(
       }
     }
     if (stored !== undefined || targets.length > 0) return success();
-    return skip(`no trigger returned a ${ids === undefined ? 'key' : 'workflow id'}`);
+    return skipped ?? skip("the run's version has no trigger for this message");
   } catch (error) {
     return outcomeOfStoreError(error, deps);
   }

@@ -5,6 +5,7 @@
 import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
 import { revealRoundedIntegers } from '../../core/message/rounded-integers.js';
+import type { Skip } from '../../core/outcome/outcome.js';
 import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { decodePayload, DecodeFailure } from '../../runtime/base/payload.js';
@@ -14,6 +15,7 @@ import type { TriggerById, WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, type EventMessage, type InboxMessage } from '../events/event-message.js';
 import { takesSignal, type ValidationDependencies } from './event-validation.js';
 import { idReuseOf } from './id-reuse.js';
+import { isSkip } from './trigger-address.js';
 import { eventOf } from './trigger-events.js';
 import { withoutRepeatedTransform } from './trigger-transforms.js';
 
@@ -36,6 +38,8 @@ export type AnySubscription = TriggerSubscription<WorkflowTrigger>;
 
 export interface VersionEvents extends VersionTriggers {
   readonly events: readonly EventMessage[];
+  /** The result of the first trigger that has ignored the message. */
+  readonly skipped: Skip | undefined;
 }
 
 /** @param versions newest first */
@@ -124,18 +128,21 @@ export async function eventsByVersion(
 ): Promise<VersionEvents[]> {
   const results = await readByVersion(subscription, message, encoded, async ({ workflow, triggers }, own) => {
     const events: EventMessage[] = [];
+    let skipped: Skip | undefined;
     for (const trigger of triggers) {
       const event = await eventOf(trigger, own, workflow);
       const payload = { output: own.payload, readUnparsed: () => decodeWithoutSchema(trigger, encoded()) };
-      if (event !== undefined) events.push(await withoutRepeatedTransform(event, trigger, workflow, payload, logger));
+      if (isSkip(event)) skipped ??= event;
+      else events.push(await withoutRepeatedTransform(event, trigger, workflow, payload, logger));
     }
-    return events;
+    return { events, skipped };
   });
   // The newest triggers stand in for those that cannot read the message.
   return subscription.versions.map(({ workflow, triggers }, i) => ({
     workflow,
     triggers: results[i] === undefined ? [] : triggers,
-    events: results[i] ?? [],
+    events: results[i]?.events ?? [],
+    skipped: results[i]?.skipped,
   }));
 }
 

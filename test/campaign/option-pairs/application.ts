@@ -5,7 +5,7 @@
 import 'reflect-metadata';
 import { Container, decorate, inject, injectable } from 'inversify';
 import * as pulsework from 'pulsework';
-import { RuntimeRef, defer, defineHandler, hours, poison, retryAfter, success, topic } from 'pulsework';
+import { RuntimeRef, defer, defineHandler, hours, poison, retryAfter, skip, success, topic } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { inversifyResolver } from 'pulsework/inversify';
 import type { PulseworkConfig } from 'pulsework/operations';
@@ -239,7 +239,7 @@ function shipping({ style, row }: Application, services: Services) {
   const { orders, receipts, packing } = topicsOf(row);
   const { remote, ...policy } = optionsAt(row, 'step');
   const { triggers, publishes, ...declared } = optionsAt(row, 'workflow');
-  const id = ({ payload }: Order) => (payload.text === 'ok' ? 'triggered' : undefined);
+  const id = ({ payload }: Order) => (payload.text === 'ok' ? 'triggered' : skip('not ok'));
   const options = {
     ...declared,
     version: 1,

@@ -8,6 +8,7 @@ import {
   retry,
   retryAfter,
   seconds,
+  skip,
   success,
   table,
   topic,
@@ -84,7 +85,7 @@ export function openShop(settings: ShopSettings): { readonly config: PulseworkCo
     version: 1,
     input: z.object({ orderId: z.string() }),
     triggers: [
-      startOn(orders, { id: ({ payload }) => (isStolen(payload.orderId) ? undefined : payload.orderId) }),
+      startOn(orders, { id: ({ payload }) => (isStolen(payload.orderId) ? skip('stolen') : payload.orderId) }),
       onPayment,
     ],
     async run(flow, { orderId }) {

@@ -1,6 +1,6 @@
 // A series of releases of one application. Each makes one change to the release before it.
 import { z } from 'zod';
-import { topic } from '../../../src/index.js';
+import { skip, topic } from '../../../src/index.js';
 import { defineWorkflow, signalOn, startOn, type ExtendedFlow } from '../../../src/workflow.js';
 
 export const CHANGES = ['step', 'patch', 'version', 'schema', 'signal', 'trigger', 'limit', 'schedule'] as const;
@@ -42,7 +42,8 @@ function orderOf(name: string, version: number, changes: readonly Change[], reco
   const events = eventsOf(name);
   const signal = has('signal') ? 'settled' : 'paid';
   const on = (type: string) => ({
-    id: ({ payload }: { payload: { type: string; id: string } }) => (payload.type === type ? payload.id : undefined),
+    id: ({ payload }: { payload: { type: string; id: string } }) =>
+      payload.type === type ? payload.id : skip('another type'),
   });
   const input: z.ZodType<{ id: string; factor?: number }, { id: string }> = has('schema')
     ? z.object({ id: z.string(), factor: z.number().default(1) })

@@ -50,7 +50,7 @@ export const checkout = defineWorkflow({
   name: 'checkout',
   version: 1,
   input: z.null(),
-  triggers: [resolveOn(payments, { callback: 'payment', key: ({ key }) => key })],
+  triggers: [resolveOn(payments, { callback: 'payment', key: ({ key }) => key! })],
   run: async (flow) => (await flow.callback('payment', { key: flow.id })).result,
 });
 

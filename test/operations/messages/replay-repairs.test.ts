@@ -1,5 +1,5 @@
 // Repairs of workflows that take several replays, are interrupted, or meet other traffic.
-import { seconds, topic } from 'pulsework';
+import { seconds, skip, topic } from 'pulsework';
 import { Messages } from 'pulsework/operations';
 import { memoryWorkflowStore, signalOn, startOn, type WorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
@@ -29,8 +29,11 @@ describe('a trigger whose topic has starts and signals', () => {
     run: (flow) => flow.signal('refunded'),
     workflow: {
       triggers: [
-        startOn(bills, { id: ({ payload }) => (payload.cents < 0 ? undefined : payload.id) }),
-        signalOn(bills, { signal: 'refunded', id: ({ payload }) => (payload.cents < 0 ? payload.id : undefined) }),
+        startOn(bills, { id: ({ payload }) => (payload.cents < 0 ? skip('a refund') : payload.id) }),
+        signalOn(bills, {
+          signal: 'refunded',
+          id: ({ payload }) => (payload.cents < 0 ? payload.id : skip('no refund')),
+        }),
       ],
     },
   };

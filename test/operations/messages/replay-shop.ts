@@ -1,5 +1,5 @@
 // A shop whose handler "pricing" publishes the bills that start the workflow "pay".
-import { defineHandler, seconds, success, topic } from 'pulsework';
+import { defineHandler, seconds, skip, success, topic } from 'pulsework';
 import { memoryOutbox } from 'pulsework/testing';
 import { defineWorkflow, signalOn, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
@@ -28,7 +28,7 @@ export interface Setup {
 }
 
 export const idOf = ({ payload }: { readonly payload: { readonly id: string } }) =>
-  payload.id === 'ignored' ? undefined : payload.id;
+  payload.id === 'ignored' ? skip('ignored') : payload.id;
 export const waitsForever = (flow: ExtendedFlow) => flow.signal('never');
 
 export async function shop(setup: Setup = {}) {
@@ -56,7 +56,7 @@ export async function shop(setup: Setup = {}) {
     name: 'audit',
     version: 1,
     input: z.null(),
-    triggers: [signalOn(orders, { signal: 'paid', id: () => undefined })],
+    triggers: [signalOn(orders, { signal: 'paid', id: () => skip('ignored') })],
     run: async () => undefined,
   });
   const outbox = hasOutbox ? { outbox: memoryOutbox() } : {};

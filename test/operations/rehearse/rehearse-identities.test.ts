@@ -7,6 +7,7 @@ import {
   memoryIdempotencyStore,
   poison,
   seconds,
+  skip,
   success,
   topic,
   type IdempotencyStore,
@@ -30,10 +31,10 @@ describe('triggers', () => {
     defineWorkflow({
       ...{ name: 'loan', version, input: Loan },
       triggers: [
-        startOn(lent, { id: ({ payload }) => start(payload.id) }),
+        startOn(lent, { id: ({ payload }) => start(payload.id) ?? skip('ignored') }),
         signalOn(returned, {
           signal: 'back',
-          id: ({ payload }) => signal(payload.id),
+          id: ({ payload }) => signal(payload.id) ?? skip('ignored'),
           ...(eventId && { eventId: ({ payload }) => eventId(payload.id) ?? '' }),
         }),
       ],
@@ -98,7 +99,7 @@ describe('triggers', () => {
           ...{ name: 'loan', version: 1, input: Loan },
           triggers: [
             startOn(lent, { id: ({ payload }) => payload.id }),
-            resolveOn(returned, { callback: 'back', key: ({ payload }) => ofTrigger(payload.id) }),
+            resolveOn(returned, { callback: 'back', key: ({ payload }) => ofTrigger(payload.id) ?? skip('ignored') }),
           ],
           run: async (flow: ExtendedFlow, { id }) => (await flow.callback('back', { key: ofCallback(id) })).result,
         }),

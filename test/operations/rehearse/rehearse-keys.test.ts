@@ -1,5 +1,15 @@
 // The limits of the checks that compare ids, keys, inputs and load with those of the running release.
-import { days, defineHandler, idempotent, memoryIdempotencyStore, minutes, seconds, success, topic } from 'pulsework';
+import {
+  days,
+  defineHandler,
+  idempotent,
+  memoryIdempotencyStore,
+  minutes,
+  seconds,
+  skip,
+  success,
+  topic,
+} from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, resolveOn, signalOn, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, test } from 'vitest';
@@ -44,11 +54,14 @@ describe('the triggers of a loan', () => {
       version,
       input: z.unknown(),
       triggers: [
-        startOn(lent, { id: ({ payload }) => start(payload), input: ({ payload }) => input(payload) }),
+        startOn(lent, {
+          id: ({ payload }) => start(payload) ?? skip('ignored'),
+          input: ({ payload }) => input(payload),
+        }),
         ...Object.entries(back ? { back, noted: same } : {}).map(([signal, identify]) =>
           signalOn(signalsFrom, {
             signal,
-            id: ({ payload }) => identify(payload),
+            id: ({ payload }) => identify(payload) ?? skip('ignored'),
             ...(eventId && signal === 'back' && { eventId: ({ payload }) => eventId(payload)! }),
           }),
         ),
@@ -186,7 +199,7 @@ describe('the trigger of a callback', () => {
       name: 'loan',
       version,
       input: z.null(),
-      triggers: [resolveOn(returned, { callback: 'back', key: ({ payload }) => key(payload) })],
+      triggers: [resolveOn(returned, { callback: 'back', key: ({ payload }) => key(payload) ?? skip('ignored') })],
       async run(flow: ExtendedFlow) {
         await flow.callback('unkeyed');
         await (

@@ -1,5 +1,5 @@
 // The limits of the checks for topics that lose their producer or consumer. Each case lists all its findings.
-import { defineHandler, seconds, success, table, topic } from 'pulsework';
+import { defineHandler, seconds, skip, success, table, topic } from 'pulsework';
 import { memoryOutbox, type FleetRelease } from 'pulsework/testing';
 import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
@@ -25,7 +25,7 @@ const signalledBy = (source: typeof pages, signal: string) =>
       name: 'site',
       version: 1,
       input: z.null(),
-      triggers: [signalOn(source, { signal, id: () => undefined })],
+      triggers: [signalOn(source, { signal, id: () => skip('ignored') })],
       run: async () => undefined,
     }),
   );

@@ -16,6 +16,7 @@ import {
   retry,
   retryAfter,
   seconds,
+  skip,
   success,
   topic,
   type Delivery,
@@ -119,7 +120,9 @@ it.each([true, false])(
           name,
           version: 1,
           input: z.string(),
-          triggers: [startOn(orders, { id: ({ payload }) => (isOwn(payload) ? payload : undefined) })],
+          triggers: [
+            startOn(orders, { id: ({ payload }) => (isOwn(payload) ? payload : skip('of the other service')) }),
+          ],
           run: (flow, id) => flow.step('ship', () => shipped.push(id)),
         }),
       );

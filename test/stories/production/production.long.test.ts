@@ -6,6 +6,7 @@ import {
   poison,
   retryAfter,
   seconds,
+  skip,
   success,
   type Delivery,
   type HandlerOptions,
@@ -301,7 +302,7 @@ describe('move a workflow type to another database', () => {
     const here: string[] = [];
     const there: string[] = [];
     const triggered = (name: string, shipped: string[], isOwn: (id: string) => boolean) => {
-      const id = ({ payload }: Delivery<string>) => (isOwn(payload) ? payload : undefined);
+      const id = ({ payload }: Delivery<string>) => (isOwn(payload) ? payload : skip('of the other service'));
       return running(
         defineWorkflow({
           ...common,

@@ -141,7 +141,11 @@ it('a handler replay warns of "idReuse", and counts the runs that its outputs re
 
 it('"newest" keeps a run that has continued as new, unless its starts differ', async () => {
   const began: string[] = [];
-  @Workflow('plan', { version: 1, input: z.string(), triggers: [startOn(orders, { id: ({ payload }) => payload[0] })] })
+  @Workflow('plan', {
+    version: 1,
+    input: z.string(),
+    triggers: [startOn(orders, { id: ({ payload }) => payload[0]! })],
+  })
   class Plan {
     async run(flow: ExtendedFlow<Plan>, order: string): Promise<void> {
       if (order === 'next') return;

@@ -17,7 +17,7 @@ async function waiting(run = withTimeout, workers = 3) {
     name: 'job',
     version: 1,
     input: z.null(),
-    triggers: [resolveOn(answers, { callback: 'reply', key: ({ key }) => key })],
+    triggers: [resolveOn(answers, { callback: 'reply', key: ({ key }) => key! })],
     run: (flow) =>
       run(flow as ExtendedFlow, async (timeoutMs) => {
         const callback = await flow.callback('reply', { key: flow.id, timeoutMs });

@@ -21,7 +21,7 @@ const SENT = { cents: 100, fee: 30 };
 const everyone = (value: unknown) => ORDERS.map(() => value);
 
 const tokens = new Map<string, string>();
-const byKey = ({ key }: { readonly key?: string | undefined }) => key;
+const byKey = ({ key }: { readonly key?: string | undefined }) => key!;
 const payments = (payload: z.ZodType) => topic('payments', { payload });
 const publish = (fleet: TestFleet, key: string) => fleet.publish(topic('payments'), SENT, { key });
 const start = (fleet: TestFleet, id: string) => fleet.worker(1).workflows.start('job', { id, input: SENT });

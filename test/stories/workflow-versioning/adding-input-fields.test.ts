@@ -19,7 +19,7 @@ const paying = (input: WorkflowOptions['input'], options: Partial<WorkflowOption
       name: 'pay',
       version: 1,
       input,
-      triggers: [startOn(topic('salaries', { payload: input }), { id: ({ key }) => key })],
+      triggers: [startOn(topic('salaries', { payload: input }), { id: ({ key }) => key! })],
       ...options,
       async run(flow, salary) {
         flow.query('currency', () => 'EUR');

@@ -1,5 +1,5 @@
 // docs/guides/changing-contracts.md, "Change a trigger": old workers forward messages while a rollout is halfway.
-import { hours, minutes, seconds, topic } from 'pulsework';
+import { hours, minutes, seconds, skip, topic } from 'pulsework';
 import type { FleetRelease, TestFleet } from 'pulsework/testing';
 import {
   defineWorkflow,
@@ -181,7 +181,10 @@ test('a long rollback keeps a limited amount of payments in the store, and loses
   expect((await results(fleet)).map(String).toSorted()).toEqual([...stranded, ...handled]);
 });
 
-const toCustomer = signalOn(payments, { signal: 'settled', id: ({ properties }) => properties['customer'] });
+const toCustomer = signalOn(payments, {
+  signal: 'settled',
+  id: ({ properties }) => properties['customer'] ?? skip('no customer'),
+});
 const toCustomerAsPaid = { ...toCustomer, signal: 'paid' };
 
 test.each([

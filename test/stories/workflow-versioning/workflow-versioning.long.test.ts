@@ -1,5 +1,5 @@
 // docs/guides/workflow-versioning.md: each kind of change is rolled out, stopped halfway and rolled back.
-import { hours, minutes, seconds, topic } from 'pulsework';
+import { hours, minutes, seconds, skip, topic } from 'pulsework';
 import type { FleetRelease, TestFleet } from 'pulsework/testing';
 import {
   defineWorkflow,
@@ -50,9 +50,11 @@ const paidBy = (signal: string, options: Partial<WorkflowOptions>) =>
   order((flow) => flow.signal(signal).then(() => 'right'), options);
 
 const events = topic('order-events', { payload: z.object({ type: z.string(), id: z.string() }) });
-const placed = startOn(events, { id: ({ payload }) => (payload.type === 'placed' ? payload.id : undefined) });
+const placed = startOn(events, {
+  id: ({ payload }) => (payload.type === 'placed' ? payload.id : skip('another type')),
+});
 const paidAs = (signal: string) =>
-  signalOn(events, { signal, id: ({ payload }) => (payload.type === 'paid' ? payload.id : undefined) });
+  signalOn(events, { signal, id: ({ payload }) => (payload.type === 'paid' ? payload.id : skip('another type')) });
 const publish = (type: string) => (fleet: TestFleet, id: string) =>
   fleet.publish(events, { type, id }, { key: type + id });
 const newVersion = (first: ReturnType<typeof order>, second: ReturnType<typeof order>) => ({

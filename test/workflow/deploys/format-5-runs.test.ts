@@ -178,8 +178,8 @@ describe('a run with callbacks', () => {
         input: z.null(),
         signals: {},
         triggers: [
-          release.startOn('events', { id: () => undefined, input: () => null }),
-          ...(release === old ? [] : [release.resolveOn('events', { callback: 'paid', key: ({ key }) => key })]),
+          release.startOn('events', { id: () => 'unused', input: () => null }),
+          ...(release === old ? [] : [release.resolveOn('events', { callback: 'paid', key: ({ key }) => key! })]),
         ],
         async run(flow) {
           if (release === old) return flow.sleep('old', minutes(1));

@@ -78,7 +78,7 @@ describe('a pause from minute 2 to minute 8', () => {
       ).result;
       await forever(flow);
     };
-    const triggers = [resolveOn(answers, { callback: 'approval', key: ({ key }) => key })];
+    const triggers = [resolveOn(answers, { callback: 'approval', key: ({ key }) => key! })];
     const answer: Action = ({ fleet }) => fleet.publish(answers, 'yes', { key: 'k' });
     const { endingAt } = await play({ run, timeoutMs, triggers }, { ...PAUSE, 5: answer });
 

@@ -1,6 +1,6 @@
 // Random workflows with a timetable of outside calls. The generator chooses how each wait ends, and sets the time of its
 // call to match, so the decisions of an undisturbed run are known without a model of the engine.
-import { minutes, seconds, topic } from 'pulsework';
+import { minutes, seconds, skip, topic } from 'pulsework';
 import { WorkflowError, defineWorkflow, resolveOn, signalOn, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
@@ -116,12 +116,13 @@ export function programWorkflow(onEffect: (effect: Omit<Effect, 'atMs'>) => void
       ...NAMES.map((signal) =>
         signalOn(calls, {
           signal,
-          id: ({ payload }) => (payload.kind === 'message' && payload.name === signal ? payload.id : undefined),
+          id: ({ payload }) =>
+            payload.kind === 'message' && payload.name === signal ? payload.id : skip('another call'),
         }),
       ),
       resolveOn(calls, {
         callback: 'answer',
-        key: ({ payload }) => (payload.kind === 'callback' ? `${payload.id}/${payload.name}` : undefined),
+        key: ({ payload }) => (payload.kind === 'callback' ? `${payload.id}/${payload.name}` : skip('another call')),
       }),
     ],
     async run(flow: ExtendedFlow, input: Input): Promise<readonly Decision[]> {

@@ -33,7 +33,7 @@ onEveryStore('events reach their callbacks before, during and after the start of
     name: 'job',
     version: 1,
     input: z.null(),
-    triggers: [resolveOn(events, { callback: 'reply', key: ({ payload }) => payload.split(' ')[0] })],
+    triggers: [resolveOn(events, { callback: 'reply', key: ({ payload }) => payload.split(' ')[0]! })],
     async run(flow) {
       const next = async () => (await flow.callback('reply', { key: flow.id })).result;
       return [await next(), await next()];

@@ -1,5 +1,5 @@
 // Signals that arrive while a workflow ends, or after it has ended.
-import { defineHandler, poison, seconds, success, topic } from 'pulsework';
+import { defineHandler, poison, seconds, skip, success, topic } from 'pulsework';
 import { defineWorkflow, signalOn, startOn, type ExtendedHandle, type WorkflowStore } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
@@ -92,7 +92,7 @@ inVirtualTime(
         startOn(comments, { id }),
         signalOn(comments, {
           signal: 'comment',
-          id: ({ payload }) => (payload === 'start' ? undefined : 'ann'),
+          id: ({ payload }) => (payload === 'start' ? skip('no comment') : 'ann'),
           eventId: ({ payload }) => payload,
         }),
       ],

@@ -1,5 +1,5 @@
 // Which value a message of `resolveOn` gives to the runs of each version, and what happens after a rollback.
-import { minutes, seconds, skip, topic, type Plugin } from 'pulsework';
+import { minutes, seconds, skip, topic, type Plugin, type SkipOutcome } from 'pulsework';
 import { testFleet } from 'pulsework/testing';
 import { memoryWorkflowStore, resolveOn, signalOn, type WorkflowDefinition } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -8,11 +8,11 @@ import { triggerControllersOf, triggerRecordKey } from '../../../src/workflow/in
 import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
 import { main } from '../../support/workflow/deploys.js';
 
-type KeyOf = (message: { key: string | undefined }) => string | undefined;
+type KeyOf = (message: { key: string | undefined }) => string | SkipOutcome;
 
 const Paid = z.object({ cents: z.number() });
 const InEuros = Paid.transform(({ cents }) => ({ euros: cents / 100 }));
-const byKey: KeyOf = ({ key }) => key;
+const byKey: KeyOf = ({ key }) => key ?? skip('no key');
 
 interface Version {
   readonly version?: number;
@@ -104,7 +104,7 @@ it('a message without a key is skipped with that reason', async () => {
   await fleet.publish(topic('events'), { cents: 200 });
   await fleet.advanceBy(seconds(1));
 
-  expect(outcomes).toEqual([skip('no trigger returned a key')]);
+  expect(outcomes).toEqual([skip('no key')]);
 });
 
 describe('once a rolled back version has no room for copies', () => {

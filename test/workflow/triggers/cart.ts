@@ -1,18 +1,19 @@
 // A workflow that a topic starts and signals, for the tests of triggers.
-import { topic } from 'pulsework';
+import { skip, topic, type Delivery } from 'pulsework';
 import type { WorkflowTest } from 'pulsework/testing';
 import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export const items = topic('items', { payload: z.object({ user: z.string().optional(), item: z.string() }) });
+const userOf = ({ payload }: Delivery<{ readonly user?: string | undefined }>) => payload.user ?? skip('no user');
 export const cart = defineWorkflow({
   name: 'cart',
   version: 1,
   input: z.object({ user: z.string().optional() }),
   signals: { added: z.string().max(5) },
   triggers: [
-    startOn(items, { id: ({ payload }) => payload.user, attributes: ({ payload }) => ({ first: payload.item }) }),
-    signalOn(items, { signal: 'added', id: ({ payload }) => payload.user, payload: ({ payload }) => payload.item }),
+    startOn(items, { id: userOf, attributes: ({ payload }) => ({ first: payload.item }) }),
+    signalOn(items, { signal: 'added', id: userOf, payload: ({ payload }) => payload.item }),
   ],
   run: async (flow, { user }) => [user, await flow.signal('added'), await flow.signal('added')],
 });

@@ -14,9 +14,9 @@ import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { transportWith } from '../../support/fakes/transport-with.js';
 
-const onFax = signalOn('faxes', { signal: 'paid', id: ({ key }) => key });
-const onFaxAnswer = resolveOn('faxes', { callback: 'approval', key: ({ key }) => key });
-const onPayment = signalOn('payments', { signal: 'paid', id: ({ key }) => key });
+const onFax = signalOn('faxes', { signal: 'paid', id: ({ key }) => key! });
+const onFaxAnswer = resolveOn('faxes', { callback: 'approval', key: ({ key }) => key! });
+const onPayment = signalOn('payments', { signal: 'paid', id: ({ key }) => key! });
 
 /** The embedded broker creates every topic and has no permissions, so the transport rejects `faxes`. */
 async function startWorker(code: TransportError['code'], ...triggersByVersion: readonly WorkflowTrigger<never>[][]) {

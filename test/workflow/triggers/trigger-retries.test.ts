@@ -11,7 +11,7 @@ const order = defineWorkflow({
   name: 'order',
   version: 1,
   input: z.null(),
-  triggers: [signalOn(payments, { signal: 'paid', id: ({ key }) => key })],
+  triggers: [signalOn(payments, { signal: 'paid', id: ({ key }) => key! })],
   run: async (flow) => (await flow.signal('paid', { timeoutMs: seconds(10) })) ?? 'refunded',
 });
 

@@ -1,5 +1,5 @@
 // A trigger message reaches an old worker, although only the new version can read it or find its workflow.
-import { minutes, seconds, topic } from 'pulsework';
+import { minutes, seconds, skip, topic, type SkipOutcome } from 'pulsework';
 import { testFleet } from 'pulsework/testing';
 import { memoryWorkflowStore, resolveOn, signalOn, startOn, type WorkflowDefinition } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -36,11 +36,11 @@ async function halfway(before: WorkflowDefinition[], after: WorkflowDefinition[]
 const all = (value: unknown) => KEYS.map(() => value);
 
 describe('the answer to a callback', () => {
-  const answeredBy = (version: number, payload: z.ZodType, key: (message: never) => string | undefined) =>
+  const answeredBy = (version: number, payload: z.ZodType, key: (message: never) => string | SkipOutcome | undefined) =>
     main(async (flow) => (await flow.callback('paid', { key: flow.id })).result.then(() => `version ${version}`), {
       version,
       triggers: [
-        resolveOn(topic('others'), { callback: 'refunded', key: ({ key: own }) => own }),
+        resolveOn(topic('others'), { callback: 'refunded', key: ({ key: own }) => own! }),
         resolveOn(topic('events', { payload }), { callback: 'paid', key: key as never }),
       ],
     });
@@ -59,9 +59,9 @@ describe('the answer to a callback', () => {
     expect(await resultsAfter((reference) => ({ reference }))).toEqual(all('version 2'));
   });
 
-  it('is dropped if neither version finds a key', async () => {
-    const old = answeredBy(1, z.any(), byOrder);
-    const next = answeredBy(2, z.any(), ({ payload }: Message) => payload['reference']);
+  it('is dropped if both versions skip it', async () => {
+    const old = answeredBy(1, z.any(), ({ payload }: Message) => payload['order'] ?? skip('no order'));
+    const next = answeredBy(2, z.any(), ({ payload }: Message) => payload['reference'] ?? skip('no reference'));
     const { fleet, startAll, resultsAfter } = await halfway([old], [old, next]);
     await startAll();
 
@@ -108,13 +108,16 @@ describe('the answer to a callback', () => {
 
 it('a signal reaches the new version if only its id function finds the workflow', async () => {
   const events = topic('events', { payload: z.any() });
-  const signalledBy = (version: number, id: (message: { payload: Record<string, string> }) => string | undefined) =>
+  const signalledBy = (version: number, id: (message: { payload: Record<string, string> }) => string) =>
     main((flow) => flow.signal('paid').then(() => version), {
       version,
       triggers: [signalOn(events, { signal: 'paid', id })],
     });
-  const old = signalledBy(1, ({ payload }) => payload['order']);
-  const { startAll, resultsAfter } = await halfway([old], [old, signalledBy(2, ({ payload }) => payload['reference'])]);
+  const old = signalledBy(1, ({ payload }) => payload['order']!);
+  const { startAll, resultsAfter } = await halfway(
+    [old],
+    [old, signalledBy(2, ({ payload }) => payload['reference']!)],
+  );
   await startAll();
 
   expect(await resultsAfter((reference) => ({ reference }))).toEqual(all(2));
@@ -125,7 +128,7 @@ describe('a start with a field that only the new release keeps', () => {
     main(async (_, given) => given, {
       input,
       triggers: [
-        startOn(topic('events', { payload: input }), { id: ({ key }) => key, input: ({ payload }) => payload }),
+        startOn(topic('events', { payload: input }), { id: ({ key }) => key!, input: ({ payload }) => payload }),
       ],
     });
   const rollOut = () => halfway([startedBy(Order)], [startedBy(Order.extend({ fee: z.number().optional() }))]);

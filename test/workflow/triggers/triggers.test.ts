@@ -29,7 +29,7 @@ it('a trigger logs a start that it ignores because the id exists, unless the mes
     name: 'greet',
     version: 1,
     input: z.unknown(),
-    triggers: [startOn(items, { id: ({ payload }) => payload.user })],
+    triggers: [startOn(items, { id: ({ payload }) => payload.user! })],
     run: async () => undefined,
   });
   await using test = await testWorkflow([cart, greet], { logger: { debug: drop, info, warn: drop, error: drop } });
@@ -46,7 +46,7 @@ it.each(['worker', 'store'])(
       name: 'wait',
       version: 1,
       input: z.null(),
-      triggers: [signalOn(items, { signal: 'added', id: ({ payload }) => payload.user })],
+      triggers: [signalOn(items, { signal: 'added', id: ({ payload }) => payload.user! })],
       run: (flow) => flow.signal('added', { timeoutMs: minutes(1) }),
     });
     await using test = await testWorkflow(wait);
@@ -73,7 +73,7 @@ it("triggers that do not match the workflow's definition are rejected", async ()
       // @ts-expect-error the payload is not a number
       startOn(items, { id: () => '1' }),
       startOn(items, { id: () => '2', input: ({ payload }) => payload.item.length }),
-      startOn('numbers', { id: ({ key }) => key }),
+      startOn('numbers', { id: ({ key }) => key! }),
       signalOn(items, { signal: 'added', id: () => '1' }),
     ],
     run: async () => undefined,
@@ -109,7 +109,7 @@ it.each([
   test.broker.createSubscription('items', 'retention');
   await add(test, 'ann', 'tea');
   await test.restart(
-    defineWorkflow({ ...greet, triggers: [startOn(items, { id: ({ payload }) => payload.user, initialPosition })] }),
+    defineWorkflow({ ...greet, triggers: [startOn(items, { id: ({ payload }) => payload.user!, initialPosition })] }),
   );
   await add(test, 'bob', 'tea');
 

@@ -100,7 +100,7 @@ it('a batch leaves out a signal that does not match a schema which a deploy has 
 
 it('a callback stays open after an answer from a topic that does not match its schema', async () => {
   const answers = topic('answers', { payload: z.any() });
-  const triggers = [resolveOn(answers, { callback: 'quote', key: ({ key }) => key })];
+  const triggers = [resolveOn(answers, { callback: 'quote', key: ({ key }) => key! })];
   const run: Code = async (flow) => (await flow.callback('quote', { key: 'k', payload: z.number() })).result;
   const answer =
     (value: unknown): Action =>

@@ -74,7 +74,7 @@ it.each<[string, z.ZodType, string[]]>([
 
 const Order = z.object({ amount: z.number().transform((euros) => euros * 100) });
 const orders = topic('orders', { payload: Order });
-const id = ({ key }: { readonly key?: string | undefined }) => key;
+const id = ({ key }: { readonly key?: string | undefined }) => key!;
 const copy = ({ payload }: { readonly payload: object }) => ({ ...payload });
 
 it.each<[string, string[], Partial<WorkflowOptions>, Run?]>([

@@ -2,7 +2,7 @@
 import { toError } from '../../../core/base/errors.js';
 import { pluralizeCount } from '../../../core/base/pluralize.js';
 import type { CallbackTrigger } from '../../../workflow/define/triggers.js';
-import { requireString } from '../../../workflow/intake/trigger-events.js';
+import { isSkip, requireAddress } from '../../../workflow/intake/trigger-address.js';
 import { recordNameOf } from '../../../workflow/records/record-kinds.js';
 import { hasCallbackKey } from '../base/callback-key-lookup.js';
 import { latestOf, type IdentityCheck } from './identity-check.js';
@@ -20,10 +20,8 @@ export function createCallbackKeyCheck(
     async add(delivery, { publishTimeMs }, isHandled) {
       for (const trigger of triggers) {
         try {
-          const key = trigger.key(delivery);
-          if (key === undefined) continue;
-          requireString('key', key);
-          if (isHandled) keyed.push({ callback: trigger.callback, key, publishTimeMs });
+          const key = requireAddress('key', trigger.key(delivery));
+          if (isHandled && !isSkip(key)) keyed.push({ callback: trigger.callback, key, publishTimeMs });
         } catch (error) {
           if (trigger === triggers[0]) return `a trigger threw: ${toError(error).message}`;
         }

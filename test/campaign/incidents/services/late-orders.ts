@@ -1,5 +1,5 @@
 // The workflows and schedules that docs/guides/late-workflows.md names.
-import { fixedBackoff, topic } from 'pulsework';
+import { fixedBackoff, skip, topic, type SkipOutcome } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { defineWorkflow, scheduledTime, signalOn, startOn } from 'pulsework/workflow';
@@ -13,10 +13,10 @@ const PRICE_CENTS = 1_000;
 const startOnTopic = (name: string) => [startOn(topic<string>(name), { id: ({ payload }) => payload })];
 
 /** The triggers of the first release throw for some orders, and ignore others. */
-function orderIdOf({ payload: { orderId } }: { payload: z.infer<typeof Order> }): string | undefined {
+function orderIdOf({ payload: { orderId } }: { payload: z.infer<typeof Order> }): string | SkipOutcome {
   if (RELEASE !== 'first') return orderId;
   if (orderId.startsWith('rejected')) throw new Error('the trigger has a bug');
-  return orderId.startsWith('ignored') ? undefined : orderId;
+  return orderId.startsWith('ignored') ? skip('the trigger has a bug') : orderId;
 }
 
 const checkout = defineWorkflow({
