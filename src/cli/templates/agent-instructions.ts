@@ -28,7 +28,8 @@ A workflow's code is replayed from its history, and the replay skips finished st
 - A \`catch\` block must rethrow every error that it does not expect, because
   cancellations and deadlines are errors too.
 - To add, remove, rename or reorder the steps of a deployed workflow, use \`flow.patched\`
-  or a new \`version\`. Read \`node_modules/pulsework/docs/guides/workflow-versioning.md\`.
+  with its name in \`patches.current\`, or a new \`version\`.
+  Read \`node_modules/pulsework/docs/guides/workflow-versioning.md\`.
 - Test workflows with \`strict: true\` and \`stepResults\`, and commit \`step-results.json\`.
 - Within a version, a step must return what it returned before. Accept a changed result
   only if the code also handles the old one, which waiting runs hold.

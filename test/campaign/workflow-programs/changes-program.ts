@@ -8,7 +8,7 @@ export interface Try {
 
 export type Line = { readonly id: string } & (
   | { readonly kind: 'step'; readonly isUndoable: boolean; readonly isSlow: boolean; readonly failures: number }
-  /** An `initial` patch is removed by a deploy, a `step` patch is added, and a `price` patch comes and goes. */
+  /** An `initial` patch is removed by a deploy, and a `step` or `price` patch is added. */
   | { readonly kind: 'patch'; readonly change: 'initial' | 'step' | 'price' }
   | { readonly kind: 'child'; readonly failures: number }
   /** Runs parallel steps and catches all their failures. It then goes on with a fallback, or alerts and throws. */

@@ -25,6 +25,7 @@ import { replayHistory } from 'pulsework/testing';
 import type { WorkflowHistory } from 'pulsework/workflow';
 import { Workflows, defineWorkflow, remoteStep, stepResult } from 'pulsework/workflow';
 import { z } from 'zod';
+import { listedPatches } from '../listed-patches.js';
 import { postgresStores, sqliteStores } from './stores.js';
 
 const [mode, dir = '', url, schema = ''] = process.argv.slice(2);
@@ -71,6 +72,7 @@ const order = defineWorkflow({
   name: 'order',
   version: 1,
   input: z.string(),
+  ...listedPatches({ current: ['first-change'] }),
   async run(flow, kind): Promise<string> {
     if (kind === 'continuing') return flow.continueAsNew('sleeping');
     const uuid = flow.uuid();

@@ -4,6 +4,7 @@ import { hours, minutes, poison, retryAfter, topic } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { defineWorkflow, scheduledTime, signalOn, startOn, type RunningStep } from 'pulsework/workflow';
 import { z } from 'zod';
+import { listedPatches } from '../listed-patches.js';
 
 export const writing = process.argv[2] === 'write';
 
@@ -47,6 +48,7 @@ export const order = defineWorkflow({
     startOn(placed, { id: ({ payload }) => payload }),
     signalOn(paid, { signal: 'go', id: ({ payload }) => payload }),
   ],
+  ...listedPatches({ current: ['first-change'] }),
   async run(flow, kind): Promise<string> {
     if (kind === 'continuing') return flow.continueAsNew('sleeping');
     const uuid = flow.uuid();

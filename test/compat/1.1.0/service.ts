@@ -5,6 +5,7 @@ import { Runtime, hours, minutes, poison, systemClock, type Clock, type Plugin }
 import { embedded } from 'pulsework/embedded';
 import { Workflows, defineWorkflow } from 'pulsework/workflow';
 import { z } from 'zod';
+import { listedPatches } from '../listed-patches.js';
 import { postgresStores, sqliteStores } from '../0.0.0/stores.js';
 
 const [mode, dir = '', url, schema = ''] = process.argv.slice(2);
@@ -33,6 +34,7 @@ const recorded = defineWorkflow({
   version: 1,
   input: Price,
   signals: { price: Price, go: z.null() },
+  ...listedPatches({ current: ['price'], retired: ['fee'] }),
   updates: { bid: { input: z.number() } },
   async run(flow, input) {
     const bids: unknown[] = [];

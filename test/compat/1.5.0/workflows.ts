@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { poison } from 'pulsework';
 import { defineWorkflow } from 'pulsework/workflow';
 import { z } from 'zod';
+import { listedPatches } from '../listed-patches.js';
 
 export const writing = process.argv[2] === 'write';
 /** The steps and handlers that ran in this process. */
@@ -23,6 +24,7 @@ const plain = { version: 1, input: z.null() };
 export const estimate = defineWorkflow({
   ...plain,
   name: 'estimate',
+  ...listedPatches({ current: ['fee'] }),
   async run(flow) {
     const step = flow.step(
       'look up',

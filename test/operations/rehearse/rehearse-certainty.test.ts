@@ -19,12 +19,13 @@ interface Facts {
 /** The code after the wait. */
 type Finish = (flow: ExtendedFlow, facts: Facts) => unknown;
 
-const lending = (finish: Finish) =>
+const lending = (finish: Finish, current?: string[]) =>
   running(
     defineWorkflow({
       name: 'loan',
       version: 1,
       input: Loan,
+      ...(current && { patches: { current } }),
       async run(flow: ExtendedFlow, loan) {
         const fee = await flow.step('fee', () => 30);
         return finish(flow, { loan, fee, decision: await flow.signal('decided', { payload: Decision }) });
@@ -93,7 +94,7 @@ test('an unchanged release passes although it sends NaN in a message that the br
 test('a patch that the waiting runs would take fails if it cannot read their stored values', async () => {
   const fleet = await busyBank(lending((_, { fee }) => fee));
   const patched = (read: (fee: number) => number) =>
-    lending((flow, { fee }) => (flow.patched('double') ? 2 * read(fee) : fee));
+    lending((flow, { fee }) => (flow.patched('double') ? 2 * read(fee) : fee), ['double']);
   expect(await verdictOf(fleet, patched(centsOf))).toMatchObject(fails(/NaN.*"cents".*step "fee"/));
   expect(await verdictOf(fleet, patched(Number))).toMatchObject(passes());
 });

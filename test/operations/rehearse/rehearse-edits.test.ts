@@ -226,7 +226,7 @@ test('the runs from before a retired patch are not replayed, but later ones that
       if (flow.id !== 'bypass') for (const name of names) flow.patched(name);
       await flow.signal('go');
     };
-  const fleet = await startFleet(configOf(patching('tax')), 1);
+  const fleet = await startFleet(configOf({ run: patching('tax'), patches: { current: ['tax'] } }), 1);
   async function run(...names: string[]) {
     for (const id of names) {
       await fleet.workflows.start('order', { id, input: {} });
@@ -234,7 +234,7 @@ test('the runs from before a retired patch are not replayed, but later ones that
     }
   }
   await run('old-1', 'old-2');
-  await fleet.deploy(configOf(patching('tax', 'tip')));
+  await fleet.deploy(configOf({ run: patching('tax', 'tip'), patches: { current: ['tax', 'tip'] } }));
   await run('new', 'bypass', 'open');
 
   const { checked } = await expectFindings(

@@ -1,7 +1,7 @@
 // Small tools for tests of workflow workers.
 import { PulseworkError, hours } from 'pulsework';
 import type { EmbeddedBroker } from 'pulsework/embedded';
-import { defineWorkflow, type ExtendedFlow, type WorkflowStore } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow, type WorkflowOptions, type WorkflowStore } from 'pulsework/workflow';
 import { z } from 'zod';
 import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
 import { storeWith } from './store-with.js';
@@ -9,8 +9,8 @@ import { storeWith } from './store-with.js';
 /** With these options, a test hangs if it depends on a scan or a lease renewal. */
 export const NO_SCANS = { scanIntervalMs: hours(1), leaseMs: hours(3) };
 
-export const define = (name: string, run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>) =>
-  defineWorkflow({ name, version: 1, input: z.any(), run });
+export const define = (name: string, run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>, patches?: WorkflowOptions['patches']) =>
+  defineWorkflow({ name, version: 1, input: z.any(), ...(patches && { patches }), run });
 
 /** Like `promise.finally(cleanUp)`, whose type does not allow asynchronous cleanup. */
 export async function withCleanup<T>(promise: Promise<T>, cleanUp: () => Promise<unknown>): Promise<T> {

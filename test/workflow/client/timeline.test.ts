@@ -7,7 +7,7 @@ import { expect, it } from 'vitest';
 import { z } from 'zod';
 
 const define = (name: string, run: (flow: ExtendedFlow) => Promise<unknown>) =>
-  defineWorkflow({ name, version: 1, input: z.null(), run: (flow) => run(flow) });
+  defineWorkflow({ name, version: 1, input: z.null(), patches: { current: ['longer'] }, run: (flow) => run(flow) });
 const soon = { redelivery: { backoff: fixedBackoff(seconds(2)), maxDeliveries: 2 } };
 
 const child = define('ship', async (flow) => flow.sleep('on its way', days(2)));

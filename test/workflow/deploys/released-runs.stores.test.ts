@@ -12,11 +12,6 @@ import { hasCommit, releasedPackage, type Package } from '../../support/workflow
 import { storeOfRelease } from '../../support/workflow/two-releases.js';
 
 const OPTIONS = { scanIntervalMs: 200 };
-/**
- * A run with an undeclared patch waits a minute for the stopped release that announced the patch. Workers that scan this
- * rarely announce nothing, so the next worker finds the store as it is after that minute.
- */
-const UNANNOUNCED = { scanIntervalMs: 180_000 };
 const ignore = (): void => undefined;
 let released: Package;
 
@@ -24,14 +19,13 @@ async function onRelease(
   fleet: Fleet,
   run: (flow: ExtendedFlow) => Promise<unknown>,
   body: (handle: ExtendedHandle) => Promise<void>,
-  options = OPTIONS,
 ): Promise<void> {
   const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
   const runtime = await released.Runtime.start({ transport: embedded({ broker: fleet.broker }), handlers: [], logger });
   try {
     const definitions = [released.defineWorkflow({ name: 'main', version: 1, input: z.any(), run })];
     const store = storeOfRelease(released, fleet.newStore());
-    const workflows = await released.Workflows.start({ runtime, store, definitions, ...options });
+    const workflows = await released.Workflows.start({ runtime, store, definitions, ...OPTIONS });
     await body(await workflows.start('main', { id: 'A', input: null }));
   } finally {
     await runtime.close();
@@ -90,14 +84,9 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
       const values = [!asks || flow.patched('fee'), flow.patched('price'), flow.uuid()];
       return [await flow.step('quote', () => values), await flow.signal('go').then(() => values)];
     };
-    // The integration tests wait for the real minute after the last release, which a rolling deploy can meet.
-    await onRelease(
-      fleet,
-      code(true),
-      (handle) => fleet.waitsFor(handle, 'go'),
-      isPostgresRun() && release === LAST_RELEASE ? OPTIONS : UNANNOUNCED,
-    );
-    const handle = (await fleet.worker([define('main', code(false))], OPTIONS)).workflows.handle('main', 'A');
+    await onRelease(fleet, code(true), (handle) => fleet.waitsFor(handle, 'go'));
+    const patches = { current: ['price'], retired: ['fee'] };
+    const handle = (await fleet.worker([define('main', code(false), patches)], OPTIONS)).workflows.handle('main', 'A');
     await handle.signal('go');
 
     const [quoted, charged] = (await handle.result()) as unknown[];

@@ -1,7 +1,7 @@
 // Replay detects workflow code that no longer matches its journal.
 import { minutes, seconds } from 'pulsework';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
-import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow, type WorkflowOptions } from 'pulsework/workflow';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
@@ -11,6 +11,8 @@ function version(number: number, run: (flow: ExtendedFlow) => Promise<unknown>) 
 }
 
 const job = (run: (flow: ExtendedFlow) => Promise<unknown>) => version(1, run);
+const patchedJob = (patches: WorkflowOptions['patches'], run: (flow: ExtendedFlow) => Promise<unknown>) =>
+  defineWorkflow({ name: 'job', version: 1, input: z.null(), patches, run });
 const START = { id: '1', input: null };
 const nap = (flow: ExtendedFlow) => flow.sleep('nap', minutes(1));
 const old = job(async (flow) => {
@@ -120,7 +122,7 @@ it('replayHistory fails if the replayed code returns a different result than the
 });
 
 it('flow.patched takes the old path in a workflow that passed that point before the patch, and the new path otherwise', async () => {
-  const patched = job(async (flow) => {
+  const patched = patchedJob({ current: ['check-address', 'insure'] }, async (flow) => {
     await flow.step('charge', () => 1);
     if (flow.patched('check-address')) await flow.step('check', () => 'ok');
     await nap(flow);
@@ -149,12 +151,12 @@ it('flow.patched takes the old path in a workflow that passed that point before 
 });
 
 it('a flow.patched call can be removed once no older workflow is left', async () => {
-  const patched = job(async (flow) => {
+  const patched = patchedJob({ current: ['check'] }, async (flow) => {
     if (flow.patched('check')) await flow.step('check', () => 1);
     await nap(flow);
     return 'ended';
   });
-  const after = job(async (flow) => {
+  const after = patchedJob({ retired: ['check'] }, async (flow) => {
     await flow.step('check', () => 1);
     await nap(flow);
     return 'ended';

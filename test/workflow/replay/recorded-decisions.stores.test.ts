@@ -168,7 +168,7 @@ inVirtualTime('removing a patch changes neither the next patch nor random values
     main((flow) => {
       const seen = [!asks || flow.patched('fee'), flow.patched('price'), flow.uuid(), flow.random()];
       return twice(flow, () => seen);
-    });
+    }, { patches: asks ? { current: ['fee', 'price'] } : { current: ['price'], retired: ['fee'] } });
   const workflow = await started(fleet, [code(true)]);
   await workflow.deploy(code(false));
 
@@ -178,7 +178,7 @@ inVirtualTime('removing a patch changes neither the next patch nor random values
 inVirtualTime('a parent cancels its child after a patch is removed', async (fleet) => {
   const ends: string[] = [];
   const child = define('child', (flow) => flow.signal('never').finally(() => ends.push(flow.id)));
-  const code = (asks: boolean) => main(async (flow) => (!asks || flow.patched('review')) && flow.child(child, null));
+  const code = (asks: boolean) => main(async (flow) => (!asks || flow.patched('review')) && flow.child(child, null), { patches: { [asks ? 'current' : 'retired']: ['review'] } });
   const workflow = await started(fleet, [code(true), child]);
   await workflow.deploy(code(false), child);
   await workflow.handle.cancel();
@@ -187,22 +187,13 @@ inVirtualTime('a parent cancels its child after a patch is removed', async (flee
   expect(ends).toEqual(['main/A/1/0']);
 });
 
-inVirtualTime('a worker warns once about a patch that its code does not know', async (fleet) => {
-  const code = (asks: boolean) => main((flow) => (asks && flow.patched('price'), twice(flow, () => 1)));
-  const workflow = await started(fleet, [code(true)]);
-  await workflow.deploy(code(false));
-  await workflow.outcome();
-
-  expect(fleet.logs).toEqual([expect.stringContaining('has a patch that the code does not ask for')]);
-});
-
 inVirtualTime('a patch does not apply in a handler that has already run', async (fleet) => {
   const code = (asks: boolean) =>
     main(async (flow) => {
       const fees: number[] = [];
       flow.onSignal('pay', (name) => void fees.push(asks && flow.patched(String(name)) ? 2 : 1));
       return flow.signal('close').then(() => fees);
-    });
+    }, { patches: { current: ['first', 'second'] } });
   const workflow = await started(fleet, [code(false)]);
   await workflow.signal('pay', 'first');
   await workflow.deploy(code(true));
@@ -222,7 +213,7 @@ inVirtualTime('a patch unblocks a workflow whose other branch went on, and a ret
       const city = await flow.step('locate', located);
       await other;
       return flow.step('ship', () => (flow.run === 1 ? poison('down') : city));
-    });
+    }, { patches: { current: ['fix'] } });
   const workflow = await started(fleet, [code(false)]);
   expect(await workflow.outcome()).toMatch(/^blocked/);
   await workflow.deploy(code(true));

@@ -202,7 +202,7 @@ inVirtualTime('a patch applies to the failed step of a retry, but does not repea
       if (asks && flow.patched('check')) await flow.step('check', () => undefined);
       await flow.publish('out', 'receipt');
       return asks && flow.patched('courier') ? 'by courier' : ship(flow);
-    });
+    }, { patches: { current: ['check', 'courier'] } });
   const workflow = await started(fleet, [code(false)]);
   await workflow.deploy(code(true));
   await workflow.retry();
@@ -367,7 +367,7 @@ inVirtualTime('a patch does not make a retry start a child from its beginning', 
     main(async (flow) => {
       if (asks && flow.patched('check')) await flow.step('check', () => undefined);
       return flow.child(billing, flow.uuid());
-    });
+    }, { patches: { current: ['check'] } });
   const workflow = await started(fleet, [code(false), billing]);
   await workflow.outcome();
   isDown = false;

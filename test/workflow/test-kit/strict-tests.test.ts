@@ -15,7 +15,7 @@ import { z } from 'zod';
 type Definition = WorkflowsOptions['definitions'][number];
 
 const order = (run: (flow: ExtendedFlow) => Promise<unknown>) =>
-  defineWorkflow({ name: 'order', version: 1, input: z.null(), run });
+  defineWorkflow({ name: 'order', version: 1, input: z.null(), patches: { current: ['discount'] }, run });
 const configOf = (definition: Definition) => ({
   workflows: { store: memoryWorkflowStore(), definitions: [definition] },
 });
