@@ -5,7 +5,7 @@ import type { ExtendedFlow, ExtendedHandle } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe, expect } from 'vitest';
 import { z } from 'zod';
 import { LAST_RELEASE, STABLE_RELEASES } from '../../compat/stored-data.js';
-import { isPostgresRun, onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
+import { onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { hasCommit, releasedPackage, type Package } from '../../support/workflow/released-package.js';
@@ -67,9 +67,8 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
             await expect(handle.result()).rejects.toThrow('down');
             if (releasedRetries > 0) await expect(handle.retry().then(() => handle.result())).rejects.toThrow('down');
           },
-          UNANNOUNCED,
         );
-        const handle = (await fleet.worker([define('main', run)], OPTIONS)).workflows.handle('main', 'A');
+        const handle = (await fleet.worker([define('main', run, { current: ['new'] })], OPTIONS)).workflows.handle('main', 'A');
         if (releasedRetries === 0) await expect(handle.retry().then(() => handle.result())).rejects.toThrow('down');
         await handle.retry();
 
@@ -96,7 +95,7 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
 
   if (release === LAST_RELEASE) {
     onEveryStore('a current run finishes on the release after a rollback', async (fleet) => {
-      const first = await fleet.worker([define('main', quoteAndWait)], OPTIONS);
+      const first = await fleet.worker([define('main', quoteAndWait, { current: ['price'] })], OPTIONS);
       await fleet.waitsFor(await first.workflows.start('main', { id: 'A', input: null }), 'go');
       await first.runtime.drain();
       await onRelease(fleet, quoteAndWait, async (handle) => {
