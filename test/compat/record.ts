@@ -20,7 +20,10 @@ const service = [
   `data:text/javascript,${anonymous}`,
   ...(await bundledProgram(releaseFile(release, 'service.ts'), join(checkout, 'tsconfig.json'))),
 ];
-const options = { encoding: 'utf8', env: { ...process.env, PULSEWORK_LOG_LEVEL: 'silent', IS_RECORDING: 'true' } } as const;
+const options = {
+  encoding: 'utf8',
+  env: { ...process.env, PULSEWORK_LOG_LEVEL: 'silent', IS_RECORDING: 'true' },
+} as const;
 
 const server = await PostgresServer.start();
 try {

@@ -58,7 +58,12 @@ function invalidChunkError(message: string): WorkflowError {
 }
 
 /** @param id random, and shared by the batches of one write */
-export function toStreamBatches(items: readonly StreamItem[], record: WorkflowRecord, id: string, atMs: number): StreamBatch[] {
+export function toStreamBatches(
+  items: readonly StreamItem[],
+  record: WorkflowRecord,
+  id: string,
+  atMs: number,
+): StreamBatch[] {
   const groups: StreamItem[][] = [];
   let bytes = Infinity;
   for (const item of items) {

@@ -41,7 +41,8 @@ export async function findMissingRelease(
   const missing = await findMissingForReplay(workflow, run, deps);
   if (missing !== undefined) return missing;
   const field =
-    (await findDroppedField(workflow.options.input, run)) ?? (await findFieldOfLaterRelease(workflow, run.record, deps));
+    (await findDroppedField(workflow.options.input, run)) ??
+    (await findFieldOfLaterRelease(workflow, run.record, deps));
   return field === undefined ? undefined : `${INPUT_FIELD_PREFIX} ${JSON.stringify(field)}`;
 }
 

@@ -105,7 +105,10 @@ async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<Replaye
   if (added.length === 0) return replayed;
 
   const replayWithFields = (fields: readonly AddedField[]): Promise<ReplayedRun> => {
-    const value = fields.reduce<unknown>((filled, field) => withValueAt(filled, field.path, field.value), recorded.value);
+    const value = fields.reduce<unknown>(
+      (filled, field) => withValueAt(filled, field.path, field.value),
+      recorded.value,
+    );
     const parsed = { ...recorded, value, ...(output.hasInstances && { hasInstances: true as const }) };
     return replayWith(run, [...replayed.amendments, createInputEntry(parsed, run.nowMs)]);
   };

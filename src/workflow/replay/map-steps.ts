@@ -96,7 +96,16 @@ export class Maps {
     const runItem = (index: number): Promise<unknown> =>
       issue(name, () => ({
         ...createStepSpec(name, (context) => run(items[index], context), stepOptions),
-        mapRole: { kind: 'item', name, itemCount: items.length, map, index, item: items[index], items, objectHash: objectHashOf(items[index]) },
+        mapRole: {
+          kind: 'item',
+          name,
+          itemCount: items.length,
+          map,
+          index,
+          item: items[index],
+          items,
+          objectHash: objectHashOf(items[index]),
+        },
       }));
     const map = new ItemPool({
       name,

@@ -58,8 +58,12 @@ async function* expiredBoundaries(
   if (previous !== undefined && count > 1 && hasExpired(previous)) yield previous.seq;
 }
 
-async function* readBatches(key: WorkflowKey, streams: Streams, pass: RetentionPass): AsyncGenerator<StoredStreamBatch> {
-  for (let fromSeq = 0; ; ) {
+async function* readBatches(
+  key: WorkflowKey,
+  streams: Streams,
+  pass: RetentionPass,
+): AsyncGenerator<StoredStreamBatch> {
+  for (let fromSeq = 0; ;) {
     const { batches, isFull } = await streams.readPage(key, fromSeq);
     yield* batches;
     if (!isFull) return;

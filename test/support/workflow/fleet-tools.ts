@@ -9,8 +9,11 @@ import { storeWith } from './store-with.js';
 /** With these options, a test hangs if it depends on a scan or a lease renewal. */
 export const NO_SCANS = { scanIntervalMs: hours(1), leaseMs: hours(3) };
 
-export const define = (name: string, run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>, patches?: WorkflowOptions['patches']) =>
-  defineWorkflow({ name, version: 1, input: z.any(), ...(patches && { patches }), run });
+export const define = (
+  name: string,
+  run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>,
+  patches?: WorkflowOptions['patches'],
+) => defineWorkflow({ name, version: 1, input: z.any(), ...(patches && { patches }), run });
 
 /** Like `promise.finally(cleanUp)`, whose type does not allow asynchronous cleanup. */
 export async function withCleanup<T>(promise: Promise<T>, cleanUp: () => Promise<unknown>): Promise<T> {

@@ -59,16 +59,15 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
           const approval = await flow.signal('go');
           return flow.step('ship', () => (flow.run === 1 ? poison('down') : { recorded, values, approval }));
         };
-        await onRelease(
-          fleet,
-          run,
-          async (handle) => {
-            await handle.signal('go', 'ann');
-            await expect(handle.result()).rejects.toThrow('down');
-            if (releasedRetries > 0) await expect(handle.retry().then(() => handle.result())).rejects.toThrow('down');
-          },
+        await onRelease(fleet, run, async (handle) => {
+          await handle.signal('go', 'ann');
+          await expect(handle.result()).rejects.toThrow('down');
+          if (releasedRetries > 0) await expect(handle.retry().then(() => handle.result())).rejects.toThrow('down');
+        });
+        const handle = (await fleet.worker([define('main', run, { current: ['new'] })], OPTIONS)).workflows.handle(
+          'main',
+          'A',
         );
-        const handle = (await fleet.worker([define('main', run, { current: ['new'] })], OPTIONS)).workflows.handle('main', 'A');
         if (releasedRetries === 0) await expect(handle.retry().then(() => handle.result())).rejects.toThrow('down');
         await handle.retry();
 

@@ -9,7 +9,8 @@ import { eventually, onEveryStore, type Fleet } from '../../support/workflow/eve
 type Method = (flow: ExtendedFlow, input: unknown) => Promise<unknown>;
 
 const CANCELLED = { code: 'WORKFLOW_CANCELLED' };
-const define = (run: Method, name = 'job') => defineWorkflow({ name, version: 1, input: z.unknown(), patches: { current: ['x'] }, run });
+const define = (run: Method, name = 'job') =>
+  defineWorkflow({ name, version: 1, input: z.unknown(), patches: { current: ['x'] }, run });
 const aborted = async ({ signal }: RunningStep) => signal.aborted || once(signal, 'abort');
 
 async function start(fleet: Fleet, run: Method, options: Parameters<Fleet['worker']>[1] = {}, input: unknown = null) {

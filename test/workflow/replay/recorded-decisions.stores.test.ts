@@ -165,10 +165,13 @@ inVirtualTime('a handler that now fails a confirmed update blocks the workflow',
 
 inVirtualTime('removing a patch changes neither the next patch nor random values', async (fleet) => {
   const code = (asks: boolean) =>
-    main((flow) => {
-      const seen = [!asks || flow.patched('fee'), flow.patched('price'), flow.uuid(), flow.random()];
-      return twice(flow, () => seen);
-    }, { patches: asks ? { current: ['fee', 'price'] } : { current: ['price'], retired: ['fee'] } });
+    main(
+      (flow) => {
+        const seen = [!asks || flow.patched('fee'), flow.patched('price'), flow.uuid(), flow.random()];
+        return twice(flow, () => seen);
+      },
+      { patches: asks ? { current: ['fee', 'price'] } : { current: ['price'], retired: ['fee'] } },
+    );
   const workflow = await started(fleet, [code(true)]);
   await workflow.deploy(code(false));
 
@@ -178,7 +181,10 @@ inVirtualTime('removing a patch changes neither the next patch nor random values
 inVirtualTime('a parent cancels its child after a patch is removed', async (fleet) => {
   const ends: string[] = [];
   const child = define('child', (flow) => flow.signal('never').finally(() => ends.push(flow.id)));
-  const code = (asks: boolean) => main(async (flow) => (!asks || flow.patched('review')) && flow.child(child, null), { patches: { [asks ? 'current' : 'retired']: ['review'] } });
+  const code = (asks: boolean) =>
+    main(async (flow) => (!asks || flow.patched('review')) && flow.child(child, null), {
+      patches: { [asks ? 'current' : 'retired']: ['review'] },
+    });
   const workflow = await started(fleet, [code(true), child]);
   await workflow.deploy(code(false), child);
   await workflow.handle.cancel();
@@ -189,11 +195,14 @@ inVirtualTime('a parent cancels its child after a patch is removed', async (flee
 
 inVirtualTime('a patch does not apply in a handler that has already run', async (fleet) => {
   const code = (asks: boolean) =>
-    main(async (flow) => {
-      const fees: number[] = [];
-      flow.onSignal('pay', (name) => void fees.push(asks && flow.patched(String(name)) ? 2 : 1));
-      return flow.signal('close').then(() => fees);
-    }, { patches: { current: ['first', 'second'] } });
+    main(
+      async (flow) => {
+        const fees: number[] = [];
+        flow.onSignal('pay', (name) => void fees.push(asks && flow.patched(String(name)) ? 2 : 1));
+        return flow.signal('close').then(() => fees);
+      },
+      { patches: { current: ['first', 'second'] } },
+    );
   const workflow = await started(fleet, [code(false)]);
   await workflow.signal('pay', 'first');
   await workflow.deploy(code(true));
@@ -206,14 +215,17 @@ inVirtualTime('a patch does not apply in a handler that has already run', async 
 inVirtualTime('a patch unblocks a workflow whose other branch went on, and a retry keeps its work', async (fleet) => {
   const located = counter();
   const code = (hasFix: boolean) =>
-    main(async (flow) => {
-      const other = flow.step('reserve', () => fleet.pause(500));
-      await flow.step('load', () => 1);
-      if (!hasFix || !flow.patched('fix')) throw new TypeError('a bug');
-      const city = await flow.step('locate', located);
-      await other;
-      return flow.step('ship', () => (flow.run === 1 ? poison('down') : city));
-    }, { patches: { current: ['fix'] } });
+    main(
+      async (flow) => {
+        const other = flow.step('reserve', () => fleet.pause(500));
+        await flow.step('load', () => 1);
+        if (!hasFix || !flow.patched('fix')) throw new TypeError('a bug');
+        const city = await flow.step('locate', located);
+        await other;
+        return flow.step('ship', () => (flow.run === 1 ? poison('down') : city));
+      },
+      { patches: { current: ['fix'] } },
+    );
   const workflow = await started(fleet, [code(false)]);
   expect(await workflow.outcome()).toMatch(/^blocked/);
   await workflow.deploy(code(true));

@@ -197,12 +197,15 @@ for (const version of [1, 2]) {
 
 inVirtualTime('a patch applies to the failed step of a retry, but does not repeat a publish', async (fleet) => {
   const code = (asks: boolean) =>
-    main(async (flow) => {
-      await flow.step('charge', () => undefined);
-      if (asks && flow.patched('check')) await flow.step('check', () => undefined);
-      await flow.publish('out', 'receipt');
-      return asks && flow.patched('courier') ? 'by courier' : ship(flow);
-    }, { patches: { current: ['check', 'courier'] } });
+    main(
+      async (flow) => {
+        await flow.step('charge', () => undefined);
+        if (asks && flow.patched('check')) await flow.step('check', () => undefined);
+        await flow.publish('out', 'receipt');
+        return asks && flow.patched('courier') ? 'by courier' : ship(flow);
+      },
+      { patches: { current: ['check', 'courier'] } },
+    );
   const workflow = await started(fleet, [code(false)]);
   await workflow.deploy(code(true));
   await workflow.retry();
@@ -364,10 +367,13 @@ inVirtualTime('a patch does not make a retry start a child from its beginning', 
     return flow.step('send', () => (isDown ? poison('down') : invoices));
   });
   const code = (asks: boolean) =>
-    main(async (flow) => {
-      if (asks && flow.patched('check')) await flow.step('check', () => undefined);
-      return flow.child(billing, flow.uuid());
-    }, { patches: { current: ['check'] } });
+    main(
+      async (flow) => {
+        if (asks && flow.patched('check')) await flow.step('check', () => undefined);
+        return flow.child(billing, flow.uuid());
+      },
+      { patches: { current: ['check'] } },
+    );
   const workflow = await started(fleet, [code(false), billing]);
   await workflow.outcome();
   isDown = false;
