@@ -1,7 +1,8 @@
-// Pauses workflows, resumes workflow types, and ends the backoff of steps.
+// Begins and ends the pauses of workflows and their types, and ends the backoff of steps.
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
+import { hasOpenPause } from '../pauses/pauses.js';
 import type { OperatorCommand } from '../records/inbox-item.js';
 import type { ClientHost } from './client-host.js';
 
@@ -9,13 +10,26 @@ import type { ClientHost } from './client-host.js';
 export async function sendOperatorCommand(host: ClientHost, key: WorkflowKey, command: OperatorCommand): Promise<void> {
   const record = await host.records.quiet.runs.get(key);
   if (record === undefined) throw workflowNotFoundError(key);
-  if (
-    hasEnded(record.status) ||
-    (await host.records.quiet.inboxes.appendOperatorCommand(key, command, host.newSeed())) === 'ended'
-  ) {
-    throw wrongStateError(key, 'has already ended');
-  }
+  if (hasEnded(record.status)) throw wrongStateError(key, 'has already ended');
+  // A worker of 1.9.0 would take a needless unpause for a resume.
+  if (command === 'unpause' && !(await isPaused(host, key))) return;
+  const answer = await host.records.quiet.inboxes.appendOperatorCommand(key, command, host.newSeed());
+  if (answer === 'ended') throw wrongStateError(key, 'has already ended');
   host.dispatch(key, false);
+}
+
+/**
+ * A resume that cannot be checked is sent anyway, and waits for the end of the pause.
+ * @throws WorkflowError ILLEGAL_STATE
+ */
+export async function rejectResumeOfPaused(host: ClientHost, key: WorkflowKey): Promise<void> {
+  if (await isPaused(host, key).catch(() => false)) {
+    throw wrongStateError(key, 'is paused, and a resume does not end a pause; use "unpause"');
+  }
+}
+
+async function isPaused(host: ClientHost, key: WorkflowKey): Promise<boolean> {
+  return hasOpenPause(await host.records.quiet.inboxes.items(key));
 }
 
 /** If this is interrupted, the remaining workflows continue at their next periodic check. */

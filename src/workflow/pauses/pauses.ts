@@ -18,9 +18,13 @@ export function pausedSinceMs({ error }: Pick<WorkflowRecord, 'error'>): number 
   return typeof sinceMs === 'number' ? sinceMs : undefined;
 }
 
-/** A pause is consumed only together with the resume that ends it. */
+/** A pause is consumed only together with the event that ends it. */
 export function hasOpenPause(inbox: readonly InboxItem[]): boolean {
-  return inbox.findLast(({ kind }) => kind === 'pause' || kind === 'resume')?.kind === 'pause';
+  return inbox.findLast((item) => item.kind === 'pause' || endsPause(item))?.kind === 'pause';
+}
+
+export function endsPause(item: InboxItem): boolean {
+  return item.kind === 'unpause' || (item.kind === 'resume' && item.endsPause === true);
 }
 
 /** A stuck or blocked workflow keeps its status and its reason. */
@@ -29,7 +33,7 @@ export function pausedStatus(
   scope: 'workflow' | 'type',
   sinceMs: number,
 ): WorkflowChange {
-  const message = status !== 'running' && error ? error.message : `paused until the ${scope} is resumed`;
+  const message = status !== 'running' && error ? error.message : `paused until the ${scope} is unpaused`;
   const fields = { sinceMs: pausedSinceMs({ error }) ?? sinceMs };
   return { status, waits, error: { name: PAUSED_ERROR_NAME, message, fields } };
 }

@@ -51,6 +51,6 @@ export class Inboxes {
   /** Whether a request is unread. These kinds have no values, so this works without the codec's key. */
   async hasUnread(key: WorkflowKey, kind: 'cancel' | 'terminate' | 'resume'): Promise<boolean> {
     const events = await this.#calls.read('reading workflow events', ({ plain }) => plain.inbox(key, 0));
-    return events.some((event) => event.kind === kind);
+    return events.some((event) => event.kind === kind && decodeEvent(event).kind === kind);
   }
 }

@@ -13,7 +13,7 @@ import { isAnswerName } from '../../events/callback-tokens.js';
 import type { ChildResult } from '../../events/event-message.js';
 import { isAnswerFor } from '../../events/run-identity.js';
 import { messageIdPrefix } from '../../events/workflow-ids.js';
-import type { InboxItem, UpdateItem } from '../../records/inbox-item.js';
+import type { CancelItem, InboxItem, UpdateItem } from '../../records/inbox-item.js';
 import type { CarriedUpdateAnswers } from '../../records/update-events.js';
 import { isUpdateForNewerRelease } from '../../releases/added-updates.js';
 import type { Command } from '../../replay/command.js';
@@ -63,7 +63,7 @@ export function effectOf(
     case 'answers':
       return effectOfCarriedAnswers(item, execution, atMs);
     case 'cancel':
-      return effectOfCancel(execution, seq, atMs);
+      return effectOfCancel(item, execution, seq, atMs);
     case 'resume':
       return effectOfResume(execution, atMs);
     case 'child-ended':
@@ -75,6 +75,7 @@ export function effectOf(
     case 'barrier':
       return effectOfBarrier(item.callbackKey, execution);
     case 'pause':
+    case 'unpause':
     case 'retry-now':
     case 'left-children':
     case 'misaddressed':
@@ -117,13 +118,16 @@ function effectOfStarts(given: readonly string[], { record }: Execution, atMs: n
  * After `continueAsNew`, a cancellation stops the pending work of this run, and then the method of the next run. If it
  * has nothing to stop, it stays in the inbox, where its position decides which unread signals may begin a new run.
  */
-function effectOfCancel(
-  { acceptsCancellation, continues, lastCancelSeq }: Execution,
-  seq: number,
-  atMs: number,
-): InboxEffect | undefined {
+function effectOfCancel(item: CancelItem, execution: Execution, seq: number, atMs: number): InboxEffect | undefined {
+  const { continues, lastCancelSeq } = execution;
   if (seq === lastCancelSeq) return continues ? undefined : {};
-  return acceptsCancellation ? { entry: { kind: 'cancelled', atMs, seq }, isKeptForNextRun: continues } : undefined;
+  if (!reachesCode(item, execution)) return undefined;
+  return { entry: { kind: 'cancelled', atMs, seq }, isKeptForNextRun: continues };
+}
+
+/** Only a forced cancellation may abort the cleanup that an earlier cancellation or a timeout has begun. */
+export function reachesCode({ isForced }: CancelItem, execution: Execution): boolean {
+  return (isForced === true || !execution.isCancelled) && execution.acceptsCancellation;
 }
 
 async function effectOfSignal(

@@ -7,7 +7,7 @@ import { isCollect, type CollectCommand } from '../../replay/commands/collect.js
 import type { Execution } from '../../replay/execution.js';
 import type { TimeAndRandom } from '../../replay/step-end.js';
 import { batchDueMs, batchEntry, collectorOf } from './batches.js';
-import { effectOf, parseSignal, type InboxEffect } from './inbox-effects.js';
+import { effectOf, parseSignal, reachesCode, type InboxEffect } from './inbox-effects.js';
 import { RejectedUpdates } from './rejected-updates.js';
 import { hasOpenPause } from '../../pauses/pauses.js';
 
@@ -134,7 +134,7 @@ export class Inbox {
   #signalsFor({ name, work }: CollectCommand, execution: Execution): readonly UnreadSignal[] {
     const signals: UnreadSignal[] = [];
     for (const [item, seq] of this.#seqByItem) {
-      if (item.kind === 'cancel' && seq !== execution.lastCancelSeq && execution.acceptsCancellation) break;
+      if (item.kind === 'cancel' && seq !== execution.lastCancelSeq && reachesCode(item, execution)) break;
       if (item.kind !== 'signal' || item.name !== name) continue;
       signals.push(item);
       if (signals.length === work.batch.maxItems) break;
@@ -171,12 +171,28 @@ export class Inbox {
     environment: TimeAndRandom,
   ): Promise<AppliedItem | undefined> {
     const wasRejected = item.kind === 'update' && this.rejectedUpdates.has(item.id);
-    const effect = wasRejected
-      ? {}
-      : await effectOf(item, { seq, confirmedMs: this.confirmedMs(item) }, execution, environment);
+    const effect =
+      wasRejected || this.#isMereRepeat(item, seq, execution)
+        ? {}
+        : await effectOf(item, { seq, confirmedMs: this.confirmedMs(item) }, execution, environment);
     if (effect === undefined) return undefined;
     if (effect.isKeptForNextRun !== true) this.#seqByItem.delete(item);
     return { item, seq, ...effect };
+  }
+
+  /**
+   * Whether a cancellation only repeats the one that the code has received. It is consumed, because a worker of 1.9.0
+   * would force it. One that follows a start stays, because it withdraws that start.
+   */
+  #isMereRepeat(item: InboxItem, seq: number, { lastCancelSeq, continues }: Execution): boolean {
+    if (item.kind !== 'cancel' || item.isForced === true || lastCancelSeq === undefined || continues) return false;
+    return ![...this.#seqByItem].some(
+      ([each, eachSeq]) => eachSeq < seq && 'start' in each && each.start !== undefined,
+    );
+  }
+
+  hasCancellationThatReachesCode(execution: Execution): boolean {
+    return this.has('cancel') && this.items.some((item) => item.kind === 'cancel' && reachesCode(item, execution));
   }
 
   /** Returns the signals from the first start that follows the latest cancellation or termination. */

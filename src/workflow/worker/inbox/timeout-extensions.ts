@@ -2,7 +2,7 @@
 // due work waiting. This needs no replay, because admission checks the timeout first.
 import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
-import { isParkedByPause, pausedSinceMs } from '../../pauses/pauses.js';
+import { endsPause, isParkedByPause, pausedSinceMs } from '../../pauses/pauses.js';
 import { itemsOfKind, type InboxItem } from '../../records/inbox-item.js';
 import type { TimeoutExtension } from '../../records/timeout-extension.js';
 import { isStep } from '../../replay/commands/step.js';
@@ -77,8 +77,8 @@ function findPause(
 ): { readonly fromMs: number; readonly untilMs: number } | undefined {
   if (isParkedByPause(record)) return { fromMs: pausedSinceMs(record) ?? 0, untilMs: nowMs };
   const [pause] = itemsOfKind(inbox.items, 'pause');
-  const resume = inbox.isPaused ? undefined : itemsOfKind(inbox.items, 'resume').at(-1);
-  return pause && { fromMs: inbox.confirmedMs(pause), untilMs: resume ? inbox.confirmedMs(resume) : nowMs };
+  const end = inbox.isPaused ? undefined : inbox.items.findLast(endsPause);
+  return pause && { fromMs: inbox.confirmedMs(pause), untilMs: end ? inbox.confirmedMs(end) : nowMs };
 }
 
 /** Returns when the run could first have advanced after its last entry, or Infinity. */

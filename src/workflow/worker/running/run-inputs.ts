@@ -54,7 +54,7 @@ export class RunInputs {
   }
 
   get hasPendingCancellation(): boolean {
-    return this.#leased.inbox.has('cancel') && !this.#execution.isOver && this.#execution.acceptsCancellation;
+    return !this.#execution.isOver && this.#leased.inbox.hasCancellationThatReachesCode(this.#execution);
   }
 
   /** Call when the code has nothing to receive. */
