@@ -1,4 +1,4 @@
-// Warns that a cancellation may abort a cleanup, or leave the effect of a failing step behind.
+// Warns that a cancellation is a repeat, or may leave the effect of a failing step behind.
 import type { VNode } from 'preact';
 import type { WorkflowSelection } from '../../src/operations/workflows/bulk-selection.js';
 import { plural } from '../frame/format.js';
@@ -10,7 +10,7 @@ export function SecondCancellation({
 }: Pick<WorkflowSelection, 'alreadyCancelled'>): VNode | null {
   if (alreadyCancelled.length === 0) return null;
   return (
-    <Notice tone="warn" title="Another cancellation can abort the cleanup, including a refund">
+    <Notice tone="warn" title="Another cancellation does not disturb the cleanup, unless you force it">
       {`Already cancelled or timed out: ${alreadyCancelled.map(({ id }) => id).join(', ')}.`}
     </Notice>
   );

@@ -16,7 +16,7 @@ interface Target {
 
 export function PauseAction({ isPaused, ...target }: Target & { readonly isPaused: boolean }): VNode {
   return isPaused ? (
-    <Action label="Continue" run={() => post('workflows/resume', target)} done="Continuation requested" />
+    <Action label="Unpause" run={() => post('workflows/unpause', target)} done="Unpause requested" />
   ) : (
     <Action label="Pause" run={() => post('workflows/pause', target)} done="Pause requested" />
   );
@@ -27,7 +27,7 @@ export function TypePauseAction({ name }: Pick<Target, 'name'>): VNode {
   return isPaused ? (
     <>
       <Badge tone="warn">Paused</Badge>
-      <Action label="Continue this type" run={() => post('workflows/resume-type', { name })} />
+      <Action label="Unpause this type" run={() => post('workflows/resume-type', { name })} />
     </>
   ) : (
     <Action

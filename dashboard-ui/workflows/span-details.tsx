@@ -84,12 +84,17 @@ function Outcome({ span, resultLabel }: { readonly span: SpanView; readonly resu
   );
 }
 
-function RetryFrom({ workflow: { name, id, status, createdMs, parent }, row }: Pick<Props, 'workflow' | 'row'>): VNode {
+/** The key closes an open dialog once somebody else has retried the run. */
+function RetryFrom({
+  workflow: { name, id, status, createdMs, run, parent },
+  row,
+}: Pick<Props, 'workflow' | 'row'>): VNode {
   return (
     <Action
+      key={run}
       label="Run again from here"
       confirm={{ title: `Retry from ${row.name}?`, label: 'Retry' }}
-      run={() => post('workflows/retry', { name, id, status, createdMs, from: row.at })}
+      run={() => post('workflows/retry', { name, id, status, createdMs, run, from: row.at })}
       done="Retry requested"
     >
       <p>

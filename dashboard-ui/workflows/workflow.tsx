@@ -272,6 +272,10 @@ function RunningActions({ workflow: { name, id, createdMs, signals, isPaused } }
       >
         <p>The workflow stops waiting, cancels its children and compensates its completed steps.</p>
         <CancelWarning name={name} id={id} />
+        <label>
+          <input type="checkbox" name="force" /> Force: also abort the cleanup of an earlier cancellation, including a
+          refund
+        </label>
         <DroppedStarts name={name} id={id} />
       </Action>
       <Action

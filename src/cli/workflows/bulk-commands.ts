@@ -15,7 +15,12 @@ import {
 import { describeRestart } from '../../operations/workflows/rerun-warnings.js';
 import type { Cli } from '../cli.js';
 import { addBulkOptions, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';
-import { createStepsAtRiskFinder, describeSecondCancellation, describeStepsAtRisk } from './cancel-warning.js';
+import {
+  FORCE_HELP,
+  createStepsAtRiskFinder,
+  describeSecondCancellation,
+  describeStepsAtRisk,
+} from './cancel-warning.js';
 import { openWorkflowOperations } from './client.js';
 import { pausedTypeNotes } from './pause-commands.js';
 
@@ -23,12 +28,13 @@ const MISSED_FORKS_NOTE =
   'There are too many later workflows to find every unrecorded fork. A retry repeats the work of a fork.';
 
 const NOTE_BY_RESUME_OBSTACLE = {
-  paused: 'it is paused. Only "pulsework workflows resume" with its id continues it.',
+  paused: 'it is paused. End the pause with "pulsework workflows unpause" and its id.',
   'crashes-workers': 'it crashes its workers. Deploy corrected code, and pass --include-crashing.',
 };
 
 interface Flags extends BulkFlags {
   readonly includeCrashing?: boolean;
+  readonly force?: boolean;
 }
 
 const WORDING_BY_BULK_ACTION = {
@@ -69,6 +75,7 @@ export function addBulkCommands(group: Command, cli: Cli): void {
     });
     addBulkOptions(command, cli, action === 'resume' ? RESUMABLE_STATUSES : WORKFLOW_STATUSES);
     if (action === 'resume') command.option('--include-crashing', 'also try the workflows that crash their workers');
+    if (action === 'cancel') command.option('--force', FORCE_HELP);
     command.action((name: string, flags: Flags) => runBulkAction(cli, action, name, flags));
   }
 }
@@ -77,7 +84,7 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
   const { verb, past, none } = WORDING_BY_BULK_ACTION[action];
   const operations = await openWorkflowOperations(cli);
   const finder = createStepsAtRiskFinder(operations, flags);
-  const filter = { ...filterOf(name, flags), includesCrashing: flags.includeCrashing };
+  const filter = { ...filterOf(name, flags), includesCrashing: flags.includeCrashing, force: flags.force };
   const selection = await selectWorkflows(operations, action, filter, MAX_SELECTED_WORKFLOWS, finder);
   const { workflows, hasMore, mayMissForks, leftOutCancelled, leftOut } = selection;
   // A selected parent also lists the steps of its selected children.
@@ -85,12 +92,12 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
   const stepsAtRisk = [...new Map(allSteps.map((step) => [step.idempotencyKey, step])).values()];
   await runBulkJob(cli, flags, {
     // The notes name the compensated work, and scripts compare the rows of the JSON.
-    workflows: workflows.map(({ compensated: _compensated, ...row }) => row),
+    workflows: workflows.map(({ compensated: _compensated, run: _run, ...row }) => row),
     hasMore,
     fields: { leftOutCancelled, leftOut, ...(stepsAtRisk.length > 0 && { stepsAtRisk }) },
     notes: [
       ...notesOn(selection),
-      ...describeSecondCancellation(selection.alreadyCancelled ?? []),
+      ...describeSecondCancellation(selection.alreadyCancelled ?? [], flags.force),
       ...describeStepsAtRisk(stepsAtRisk, finder),
       ...(mayMissForks ? [MISSED_FORKS_NOTE] : []),
       ...(workflows.length > 0 ? await pausedTypeNotes(operations, name) : []),

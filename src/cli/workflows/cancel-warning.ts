@@ -5,6 +5,8 @@ import { StepsAtRiskFinder, type StepAtRisk } from '../../operations/workflows/s
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
+export const FORCE_HELP = 'also reject the waits of code that has caught an earlier cancellation';
+
 const MAX_DESCENDANTS_WITHOUT_QUESTION = 20;
 const SKIPPED_DESCENDANTS_NOTE = `Only ${MAX_DESCENDANTS_WITHOUT_QUESTION} children were checked for steps that may have moved money. The workers log the idempotency key of each held or failing step that has a compensation.`;
 
@@ -17,11 +19,13 @@ export function createStepsAtRiskFinder(
 }
 
 /** @returns one line however many workflows there are, or none */
-export function describeSecondCancellation(alreadyCancelled: readonly WorkflowKey[]): string[] {
+export function describeSecondCancellation(alreadyCancelled: readonly WorkflowKey[], force: boolean = false): string[] {
   if (alreadyCancelled.length === 0) return [];
   const ids = listSome(alreadyCancelled.map(({ id }) => JSON.stringify(id)));
   return [
-    `warning: already cancelled or timed out: ${ids}. Another cancellation can abort the cleanup in a catch or finally block, including a refund.`,
+    force
+      ? `warning: already cancelled or timed out: ${ids}. A forced cancellation can abort the cleanup in a catch or finally block, including a refund.`
+      : `Already cancelled or timed out: ${ids}. The cleanup continues. If the code has swallowed the cancellation, pass --force.`,
   ];
 }
 

@@ -80,7 +80,7 @@ async function markOne(cli: Cli, key: WorkflowKey, request: MarkRequest, { dryRu
     return;
   }
   await cli.confirm(`${CONSEQUENCE_BY_MARK[mark]} Mark ${subject}?`);
-  const { outcome } = await performAction(client, { ...key, createdMs }, { kind, step, run, fingerprint });
+  const { outcome } = await performAction(client, { ...key, createdMs, run }, { kind, step, fingerprint });
   cli.printResult({ ...about, action: outcome }, () => cli.out.printLine(`Workflow ${describeKey(key)}: ${outcome}.`));
   for (const note of await pausedTypeNotes(operations, key.name)) cli.out.printToStderr(note);
 }

@@ -1,15 +1,23 @@
-// `pulsework workflows pause | resume`.
+// `pulsework workflows pause | unpause | resume`.
 import type { Command } from 'commander';
+import { formatCommand } from '../../core/base/command-line.js';
 import { pluralizeCount } from '../../core/base/pluralize.js';
 import { checkActionApplies, performAction, requireWorkflowRecord } from '../../operations/workflows/actions.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
+import { hasOpenPause } from '../../workflow/pauses/pauses.js';
+import { resumeOfPausedError } from '../../workflow/client/operator-controls.js';
 import type { Cli } from '../cli.js';
+import { CliError, EXIT } from '../exit-codes.js';
 import { openWorkflowOperations } from './client.js';
 
-const CAPITALIZED_VERBS = { pause: 'Pause', resume: 'Resume' } as const;
+const DESCRIPTION_BY_KIND = {
+  pause: 'Pause one workflow; without an id, pause the whole type without asking.',
+  unpause: 'End the pause of one workflow; without an id, end that of the type without asking.',
+  resume: 'Continue the stuck or blocked workflow with this id. Never ends a pause.',
+} as const;
 
 interface PauseRequest {
-  readonly kind: 'pause' | 'resume';
+  readonly kind: keyof typeof DESCRIPTION_BY_KIND;
   readonly name: string;
   /** Undefined for the whole type. */
   readonly id: string | undefined;
@@ -17,21 +25,28 @@ interface PauseRequest {
 }
 
 export function addPauseCommands(group: Command, cli: Cli): void {
-  for (const kind of ['pause', 'resume'] as const) {
+  for (const kind of ['pause', 'unpause', 'resume'] as const) {
     cli
       .addCommand(group, `${kind} <name> [id]`, {
-        description: `${CAPITALIZED_VERBS[kind]} one workflow; without an id, ${kind} the whole type without asking.`,
+        description: DESCRIPTION_BY_KIND[kind],
         examples: [`pulsework workflows ${kind} checkout order-1`],
       })
       .option('--dry-run', 'check the target and change nothing')
       .action((name: string, id: string | undefined, { dryRun = false }: { readonly dryRun?: boolean }) =>
-        pauseOrResume(cli, { kind, name, id, dryRun }),
+        runRequest(cli, { kind, name, id, dryRun }),
       );
   }
 }
 
-async function pauseOrResume(cli: Cli, request: PauseRequest): Promise<void> {
+async function runRequest(cli: Cli, request: PauseRequest): Promise<void> {
   const { kind, name, id, dryRun } = request;
+  if (kind === 'resume' && id === undefined) {
+    const unpause = formatCommand('workflows unpause', [name]);
+    throw new CliError(
+      `pass the id of a stuck or blocked workflow; to end the pause of the type, run "${unpause}"`,
+      EXIT.usage,
+    );
+  }
   const operations = await openWorkflowOperations(cli);
   if (dryRun) await checkTarget(operations, request);
   else await storeRequest(operations, request);
@@ -46,6 +61,7 @@ async function checkTarget(operations: WorkflowOperations, { kind, name, id }: P
   if (id === undefined) return;
   const record = await requireWorkflowRecord(client.handle(name, id));
   checkActionApplies(record, { name, id }, { kind });
+  if (kind === 'resume' && hasOpenPause(await operations.inboxOf(record))) throw resumeOfPausedError({ name, id });
 }
 
 async function storeRequest(operations: WorkflowOperations, { kind, name, id }: PauseRequest): Promise<void> {
@@ -64,14 +80,13 @@ function describeResult({ kind, name, id, dryRun }: PauseRequest): string {
 /** A request is stored during a pause, but has no effect yet. */
 export async function pausedTypeNotes(operations: WorkflowOperations, name: string): Promise<string[]> {
   if (!(await operations.isTypePaused(name))) return [];
-  return [`The type ${name} is paused, so nothing runs until "pulsework workflows resume ${name}".`];
+  return [`The type ${name} is paused, so nothing runs until "${formatCommand('workflows unpause', [name])}".`];
 }
 
 async function stuckWorkflowNotes(operations: WorkflowOperations, name: string): Promise<string[]> {
   const stuck = (await operations.countUnfinished([name])).filter(({ status }) => status === 'stuck');
   const total = stuck.reduce((sum, { count }) => sum + count, 0);
   if (total === 0) return [];
-  return [
-    `${pluralizeCount(total, 'workflow stays', 'workflows stay')} stuck. Use "pulsework workflows resume-all ${name}".`,
-  ];
+  const resumeAll = formatCommand('workflows resume-all', [name]);
+  return [`${pluralizeCount(total, 'workflow stays', 'workflows stay')} stuck. Use "${resumeAll}".`];
 }

@@ -36,7 +36,8 @@ export async function reviewStop(
   const dropped = starts.length > 0 ? { droppedStarts: starts } : {};
   if (action.kind !== 'terminate') {
     const alreadyCancelled = await findAlreadyCancelled(operations, [record]);
-    for (const line of describeSecondCancellation(alreadyCancelled)) cli.out.printToStderr(line);
+    const force = action.kind === 'cancel' && action.force === true;
+    for (const line of describeSecondCancellation(alreadyCancelled, force)) cli.out.printToStderr(line);
     return dropped;
   }
   await warnOfRemoteSteps(cli, operations, record);

@@ -3,7 +3,6 @@ import { toError } from '../../core/base/errors.js';
 import {
   parseWorkflowValue,
   performAction,
-  type MarkAction,
   type WorkflowAction,
   type WorkflowTarget,
 } from '../../operations/workflows/actions.js';
@@ -40,10 +39,15 @@ const ACTION_PARSER_BY_KIND: Readonly<Record<WorkflowAction['kind'], (request: R
     request.addLogFields({ forkId: id });
     return { kind: 'fork', id, ...parseForkPoint(request) };
   },
-  'mark-done': (request) => ({ kind: 'mark-done', ...parseMarkedSteps(request) }),
-  'mark-failed': (request) => ({ kind: 'mark-failed', ...parseMarkedSteps(request) }),
-  cancel: () => ({ kind: 'cancel' }),
+  'mark-done': (request) => ({ kind: 'mark-done', step: parseStepChoice(request) }),
+  'mark-failed': (request) => ({ kind: 'mark-failed', step: parseStepChoice(request) }),
+  cancel: (request) => {
+    const force = isChecked(request, 'force');
+    if (force) request.addLogFields({ force });
+    return { kind: 'cancel', force };
+  },
   pause: () => ({ kind: 'pause' }),
+  unpause: () => ({ kind: 'unpause' }),
   resume: () => ({ kind: 'resume' }),
   'retry-now': () => ({ kind: 'retry-now' }),
   terminate: (request) => {
@@ -103,7 +107,8 @@ async function logBulkChange(
 }
 
 function parseTarget({ text, optionalText, optionalNumber }: ParameterReaders): WorkflowTarget {
-  return { name: text('name'), id: text('id'), status: optionalText('status'), createdMs: optionalNumber('createdMs') };
+  const seen = { status: optionalText('status'), createdMs: optionalNumber('createdMs'), run: optionalNumber('run') };
+  return { name: text('name'), id: text('id'), ...seen };
 }
 
 function parseTargets<Target>(
@@ -123,10 +128,6 @@ function isChecked({ params }: RouteRequest, name: string): boolean {
 
 export function parseForkPoint(request: RouteRequest): { from: string | number | undefined; withSignals: boolean } {
   return { from: parseStep(request, 'from'), withSignals: isChecked(request, 'withSignals') };
-}
-
-function parseMarkedSteps(request: RouteRequest): Omit<MarkAction, 'kind'> {
-  return { step: parseStepChoice(request), run: request.optionalNumber('run') };
 }
 
 export function parseStepChoice(request: RouteRequest): MarkRequest['step'] {

@@ -37,6 +37,8 @@ const MAX_ERROR_DETAIL_LENGTH = 200;
 const MAX_WARNING_LENGTH = 600;
 
 export interface SelectedWorkflow extends Pick<WorkflowRecord, 'name' | 'id' | 'status' | 'createdMs'>, AcceptedRisks {
+  /** Set for a retry, which must not apply to a later run. */
+  readonly run?: number | undefined;
   /** The redacted start of its error. */
   readonly detail: string | undefined;
   /** The finished or cancelled work that a retry may do again. */
@@ -54,6 +56,8 @@ export type BulkFilter = Omit<WorkflowSearch, 'after' | 'limit'>;
 export interface SelectionFilter extends BulkFilter {
   /** Lets a resume select the workflows that crash their workers. @default true with `id`, otherwise false */
   readonly includesCrashing?: boolean | undefined;
+  /** Selects for a forced cancellation, which also applies to a workflow that has an unread one. @default false */
+  readonly force?: boolean | undefined;
 }
 
 export interface UnresumedWorkflow extends WorkflowKey {
@@ -86,7 +90,7 @@ export interface WorkflowSelection {
   readonly mayMissForks?: true | undefined;
   /** The workflows that a retry leaves out, because they were cancelled. Absent if there are none. */
   readonly leftOutCancelled?: readonly WorkflowKey[] | undefined;
-  /** The selected workflows whose cleanup another cancellation can abort. Absent if there are none. */
+  /** The selected workflows whose cleanup a forced cancellation can abort. Absent if there are none. */
   readonly alreadyCancelled?: readonly WorkflowKey[] | undefined;
   /** The workflows that a resume leaves out. Absent if there are none. */
   readonly leftOut?: readonly UnresumedWorkflow[] | undefined;
@@ -138,7 +142,7 @@ export async function selectWorkflows(
 async function findCandidates(
   operations: WorkflowOperations,
   action: BulkAction,
-  { limit, includesCrashing, ...filter }: SelectionFilter & { readonly limit: number },
+  { limit, includesCrashing, force = false, ...filter }: SelectionFilter & { readonly limit: number },
   requestMsOf: (record: WorkflowRecord) => Promise<number>,
 ): Promise<Candidates> {
   const found = new Map<string, Candidate>();
@@ -158,7 +162,7 @@ async function findCandidates(
       unresumed.push({ name: record.name, id: record.id, reason: obstacle });
       continue;
     }
-    const candidate = await toCandidate(operations, action, record);
+    const candidate = await toCandidate(operations, action, record, force);
     const isLeftOut = candidate?.wasCancelled === true && filter.id === undefined;
     if (isLeftOut) cancelled.push({ name: record.name, id: record.id });
     if (candidate === undefined || isLeftOut) continue;
@@ -196,26 +200,34 @@ async function toCandidate(
   operations: WorkflowOperations,
   action: BulkAction,
   record: WorkflowRecord,
+  force: boolean,
 ): Promise<Candidate | undefined> {
-  const { name, id, status, createdMs, error, parent } = record;
+  const { name, id, status, createdMs, run, error, parent } = record;
   const detail =
     action === 'retry-now'
       ? await describeWaitingRetry(operations, record).catch((cause: unknown) => void skipReasonOf(record, cause))
       : error?.message;
   if (action === 'retry-now' && detail === undefined) return undefined;
-  const request = action === 'retry' ? 'resume' : action;
-  // An earlier resume stays in the inbox for as long as the workflow is blocked.
-  const readsRequests = !hasEnded(status) && !(action === 'resume' && status === 'blocked');
-  if (readsRequests && (await operations.hasPendingEvent(record, request).catch(ignoreDamagedOrUnreadable))) {
-    return undefined;
-  }
   const candidate = { name, id, status, createdMs, parent, detail: redactDetail(operations, name, detail) };
+  if (force) return { ...candidate, force };
+  if (await hasUnreadRequest(operations, action, record)) return undefined;
   if (action === 'resume' && isBlockedForCrashes(record)) return { ...candidate, crashesWorkers: true };
   if (action !== 'retry') return candidate;
   const isCancelled = await retryRevivesCancelled(operations, record).catch(
     (cause: unknown) => void skipReasonOf(record, cause),
   );
-  return isCancelled === true ? { ...candidate, wasCancelled: true } : candidate;
+  return { ...candidate, run, ...(isCancelled === true && { wasCancelled: true }) };
+}
+
+async function hasUnreadRequest(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  record: WorkflowRecord,
+): Promise<boolean> {
+  // An earlier resume stays in the inbox for as long as the workflow is blocked.
+  if (hasEnded(record.status) || (action === 'resume' && record.status === 'blocked')) return false;
+  const request = action === 'retry' ? 'resume' : action;
+  return (await operations.hasPendingEvent(record, request).catch(ignoreDamagedOrUnreadable)) === true;
 }
 
 async function withStepsAtRisk(

@@ -1,4 +1,4 @@
-// Finds the harm of a second cancellation and of a termination. An unreadable history gets no warning, because it must
+// Finds the harm of a forced cancellation and of a termination. An unreadable history gets no warning, because it must
 // not keep an operator from stopping the workflow.
 import { redactText } from '../../core/outcome/redaction.js';
 import { ignoreDamagedOrUnreadable, ignoreOutOfReach } from '../../core/records/damaged-data.js';
@@ -9,7 +9,7 @@ import { describeWait } from '../../workflow/replay/command.js';
 import { describeIfRegistered } from './related-runs.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
-/** Another cancellation rejects the waits of the code that has caught the first one. */
+/** A forced cancellation rejects the waits of the code that has caught the first one. */
 export async function findAlreadyCancelled(
   operations: WorkflowOperations,
   workflows: readonly Pick<WorkflowRecord, 'name' | 'id' | 'status'>[],

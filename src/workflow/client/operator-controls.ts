@@ -23,9 +23,11 @@ export async function sendOperatorCommand(host: ClientHost, key: WorkflowKey, co
  * @throws WorkflowError ILLEGAL_STATE
  */
 export async function rejectResumeOfPaused(host: ClientHost, key: WorkflowKey): Promise<void> {
-  if (await isPaused(host, key).catch(() => false)) {
-    throw wrongStateError(key, 'is paused, and a resume does not end a pause; use "unpause"');
-  }
+  if (await isPaused(host, key).catch(() => false)) throw resumeOfPausedError(key);
+}
+
+export function resumeOfPausedError(key: WorkflowKey): Error {
+  return wrongStateError(key, 'is paused, and a resume does not end a pause; use "unpause"');
 }
 
 async function isPaused(host: ClientHost, key: WorkflowKey): Promise<boolean> {

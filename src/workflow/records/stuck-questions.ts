@@ -1,5 +1,5 @@
 // Words the question that a stuck run has for its operator, for the run's error and its log line.
-import { shellQuote } from '../../core/base/text.js';
+import { formatCommand } from '../../core/base/command-line.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
@@ -18,11 +18,11 @@ export function stuckRunError(key: WorkflowKey, first: StuckStep, count: number,
 }
 
 export function describeQuestion(key: WorkflowKey, step: StuckStep): string {
-  const command = (action: string, argument: string = ''): string =>
-    `"pulsework workflows ${action} ${shellQuote(key.name)} ${shellQuote(key.id)}${argument}"`;
+  const command = (action: string, ...operands: readonly string[]): string =>
+    `"${formatCommand(`workflows ${action}`, [key.name, key.id, ...operands])}"`;
   const resume = command('resume');
-  const markFailed = command('mark-failed', ` ${step.stepNumber}`);
-  const markDone = command('mark-done', ` ${step.stepNumber}`);
+  const markFailed = command('mark-failed', String(step.stepNumber));
+  const markDone = command('mark-done', String(step.stepNumber));
   const askProvider = `Ask its provider about the idempotency key ${step.idempotencyKey}.`;
   const subject = describeSubject(step);
   switch (step.kind) {
