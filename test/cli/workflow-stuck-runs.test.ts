@@ -258,7 +258,7 @@ it('`show` prints a stored cancellation and a pause until they no longer apply',
     await fleet.workflows.cancel('order', id);
     await settle();
     expect(await requestsOf(id)).toEqual(['stored request: cancel', 'stored request: pause']);
-    await fleet.workflows.resume('order', id);
+    await fleet.workflows.unpause('order', id);
   }
   await settle();
 

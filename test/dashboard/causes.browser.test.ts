@@ -31,7 +31,7 @@ it('an operator filters for a failing step, reads its error, and queries and pau
   await expectAccessible(page);
   await screenshots(page, 'failing-step');
 
-  for (const label of ['Pause', 'Continue', 'Pause']) {
+  for (const label of ['Pause', 'Unpause', 'Pause']) {
     await expect
       .poll(() => page.getByRole('button', { name: /^(Pause|Continue)$/ }).allInnerTexts(), WAIT)
       .toEqual([label]);

@@ -62,9 +62,9 @@ it('an operator publishes, opens, retries and replays a message, and pauses work
   await workflows!.start('job', { id: 'a', input: null });
   await page.evaluate(`location.hash = '/workflows/job/a'`);
   await click('Pause');
-  await page.getByText('paused until the workflow is resumed').first().waitFor();
+  await page.getByText('paused until the workflow is unpaused').first().waitFor();
   await page.evaluate(`location.hash = '/workflows?name=job'`);
   await click('Pause this type');
   await click('Pause this type');
-  await page.getByRole('button', { name: 'Continue this type' }).waitFor();
+  await page.getByRole('button', { name: 'Unpause this type' }).waitFor();
 });

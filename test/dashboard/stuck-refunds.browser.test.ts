@@ -86,7 +86,7 @@ it('a held step cannot be marked as done, and a second cancellation has a warnin
 
   const loanPage = await browser.open(context, board, '/workflows/order/loan');
   await loanPage.getByRole('button', { name: 'Cancel', exact: true }).click();
-  await loanPage.getByRole('dialog').getByText('Another cancellation can abort the cleanup').waitFor();
+  await loanPage.getByRole('dialog').getByText('Another cancellation does not disturb the cleanup').waitFor();
 });
 
 it('a read-only dashboard hides both buttons, and refuses their requests', async (context) => {

@@ -207,14 +207,14 @@ it('`workflows` commands and `status` say that a type is paused', async () => {
     .poll(() => run(`workflows start order b${started++} null`).then(() => run('status --strict')))
     .toMatchObject({ code: 1, stdout: expect.stringContaining('"order" is paused') });
 
-  await run('workflows resume order');
+  await run('workflows unpause order');
   await expect.poll(() => run('status --strict')).toMatchObject({ code: 0 });
 });
 
 it('the resume of a type names the command for its held workflows', async () => {
   const run = await withHeldOrder();
 
-  const { stderr } = await run('workflows resume order');
+  const { stderr } = await run('workflows unpause order');
 
   const [, advice] = /1 workflow stays stuck. Use "pulsework (.*)"/.exec(stderr)!;
   expect((await run(`${advice} --yes`)).stdout).toContain('Resumed 1 workflow');

@@ -19,7 +19,7 @@ it('a call of a client gives one trace, with or without a span of the caller', a
   const client = await WorkflowClient.connect({ runtime: kit.runtime, store, contracts: [order] });
   const requests = {
     'POST /pause': () => client.pause(order, 'a'),
-    'POST /resume': () => client.resume(order, 'a'),
+    'POST /resume': () => client.unpause(order, 'a'),
     'POST /pay': () => client.signal(order, 'a', 'paid'),
   };
 

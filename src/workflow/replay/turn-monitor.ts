@@ -3,7 +3,7 @@
 //
 // The run is not stopped: a long turn may end, and a heap that is full of garbage looks like an exhausted one.
 import { seconds } from '../../core/base/options.js';
-import { shellQuote } from '../../core/base/text.js';
+import { formatCommand } from '../../core/base/command-line.js';
 import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { captureAsyncContext, type RunInContext } from '../../system/async-context.js';
@@ -82,6 +82,5 @@ export class TurnMonitor {
 }
 
 function pauseCommand({ name, id }: WorkflowKey): string {
-  const endOfOptions = name.startsWith('-') || id.startsWith('-') ? '-- ' : '';
-  return `pulsework workflows pause ${endOfOptions}${shellQuote(name)} ${shellQuote(id)}`;
+  return formatCommand('workflows pause', [name, id]);
 }

@@ -98,7 +98,7 @@ async function interrupt(fleet: TestFleet, kind: Interruption, ms: number): Prom
   if (kind === 'pause' || kind === 'type pause') {
     await (kind === 'pause' ? fleet.workflows.pause('main', 'A') : fleet.workflows.pauseType('main'));
     await fleet.advanceBy(ms);
-    return kind === 'pause' ? fleet.workflows.resume('main', 'A') : fleet.workflows.resumeType('main');
+    return kind === 'pause' ? fleet.workflows.unpause('main', 'A') : fleet.workflows.resumeType('main');
   }
   if (kind === 'restart') return fleet.restart({ pauseMs: 0 });
   if (kind === 'crash') fleet.worker(1).crash();
@@ -133,7 +133,7 @@ export async function runPatches(seed: number): Promise<readonly string[]> {
       releaseOf(program, true, () => undefined),
       { pauseMs: 0 },
     );
-    if (program.deploysInPause) await fleet.workflows.resume('main', 'A');
+    if (program.deploysInPause) await fleet.workflows.unpause('main', 'A');
     await fleet.workflows.signal('main', 'A', 'close', null);
     const answers = (await fleet.workflows.handle('main', 'A').result()) as Record<string, boolean>;
     return Object.entries(answers)

@@ -210,7 +210,7 @@ it('steps and publish plugins run as the worker after each call of the workflow 
     await expect.poll(() => audit).toHaveLength(1);
     await workflows.pause(ship, 'A-1');
     await handle.signal('paid', null);
-    await workflows.resume(ship, 'A-1');
+    await workflows.unpause(ship, 'A-1');
     await expect(handle.result()).rejects.toThrow('a bug');
     isFixed = true;
     await workflows.retry(ship, 'A-1');

@@ -143,7 +143,7 @@ test('a completed run whose timeout a pause extended causes no warning, and stil
   await fleet.workflows.pause('course', 'ann');
   await fleet.workflows.signal('course', 'ann', 'passed', null);
   await fleet.advanceBy(seconds(20));
-  await fleet.workflows.resume('course', 'ann');
+  await fleet.workflows.unpause('course', 'ann');
   await fleet.workflows.start('course', { id: 'bo', input: 'north' });
   expect(await verdictOf(fleet, timed('cents'))).toMatchObject(passes());
   expect(await verdictOf(fleet, timed('euros'))).toMatchObject(fails(NAN_FROM_EUROS));

@@ -87,7 +87,7 @@ describe('a step that overtakes its cancellation', () => {
     await fleet.workflows.cancel('order', 'A-1');
     await fleet.workflows.signal('payment', 'P-1', 'approved', true);
     await fleet.advanceBy(minutes(2));
-    await fleet.workflows.resume('order', 'A-1');
+    await fleet.workflows.unpause('order', 'A-1');
     await fleet.advanceBy(minutes(2));
 
     expect([await outcomeOf(fleet), account]).toEqual(['cancelled', { cents, charges: 1 }]);

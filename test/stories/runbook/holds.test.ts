@@ -160,7 +160,7 @@ it('a signal that arrives in time during a pause wins over its timeout', async (
   await fleet.workflows.signal('job', 'a', 'paid', 'in time');
   await fleet.advanceBy(minutes(20));
 
-  await fleet.workflows.resume('job', 'a');
+  await fleet.workflows.unpause('job', 'a');
 
   expect(await results(fleet, 'job', ['a'])).toEqual(['in time']);
 });
@@ -174,7 +174,7 @@ it('a pause holds a workflow whose running step is its last before continueAsNew
   await fleet.advanceBy(minutes(5));
   expect(state.ran).toEqual(['a']);
 
-  await fleet.workflows.resume('job', 'a');
+  await fleet.workflows.unpause('job', 'a');
 
   expect(await results(fleet, 'job', ['a'])).toEqual(['done']);
   expect(state.ran).toEqual(['a', 'b']);
@@ -227,7 +227,7 @@ it('a paused workflow keeps its place in a queue, and the workflows behind it ar
   await fleet.advanceBy(minutes(22));
   expect(stallsOf(fleet)).toContain('waited for their limit');
 
-  await fleet.workflows.resume('job', 'b');
+  await fleet.workflows.unpause('job', 'b');
   await fleet.advanceBy(minutes(3));
 
   expect(state.ran).toEqual(['a', 'b', 'c']);
@@ -269,7 +269,7 @@ it('a workflow that is paused while its step runs on a worker that shuts down ke
   await fleet.advanceBy(minutes(2));
   expect(state.ran).toEqual(['copy']);
 
-  await fleet.workflows.resume('job', 'a');
+  await fleet.workflows.unpause('job', 'a');
 
   expect(await results(fleet, 'job', ['a'])).toEqual([2]);
 });
@@ -281,7 +281,7 @@ it('the cancellation of a paused workflow waits for the resume, and then compens
   await fleet.advanceBy(minutes(2));
   expect(state.ran).toEqual(['charge']);
 
-  await fleet.workflows.resume('job', 'a');
+  await fleet.workflows.unpause('job', 'a');
   await fleet.advanceBy(minutes(1));
 
   expect(state.ran).toEqual(['charge', 'refund']);

@@ -44,7 +44,7 @@ it('a workflow that was paused twice continues after one resume, but not after t
   await fleet.advanceBy(minutes(1));
   expect(ran).toEqual(['b']);
 
-  await fleet.workflows.resume('job', 'a');
+  await fleet.workflows.unpause('job', 'a');
   await fleet.advanceBy(minutes(1));
   expect(ran).toEqual(['b', 'a']);
 });
@@ -86,7 +86,7 @@ it('a step whose backoff is ended during a pause runs at the resume', async () =
   await fleet.advanceBy(minutes(1));
   expect(ran).toHaveLength(1);
 
-  await fleet.workflows.resume('job', 'a');
+  await fleet.workflows.unpause('job', 'a');
   await fleet.advanceBy(minutes(1));
   expect(await statuses(fleet, 'job')).toEqual(['completed']);
 });

@@ -126,7 +126,7 @@ it('an unfinished run is cancelled only with "replace", and a paused one leaves 
   expect(await replay(fleet, { ...STARTS, replace: true })).toMatchObject({ skipped: 1, isComplete: false });
   expect(bank['wrongOpen']).toEqual(['hold 999']);
 
-  await fleet.workflows.handle('settle', 'wrongOpen').resume();
+  await fleet.workflows.unpause('settle', 'wrongOpen');
   expect(await replay(fleet, { ...STARTS, replace: true })).toMatchObject({ completed: 1, isComplete: true });
   expect(bank['wrongOpen']).toEqual(['hold 999', 'release 999', 'hold 100']);
   expect(await replay(fleet, { ...SIGNALS, replayId: 'typo' })).toMatchObject({ selected: 0, isComplete: false });

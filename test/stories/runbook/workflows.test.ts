@@ -38,7 +38,7 @@ it.each(['workflow', 'type'])(
     expect((await later())?.error?.message).toContain('paused');
     expect(ran).toEqual(['pack']);
 
-    await (scope === 'type' ? fleet.workflows.resumeType('job') : fleet.workflows.resume('job', 'a'));
+    await (scope === 'type' ? fleet.workflows.resumeType('job') : fleet.workflows.unpause('job', 'a'));
 
     expect(await later()).toMatchObject({ status: 'completed', result: 5 });
     expect(ran).toEqual(['pack', 'ship']);

@@ -556,7 +556,7 @@ describe('children', () => {
     // The pause stands for any delay in passing the cancellation on.
     await fleet.workflows.pause('order', 'A-1');
     await fleet.advanceBy(minutes(10));
-    await fleet.workflows.resume('order', 'A-1');
+    await fleet.workflows.unpause('order', 'A-1');
     await fleet.advanceBy(minutes(1));
 
     expect([await outcomeOf(fleet), done]).toEqual(['failed', ['approve', 'withdraw']]);

@@ -124,7 +124,7 @@ it('the batch of a replaced run leaves the signals of the new run alone', async 
   await fleet.workflows.pause('write', 'a');
   await fleet.workflows.start('write', { id: 'a', input: 'new', ifRunning: 'replace' });
   for (const row of [1, 2, 3]) await fleet.workflows.signal('write', 'a', 'row', row);
-  await fleet.workflows.resume('write', 'a');
+  await fleet.workflows.unpause('write', 'a');
   await fleet.advanceBy(minutes(1));
   expect(written).toEqual([['new', [1, 2, 3]]]);
 });

@@ -156,7 +156,7 @@ describe("a provider's event", () => {
     await fleet.workflows.pause('checkout', 'a');
     await pay(fleet, 'a');
     await fleet.advanceBy(days(3));
-    await fleet.workflows.resume('checkout', 'a');
+    await fleet.workflows.unpause('checkout', 'a');
     await fleet.advanceBy(minutes(1));
     expect(await resultOf(fleet, 'checkout', 'a')).toBe('paid a');
   });
@@ -170,7 +170,7 @@ describe("a provider's event", () => {
     await pay(fleet, 'a');
     await pay(fleet, 'b');
     await fleet.advanceBy(days(8));
-    await fleet.workflows.resume('checkout', 'a');
+    await fleet.workflows.unpause('checkout', 'a');
     await fleet.workflows.start('checkout', { id: 'b', input: null });
     await fleet.advanceBy(days(15));
     expect([await resultOf(fleet, 'checkout', 'a'), await resultOf(fleet, 'checkout', 'b')]).toEqual([

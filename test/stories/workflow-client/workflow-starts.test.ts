@@ -121,9 +121,9 @@ it('a pause holds a delayed workflow, and resume does not shorten the delay', as
     await client.start(contract, { id, input: id, startAt: at(fleet, minutes(5)) });
     await client.pause(contract, id);
   }
-  await client.resume(contract, 'resumed');
+  await client.unpause(contract, 'resumed');
   await fleet.advanceBy(minutes(8));
-  await client.resume(contract, 'held');
+  await client.unpause(contract, 'held');
   await fleet.advanceBy(minutes(1));
   expect(effects).toEqual(['send resumed at 5', 'send held at 8']);
 });
@@ -203,7 +203,7 @@ it('a replacement waits for the resume of a paused run, and a later cancellation
   await client.pause(contract, 'ann');
   await replace('b');
   await fleet.advanceBy(minutes(3));
-  await client.resume(contract, 'ann');
+  await client.unpause(contract, 'ann');
   await fleet.advanceBy(minutes(2));
   await (await replace('c')).cancel();
   await fleet.advanceBy(minutes(3));

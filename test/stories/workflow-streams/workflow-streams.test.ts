@@ -113,7 +113,7 @@ it('a pause lets the running step stream, and the workflow code writes once afte
   await client.pause(contract, 'chat');
   expect(valuesAndResets(await readEvents(reader, 3))).toEqual(['b2', 'b3', 'b4']);
   await fleet.restart();
-  await client.resume(contract, 'chat');
+  await client.unpause(contract, 'chat');
   expect(valuesAndResets(await readEvents(reader))).toEqual(['>']);
 });
 

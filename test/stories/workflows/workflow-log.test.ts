@@ -70,7 +70,7 @@ it('writes the lines after a step that ended during a pause', async () => {
   await fleet.workflows.pause('order', 'a');
   await fleet.advanceBy(minutes(1));
   expect(messages()).toEqual(['started', 'charging']);
-  await handle().resume();
+  await fleet.workflows.unpause('order', 'a');
   await handle().signal('approved');
   await handle().result();
   expect(messages()).toEqual(ALL_LINES);

@@ -188,7 +188,7 @@ describe.each(['type', 'workflow'])('a pause of a %s from minute 1 to minute 30'
     await fleet.advanceBy(minutes(6));
     if (work.includes('minute 7')) await api.signal('booking', 'a', 'paid');
     await fleet.advanceBy(minutes(23));
-    await (scope === 'type' ? api.resumeType('booking') : api.resume('booking', 'a'));
+    await (scope === 'type' ? api.resumeType('booking') : api.unpause('booking', 'a'));
     await fleet.advanceBy(seconds(20));
     await fleet.restart();
 
@@ -226,7 +226,7 @@ describe('a hold', () => {
     await api.pause('booking', 'a');
     await fleet.advanceBy(minutes(20));
     expect(await status()).toBe('stuck');
-    await api.resume('booking', 'a');
+    await api.unpause('booking', 'a');
 
     expect(await lifetime()).toBe(66);
   });

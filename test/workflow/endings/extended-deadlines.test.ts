@@ -61,7 +61,7 @@ describe('a pause from minute 2 to minute 8', () => {
       await start();
       const agenda: [number, () => Promise<unknown>][] = [
         [2, () => api.pause('booking', 'a')],
-        [8, () => api.resume('booking', 'a')],
+        [8, () => api.unpause('booking', 'a')],
       ];
       if (signalMinute !== undefined) agenda.push([signalMinute, () => handle.signal('note', true)]);
       for (const [minute, act] of agenda.toSorted(([a], [b]) => a - b)) await at(minute).then(act);
@@ -77,7 +77,7 @@ describe('a pause from minute 2 to minute 8', () => {
     await start();
     await at(1).then(() => fleet.scale(0));
     await at(2).then(() => api.pause('booking', 'a'));
-    await at(8).then(() => api.resume('booking', 'a'));
+    await at(8).then(() => api.unpause('booking', 'a'));
     await at(12).then(() => fleet.scale(1));
 
     expect(await ending()).toEqual(['cancelled', 15]);

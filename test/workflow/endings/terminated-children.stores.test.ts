@@ -150,7 +150,7 @@ inVirtualTime('a parent that ends without reading the result of its child warns'
   await workflows.pause('order', 'a');
   await workflows.cancel('order', 'a');
   await fleet.advanceBy(seconds(20));
-  await workflows.resume('order', 'a');
+  await workflows.unpause('order', 'a');
   await fleet.advanceBy(seconds(1));
 
   expect(fleet.logs).toEqual([expect.stringContaining('had stopped waiting')]);

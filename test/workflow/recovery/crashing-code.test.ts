@@ -88,7 +88,7 @@ it('a run that loops on a result from a pause is blocked', async () => {
   await api.pause('main', 'a');
   await supervise(seconds(10));
 
-  await api.resume('main', 'a');
+  await api.unpause('main', 'a');
   await superviseUntilBlocked();
 
   expect(deathsMs).toHaveLength(4);

@@ -120,7 +120,7 @@ const FEATURES: Readonly<Record<string, Feature>> = {
   'signals for a paused run': {
     run: repeat((flow) => flow.signal('row')),
     call: async (world, n) => (n === 0 && (await world.api().pause('job', 'a')), sendRow(world)),
-    finish: ({ api }) => api().resume('job', 'a'),
+    finish: ({ api }) => api().unpause('job', 'a'),
   },
   'a stream with heartbeats': {
     run: (flow, { items }) =>

@@ -70,7 +70,7 @@ export const rerunStep: Drill = {
 
     await site.run('pulsework workflows pause ingest');
     await site.pasteTwice(block, { variables });
-    await site.run('pulsework workflows resume ingest');
+    await site.run('pulsework workflows unpause ingest');
     const repaired = ['download', 'index garbled', 'index text'];
     await site.expectEffects({ ...each(['doc-1', 'doc-2'], repaired), 'doc-running': ['download'] });
 

@@ -47,7 +47,7 @@ export const replacedQuotes: Drill = {
     const [, replacement] = await site.paste(section.block(1), { mayFail: true });
     assert.match(replacement!.output, /Kept.*unfinished/s);
     await site.expectEffects({ 'high-waiting': ['save 1900', 'save 1000'], 'high-paused': ['save 1900'] });
-    await site.run('pulsework workflows resume quote high-paused');
+    await site.run('pulsework workflows unpause quote high-paused');
     await site.untilStatus('quote', 'high-paused', 'cancelled');
     if (section.says('Let those runs end, and repeat the replay')) await site.paste(section.block(1));
     // That repeat came too early for the run whose cleanup still waited, so its refund is lost.
@@ -142,7 +142,7 @@ export const unpaidOrders: Drill = {
     await site.deploy('fixed');
 
     const resumesFirst = section.says('resume it, because a paused run cannot be replaced');
-    if (resumesFirst) await site.run('pulsework workflows resume checkout');
+    if (resumesFirst) await site.run('pulsework workflows unpause checkout');
     await site.pasteTwice(section.block(0));
     await site.publishIds('payments', ['high-paying', 'high-slow', 'right-1']);
     await site.pasteTwice(section.block(1), { variables });
@@ -150,7 +150,7 @@ export const unpaidOrders: Drill = {
     const [, replacement] = await site.paste(section.block(2), { variables, mayFail: true });
     assert.match(replacement!.output, /Kept.*unfinished/s);
     allowRelease();
-    if (!resumesFirst) await site.run('pulsework workflows resume checkout');
+    if (!resumesFirst) await site.run('pulsework workflows unpause checkout');
     await site.untilStatus('checkout', 'high-slow', 'cancelled');
     if (section.says('let those runs end, and repeat the second command')) {
       await site.paste(section.block(2), { variables });

@@ -69,7 +69,7 @@ export const largeTables: Drill = {
     await untilCounted(site, 'vacuum_count', 2);
 
     repairShipping();
-    await site.run('pulsework workflows resume checkout old-paused');
+    await site.run('pulsework workflows unpause checkout old-paused');
     await site.publishIds('payments', ['old-waiting']);
     await complete(site, ['old-kept', 'old-deleted']);
     await healthy.audit();

@@ -78,7 +78,7 @@ export const startByHand: Drill = {
       await site.paste(section.block(0), { names: { 'checkout A-1': 'checkout A-1-again' } });
     }
     await site.pasteTwice(section.block(1));
-    await site.run('pulsework workflows resume checkout');
+    await site.run('pulsework workflows unpause checkout');
     for (const id of missing) await site.untilStatus('checkout', id, 'completed');
     await site.paste(section.block(0), { mayFail: true });
     for (const id of missing) await order(site, id);
@@ -148,7 +148,7 @@ export const lostSignal: Drill = {
     await site.run('pulsework workflows pause layaway paused-1');
     await site.pasteTwice(block, signal('paused-1'));
     assert.match(await site.run('pulsework workflows show layaway paused-1'), /unread signal/);
-    await site.run('pulsework workflows resume layaway paused-1');
+    await site.run('pulsework workflows unpause layaway paused-1');
 
     await site.paste(block, signal('late-1'));
     await pay(site, 'late-1', 500);
@@ -184,7 +184,7 @@ export const givingUp: Drill = {
     await cancel('retrying-1', true);
     await site.run('pulsework workflows pause layaway paused-1');
     await cancel('paused-1');
-    await site.run('pulsework workflows resume layaway paused-1');
+    await site.run('pulsework workflows unpause layaway paused-1');
 
     await cancel('deposit-once');
     await cancel('deposit-twice');

@@ -114,6 +114,6 @@ export async function audit(site: Site, { healthy }: LostWrites): Promise<void> 
   });
   await expectInvoices(site, [...shipped, ...UNSHIPPED, 'paused', ...healthy.ids]);
 
-  await site.run('pulsework workflows resume checkout paused');
+  await site.run('pulsework workflows unpause checkout paused');
   await site.expectEffects({ paused: SHIPPED });
 }
