@@ -145,10 +145,12 @@ describe('`resume-all`', () => {
   });
 });
 
-it('`start` advises `resume` for the id of a stuck run', async () => {
+it('a repeated `start` advises only to read the run', async () => {
   const { run } = await withOrders('plain');
 
-  expect((await run('start order plain null')).stderr).toContain('or resume it with "pulsework workflows resume"');
+  expect((await run('start order plain null')).stderr).toMatch(
+    /so nothing was started; read it with "pulsework workflows show order plain"\n$/,
+  );
 });
 
 describe('`mark-done`', () => {
@@ -204,7 +206,8 @@ describe('`mark-done`', () => {
 });
 
 describe('the warnings of `cancel`', () => {
-  const SECOND = /^warning: already cancelled or timed out: "loan"\. Another cancellation can abort the cleanup/m;
+  const SECOND = /^Already cancelled or timed out: "loan"\. The cleanup continues.* pass --force/m;
+  const FORCED = /^warning: already cancelled or timed out: "loan"\. A forced cancellation can abort the cleanup/m;
 
   it('begin with the second cancellation, whether or not a worker has read the first', async () => {
     const { run, settle } = await withOrders('loan', 'waiting');
@@ -216,6 +219,8 @@ describe('the warnings of `cancel`', () => {
     for (const line of ['cancel order loan', 'cancel-all order']) {
       const { stderr } = await run(line, { tty: true, stdin: 'n\n' });
       expect(stderr.split(/^Cancel /m)[0]).toMatch(SECOND);
+      const forced = await run(`${line} --force`, { tty: true, stdin: 'n\n' });
+      expect(forced.stderr.split(/^Cancel /m)[0]).toMatch(FORCED);
     }
     expect((await run('cancel order loan --dry-run --json')).json()).toEqual([
       { name: 'order', id: 'loan', status: 'running', action: 'cancel', dryRun: true },
@@ -259,6 +264,7 @@ it('`show` prints a stored cancellation and a pause until they no longer apply',
     await settle();
     expect(await requestsOf(id)).toEqual(['stored request: cancel', 'stored request: pause']);
     await fleet.workflows.unpause('order', id);
+    await fleet.workflows.resume('order', id);
   }
   await settle();
 

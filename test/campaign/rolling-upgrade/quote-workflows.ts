@@ -41,8 +41,13 @@ export function defineQuotes({ api, workflows, hasLatePatch }: QuoteDependencies
       const record = await run.describe();
       const journal = record === undefined ? [] : (await run.history()).journal;
       const isMeasured = journal.some(({ kind }) => kind === 'completed');
-      // A kill can interrupt the step after its pause. Only a resume runs that step again, which then pauses once more.
-      if (isMeasured || record?.error?.name === 'WorkflowPaused') await run.resume();
+      // A kill can interrupt the step after its pause. Only an unpause runs that step again, which then pauses once more.
+      const isUnfinished = record !== undefined && record.endedMs === undefined;
+      if (isUnfinished && (isMeasured || record.error?.name === 'WorkflowPaused')) {
+        // This program also runs on releases without `unpause`.
+        const client = await workflows;
+        await (client.unpause ?? client.resume).call(client, 'quote', run.id);
+      }
       return isMeasured ? api.success() : api.defer(500);
     },
   });

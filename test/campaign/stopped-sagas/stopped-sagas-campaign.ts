@@ -16,7 +16,7 @@ import { MAX_ATTEMPTS, ROUTES, orderContract, sagaRelease, type Order } from './
 import { ABSENCE_SECONDS, unreliableService } from './unreliable-service.js';
 
 export const FAULTS = ['none', 'database', 'broker', 'crash', 'type pause'] as const;
-const ACTIONS = ['cancel', 'replace', 'pause', 'resume', 'terminate', 'terminate children', 'retry'] as const;
+const ACTIONS = ['cancel', 'replace', 'pause', 'unpause', 'terminate', 'terminate children', 'retry'] as const;
 const ORDERS = 30;
 const LAST_SECOND = 110;
 const PAUSES_BEFORE_BULK_RETRIES_MS = [seconds(45), seconds(70)];
@@ -27,8 +27,8 @@ type Below = (limit: number) => number;
 const LIKELY_AFTER: Readonly<Record<Action, readonly Action[]>> = {
   cancel: ['retry', 'terminate'],
   replace: ['cancel', 'replace', 'terminate'],
-  pause: ['cancel', 'replace', 'terminate', 'resume'],
-  resume: ['cancel', 'replace', 'pause', 'terminate', 'terminate children'],
+  pause: ['cancel', 'replace', 'terminate', 'unpause'],
+  unpause: ['cancel', 'replace', 'pause', 'terminate', 'terminate children'],
   terminate: ['retry', 'retry', 'terminate children'],
   'terminate children': ['retry'],
   retry: ['cancel', 'cancel', 'replace', 'terminate'],
@@ -64,7 +64,7 @@ function generateScript(index: number, below: Below): Script {
     left > 0;
     left--, second += below(3) === 0 ? below(2) : below(15)
   ) {
-    const likely = LIKELY_AFTER[actions.at(-1)?.action ?? 'resume'];
+    const likely = LIKELY_AFTER[actions.at(-1)?.action ?? 'unpause'];
     const choices = below(4) === 0 ? ACTIONS : likely;
     const endsChild = order.route === 'child' && actions.length === 0 && below(2) === 0;
     actions.push({ second, action: endsChild ? 'terminate children' : choices[below(choices.length)]! });
@@ -78,6 +78,7 @@ async function act({ client, repairs }: Operator, { id, order }: Script, action:
     if (action === 'replace') await client.start('order', { id, input: { ...order, start }, ifRunning: 'replace' });
     else if (action === 'retry') await repairs.retry(client, id);
     else if (action === 'terminate children') await repairs.terminateWithChildren(client, id);
+    else if (action === 'unpause') await client.unpause('order', id).then(() => client.resume('order', id));
     else await client[action]('order', id);
   } catch (error) {
     if (!(error instanceof PulseworkError) || !/^(ILLEGAL_STATE|STORE_)/.test(error.code)) throw error;
@@ -156,7 +157,7 @@ async function play(
   const faultMs = seconds(2 + below(40));
   at(faultSecond, () => sleep(fleet.clock, faultMs).then(beginFault(fleet, FAULTS[seed % FAULTS.length]!)));
   for (const script of scripts.filter(({ actions }) => actions.some(({ action }) => action === 'pause'))) {
-    at(LAST_SECOND, () => act({ client, repairs }, script, 'resume', 0));
+    at(LAST_SECOND, () => act({ client, repairs }, script, 'unpause', 0));
   }
   for (let restart = 1; restart <= ORDERS / ROUTES.length + 3; restart++) {
     at(restart * ABSENCE_SECONDS, () => restartIfDown(crashing));

@@ -146,7 +146,7 @@ class Run {
     this.pending = this.pending.filter((each) => (this.#hasFailed ? this.#isRunning(each) : each.kind !== 'wait'));
   }
 
-  /** A later cancellation rejects the waits, once no step or child is open. */
+  /** A later cancellation, which the durable run forces, rejects the waits, once no step or child is open. */
   #deliverRepeatedCancellation(): boolean {
     const { pending } = this;
     if (!this.#isCancelledAgain || pending.length === 0 || pending.some(({ kind }) => kind !== 'wait')) return false;

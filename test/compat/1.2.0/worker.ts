@@ -18,6 +18,7 @@ import {
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { sqliteStore } from 'pulsework/sqlite';
 import { WorkflowClient, Workflows } from 'pulsework/workflow';
+import { endPause } from '../end-pause.js';
 import { postgresStores, sqliteStores } from '../0.0.0/stores.js';
 import {
   RENDERS,
@@ -331,7 +332,8 @@ async function resume(): Promise<object> {
     await workflows.describe(ingest, 'paused'),
     await workflows.describe(sweep, 'of-paused-type'),
   ].map((record) => `${record?.id} is ${record?.status}`);
-  for (const id of ['held', 'paused']) await workflows.resume(ingest, id);
+  await workflows.resume(ingest, 'held');
+  await endPause(workflows, ingest, 'paused');
   await workflows.resumeType(sweep);
   for (const id of ['held', 'paused']) results[id] = await resultOf('ingest', id);
   results['of-paused-type'] = await resultOf('sweep', 'of-paused-type');

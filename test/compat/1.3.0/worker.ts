@@ -22,6 +22,7 @@ import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { Messages, type ReplayOptions } from 'pulsework/operations';
 import { sqliteStore } from 'pulsework/sqlite';
 import { WorkflowClient, Workflows, remoteStep, stepResult, workflowEvents } from 'pulsework/workflow';
+import { endPause } from '../end-pause.js';
 import { postgresStores, sqliteStores } from '../0.0.0/stores.js';
 import { actAsPeer } from './peer.js';
 import {
@@ -225,7 +226,7 @@ async function write(): Promise<void> {
     await workflows.pause(review, 'paused');
     await workflows.signal(review, 'paused', signal, signal);
     await sleep(3_000);
-    if (signal === 'go') await workflows.resume(review, 'paused');
+    if (signal === 'go') await endPause(workflows, review, 'paused');
   }
 
   // No worker reads the remaining events.
@@ -298,7 +299,8 @@ async function resume(): Promise<object> {
   const notes = JSON.parse(readFileSync(NOTES_FILE, 'utf8')) as { keys: typeof keys; position: string };
   const results: Record<string, unknown> = {};
   await workflows.retry(payout, 'terminated');
-  for (const id of ['held', 'paused']) await workflows.resume(review, id);
+  await workflows.resume(review, 'held');
+  await endPause(workflows, review, 'paused');
   for (const [name, ...ids] of [
     ['show', 'cancelled'],
     ['booking', 'cancelled'],

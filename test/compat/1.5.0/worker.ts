@@ -19,6 +19,7 @@ import { dashboard } from 'pulsework/dashboard';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { sqliteStore } from 'pulsework/sqlite';
 import { Workflows, workflowEvents } from 'pulsework/workflow';
+import { endPause } from '../end-pause.js';
 import { postgresStores, sqliteStores } from '../0.0.0/stores.js';
 import { definitions, ran, runs, until, writing } from './workflows.js';
 
@@ -114,7 +115,7 @@ async function resume(): Promise<object> {
   await bookInNewCluster('old', WRITTEN_MS);
   await bookInNewCluster('new', WRITTEN_MS + hours(1));
 
-  for (const id of ['completed', 'failed']) await workflows.resume('estimate', id);
+  for (const id of ['completed', 'failed']) await endPause(workflows, 'estimate', id);
   await workflows.cancel('deposit', 'late');
   await workflows.cancel('premium', 'held');
   const results: Record<string, unknown> = {};

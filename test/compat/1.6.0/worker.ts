@@ -7,6 +7,7 @@ import { Runtime, defineHandler, hours, minutes, success, systemClock, topic, ty
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { sqliteStore } from 'pulsework/sqlite';
 import { Workflows, workflowEvents } from 'pulsework/workflow';
+import { endPause } from '../end-pause.js';
 import { postgresStores, sqliteStores } from '../0.0.0/stores.js';
 import { until, writing } from '../1.5.0/workflows.js';
 import { definitions } from './workflows.js';
@@ -69,7 +70,7 @@ async function write(): Promise<void> {
 }
 
 async function resume(): Promise<object> {
-  await workflows.resume('appraisal', 'open');
+  await endPause(workflows, 'appraisal', 'open');
   const results: Record<string, unknown> = {};
   for (const name of ['appraisal', 'mailshot', 'enrolment']) results[name] = await resultOf(name, 'open');
   for (const id of ['ended', 'queued']) results[`voucher ${id}`] = await resultOf('voucher', id);

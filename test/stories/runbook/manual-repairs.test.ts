@@ -46,6 +46,7 @@ it.each([
   if (pauses) await fleet.workflows.pause('checkout', 'A-1');
 
   await fleet.deploy(fix);
+  await fleet.workflows.unpause('checkout', 'A-1');
   await fleet.workflows.resume('checkout', 'A-1');
   await fleet.advanceBy(minutes(5));
 

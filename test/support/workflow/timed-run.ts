@@ -106,6 +106,7 @@ export async function play(main: Spec, agenda: Agenda = {}, setting?: Setting): 
 
 export const start: Action = ({ api }) => api.start('main', { id: 'a', input: null });
 export const pause: Action = ({ api }) => api.pause('main', 'a');
+export const unpause: Action = ({ api }) => api.unpause('main', 'a');
 export const resume: Action = ({ api }) => api.resume('main', 'a');
 export const cancel: Action = ({ handle }) => handle.cancel();
 export const terminate: Action = ({ handle }) => handle.terminate();

@@ -4,6 +4,7 @@ import { minutes, seconds } from 'pulsework';
 import type { Workflows, WorkflowsOptions } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
+import { endPause } from '../../compat/end-pause.js';
 import { LAST_RELEASE } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { current, twoReleases, type Release } from '../../support/workflow/two-releases.js';
@@ -121,7 +122,7 @@ describe.each([
     expect(ended).toEqual([]);
     await within(second.resumeType('job'));
     expect(ended).toEqual(['other']);
-    await within(second.resume('job', 'paused'));
+    await within(endPause(second, 'job', 'paused'));
 
     expect(ended).toEqual(['other', 'paused']);
   });

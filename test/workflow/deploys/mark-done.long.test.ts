@@ -25,16 +25,16 @@ it.for([
   await first.workflows.pause('order', 'plain-paused');
   await clock.advanceBy(seconds(10));
   if (!hasOld) await first.stop();
-  const { workflows } = await addWorker(hasNew ? current : old);
+  await addWorker(hasNew ? current : old);
   const client = await addClient();
   ledger.down.delete('refund');
 
   for (const id of IDS) await client.markDone('order', id, 'charge');
-  await workflows.resume('order', 'plain-paused');
+  await client.unpause('order', 'plain-paused');
   await clock.advanceBy(seconds(10));
 
   for (const id of IDS) {
-    expect(await workflows.describe('order', id), id).toMatchObject({ status: 'failed' });
+    expect(await client.describe('order', id), id).toMatchObject({ status: 'failed' });
     expect(ledger.of(id), id).toEqual(['reserve', 'charge', 'release']);
   }
 });

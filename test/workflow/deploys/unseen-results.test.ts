@@ -9,7 +9,7 @@ import {
   ignore,
   pause,
   play,
-  resume,
+  unpause,
   retry,
   signal,
   terminate,
@@ -30,13 +30,13 @@ const quote =
 
 describe('a run that is paused during a step', () => {
   it.each<[string, boolean, Agenda, number]>([
-    ['takes a patch that was live at its start', true, { 3: resume }, 12],
-    ['takes a patch that is deployed during the pause', false, { 3: deploy(quote(true)), 4: resume }, 12],
-    ['skips a patch that is deployed after the resume', false, { 3: resume, 4: deploy(quote(true)) }, 10],
+    ['takes a patch that was live at its start', true, { 3: unpause }, 12],
+    ['takes a patch that is deployed during the pause', false, { 3: deploy(quote(true)), 4: unpause }, 12],
+    ['skips a patch that is deployed after the resume', false, { 3: unpause, 4: deploy(quote(true)) }, 10],
     [
       'skips a patch that is deployed during a second pause',
       false,
-      { 3: resume, 4: pause, 5: deploy(quote(true)), 6: resume },
+      { 3: unpause, 4: pause, 5: deploy(quote(true)), 6: unpause },
       10,
     ],
   ])('%s', async (_, hasPatch, agenda, price) => {
@@ -50,7 +50,7 @@ describe('a run that is paused during a step', () => {
       await flow.step('try', () => sleep(minutes(2)).then(() => poison('no'))).catch(ignore);
       return flow.patched('fallback');
     };
-    const run = await play(code, { 1: pause, 3: resume });
+    const run = await play(code, { 1: pause, 3: unpause });
 
     expect(await run.describeAt(4)).toMatchObject({ result: true });
   });
@@ -83,7 +83,7 @@ describe('a run that is paused during a step', () => {
       const stop = () => (status === 'failed' ? Promise.reject(new Error('out of stock')) : delivery.cancel());
       return flow.all([work('first', minutes(2)).then(stop), work('second', minutes(3)), delivery.catch(ignore)]);
     };
-    const run = await play(code, { 1: pause, 4: resume }, { others: { parcel: forever } });
+    const run = await play(code, { 1: pause, 4: unpause }, { others: { parcel: forever } });
 
     expect(await run.describeAt(5)).toMatchObject({ status });
     expect(await run.api.describe('parcel', 'P')).toMatchObject({ status: 'cancelled' });
@@ -98,7 +98,7 @@ describe('a run that is paused during a step', () => {
 });
 
 it.each([
-  { name: 'a pause', agenda: { 1: pause, 3: resume }, strict: false },
+  { name: 'a pause', agenda: { 1: pause, 3: unpause }, strict: false },
   { name: 'a strict test', agenda: {}, strict: true },
 ])('a retry after $name reruns a failed step that the code had yet to await', async ({ agenda, strict }) => {
   let isRepaired = false;

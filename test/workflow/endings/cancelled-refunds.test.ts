@@ -8,6 +8,7 @@ import {
   pause,
   play,
   resume,
+  unpause,
   startWorker,
   stopWorker,
   type Agenda,
@@ -33,7 +34,7 @@ describe('the late result of a last attempt', () => {
   it.each<[string, object, Agenda, string]>([
     ['of a held step', HOLD, { 5: cancel }, 'cancelled'],
     ['of a held step, after a restart', HOLD, { 4: stopWorker, 5: startWorker, 6: cancel }, 'cancelled'],
-    ['that arrives during a pause', HOLD, { 2: pause, 4: cancel, 5: resume }, 'cancelled'],
+    ['that arrives during a pause', HOLD, { 2: pause, 4: cancel, 5: unpause }, 'cancelled'],
   ])('%s is compensated', async (_, options, agenda, status) => {
     const run = await play(charge(options), agenda);
 

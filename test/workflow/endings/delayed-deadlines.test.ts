@@ -227,6 +227,7 @@ describe('a hold', () => {
     await fleet.advanceBy(minutes(20));
     expect(await status()).toBe('stuck');
     await api.unpause('booking', 'a');
+    await api.resume('booking', 'a');
 
     expect(await lifetime()).toBe(66);
   });

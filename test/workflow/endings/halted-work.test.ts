@@ -14,6 +14,7 @@ import {
   play,
   reply,
   resume,
+  unpause,
   signal,
   start,
   startWorker,
@@ -30,7 +31,7 @@ const fail = (): never => {
 };
 
 describe('a pause from minute 2 to minute 8', () => {
-  const PAUSE = { 2: pause, 8: resume };
+  const PAUSE = { 2: pause, 8: unpause };
   const answers = topic('answers', { payload: z.string() });
 
   it.each<[string, Agenda, number]>([
@@ -66,7 +67,10 @@ describe('a pause from minute 2 to minute 8', () => {
       });
       await forever(flow);
     };
-    const { endingAt } = await play({ run, timeoutMs }, PAUSE);
+    const { endingAt } = await play(
+      { run, timeoutMs },
+      { ...PAUSE, 8: (run) => Promise.resolve(unpause(run)).then(() => resume(run)) },
+    );
 
     expect(await endingAt(20)).toBe('cancelled in minute 18');
   });
@@ -96,8 +100,8 @@ describe('a pause from minute 2 to minute 8', () => {
 });
 
 it.each<[string, number, Agenda, number]>([
-  ['moves it by the delay of cleanup after a timeout', 2, { 11: pause, 16: resume }, 24],
-  ['leaves it if work after a cancellation was due past the deadline', 11, { 1: cancel, 2: pause, 16: resume }, 20],
+  ['moves it by the delay of cleanup after a timeout', 2, { 11: pause, 16: unpause }, 24],
+  ['leaves it if work after a cancellation was due past the deadline', 11, { 1: cancel, 2: pause, 16: unpause }, 20],
 ])('with a grace period until minute 20, a pause %s', async (_, sleepMinutes, agenda, minute) => {
   const run: Code = async (flow) => {
     await forever(flow).catch(ignore);
@@ -114,7 +118,7 @@ it('a query shows no timeout during a second pause, although no worker has seen 
     flow.query('isCancelled', () => flow.cancelled.aborted);
     return flow.sleep('cool off', minutes(3));
   };
-  const { fleet, at } = await play({ run, timeoutMs }, { 1: withhold, 2: pause, 4: resume, 6: pause });
+  const { fleet, at } = await play({ run, timeoutMs }, { 1: withhold, 2: pause, 4: unpause, 6: pause });
   await at(13);
 
   expect(await fleet.workflows.query('main', 'a', 'isCancelled')).toBe(false);

@@ -10,7 +10,7 @@ import {
   ignore,
   pause,
   play,
-  resume,
+  unpause,
   signal,
   start,
   startWorker,
@@ -109,7 +109,7 @@ describe('a callback that is answered in minute 5, while no worker runs, receive
 it('the result of a step that ended during a pause reaches the code, although another step outlasts the pause', async () => {
   const run: Code = (flow, { work }) =>
     flow.all([work('pack', minutes(2)).then(() => work('label')), work('bill', minutes(4))]);
-  const { describeAt, notes } = await play(run, { 1: pause, 3: resume });
+  const { describeAt, notes } = await play(run, { 1: pause, 3: unpause });
 
   expect([(await describeAt(5))?.result, notes.toSorted()]).toEqual([
     ['label', 'bill'],

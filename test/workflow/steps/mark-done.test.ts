@@ -67,7 +67,7 @@ it('the history gains one result, and no format marker', async () => {
   ]);
 });
 
-it('a paused order stays paused, and its resume does not refund it', async () => {
+it('a paused order stays paused, and its unpause does not refund it', async () => {
   const { fleet, ledger, handle, markDone, statusSoon } = await withStuckOrder('plain');
   await fleet.workflows.pause('order', 'plain');
   await statusSoon();
@@ -78,20 +78,20 @@ it('a paused order stays paused, and its resume does not refund it', async () =>
 
   expect(ledger.of('plain')).toEqual(['reserve', 'charge']);
   expect((await handle.describe())?.error).toMatchObject({ name: 'WorkflowPaused', fields: pause });
-  await handle.resume();
+  await fleet.workflows.unpause('order', 'plain');
   expect(await statusSoon()).toBe('failed');
   expect(ledger.of('plain')).toEqual(['reserve', 'charge', 'release']);
 });
 
 it('both stuck scopes of a paused order can be marked', async () => {
-  const { fleet, ledger, handle, markDone, statusSoon } = await withStuckOrder('parallel');
+  const { fleet, ledger, markDone, statusSoon } = await withStuckOrder('parallel');
   await fleet.workflows.pause('order', 'parallel');
   await statusSoon();
 
   await markDone(1);
   expect(await statusSoon()).toBe('stuck');
   await markDone(2);
-  await handle.resume();
+  await fleet.workflows.unpause('order', 'parallel');
 
   expect(await statusSoon()).toBe('failed');
   expect(ledger.of('parallel')).toEqual(['reserve', 'charge', 'charge', 'release']);

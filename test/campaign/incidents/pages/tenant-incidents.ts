@@ -148,7 +148,7 @@ const workflows: Drill = {
       variables: { SINCE: '1h', UNTIL: new Date().toISOString() },
     };
     for (const position of [0, 1, 2]) await site.paste(cancellation.block(position), selection);
-    if (section.says('compensates only after its resume')) await site.paste(section.block(1));
+    if (section.says('compensates only after its pause')) await site.paste(section.block(1));
     await site.untilStatus('invoice', 'north-3', 'cancelled');
     await send(site, 'payments', 'south-2');
     await site.expectEffects({

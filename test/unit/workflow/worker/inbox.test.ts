@@ -152,11 +152,13 @@ describe('a cancellation', () => {
     expect([await worker.status(), (await worker.read()).inbox]).toEqual(['running', []]);
   });
 
-  it('stays in the inbox during the cleanup of an earlier one', async () => {
+  it('that is forced stays in the inbox during the cleanup of an earlier one', async () => {
     const worker = await activated((flow, work) => flow.signal('go').catch(() => work('cleanup')));
     await worker.send(CANCEL);
 
-    expect(await take(await worker.replay(), signal('other'), CANCEL)).toBeUndefined();
+    expect(
+      await take(await worker.replay(), signal('other'), { ...CANCEL, eventId: '/cancel/pulsework.force/2' }),
+    ).toBeUndefined();
   });
 
   it('after continueAsNew stops the pending work, and stays in the inbox for the next run', async () => {

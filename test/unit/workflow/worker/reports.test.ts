@@ -139,7 +139,7 @@ it.each<[string, string, number | undefined, TestEvent[], number]>([
   await worker.activate(200);
 
   expect((await worker.read()).record.error).toMatchObject({
-    message: `paused until the ${scope} is resumed`,
+    message: `paused until the ${scope} is unpaused`,
     fields: { sinceMs },
   });
 });

@@ -50,10 +50,8 @@ export const replacedQuotes: Drill = {
     await site.run('pulsework workflows unpause quote high-paused');
     await site.untilStatus('quote', 'high-paused', 'cancelled');
     if (section.says('Let those runs end, and repeat the replay')) await site.paste(section.block(1));
-    // That repeat came too early for the run whose cleanup still waited, so its refund is lost.
     await site.expectEffects(each(unapproved, ['save 1900', 'save 1000']));
-    section.requireWarning('a second cancellation can abort their cleanup', section.block(1));
-    section.requireWarning('Resume paused runs first', section.block(1));
+    section.requireWarning('Unpause paused runs first', section.block(1));
     section.requireWarning('start a deleted or cancelled workflow again', section.block(1));
     section.requireWarning('If the workflows charge or ship, do not run that command', section.block(1));
 
@@ -141,7 +139,7 @@ export const unpaidOrders: Drill = {
     await site.run('pulsework workflows pause checkout');
     await site.deploy('fixed');
 
-    const resumesFirst = section.says('resume it, because a paused run cannot be replaced');
+    const resumesFirst = section.says('unpause it, because a paused run cannot be replaced');
     if (resumesFirst) await site.run('pulsework workflows unpause checkout');
     await site.pasteTwice(section.block(0));
     await site.publishIds('payments', ['high-paying', 'high-slow', 'right-1']);
@@ -164,7 +162,6 @@ export const unpaidOrders: Drill = {
       'high-paid': ['reserve', 'charge 1900'],
     };
     await site.expectEffects(repaired);
-    section.requireWarning('a second cancellation can abort their cleanup', section.block(2));
     // The list of keys is stale by now, and names paid orders.
     await site.paste(section.block(2), { variables });
     await site.auditHealthyWork();

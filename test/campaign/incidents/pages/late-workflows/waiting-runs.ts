@@ -163,7 +163,7 @@ export const lostSignal: Drill = {
 };
 
 export const givingUp: Drill = {
-  title: 'a repeated cancellation compensates once, but aborts a refund in a catch block',
+  title: 'a repeated cancellation compensates once, and spares a refund in a catch block',
   sections: ['A workflow waits for a signal'],
   service,
   async run(site) {
@@ -190,12 +190,11 @@ export const givingUp: Drill = {
     await cancel('deposit-twice');
     await site.expectEffects(each(['deposit-once', 'deposit-twice'], ['reserve', 'recall']));
     await cancel('deposit-twice');
-    await site.run('pulsework workflows signal layaway deposit-once returned');
+    for (const id of ['deposit-once', 'deposit-twice'])
+      await site.run(`pulsework workflows signal layaway ${id} returned`);
     await site.expectEffects({
       ...each(['retrying-1', 'paused-1'], ['reserve', 'release']),
-      'deposit-once': ['reserve', 'recall', 'refund', 'release'],
-      'deposit-twice': ['reserve', 'recall', 'release'],
+      ...each(['deposit-once', 'deposit-twice'], ['reserve', 'recall', 'refund', 'release']),
     });
-    section.requireWarning('a second cancellation can abort its cleanup', block);
   },
 };

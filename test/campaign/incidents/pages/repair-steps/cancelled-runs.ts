@@ -118,8 +118,10 @@ export const lingeringRuns: Drill = {
     repairBank();
     repairCourier();
     await site.deploy(section.says('behind a patch') ? 'patched-throw' : 'plain-throw');
-    if (section.says('| Cancel it again')) await shop.workflows.cancel('checkout', 'swallowed');
-    for (const id of ['paused', 'stuck']) await site.paste(resume, { names: { 'A-1': id } });
+    if (section.says('| Cancel it with `--force`'))
+      await site.run('pulsework workflows cancel checkout swallowed --force --yes');
+    await site.run('pulsework workflows unpause checkout paused');
+    await site.paste(resume, { names: { 'A-1': 'stuck' } });
     await expectAtEnd(site, 'checkout', {
       'A-1': SHIPPED,
       blocked: REFUNDED,

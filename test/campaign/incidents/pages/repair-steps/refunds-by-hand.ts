@@ -26,7 +26,7 @@ export const markedAsDone: Drill = {
     const section = site.section(HEADING);
     const pause = section.block(0);
     const markDone = section.block(1);
-    const resume = section.block(2);
+    const unpause = section.block(2);
     const shop = await openShop(site);
     const repairBank = site.ledger.disturb('refund', 'fails');
     const repairCourier = await failShipments(site, [{ id: 'A-1' }, { id: 'held', shipment: 'held' }, { id: 'other' }]);
@@ -41,16 +41,17 @@ export const markedAsDone: Drill = {
     const [, repeated] = await site.paste(markDone, { mayFail: true });
     const [, held] = await site.paste(markDone, { names: { 'A-1': 'held' }, mayFail: true });
     assert.deepEqual([repeated!.code, held!.code], [1, 1]);
-    await site.paste(resume);
+    await site.paste(unpause);
     await untilEnded(site, 'checkout', 'A-1');
-    await site.paste(resume, { mayFail: true });
+    await site.paste(unpause, { mayFail: true });
     await letOrdersPass(site, shop);
     await expectAtEnd(site, 'checkout', { 'A-1': RELEASED });
     await site.expectEffects({ other: PAID });
 
-    await site.paste(resume, { names: { 'A-1': 'held' } });
+    await site.paste(unpause, { names: { 'A-1': 'held' } });
+    await site.run('pulsework workflows resume checkout held');
     await expectAtEnd(site, 'checkout', { held: [...PAID, 'manual-refund', 'ship'] });
-    section.requireWarning('Resume the run only after the command has succeeded', resume);
+    section.requireWarning('Continue the run only after the command has succeeded', unpause);
 
     if (section.says('give up on that run')) await shop.workflows.handle('checkout', 'A-1').cancel();
     await site.run('pulsework workflows retry-all checkout --status failed --yes');

@@ -17,7 +17,7 @@ import { expectAtEnd, untilTried } from '../../workflow-runs.js';
 const HEADING = 'Cancel runs that should not have started';
 
 export const wrongImport: Drill = {
-  title: 'the runs of a wrong import are undone once, and a repeat after the resume aborts a cleanup',
+  title: 'the runs of a wrong import are undone once, and a repeat after the pause spares a cleanup',
   sections: [HEADING],
   service: CHECKOUT,
   async run(site) {
@@ -54,6 +54,8 @@ export const wrongImport: Drill = {
 
     await site.paste(cancelAll, selection);
     await site.paste(section.block(2));
+    await site.expectEffects({ cleaning: [...PAID, 'lock'] });
+    await site.run('pulsework workflows cancel checkout cleaning --force --yes');
     await expectAtEnd(site, 'checkout', {
       'A-1': REFUNDED,
       cleaning: [...PAID, 'lock', 'refund', 'release'],
@@ -62,7 +64,6 @@ export const wrongImport: Drill = {
       older: SHIPPED,
       bystander: SHIPPED,
     });
-    section.requireWarning("a second cancellation can abort a run's cleanup", cancelAll);
 
     await site.paste(remove);
     await placeOrders(site, [{ id: 'A-1' }]);

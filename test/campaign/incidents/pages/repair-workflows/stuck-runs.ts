@@ -67,9 +67,11 @@ export const stuckRuns: Drill = {
     section.requireWarning('A resume would refund it again', resume);
     assert.deepEqual([countKeys(site, 'refund', 'A-1'), countKeys(site, 'ship', 'held')], [1, 1]);
 
+    const [refused] = await site.paste(resume, { names: { 'A-1': 'paused' }, mayFail: true });
+    assert.match(refused!.output, /a resume does not end a pause/);
     await site.expectEffects({ paused: PAID });
+    await site.run('pulsework workflows unpause checkout paused');
     await site.paste(resume, { names: { 'A-1': 'paused' } });
     await expectAtEnd(site, 'checkout', { paused: REFUNDED });
-    section.requireWarning('which also ends its pause', resume);
   },
 };
