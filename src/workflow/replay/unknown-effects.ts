@@ -6,13 +6,15 @@ import type { CancellationScope } from './cancellation-scope.js';
 import type { Command } from './command.js';
 import { isStep, type StepCommand } from './commands/step.js';
 
+const UNANSWERED_ERROR: JournalError = { name: 'Error', message: 'the step had no result when it was stopped' };
+
 export interface UnknownEnd {
   readonly command: Command;
   readonly effect: UnknownEffect;
   readonly error: JournalError;
   /** The commands below this number were issued before the end, so they are no reaction to it. */
   readonly commandCount: number;
-  /** A stop has ended the retries of the step. Otherwise it has used up its attempts. */
+  /** A stop has ended the attempts of the step. Otherwise it has used up its attempts. */
   readonly isStopped: boolean;
 }
 
@@ -36,8 +38,8 @@ export class UnknownEffects {
   }
 
   onStopped(command: StepCommand): void {
-    const { at, name, lastError: error, context } = command;
-    if (error === undefined || this.#ends.has(at)) return;
+    const { at, name, attempts, lastError: error = UNANSWERED_ERROR, context } = command;
+    if (attempts === 0 || this.#ends.has(at)) return;
     const effect = { step: name, idempotencyKey: context.idempotencyKeyOf(at), wasCancelled: true } as const;
     this.#ends.set(at, { command, effect, error, commandCount: this.#host.commands.length, isStopped: true });
   }

@@ -112,7 +112,7 @@ for (const [subject, bounded] of Object.entries(BOUNDED)) {
   });
 
   it(`a ${subject} whose step keeps crashing the worker is compensated by the end of its grace period`, async () => {
-    const code: Code = (flow) => charge(flow).then(() => flow.step('crash', never));
+    const code: Code = (flow) => charge(flow).then(() => flow.step('crash', never, { onExhausted: 'fail' }));
     const workflow = bounded(code, { timeoutMs: minutes(55), graceMs: minutes(1) });
     await using run = await startInKit([workflow]);
     for (let crashes = 0; !run.test.steps.includes('undo charge') && crashes < 30; crashes++) {

@@ -80,7 +80,7 @@ it.each([false, true])('a remote result after twice the timeout is reported (run
 it('a timeout does not wait for a remote step that has no compensation', async () => {
   const order = async (flow: ExtendedFlow): Promise<void> => {
     await flow.step('charge', ignore, { compensate: ignore });
-    await flow.step('ask', { topic: 'unanswered', input: null });
+    await flow.step('ask', { topic: 'unanswered', input: null }, { onExhausted: 'fail' });
   };
   await using run = await startInKit([main(order, { timeoutMs: minutes(10) })]);
 

@@ -1,6 +1,6 @@
 // A rollback waits at a step that may have had its effect, and a retry goes forward from there with the step's key.
-import { minutes, poison, seconds } from 'pulsework';
-import type { ExtendedFlow, StepOptions } from 'pulsework/workflow';
+import { dependencyDown, minutes, poison, seconds } from 'pulsework';
+import type { ExtendedFlow, ExtendedStep, StepOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { running } from '../../stories/support/story.js';
 import { withCleanup } from '../../support/workflow/fleet-tools.js';
@@ -24,6 +24,21 @@ async function startShipping(body: Body, options?: Parameters<typeof workflow>[2
   return { shop, ...(await startOrder(orderOf(shop, body, options), shipping, fulfilment)) };
 }
 
+/** Ships, and ends the attempt with `lose` if the courier does not answer. */
+function shipOr(lose: (step: ExtendedStep) => unknown): Body {
+  return (flow, shop) =>
+    flow.step('ship', (step) => {
+      try {
+        return shop.call('ship')(step);
+      } catch {
+        return lose(step);
+      }
+    });
+}
+
+const hang = ({ signal }: ExtendedStep) =>
+  new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error('aborted'))));
+
 const TIMEOUT = { timeoutMs: minutes(2) };
 const CASES: readonly { name: string; body: Body; options?: typeof TIMEOUT; end: string }[] = [
   { name: 'uses up its attempts', body: ship, end: 'failed' },
@@ -36,6 +51,13 @@ const CASES: readonly { name: string; body: Body; options?: typeof TIMEOUT; end:
     end: 'failed',
   },
   { name: 'is stopped by the timeout', body: ship, options: TIMEOUT, end: 'cancelled' },
+  { name: 'hangs in its first attempt until the timeout', body: shipOr(hang), options: TIMEOUT, end: 'cancelled' },
+  {
+    name: 'reports an outage until the timeout',
+    body: shipOr(() => dependencyDown('courier')),
+    options: TIMEOUT,
+    end: 'cancelled',
+  },
   {
     name: 'is stopped by the timeout in a child',
     body: (flow) => flow.child('shipping', null),
@@ -77,6 +99,17 @@ describe.each(CASES)('a step that $name', ({ body, options, end }) => {
     expect(shop.effects).toEqual(['charge', 'ship', 'undo charge']);
     await replay();
   });
+});
+
+it('a timeout keeps the rollback waiting at a remote step that has no answer', async () => {
+  const { shop, statusAfter, question } = await startShipping(
+    (flow) => flow.step('ship', { topic: 'shipments', input: null }),
+    TIMEOUT,
+  );
+
+  expect(await statusAfter(minutes(15))).toBe('stuck');
+  expect(await question()).toContain('"pulsework workflows retry order A"');
+  expect(shop.effects).toEqual(['charge']);
 });
 
 describe('a rollback does not wait', () => {
