@@ -1,10 +1,12 @@
 // Gives notes, patches and inputs their own types. The store holds them as format markers, which look like commands
 // so that every release can read them.
 import type {
+  HeldMessage,
   JournalEntry,
   JournalNote,
   ParsedValue,
   CommandEntry,
+  ReturnedMessages,
   StepReceipt,
   StreamWriter,
 } from './workflow-journal.js';
@@ -26,6 +28,7 @@ type MarkerContent =
   | ({ readonly kind: 'receipt' } & StepReceipt)
   | { readonly kind: 'asks-again'; readonly at: number }
   | ({ readonly kind: 'streamed' } & StreamWriter)
+  | ({ readonly kind: 'messages'; readonly held: readonly HeldMessage[] } & ReturnedMessages)
   | { readonly kind: 'format' };
 
 /** `format` is the journal format that a worker must know to replay the entry. */
@@ -56,6 +59,9 @@ export function decodeMarker(entry: JournalEntry): Marker | undefined {
   if (entry.receipt !== undefined) return { kind: 'receipt', ...entry.receipt, format, atMs };
   if (entry.askingStep !== undefined) return { kind: 'asks-again', at: entry.askingStep, format, atMs };
   if (entry.streamed !== undefined) return { kind: 'streamed', ...entry.streamed, format, atMs };
+  if (entry.returnedMessages !== undefined) {
+    return { kind: 'messages', ...entry.returnedMessages, held: entry.heldMessages ?? [], format, atMs };
+  }
   return { kind: 'format', format, atMs };
 }
 

@@ -1,4 +1,5 @@
 // Turns a journal into spans for a graphical timeline: one for each command, and one for each other event.
+import { pluralizeCount } from '../../core/base/pluralize.js';
 import {
   hasEnded,
   type CommandEntry,
@@ -141,6 +142,7 @@ class SpanBuilder {
     if (admitted) this.#addEvent('waited for its limits', atMs, { startMs: this.#record.runStartedMs });
     if (note !== undefined) this.#addNote(note, atMs);
     if (streamed !== undefined) this.#addStreamWriter(streamed, atMs);
+    this.#addReturnedMessages(entry);
     // Among the format markers, only a patch has a turn.
     if (format !== undefined && turn === undefined) return;
     // Whoever sees a token can answer its callback.
@@ -158,6 +160,14 @@ class SpanBuilder {
   #addStreamWriter({ stream, step = -1 }: StreamWriter, atMs: number): void {
     const writer = this.#spanByCommandOrUpdateId.get(step)?.name ?? 'the workflow';
     this.#addEvent(`${writer} wrote to stream ${stream}`, atMs);
+  }
+
+  #addReturnedMessages({ returnedMessages, atMs }: CommandEntry): void {
+    if (returnedMessages === undefined || returnedMessages.published.length === 0) return;
+    const { at, published } = returnedMessages;
+    const { kind, name = `step ${at}` } = this.#spanByCommandOrUpdateId.get(at) ?? {};
+    const sender = kind === 'compensate' ? `compensation of ${name}` : name;
+    this.#addEvent(`${sender} queued ${pluralizeCount(published.length, 'message')}`, atMs, { value: published });
   }
 
   #addNote(note: JournalNote, atMs: number): void {

@@ -1,5 +1,7 @@
 // Formats a journal as a timeline, with one line per event and times relative to the start of the run.
 import { formatDuration } from '../../core/base/format-duration.js';
+import { groupBy } from '../../core/base/group-by.js';
+import { pluralizeCount } from '../../core/base/pluralize.js';
 import { decodeMarker } from '../../core/records/decoded-entry.js';
 import {
   hasEnded,
@@ -7,6 +9,7 @@ import {
   type CommandEntry,
   type JournalError,
   type JournalNote,
+  type ReturnedMessages,
   type RollbackQuestion,
   type StreamWriter,
   type WorkflowWait,
@@ -59,7 +62,7 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
   const reusedCommands = new Set(journal.flatMap((entry) => ('keptMs' in entry ? entry.at : [])));
   const awaits = new Map(journal.flatMap((entry) => ('awaits' in entry ? [[entry.at, entry.awaits] as const] : [])));
   const commands = journal.filter(isCommandEntry);
-  return journal.flatMap((entry): readonly TimelineItem[] => {
+  return withMessagesAfterResults(journal).flatMap((entry): readonly TimelineItem[] => {
     const line = ([subject, detail]: readonly [string, string]): TimelineItem => ({
       kind: 'line',
       atMs: entry.atMs,
@@ -93,6 +96,17 @@ function timelineItems(record: WorkflowRecord, journal: WorkflowHistory['journal
   });
 }
 
+/** The journal lists the messages of an attempt just before its end. */
+function withMessagesAfterResults(journal: WorkflowHistory['journal']): WorkflowHistory['journal'] {
+  const entries = [...journal];
+  for (const [index, entry] of journal.entries()) {
+    const next = journal[index + 1];
+    const hasMessages = entry.kind === 'command' && entry.returnedMessages !== undefined;
+    if (hasMessages && next !== undefined && next.kind !== 'command') entries.splice(index, 2, next, entry);
+  }
+  return entries;
+}
+
 /** @returns the subject and detail of each line, or undefined for any other entry */
 function describeMarker(
   entry: WorkflowHistory['journal'][number],
@@ -106,6 +120,7 @@ function describeMarker(
   if (marker.kind === 'rejected-step') return [[`step ${JSON.stringify(marker.name)}`, 'rejected by the cancellation']];
   if (marker.kind === 'rejected-operation') return [[marker.operation, 'rejected by the cancellation']];
   if (marker.kind === 'streamed') return [describeStreamWriter(marker, commands)];
+  if (marker.kind === 'messages') return describeReturnedMessages(marker, commands);
   if (marker.kind === 'asks-again') {
     return [[`step ${JSON.stringify(commands[marker.at]?.name)}`, 'goes on, because its handler has begun']];
   }
@@ -147,6 +162,18 @@ function describeStreamWriter(
 ): [string, string] {
   const command = commands[step];
   return [`stream ${JSON.stringify(stream)}`, `written by ${command ? describeWait(command) : 'the workflow'}`];
+}
+
+function describeReturnedMessages(
+  { at, published }: ReturnedMessages,
+  commands: readonly CommandEntry[],
+): readonly (readonly [string, string])[] {
+  const command = commands[at];
+  const subject = command === undefined ? `step ${at}` : describeWait(command);
+  return [...groupBy(published, ({ topic }) => topic)].map(([topic, { length }]) => [
+    subject,
+    `${pluralizeCount(length, 'message')} queued for ${topic}`,
+  ]);
 }
 
 function describeBatch(entry: WorkflowHistory['journal'][number]): string | undefined {

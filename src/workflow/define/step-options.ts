@@ -2,7 +2,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { MessageOptions } from '../../core/message/message.js';
 import type { Topic } from '../../core/message/topic.js';
-import type { Defer, DependencyDown, Outcome, Poison, Retry, RetryAfter } from '../../core/outcome/outcome.js';
+import type { Defer, DependencyDown, Outcome, Poison, Retry, RetryAfter, Success } from '../../core/outcome/outcome.js';
 import type { RedeliveryPolicyOptions } from '../../core/outcome/redelivery-policy.js';
 import type { Names, SignalPayload, WorkflowTypeBrand, WrittenChunk } from './contract-types.js';
 
@@ -106,7 +106,11 @@ export interface RemoteStep<In, S extends StandardSchemaV1 | undefined = undefin
   readonly message?: MessageOptions | undefined;
 }
 
-export type StepResult<R, S> = S extends StandardSchemaV1 ? SignalPayload<S> : Exclude<Awaited<R>, Outcome>;
+/** What the workflow receives from a step whose function resolves to `R`. */
+// oxlint-disable-next-line typescript/no-explicit-any -- with `unknown` or `infer`, a generic `R` is not assignable to itself
+export type StepValue<R> = R extends Success<any> ? NonNullable<R['result']>['value'] : Exclude<R, Outcome>;
+
+export type StepResult<R, S> = S extends StandardSchemaV1 ? SignalPayload<S> : StepValue<Awaited<R>>;
 
 /** The step options apply to each item. */
 export interface MapOptions<Done> extends StepOptions<Done> {

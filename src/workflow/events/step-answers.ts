@@ -23,6 +23,7 @@ import type { JournalError } from '../../core/records/workflow-journal.js';
 import { toJournalError } from '../define/recorded-error.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { workflowNameOf, type WorkflowReference } from '../define/definition.js';
+import type { RunningStep } from '../define/step-options.js';
 import { eventTopic } from './event-message.js';
 import { toStoredValue } from '../define/plain-value.js';
 import {
@@ -68,6 +69,18 @@ export function remoteStep(delivery: StepRequest): RemoteStepCall | undefined {
 }
 
 /**
+ * Completes a local step with `value`. The messages are recorded with it and then published, also if the workflow is
+ * cancelled. A step without a value, and a compensation, return `success(...messages)`.
+ * @param step the argument of the step's function
+ * @example
+ * return stepResult(step, payment, ledger.message({ cents: payment.cents }));
+ */
+export function stepResult<Value>(
+  step: RunningStep,
+  value: Value,
+  ...messages: readonly OutgoingMessage[]
+): Success<Value>;
+/**
  * Completes a remote step with `value`. Once the step has a result, it ignores further replies. If no workflow sent the
  * message, this is the same as `success(...messages)`.
  * @param value any value that a local step may return
@@ -76,8 +89,14 @@ export function remoteStep(delivery: StepRequest): RemoteStepCall | undefined {
  * @example
  * return stepResult(delivery, { trackingNumber });
  */
-export function stepResult(delivery: StepRequest, value?: unknown, ...messages: readonly OutgoingMessage[]): Success {
-  const address = replyAddressOf(delivery);
+export function stepResult(delivery: StepRequest, value?: unknown, ...messages: readonly OutgoingMessage[]): Success;
+export function stepResult(
+  source: RunningStep | StepRequest,
+  value?: unknown,
+  ...messages: readonly OutgoingMessage[]
+): Success<unknown> {
+  if (!('properties' in source)) return { ...success(...messages), result: { value } };
+  const address = replyAddressOf(source);
   if (address === undefined) return success(...messages);
   const plain = toStoredValue(value, `the result of step ${JSON.stringify(address.step)}`);
   return success(buildStepReply(address, plain === undefined ? {} : { value: plain }), ...messages);

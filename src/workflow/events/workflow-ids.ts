@@ -20,6 +20,11 @@ export function messageIdOf({ record, idSeed }: RunIdentity, at: number | string
   return `${messageIdPrefix(record)}${record.run}/${at}${seedSuffix(idSeed)}`;
 }
 
+/** A step that runs again with its key, even in a retry, gives its messages the same ids. */
+export function returnedMessageIdOf(workflow: WorkflowKey, idempotencyKey: string, index: number): string {
+  return `${messageIdPrefix(workflow)}step/${sha256(idempotencyKey).slice(0, 24)}/${index}`;
+}
+
 /** The start of all message ids of one workflow. */
 export function messageIdPrefix({ name, id }: WorkflowKey): string {
   return `workflow/${name}/${escapeSlashes(id)}/`;

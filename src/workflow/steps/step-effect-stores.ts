@@ -10,6 +10,7 @@ import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/e
 import type { Logger } from '../../ports/logger.js';
 import type { OperationStalls } from '../../ports/operation-stalls.js';
 import { databaseOf } from '../../ports/store-database.js';
+import type { OutgoingRow } from '../../ports/workflow-store.js';
 import { sharesWriteLock } from '../../ports/write-lock.js';
 import type { TimedCalls } from '../../runtime/base/timed-calls.js';
 import { rollBackIfStarted } from '../../runtime/effects/effects.js';
@@ -30,6 +31,8 @@ export interface StoredResult {
   readonly value?: unknown;
   /** The workflow store may lack them after the commit, and the step's function does not run again. */
   readonly chunks?: readonly StoredChunk[];
+  /** The same for the messages that the step has returned. */
+  readonly messages?: readonly OutgoingRow[];
 }
 
 export interface StepEffectStoresOptions {
@@ -109,12 +112,17 @@ export class StepEffectStores {
   /** Stores accept only the outcomes of handlers, so the result travels as the text of one. */
   toOutcome(result: StoredResult): RecordedOutcome {
     const { codec } = this.#options;
-    return { version: 1, kind: 'skip', reason: JSON.stringify(codec ? encodeValue(result, codec) : result) };
+    const reason = JSON.stringify(codec ? encodeValue(result, codec) : result);
+    // Release 1.9.0 would take the value and drop the messages. With any other kind, it leaves the step in doubt.
+    if (result.messages !== undefined) return { version: 1, kind: 'poison', cause: 'poison', reason };
+    return { version: 1, kind: 'skip', reason };
   }
 
   /** @throws PulseworkError STORE_FORMAT_UNKNOWN */
   toResult(outcome: RecordedOutcome): StoredResult {
-    if (outcome.kind === 'skip') return decodeValue(JSON.parse(outcome.reason), this.#options.codec) as StoredResult;
+    if (outcome.kind === 'skip' || outcome.kind === 'poison') {
+      return decodeValue(JSON.parse(outcome.reason), this.#options.codec) as StoredResult;
+    }
     throw new PulseworkError('STORE_FORMAT_UNKNOWN', 'the record of a step has an unsupported kind; upgrade Pulsework');
   }
 

@@ -34,9 +34,9 @@ export async function twoReleases(
     await Promise.all([...which.map((runtime) => runtime.drain()), clock.advanceBy(1_000)]);
   };
   onTestFinished(() => stop(...runtimes));
-  const startRuntime = async (release: Release) => {
+  const startRuntime = async (release: Release, handlers: core.RuntimeOptions['handlers'] = []) => {
     const logger = core.consoleLogger({ level: 'silent' });
-    const runtime = await release.Runtime.start({ transport: embedded({ broker }), clock, handlers: [], logger });
+    const runtime = await release.Runtime.start({ transport: embedded({ broker }), clock, handlers, logger });
     runtimes.add(runtime);
     return runtime;
   };
@@ -56,6 +56,15 @@ export async function twoReleases(
         store: release === current ? shared : storeOfRelease(release, shared),
       });
       return { workflows, stop: () => stop(runtime) };
+    },
+    /** Returns a list that receives the payload of each later message on the topic. */
+    watchTopic: async (topic: core.Topic<never>) => {
+      const payloads: unknown[] = [];
+      const handle = ({ payload }: core.Delivery) => (payloads.push(payload), core.success());
+      await startRuntime(current, [
+        core.defineHandler({ name: 'watch', topic, subscription: 'watch', concurrency: 1, handle }),
+      ]);
+      return payloads;
     },
     /** A client of this release. */
     addClient: async (ownStore = store) => {

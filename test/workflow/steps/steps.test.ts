@@ -9,7 +9,7 @@ import {
   poison,
   retryAfter,
   seconds,
-  success,
+  skip,
 } from 'pulsework';
 import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
 import {
@@ -123,7 +123,7 @@ it('dependencyDown() and defer() do not count as step attempts, and the dependen
 });
 
 it.each([
-  ['a handler outcome', () => success(), /success\(\), which only message handlers may return/],
+  ['a handler outcome', () => skip('no'), /skip\(\), which only message handlers may return/],
   ['a RegExp', () => ({ at: /a/ }), /blocked.*\.at is an instance of RegExp/],
   ['NaN', () => [Number.NaN], /\[0\] is NaN|\.0 is NaN/],
 ])('a step that returns %s is not retried, and the error says why', async (_what, run, says) => {

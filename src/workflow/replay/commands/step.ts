@@ -2,9 +2,11 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { exponentialDelayMs } from '../../../core/base/exponential-delay.js';
 import { minutes, seconds } from '../../../core/base/options.js';
+import type { EntryOfKind } from '../../../core/records/decoded-entry.js';
 import type {
   CommandEntry,
   EarlierEffects,
+  HeldMessage,
   JournalEntry,
   JournalError,
   LateResult,
@@ -37,6 +39,7 @@ export type StepAttempt =
 
 const READY: StepAttempt = { kind: 'ready' };
 const COMPLETED: StepAttempt = { kind: 'completed' };
+const NO_MESSAGES: readonly HeldMessage[] = [];
 const FIRST_RUN: StepAttempt = { kind: 'running', interruptions: 0, nextMs: -Infinity };
 
 export class StepCommand extends Command {
@@ -62,6 +65,9 @@ export class StepCommand extends Command {
   late: LateResult | undefined;
   /** The same for an attempt that has stalled. It prevents no rerun, and changes no replay. */
   doubtful: { readonly value?: unknown } | undefined;
+  /** The messages of the latest late or doubtful result, until they are published or a later attempt completes. */
+  heldMessages: readonly HeldMessage[] = NO_MESSAGES;
+  publishedMessageIds: Set<string> | undefined;
   /** An outage has moved the timeout of the current attempt, which happens only once. */
   isTimeoutExtended = false;
   /** In a retry, the progress that the step had made when it failed. */
@@ -110,6 +116,11 @@ export class StepCommand extends Command {
   /** Set on a `compensate` command that runs no code, and waits for an operator. */
   get question(): QuestionSpec | undefined {
     return this.#work.question;
+  }
+
+  /** For a compensation, the number of its step or child. */
+  get undoes(): number | undefined {
+    return this.#work.undoes;
   }
 
   /** Undefined if the code has made no choice. */
@@ -253,7 +264,13 @@ export class StepCommand extends Command {
 
   onCompleted({ isDoneByHand }: Extract<JournalEntry, { kind: 'completed' }>): void {
     this.attempt = COMPLETED;
+    this.heldMessages = NO_MESSAGES;
     this.isDoneByHand = isDoneByHand === true;
+  }
+
+  onMessagesRecorded({ published, held }: EntryOfKind<'messages'>): void {
+    this.heldMessages = held;
+    for (const { messageId } of published) (this.publishedMessageIds ??= new Set()).add(messageId);
   }
 
   onFailed(late: StepCommand['late']): void {

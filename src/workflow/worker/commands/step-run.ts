@@ -12,6 +12,7 @@ import { describeCommand } from '../../replay/command.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import { needsResultToUndo } from '../../replay/step-defaults.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
+import { encodeReturnedMessages, mayHaveMessages, type EncodeStepMessage } from '../../steps/returned-messages.js';
 import type { StepHeartbeats } from './step-heartbeats.js';
 
 /** The minimum time between two writes for the heartbeats of one attempt. */
@@ -28,6 +29,7 @@ export interface StepHost {
   /** Called once, never inside `start`. */
   readonly onEnd: (end: AttemptEnd) => void;
   readonly onStopIgnored: (reason: StopReason) => void;
+  readonly encodeMessage: EncodeStepMessage;
 }
 
 export class StepRun {
@@ -115,7 +117,8 @@ export class StepRun {
     let end: AttemptEnd;
     try {
       const value = await run(context);
-      end = { kind: 'returned', value, hasReadSignal: this.#hasReadSignal };
+      const result = mayHaveMessages(value) ? await encodeReturnedMessages(value, this.#host.encodeMessage) : undefined;
+      end = { kind: 'returned', value, hasReadSignal: this.#hasReadSignal, ...result };
     } catch (error) {
       // An error after an abort means only that the step was interrupted.
       end = this.#abortController.signal.aborted ? { kind: 'interrupted' } : { kind: 'threw', error };

@@ -11,7 +11,7 @@ import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js'
 import type { Clock } from '../../../ports/clock.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../../ports/effect-store.js';
 import type { Logger } from '../../../ports/logger.js';
-import type { WorkflowRecord } from '../../../ports/workflow-store.js';
+import type { OutgoingRow, WorkflowRecord } from '../../../ports/workflow-store.js';
 import { runWithTx } from '../../../system/transaction-run.js';
 import type { RunningStep } from '../../define/step-options.js';
 import { fromStoredValue } from '../../define/plain-value.js';
@@ -46,6 +46,8 @@ export interface TransactionalStepHost extends StepHost {
 export class TransactionalStepRun {
   /** Receives the chunks that the function writes, which commit with its result. */
   readonly chunks: StoredChunk[] = [];
+  /** The messages of the step's compensation, if an earlier run has committed it without recording it. */
+  earlierMessages: readonly OutgoingRow[] = [];
   readonly #command: StepCommand;
   readonly #store: EffectStore<object>;
   readonly #host: TransactionalStepHost;
@@ -108,7 +110,11 @@ export class TransactionalStepRun {
     const { transactions = [], result } = this.#command.earlierEffects ?? {};
     for (const { key, untilMs, isUndo, isShared } of transactions) {
       const answer = await this.#begin(key);
-      if (answer.kind === 'recorded') return isUndo ? undefined : this.#endWithRecord(answer.outcome, isShared);
+      if (answer.kind === 'recorded') {
+        if (isUndo !== true) return this.#endWithRecord(answer.outcome, isShared);
+        this.earlierMessages = this.#host.deps.effectStores.toResult(answer.outcome).messages ?? [];
+        return undefined;
+      }
       await rollBack(answer.transaction);
       const expired = this.#endIfRecordExpired(untilMs);
       if (expired !== undefined) return expired;
@@ -235,8 +241,13 @@ export class TransactionalStepRun {
     let result: StoredResult | undefined;
     let outcome: RecordedOutcome | undefined;
     try {
-      result = toStoredResult(this.#command, end.value);
-      outcome = effectStores.toOutcome(this.chunks.length === 0 ? result : { ...result, chunks: this.chunks });
+      result = toStoredResult(this.#command, end);
+      const { messages = [] } = end;
+      outcome = effectStores.toOutcome({
+        ...result,
+        ...(this.chunks.length > 0 && { chunks: this.chunks }),
+        ...(messages.length > 0 && { messages }),
+      });
       await effectStores.commit(this.#store, transaction, outcome);
       return end;
     } catch (error) {
@@ -254,8 +265,8 @@ export class TransactionalStepRun {
   }
 }
 
-function returned({ value }: StoredResult, isShared?: true): AttemptEnd {
-  return { kind: 'returned', value: fromStoredValue(value), isShared };
+function returned({ value, messages }: StoredResult, isShared?: true): AttemptEnd {
+  return { kind: 'returned', value: fromStoredValue(value), messages, isShared };
 }
 
 async function rollBack(transaction: Transaction): Promise<void> {

@@ -7,7 +7,7 @@ import type { Logger } from '../../../ports/logger.js';
 import type { WorkflowKey } from '../../../ports/workflow-store.js';
 import { workflowCancelledError } from '../../define/workflow-errors.js';
 import type { StoredChunk } from '../../events/stream-items.js';
-import { idempotencyKeyOf } from '../../events/workflow-ids.js';
+import { idempotencyKeyOf, returnedMessageIdOf } from '../../events/workflow-ids.js';
 import type { Command } from '../../replay/command.js';
 import type { StepSpec } from '../../replay/command-specs.js';
 import type { StepCommand } from '../../replay/commands/step.js';
@@ -16,11 +16,13 @@ import { annotate, attemptEntry } from '../../replay/new-entries.js';
 import { needsResultToUndo } from '../../replay/step-defaults.js';
 import type { AttemptEnd } from '../../replay/step-end.js';
 import type { TroubleMonitor } from '../../reporting/trouble-monitor.js';
+import type { EncodeStepMessage } from '../../steps/returned-messages.js';
 import type { StepEffectStores } from '../../steps/step-effect-stores.js';
 import { withPlugins, type AroundStep, type StepStub } from '../../steps/step-plugins.js';
 import type { StepSlots } from '../../steps/step-slots.js';
 import { describeWaits } from '../commands/due-times.js';
 import { MapAttempts } from '../commands/map-slots.js';
+import { messagesAfterAttempt, type FinishedAttempt, type StepMessages } from '../commands/step-messages.js';
 import { StepRun } from '../commands/step-run.js';
 import { TransactionalStepRun } from '../commands/transactional-step-run.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
@@ -39,13 +41,18 @@ export interface RunningStepsDependencies {
   stubFor(workflow: WorkflowKey, command: StepCommand): StepStub | undefined;
 }
 
+export interface AttemptRecord {
+  readonly entry: JournalEntry;
+  readonly messages: StepMessages | undefined;
+}
+
 export class RunningSteps {
   readonly #execution: Execution;
   readonly #leased: LeasedWorkflow;
   readonly #streams: ActivationStreams;
   readonly #deps: RunningStepsDependencies;
   readonly #runs = new Map<StepCommand, StepRun | TransactionalStepRun>();
-  readonly #finished: { readonly command: StepCommand; readonly end: AttemptEnd }[] = [];
+  readonly #finished: Pick<FinishedAttempt, 'command' | 'end'>[] = [];
   /** The steps that go on after a stop, and that a stop has reached during an attempt. */
   #rerunning: Set<StepCommand> | undefined;
   #slotCount = 0;
@@ -153,26 +160,39 @@ export class RunningSteps {
       this.#leased.waker.wakeWithoutEvent();
     };
     const onStopIgnored = (reason: StopReason): void => this.#leased.log.logStopIgnored(command, reason);
-    if (store === undefined) return new StepRun(command, this.#deps.clock, { onEnd, onStopIgnored });
+    const encodeMessage: EncodeStepMessage = (message, index) => {
+      const messageId = returnedMessageIdOf(execution.record, idempotencyKeyOf(execution, command.at), index);
+      return this.#leased.rows.buildMessageRow(message, messageId);
+    };
+    const stepHost = { onEnd, onStopIgnored, encodeMessage };
+    if (store === undefined) return new StepRun(command, this.#deps.clock, stepHost);
     const mayCommit = (): boolean => lease.isHeld && !execution.hasMisusedFlow;
     const writeAgain = (chunks: readonly StoredChunk[]): void => this.#streams.writeAgain(command, chunks);
-    const host = { deps: this.#deps, record: execution.record, lease, writeAgain, mayCommit, onEnd, onStopIgnored };
+    const host = { ...stepHost, deps: this.#deps, record: execution.record, lease, writeAgain, mayCommit };
     return new TransactionalStepRun(command, store, host);
   }
 
   /** Returns the entry of the oldest finished attempt, unless it stays in doubt or the run has stopped waiting for it. */
-  takeFinishedAttempt(): JournalEntry | undefined {
+  takeFinishedAttempt(): AttemptRecord | undefined {
     const execution = this.#execution;
     const finished = this.#finished.shift();
     if (finished === undefined || !this.#runs.has(finished.command)) return undefined;
+    const run = this.#runs.get(finished.command);
     this.#runs.delete(finished.command);
     const { clock, random } = this.#deps;
     const ended = attemptEntry(execution, finished.command, finished.end, { nowMs: clock.now(), random });
     const entry = ended && annotate(execution, ended);
     this.#leased.reporter.onStepEnded(finished.command, entry);
-    if (entry?.kind !== 'failed') return entry;
-    const heartbeat = this.#leased.heartbeats.get(finished.command);
-    const progress = heartbeat?.progress ?? finished.command.keptProgress;
+    if (ended === undefined || entry === undefined) return undefined;
+    const earlierMessages = run instanceof TransactionalStepRun ? run.earlierMessages : [];
+    const messages = messagesAfterAttempt({ command: finished.command, end: finished.end, earlierMessages }, ended);
+    return { entry: this.#withProgress(entry, finished.command), messages };
+  }
+
+  #withProgress(entry: JournalEntry, command: StepCommand): JournalEntry {
+    if (entry.kind !== 'failed') return entry;
+    const heartbeat = this.#leased.heartbeats.get(command);
+    const progress = heartbeat?.progress ?? command.keptProgress;
     const checkpoint = heartbeat?.checkpoint;
     return progress === undefined ? entry : { ...entry, progress, ...(checkpoint && { checkpoint }) };
   }

@@ -1,0 +1,200 @@
+// Returned messages of transactional steps, and beside workers of release 1.9.0.
+import { PulseworkError, days, hours, minutes, seconds, success } from 'pulsework';
+import { sqliteEffects } from 'pulsework/sqlite';
+import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import type { EffectStore } from '../../../src/ports/effect-store.js';
+import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
+import { COMMIT_BY_VERSION } from '../../compat/stored-data.js';
+import { running, startFleet } from '../../stories/support/story.js';
+import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
+import { hasCommit } from '../../support/workflow/released-package.js';
+import { current, twoReleases } from '../../support/workflow/two-releases.js';
+import { charged, entriesOf, ledger, pay, refunded } from './ledger-kit.js';
+
+const ORDER = { name: 'order', version: 1, input: z.null(), publishes: [ledger] };
+const START = { id: 'A', input: null };
+const LAST_RELEASE = COMMIT_BY_VERSION['1.9.0'];
+
+/** A database whose connection can break between a commit and its answer. */
+function openBank() {
+  const database = new sqliteDrivers['libsql']!(':memory:');
+  onTestFinished(() => void database.close());
+  database.exec('CREATE TABLE entries (entry TEXT)');
+  const direct: EffectStore<object> = sqliteEffects({ database });
+  const link = { breaksAtCommit: false, isBroken: false };
+  const effects: EffectStore<object> = {
+    name: direct.name,
+    open: () => direct.open(),
+    begin: async (key, times) => {
+      if (link.isBroken) throw new PulseworkError('STORE_UNREACHABLE', 'no connection');
+      const answer = await direct.begin(key, times);
+      if (answer.kind !== 'begun') return answer;
+      const { transaction } = answer;
+      const commit: typeof transaction.commit = async (outcome) => {
+        await transaction.commit(outcome);
+        link.isBroken = link.breaksAtCommit;
+        if (link.isBroken) throw new PulseworkError('STORE_COMMIT_UNKNOWN', 'no answer');
+      };
+      return { kind: 'begun', transaction: { tx: transaction.tx, commit, rollback: () => transaction.rollback() } };
+    },
+  };
+  return {
+    direct,
+    effects,
+    link,
+    repair: () => Object.assign(link, { breaksAtCommit: false, isBroken: false }),
+    write: (entry: string) => void database.exec(`INSERT INTO entries VALUES ('${entry}')`),
+    read: () =>
+      toSqliteConnection(database)
+        .prepare('SELECT entry FROM entries')
+        .all()
+        .map(({ entry }) => entry),
+  };
+}
+
+type Bank = ReturnType<typeof openBank>;
+
+function debit(flow: ExtendedFlow, { effects, write }: Bank, payment: string = 'p1'): Promise<string> {
+  return flow.step('debit', (step) => (write('debit'), charged(step, payment)), {
+    effects,
+    compensate: (done) => (write('credit'), refunded(done)),
+  });
+}
+
+describe('a transactional step', () => {
+  const releaseOf = (bank: Bank, payment?: string) =>
+    running(
+      defineWorkflow({
+        ...ORDER,
+        run: (flow) => debit(flow, bank, payment).then(() => flow.sleep('deliver', days(1))),
+      }),
+    );
+
+  async function startOrder(bank: Bank, payment?: string) {
+    const fleet = await startFleet(releaseOf(bank, payment), { workers: 1 });
+    await fleet.workflows.start('order', START);
+    await fleet.advanceBy(seconds(10));
+    return { fleet, handle: () => fleet.workflows.handle('order', 'A') };
+  }
+
+  it('publishes the messages of a commit whose answer was lost, also after a cancellation', async () => {
+    const bank = openBank();
+    bank.link.breaksAtCommit = true;
+    const { fleet, handle } = await startOrder(bank);
+    await handle().cancel();
+    expect(entriesOf(fleet)).toEqual([]);
+
+    bank.repair();
+    await fleet.advanceBy(hours(1));
+
+    expect(bank.read()).toEqual(['debit', 'credit']);
+    expect(entriesOf(fleet)).toEqual(['charge p1', 'refund p1']);
+  });
+
+  it('commits nothing if its message cannot be sent', async () => {
+    const bank = openBank();
+    const { fleet, handle } = await startOrder(bank, 'x'.repeat(30));
+    expect((await handle().describe())?.status).toBe('blocked');
+    expect(bank.read()).toEqual([]);
+
+    await fleet.deploy(releaseOf(bank));
+    await fleet.advanceBy(hours(1));
+
+    expect(bank.read()).toEqual(['debit']);
+    expect(entriesOf(fleet)).toEqual(['charge p1']);
+  });
+
+  it('publishes in a retry what the terminated run had committed', async () => {
+    const bank = openBank();
+    bank.link.breaksAtCommit = true;
+    const { fleet, handle } = await startOrder(bank);
+    await handle().terminate();
+    await fleet.advanceBy(minutes(1));
+    bank.repair();
+
+    await handle().retry();
+    await fleet.advanceBy(hours(1));
+
+    expect(bank.read()).toEqual(['debit']);
+    expect(entriesOf(fleet)).toEqual(['charge p1']);
+  });
+
+  it('does the same for its compensation', async () => {
+    const bank = openBank();
+    const { fleet, handle } = await startOrder(bank);
+    bank.link.breaksAtCommit = true;
+    await handle().cancel();
+    await fleet.advanceBy(seconds(10));
+    await handle().terminate();
+    await fleet.advanceBy(minutes(1));
+    bank.repair();
+
+    await handle().retry();
+    await fleet.advanceBy(hours(1));
+
+    expect(bank.read()).toEqual(['debit', 'credit', 'debit']);
+    expect(entriesOf(fleet)).toEqual(['charge p1', 'refund p1', 'charge p1']);
+  });
+});
+
+describe('a worker of release 1.9.0, whose code returns no messages,', () => {
+  type Code = (flow: ExtendedFlow) => Promise<unknown>;
+
+  async function startReleases(code: Code, oldCode: Code) {
+    const world = await twoReleases(
+      (release) => [release.defineWorkflow({ ...ORDER, run: release === current ? code : oldCode })],
+      LAST_RELEASE,
+    );
+    const client = await world.addClient();
+    const entries = await world.watchTopic(ledger);
+    return { ...world, client, entries, status: async () => (await client.describe('order', 'A'))?.status };
+  }
+
+  it('leaves the refund of an announced charge to the new workers', async (context) => {
+    context.skip(!hasCommit(LAST_RELEASE), 'the clone lacks the release');
+    const { old, clock, client, entries, status, addWorker } = await startReleases(
+      (flow) => pay(flow).then(() => flow.sleep('deliver', days(1))),
+      (flow) => flow.step('charge', () => 'p1', { compensate: () => null }).then(() => flow.sleep('deliver', days(1))),
+    );
+    const worker = await addWorker(current);
+    await Promise.all([client.start('order', START), clock.advanceBy(seconds(10))]);
+    await worker.stop();
+    await addWorker(old);
+
+    await Promise.all([client.cancel('order', 'A'), clock.advanceBy(minutes(10))]);
+    expect(await status()).toBe('blocked');
+    await addWorker(current);
+    await clock.advanceBy(hours(1));
+
+    expect(await status()).toBe('cancelled');
+    expect(entries).toEqual(['charge p1', 'refund p1']);
+  });
+
+  it('does not take the result of a commit without its messages', async (context) => {
+    context.skip(!hasCommit(LAST_RELEASE), 'the clone lacks the release');
+    const bank = openBank();
+    bank.link.breaksAtCommit = true;
+    const { old, clock, client, entries, status, addWorker } = await startReleases(
+      (flow) =>
+        flow.step('debit', () => (bank.write('debit'), success(ledger.message('debit'))), { effects: bank.effects }),
+      (flow) => flow.step('debit', () => bank.write('debit'), { effects: bank.direct }),
+    );
+    const worker = await addWorker(current);
+    await Promise.all([client.start('order', START), clock.advanceBy(seconds(10))]);
+    await worker.stop();
+    const oldWorker = await addWorker(old);
+    await clock.advanceBy(hours(1));
+    expect(await status()).toBe('running');
+
+    bank.repair();
+    await oldWorker.stop();
+    await addWorker(current);
+    await clock.advanceBy(hours(1));
+
+    expect(await status()).toBe('completed');
+    expect(bank.read()).toEqual(['debit']);
+    expect(entries).toEqual(['debit']);
+  });
+});
