@@ -62,7 +62,7 @@ export async function twoReleases(
       const payloads: unknown[] = [];
       const handle = ({ payload }: core.Delivery) => (payloads.push(payload), core.success());
       await startRuntime(current, [
-        core.defineHandler({ name: 'watch', topic, subscription: 'watch', concurrency: 1, handle }),
+        core.defineHandler({ name: 'watch', source: topic, subscription: 'watch', concurrency: 1, handle }),
       ]);
       return payloads;
     },

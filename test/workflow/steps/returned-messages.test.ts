@@ -4,6 +4,7 @@ import { replayHistory, testWorkflow, workflowCrashes, type FleetRelease } from 
 import {
   Workflow,
   defineWorkflow,
+  memoryWorkflowStore,
   stepResult,
   workflowTimeline,
   type ExtendedFlow,
@@ -31,13 +32,15 @@ async function startOrder(code: Code, config: Partial<FleetRelease> = {}) {
   const orderOf = (run: Code) =>
     defineWorkflow({ name: 'order', version: 1, input: z.null(), publishes: [ledger], run: (flow) => run(flow, wait) });
   const releaseOf = (run: Code) => ({ ...running(orderOf(run), passenger), ...config });
-  const fleet = await startFleet(releaseOf(code), { workers: 1 });
+  const workflowStore = memoryWorkflowStore();
+  const fleet = await startFleet(releaseOf(code), { workers: 1, workflowStore });
   await fleet.workflows.start('order', { id: 'A', input: null });
   await fleet.advanceBy(seconds(1));
   const handle = () => fleet.workflows.handle('order', 'A');
   return {
     fleet,
     handle,
+    storedText: async () => JSON.stringify(await workflowStore.read({ name: 'order', id: 'A' })),
     deploy: (run: Code) => fleet.deploy(releaseOf(run)),
     replay: async () => replayHistory(orderOf(code), await handle().history()),
     format: async () =>
@@ -174,8 +177,8 @@ describe('no stop separates the messages from the result', () => {
   });
 
   it('a pause during the step, and then a termination', async () => {
-    const { handle, after } = await startOrder(slowCharge);
-    await handle().pause();
+    const { fleet, handle, after } = await startOrder(slowCharge);
+    await fleet.workflows.pause('order', 'A');
     await after(minutes(1));
 
     await handle().terminate();
@@ -190,7 +193,7 @@ describe('no stop separates the messages from the result', () => {
       input: z.null(),
       run: (flow) => pay(flow).then(() => flow.step('ship', () => poison('sold out'))),
     });
-    const scenario = () => ({ definitions: [order], events: [{ workflow: order, id: 'A', start: null }] });
+    const scenario = () => ({ definitions: [order], events: [{ afterMs: 0, workflow: order, id: 'A', start: null }] });
 
     for await (const { run } of workflowCrashes(scenario)) {
       expect(run.violations).toEqual([]);
@@ -236,9 +239,14 @@ describe('the messages of a result that arrives after its timeout', () => {
   });
 
   it('stay encoded in the store, and precede the refund after a restart and a cancellation', async () => {
-    const { fleet, handle, after, format } = await startOrder(lateOrder(charged), { workflowCodec: testCodec() });
+    const { fleet, handle, after, format, storedText } = await startOrder(lateOrder(charged), {
+      workflowCodec: testCodec(),
+    });
     expect(await after(seconds(30))).toEqual({ status: 'running', entries: [] });
     expect(await format()).toBe(8);
+    const payload = Buffer.from('"charge late"').toString('base64');
+    expect(JSON.stringify(await handle().history())).toContain(payload);
+    expect(await storedText()).not.toContain(payload);
     await fleet.restart();
 
     await handle().cancel();
