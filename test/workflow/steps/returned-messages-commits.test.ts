@@ -164,7 +164,8 @@ describe('a worker of release 1.9.0, whose code returns no messages,', () => {
     await addWorker(old);
 
     await Promise.all([client.cancel('order', 'A'), clock.advanceBy(minutes(10))]);
-    expect(await status()).toBe('blocked');
+    expect(await status()).toBe('running');
+    expect(entries).toEqual(['charge p1']);
     await addWorker(current);
     await clock.advanceBy(hours(1));
 
