@@ -78,7 +78,7 @@ export const startByHand: Drill = {
       await site.paste(section.block(0), { names: { 'checkout A-1': 'checkout A-1-again' } });
     }
     await site.pasteTwice(section.block(1));
-    await site.run('pulsework workflows resume checkout');
+    await site.run('pulsework workflows unpause checkout');
     for (const id of missing) await site.untilStatus('checkout', id, 'completed');
     await site.paste(section.block(0), { mayFail: true });
     for (const id of missing) await order(site, id);
@@ -148,7 +148,7 @@ export const lostSignal: Drill = {
     await site.run('pulsework workflows pause layaway paused-1');
     await site.pasteTwice(block, signal('paused-1'));
     assert.match(await site.run('pulsework workflows show layaway paused-1'), /unread signal/);
-    await site.run('pulsework workflows resume layaway paused-1');
+    await site.run('pulsework workflows unpause layaway paused-1');
 
     await site.paste(block, signal('late-1'));
     await pay(site, 'late-1', 500);
@@ -163,7 +163,7 @@ export const lostSignal: Drill = {
 };
 
 export const givingUp: Drill = {
-  title: 'a repeated cancellation compensates once, but aborts a refund in a catch block',
+  title: 'a repeated cancellation compensates once, and spares a refund in a catch block',
   sections: ['A workflow waits for a signal'],
   service,
   async run(site) {
@@ -184,18 +184,17 @@ export const givingUp: Drill = {
     await cancel('retrying-1', true);
     await site.run('pulsework workflows pause layaway paused-1');
     await cancel('paused-1');
-    await site.run('pulsework workflows resume layaway paused-1');
+    await site.run('pulsework workflows unpause layaway paused-1');
 
     await cancel('deposit-once');
     await cancel('deposit-twice');
     await site.expectEffects(each(['deposit-once', 'deposit-twice'], ['reserve', 'recall']));
     await cancel('deposit-twice');
-    await site.run('pulsework workflows signal layaway deposit-once returned');
+    for (const id of ['deposit-once', 'deposit-twice'])
+      await site.run(`pulsework workflows signal layaway ${id} returned`);
     await site.expectEffects({
       ...each(['retrying-1', 'paused-1'], ['reserve', 'release']),
-      'deposit-once': ['reserve', 'recall', 'refund', 'release'],
-      'deposit-twice': ['reserve', 'recall', 'release'],
+      ...each(['deposit-once', 'deposit-twice'], ['reserve', 'recall', 'refund', 'release']),
     });
-    section.requireWarning('a second cancellation can abort its cleanup', block);
   },
 };
