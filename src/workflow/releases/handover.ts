@@ -95,14 +95,6 @@ export function remedyForHandover({ name }: Pick<WorkflowWait, 'name'>): string 
   return remedyForMissing(name.slice(HANDOVER_WAIT_PREFIX.length));
 }
 
-/** Tells the other workers about the patches that the code has asked for, unless its definition declares them. */
-export function announcePatches({ workflow, record, patches }: Execution, deps: HandoverDependencies): void {
-  if (workflow.options.patches !== undefined) return;
-  for (const name of patches.answers.keys()) {
-    deps.presenceOf?.(record.name)?.announce({ kind: 'patch', version: record.version, name });
-  }
-}
-
 /** The change that releases a run as it is, apart from a wait that says what it needs. */
 export function buildHandover(
   { status, waits, error }: WorkflowRecord,

@@ -8,7 +8,6 @@ const MAX_UNANSWERED_QUESTIONS = 4;
 
 /** Something that a release can change without a new workflow version. */
 export type ReleaseTrait = { readonly version: number } & (
-  | { readonly kind: 'patch'; readonly name: string }
   | { readonly kind: 'limits'; readonly type: WorkflowLimit; readonly perKey: WorkflowLimit }
   | { readonly kind: 'input-fields'; readonly fields: FieldTree }
   | { readonly kind: 'trigger-schema'; readonly handler: string; readonly hash: string }

@@ -1,7 +1,7 @@
 // Tells a worker what the other live workers of a workflow type have in their code, and tells them what it has. The
-// workflow version cannot say this for an undeclared patch, a limit or a trigger's schema.
+// workflow version cannot say this for an input field, a limit or a trigger's schema.
 //
-// With that list, a worker leaves a run to the workers with its patch (`handover.ts`), applies the strictest limit
+// With that list, a worker leaves a run to the workers with its input field (`handover.ts`), applies the strictest limit
 // (`limits/live-limits.ts`), and defers a trigger message that another release may accept
 // (`intake/trigger-schemas.ts`).
 import { minutes, seconds } from '../../core/base/options.js';
@@ -23,8 +23,6 @@ const MAX_VIEW_AGE_MS = seconds(5);
 const MIN_ANSWER_TIME_MS = seconds(10);
 /** Workers that scan less often cannot answer, or take over a run, in a useful time. */
 const MAX_SCAN_INTERVAL_MS = minutes(2);
-/** Per workflow type, in case the names of patches are generated. */
-const MAX_OWN_TRAITS = 1_000;
 
 export interface PresenceDependencies {
   readonly clock: Clock;
@@ -62,16 +60,6 @@ export class ReleasePresence {
   /** The traits of all live workers as of the latest read, oldest first. */
   get traits(): readonly LiveTrait[] {
     return this.#traits;
-  }
-
-  isOwn(trait: ReleaseTrait): boolean {
-    return this.#ownTraits.has(JSON.stringify(trait));
-  }
-
-  announce(trait: ReleaseTrait): void {
-    if (!this.#isEnabled || this.isOwn(trait) || this.#ownTraits.size >= MAX_OWN_TRAITS) return;
-    this.#ownTraits.add(JSON.stringify(trait));
-    this.#readInBackground();
   }
 
   /** Updates `traits`. @throws store errors */
