@@ -7,7 +7,7 @@ import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import type { KnownFork } from '../../workflow/records/fork-links.js';
 import { isHistoryTooLarge } from '../../workflow/records/history-limits.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
-import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/due-times.js';
+import { MAX_REPORTED_WAITS } from '../../workflow/replay/turns.js';
 import { buildWorkflowSpans, type Span } from './spans.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 

@@ -11,7 +11,7 @@ import {
   type StreamWriter,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/due-times.js';
+import { MAX_REPORTED_WAITS } from '../../workflow/replay/turns.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { isDelayedRun } from '../../workflow/records/start-options.js';
 

@@ -4,7 +4,7 @@ import { isCommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import { isTimeoutExtensionEvent } from '../../workflow/records/timeout-extension.js';
-import { MAX_REPORTED_WAITS } from '../../workflow/worker/commands/due-times.js';
+import { MAX_REPORTED_WAITS } from '../../workflow/replay/turns.js';
 import { workflowDeadlineMs } from '../../workflow/worker/commands/workflow-timeout.js';
 
 const MAX_CHECKED_WORKFLOWS = 1_000;

@@ -6,11 +6,9 @@ import { waitFlagsOf, type Command } from '../../replay/command.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
+import { MAX_REPORTED_WAITS } from '../../replay/turns.js';
 import { nextAttemptAtMs } from './remote-steps.js';
 import { nextDeadlineMs } from './workflow-timeout.js';
-
-/** Caps the list of waits, which is informational and part of every write. */
-export const MAX_REPORTED_WAITS = 100;
 
 /** The broker may drop the start or the result of a remote child. The start is repeated at doubling intervals. */
 const MIN_CHILD_START_RESEND_MS = minutes(1);

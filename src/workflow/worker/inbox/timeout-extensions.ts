@@ -7,7 +7,7 @@ import { itemsOfKind, type InboxItem } from '../../records/inbox-item.js';
 import type { TimeoutExtension } from '../../records/timeout-extension.js';
 import { isStep } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
-import { MAX_REPORTED_WAITS } from '../commands/due-times.js';
+import { MAX_REPORTED_WAITS } from '../../replay/turns.js';
 import {
   graceEndMs,
   timeoutStartMs,
