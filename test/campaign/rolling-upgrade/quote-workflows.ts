@@ -20,6 +20,7 @@ export function defineQuotes({ api, workflows, hasLatePatch }: QuoteDependencies
   const quote = api.defineWorkflow({
     name: 'quote',
     version: 1,
+    patches: { current: hasLatePatch ? ['live', 'late'] : ['live'] },
     input: z.number(),
     triggers: [api.startOn(api.topic('orders', { payload: z.number() }), { id: ({ payload }) => String(payload) })],
     async run(flow): Promise<Quote> {

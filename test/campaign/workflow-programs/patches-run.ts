@@ -70,6 +70,7 @@ function releaseOf(program: Program, hasNewPatches: boolean, onExecution: (passe
       name: 'main',
       version: 1,
       input: z.null(),
+      patches: { current: program.lanes.flat().flatMap(({ id }) => [`old ${id}`, `new ${id}`]) },
       async run(flow: ExtendedFlow) {
         const answers = {} as Record<string, boolean>;
         const passed = new Set<string>();
