@@ -204,7 +204,7 @@ it('a patch that comes with the fix leaves the finished turns of a blocked run a
         if (hasPatch && flow.patched('after-sleep')) await flow.step('audit', audit);
         await flow.sleep('long', seconds(5));
         if (!hasPatch) await loop();
-      }),
+      }, { current: ['after-step', 'after-sleep'] }),
     ];
   const { fleet, handle, releaseOf, supervise } = await withBlockedRun(codeWith(false));
 
