@@ -17,6 +17,8 @@ import {
   type Code,
 } from '../../support/workflow/timed-run.js';
 
+const withPatches = (run: Code) => ({ run, patches: { current: ['dearer', 'fallback', 'a', 'b'] } });
+
 /** The turn of "measure" issues no command. */
 const quote =
   (hasPatch: boolean): Code =>
@@ -31,16 +33,16 @@ const quote =
 describe('a run that is paused during a step', () => {
   it.each<[string, boolean, Agenda, number]>([
     ['takes a patch that was live at its start', true, { 3: unpause }, 12],
-    ['takes a patch that is deployed during the pause', false, { 3: deploy(quote(true)), 4: unpause }, 12],
-    ['skips a patch that is deployed after the resume', false, { 3: unpause, 4: deploy(quote(true)) }, 10],
+    ['takes a patch that is deployed during the pause', false, { 3: deploy(withPatches(quote(true))), 4: unpause }, 12],
+    ['skips a patch that is deployed after the resume', false, { 3: unpause, 4: deploy(withPatches(quote(true))) }, 10],
     [
       'skips a patch that is deployed during a second pause',
       false,
-      { 3: unpause, 4: pause, 5: deploy(quote(true)), 6: unpause },
+      { 3: unpause, 4: pause, 5: deploy(withPatches(quote(true))), 6: unpause },
       10,
     ],
   ])('%s', async (_, hasPatch, agenda, price) => {
-    const run = await play(quote(hasPatch), { 1: pause, ...agenda, 8: signal('accepted') });
+    const run = await play(withPatches(quote(hasPatch)), { 1: pause, ...agenda, 8: signal('accepted') });
 
     expect(await run.describeAt(9)).toMatchObject({ status: 'completed', result: price });
   });
@@ -50,7 +52,7 @@ describe('a run that is paused during a step', () => {
       await flow.step('try', () => sleep(minutes(2)).then(() => poison('no'))).catch(ignore);
       return flow.patched('fallback');
     };
-    const run = await play(code, { 1: pause, 3: unpause });
+    const run = await play(withPatches(code), { 1: pause, 3: unpause });
 
     expect(await run.describeAt(4)).toMatchObject({ result: true });
   });
@@ -58,7 +60,7 @@ describe('a run that is paused during a step', () => {
   it('takes the patches after parallel steps when it is terminated and retried', async () => {
     const code: Code = (flow, { work }) =>
       flow.all(['a', 'b'].map((name) => work(name, minutes(2)).then(() => flow.patched(name))));
-    const run = await play(code, { 1: pause, 3: terminate, 4: retry });
+    const run = await play(withPatches(code), { 1: pause, 3: terminate, 4: retry });
 
     expect([(await run.describeAt(5))?.result, run.notes]).toEqual([
       [true, true],
@@ -69,7 +71,7 @@ describe('a run that is paused during a step', () => {
   it('takes the patches after parallel steps in its fork', async () => {
     const code: Code = (flow, { work }) =>
       flow.all(['a', 'b'].map((name) => work(name, minutes(2)).then(() => flow.patched(name))));
-    const run = await play(code, { 1: pause, 3: ({ fleet }) => fleet.workflows.fork('main', 'a', { id: 'copy' }) });
+    const run = await play(withPatches(code), { 1: pause, 3: ({ fleet }) => fleet.workflows.fork('main', 'a', { id: 'copy' }) });
 
     expect(await run.describeAt(4, 'copy')).toMatchObject({ result: [true, true] });
   });
@@ -90,7 +92,7 @@ describe('a run that is paused during a step', () => {
   });
 
   it('keeps the path of a kept result after a retry', async () => {
-    const run = await play(quote(false), { 1: pause, 3: terminate, 4: retry, 5: deploy(quote(true)) });
+    const run = await play(withPatches(quote(false)), { 1: pause, 3: terminate, 4: retry, 5: deploy(withPatches(quote(true))) });
     await signal('accepted')(run);
 
     expect(await run.describeAt(8)).toMatchObject({ result: 10 });
@@ -116,7 +118,7 @@ it('a strict test takes a patch after more parallel steps than a record lists', 
   const job = define('job', async (flow) => {
     await flow.all(Array.from({ length: 120 }, (_, n) => flow.step(`item ${n}`, () => n)));
     return flow.patched('summary');
-  });
+  }, { current: ['summary'] });
   const test = await testWorkflow(job, { strict: true });
   await test.start(job, { id: 'a', input: null });
 
