@@ -1,5 +1,5 @@
 // The streams of a workflow's earlier runs expire with the retention, although the workflow goes on.
-import { hours, poison } from 'pulsework';
+import { hours, minutes, poison } from 'pulsework';
 import { defineWorkflow, type WorkflowDefinition } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
@@ -74,6 +74,7 @@ it('a retry keeps the chunks that it has yet to copy', async () => {
   );
   await fleet.settled();
   await fleet.workflows.pauseType('feed');
+  await fleet.advanceBy(minutes(1));
   isFixed = true;
   await handle.retry();
   await fleet.advanceBy(hours(6));
