@@ -3,13 +3,7 @@ import { PulseworkError, toError } from '../../core/base/errors.js';
 import { isTopic, type OutgoingMessage } from '../../core/message/topic.js';
 import { isOutcome, outcomeProblem, type Success } from '../../core/outcome/outcome.js';
 import type { OutgoingRow } from '../../ports/workflow-store.js';
-
-export interface ReturnedResult {
-  readonly value: unknown;
-  readonly messages?: readonly OutgoingRow[] | undefined;
-  /** Why a message cannot be sent. The result must then not be recorded. */
-  readonly refusal?: Error | undefined;
-}
+import type { ReturnedResult } from '../replay/step-end.js';
 
 export type EncodeStepMessage = (message: OutgoingMessage, index: number) => Promise<OutgoingRow>;
 
