@@ -71,7 +71,10 @@ describe('a run that is paused during a step', () => {
   it('takes the patches after parallel steps in its fork', async () => {
     const code: Code = (flow, { work }) =>
       flow.all(['a', 'b'].map((name) => work(name, minutes(2)).then(() => flow.patched(name))));
-    const run = await play(withPatches(code), { 1: pause, 3: ({ fleet }) => fleet.workflows.fork('main', 'a', { id: 'copy' }) });
+    const run = await play(withPatches(code), {
+      1: pause,
+      3: ({ fleet }) => fleet.workflows.fork('main', 'a', { id: 'copy' }),
+    });
 
     expect(await run.describeAt(4, 'copy')).toMatchObject({ result: [true, true] });
   });
@@ -92,7 +95,12 @@ describe('a run that is paused during a step', () => {
   });
 
   it('keeps the path of a kept result after a retry', async () => {
-    const run = await play(withPatches(quote(false)), { 1: pause, 3: terminate, 4: retry, 5: deploy(withPatches(quote(true))) });
+    const run = await play(withPatches(quote(false)), {
+      1: pause,
+      3: terminate,
+      4: retry,
+      5: deploy(withPatches(quote(true))),
+    });
     await signal('accepted')(run);
 
     expect(await run.describeAt(8)).toMatchObject({ result: 10 });
@@ -115,10 +123,14 @@ it.each([
 });
 
 it('a strict test takes a patch after more parallel steps than a record lists', async () => {
-  const job = define('job', async (flow) => {
-    await flow.all(Array.from({ length: 120 }, (_, n) => flow.step(`item ${n}`, () => n)));
-    return flow.patched('summary');
-  }, { current: ['summary'] });
+  const job = define(
+    'job',
+    async (flow) => {
+      await flow.all(Array.from({ length: 120 }, (_, n) => flow.step(`item ${n}`, () => n)));
+      return flow.patched('summary');
+    },
+    { current: ['summary'] },
+  );
   const test = await testWorkflow(job, { strict: true });
   await test.start(job, { id: 'a', input: null });
 

@@ -197,14 +197,18 @@ it('a patch that comes with the fix leaves the finished turns of a blocked run a
   const codeWith =
     (hasPatch: boolean): DefinitionsOf =>
     ({ loop }) => [
-      define('main', async (flow) => {
-        await flow.step('first', () => 1);
-        if (hasPatch && flow.patched('after-step')) await flow.step('audit', audit);
-        await flow.sleep('short', seconds(1));
-        if (hasPatch && flow.patched('after-sleep')) await flow.step('audit', audit);
-        await flow.sleep('long', seconds(5));
-        if (!hasPatch) await loop();
-      }, { current: ['after-step', 'after-sleep'] }),
+      define(
+        'main',
+        async (flow) => {
+          await flow.step('first', () => 1);
+          if (hasPatch && flow.patched('after-step')) await flow.step('audit', audit);
+          await flow.sleep('short', seconds(1));
+          if (hasPatch && flow.patched('after-sleep')) await flow.step('audit', audit);
+          await flow.sleep('long', seconds(5));
+          if (!hasPatch) await loop();
+        },
+        { current: ['after-step', 'after-sleep'] },
+      ),
     ];
   const { fleet, handle, releaseOf, supervise } = await withBlockedRun(codeWith(false));
 
