@@ -134,7 +134,7 @@ it('a start joins a group up to a size of 16 KiB', async () => {
   expect((await observe(start, { startBytes: MAX_SHARED_START_BYTES + 1 })).groups).toEqual(['a', 'b']);
 });
 
-const PATCH: ReleaseTrait = { kind: 'patch', version: 2, name: 'fix' };
+const PATCH: ReleaseTrait = { kind: 'trigger-schema', version: 2, handler: 'fix', hash: 'other' };
 const LIMIT: ReleaseTrait = { kind: 'limits', version: 2, type: { concurrency: 1 }, perKey: {} };
 
 it.each<{

@@ -96,7 +96,7 @@ it.each<[string, LiveTrait[], EventMessage[], boolean?]>([
   ['a later version has the same schema', [...OWN, schema('own')], [SIGNAL]],
   [
     'a later release only adds a patch',
-    [...OWN, { kind: 'patch', version: 3, name: 'p', isOwn: false, isSilent: false }],
+    [...OWN, { kind: 'trigger-schema', version: 3, handler: 'p', hash: 'other', isOwn: false, isSilent: false }],
     [START],
   ],
 ])('the message is stored without a warning if %s', async (_, traits, events, isForwarded = false) => {
