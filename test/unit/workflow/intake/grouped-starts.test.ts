@@ -134,7 +134,7 @@ it('a start joins a group up to a size of 16 KiB', async () => {
   expect((await observe(start, { startBytes: MAX_SHARED_START_BYTES + 1 })).groups).toEqual(['a', 'b']);
 });
 
-const PATCH: ReleaseTrait = { kind: 'trigger-schema', version: 2, handler: 'fix', hash: 'other' };
+const OTHER_TRAIT: ReleaseTrait = { kind: 'trigger-schema', version: 2, handler: 'fix', hash: 'other' };
 const LIMIT: ReleaseTrait = { kind: 'limits', version: 2, type: { concurrency: 1 }, perKey: {} };
 
 it.each<{
@@ -144,7 +144,7 @@ it.each<{
   retry?: StartEvent['retry'];
   mayJoin: boolean;
 }>([
-  { name: 'a type without limits', traits: [PATCH], mayJoin: true },
+  { name: 'a type without limits', traits: [OTHER_TRAIT], mayJoin: true },
   { name: 'a type that this worker does not run', mayJoin: false },
   { name: 'a type that has limits only in another release', traits: [LIMIT], mayJoin: false },
   {
